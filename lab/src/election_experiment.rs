@@ -38,7 +38,8 @@ pub const RANDOMNESS: [Series; 6] = [
     series(150, 300, 1_000),
 ];
 
-/// Lower panel: decreasing timeouts.
+/// The lower panel of the paper's figure 16, in which the election timeout shrinks. The arguments are
+/// the minimum and maximum timeout in milliseconds, and the number of trials.
 pub const SCALE: [Series; 5] = [
     series(12, 24, 1_000),
     series(25, 50, 1_000),
@@ -112,15 +113,16 @@ impl Rules {
 /// # Panics
 /// If a simulator check fails, or the logs cannot be made different. Both are bugs.
 #[must_use]
-pub fn trial(series: Series, assumptions: Assumptions, number: u64) -> Option<u64> {
-    let mut world = World::new(&setup(series, assumptions, number));
+pub fn trial(series: Series, assumptions: Assumptions, seed: u64) -> Option<u64> {
+    let mut world = World::new(&setup(series, assumptions, seed));
     elect_first_leader(&mut world);
     if !assumptions.equal_logs {
         make_logs_differ(&mut world);
     }
     // Crash the leader after a few heartbeats, at a random point in the heartbeat interval.
     let heartbeat = series.min * 1_000 / 2;
-    let mut rng = Stream::new(number, Purpose::Workload, 1);
+    let stream_owner = 1;
+    let mut rng = Stream::new(seed, Purpose::Workload, stream_owner);
     let until = world.now() + 4 * heartbeat + rng.below(heartbeat);
     if assumptions.synchronized_heartbeats {
         synchronize_heartbeats(&mut world, until)
@@ -141,26 +143,28 @@ pub fn trial(series: Series, assumptions: Assumptions, number: u64) -> Option<u6
     let violation = world
         .violation()
         .filter(|_| !assumptions.requests_before_fsync);
-    assert!(violation.is_none(), "trial {number}: {violation:?}");
+    assert!(violation.is_none(), "trial {seed}: {violation:?}");
     Some(world.now() - crashed_at)
 }
 
 /// The five-server cluster for one trial.
-fn setup(series: Series, assumptions: Assumptions, number: u64) -> Setup {
-    let base = Setup::playground(5, number);
+fn setup(series: Series, assumptions: Assumptions, seed: u64) -> Setup {
+    let base = Setup::playground(5, seed);
     let mut limits = base.limits;
     // After one unacknowledged append, a peer gets only heartbeats and no more entries.
     limits.window_messages = 1;
+    let (delay_min, delay_max) = assumptions.message_latency;
+    let (sync_min, sync_max) = assumptions.write_latency;
     Setup {
         clients: 4,
         network: NetworkModel {
-            delay_min: assumptions.message_latency.0,
-            delay_max: assumptions.message_latency.1,
+            delay_min,
+            delay_max,
             ..base.network
         },
         disk: DiskModel {
-            sync_min: assumptions.write_latency.0,
-            sync_max: assumptions.write_latency.1,
+            sync_min,
+            sync_max,
             ..base.disk
         },
         host: HostModel {
@@ -229,22 +233,28 @@ fn elect_first_leader(world: &mut World) {
 /// Gives the followers logs of four different lengths: S2 gets one more entry, S3 two, S4 three and S5
 /// four. S2 and S3 then cannot get three votes.
 ///
-/// The leader sends a follower no further entry until the previous one is acknowledged. So once a
-/// follower's link to the leader is cut, it receives exactly one more entry.
+/// The leader, S1, sends a follower no further entry until the previous one is acknowledged. So once
+/// a follower's messages to S1 are cut off, that follower receives exactly one more entry.
 fn make_logs_differ(world: &mut World) {
-    for muted in 2..=4 {
-        let cut = Action::Cut { from: muted, to: 1 };
+    for follower in 2..=4 {
+        let cut = Action::Cut {
+            from: follower,
+            to: 1,
+        };
         world.act(&cut).expect("links can be cut");
         // Each write uses its own client, because the last two writes never complete.
-        let client = muted - 1;
+        let client = follower - 1;
         put(world, client);
-        if muted < 4 {
-            // With at most two followers muted, the write can still commit.
+        // Until S4 is cut off, S1, S4 and S5 are a majority.
+        let can_commit = follower < 4;
+        if can_commit {
             await_response(world, client);
         }
         drain_messages(world);
     }
-    put(world, 4);
+    // This last entry reaches only S5.
+    let last_client = 4;
+    put(world, last_client);
     drain_messages(world);
     let last = |node| world.raft(node).map(|raft| raft.view().last());
     let lengths: Vec<_> = (2..=world.setup().nodes).map(last).collect();
@@ -318,7 +328,7 @@ mod tests {
     fn trials_are_deterministic() {
         let times = |rules| -> Vec<Option<u64>> {
             let wide = series(150, 300, 1_000);
-            let times = (0..6).map(|number| trial(wide, Rules::assumptions(rules), number));
+            let times = (0..6).map(|seed| trial(wide, Rules::assumptions(rules), seed));
             times.collect()
         };
         assert_eq!(times(Rules::Paper), times(Rules::Paper));
@@ -340,7 +350,9 @@ mod tests {
                 synchronized_heartbeats,
                 ..Rules::Paper.assumptions()
             };
-            let mut world = World::new(&setup(SCALE[4], assumptions, 1));
+            let timeouts_150_to_300_ms = SCALE[4];
+            let seed = 1;
+            let mut world = World::new(&setup(timeouts_150_to_300_ms, assumptions, seed));
             elect_first_leader(&mut world);
             let until = world.now() + 300_000;
             if synchronized_heartbeats {
@@ -348,6 +360,7 @@ mod tests {
             } else {
                 run_until(&mut world, until)
             }
+            // `set` is the time at which the election timer was last reset.
             let reset_time = |node| Some(world.raft(node)?.view().election()?.set);
             let followers = 2..=world.setup().nodes;
             followers
@@ -363,7 +376,8 @@ mod tests {
     #[test]
     fn short_timeouts_elect_a_leader() {
         let assumptions = Rules::Paper.assumptions();
-        let elected = (0..20).filter_map(|number| trial(SCALE[0], assumptions, number));
+        let timeouts_12_to_24_ms = SCALE[0];
+        let elected = (0..20).filter_map(|seed| trial(timeouts_12_to_24_ms, assumptions, seed));
         assert_eq!(elected.count(), 20);
     }
 }

@@ -10,7 +10,7 @@ fn run_binary(args: &[&str]) -> Output {
 }
 
 #[test]
-fn released_binary_name_is_an_alias() {
+fn legacy_binary_name_is_an_alias() {
     let mut alias = Command::new(env!("CARGO_BIN_EXE_storm"));
     assert_eq!(
         alias.arg("--list").output().unwrap(),
@@ -18,8 +18,11 @@ fn released_binary_name_is_an_alias() {
     );
 }
 
-/// The field names are released: `operations_ordered` and `searches_cut_off` come from the
-/// linearizability checker, and `seeds_refined` and `trace_events_judged` from trace validation.
+/// Some fields keep their older names for compatibility. They count:
+///
+/// - `operations_ordered`: operations checked for linearizability
+/// - `searches_cut_off`: inconclusive linearizability checks
+/// - `seeds_refined` and `trace_events_judged`: runs and events checked by trace validation
 #[test]
 fn last_line_is_json() {
     let output = run_binary(&["--seeds", "4", "--steps", "3000", "--json"]);
@@ -38,6 +41,7 @@ fn last_line_is_json() {
     assert!(last["trace_events_judged"].as_u64().unwrap() > 1_000);
 }
 
+/// `--refine 0` disables trace validation, so the count of validated runs (`seeds_refined`) is zero.
 #[test]
 fn one_seed_runs_alone() {
     let output = run_binary(&["--seed", "7", "--steps", "2000", "--refine", "0", "--json"]);
@@ -84,18 +88,21 @@ fn invalid_arguments_are_named() {
 
 #[test]
 fn a_timed_search_uses_fresh_seeds() {
-    let [first, second] = [(); 2].map(|()| {
+    let run_and_get_first_seed = || {
         let output = run_binary(&["--profile", "log-gap", "--duration", "1s", "--seeds", "1"]);
         let text = String::from_utf8(output.stdout).unwrap();
         assert!(text.starts_with("log-gap: 1 seeds from "), "{text}");
+        // The text up to the first comma ends with the seed.
         text.split(',').next().unwrap().to_string()
-    });
+    };
+    let first = run_and_get_first_seed();
+    let second = run_and_get_first_seed();
     assert_ne!(first, second);
 }
 
 /// Flags and profile names from earlier releases still run the same profiles.
 #[test]
-fn released_flags_select_profiles() {
+fn legacy_flags_select_profiles() {
     for (flags, profiles) in [
         ("--order 0", vec!["ranges", "classic"]),
         ("--ranges 0 --hand-overs 1", vec!["migrations", "classic"]),
@@ -106,6 +113,7 @@ fn released_flags_select_profiles() {
         let output = run_binary(&Vec::from_iter(line.split(' ')));
         let text = String::from_utf8(output.stdout).unwrap();
         assert!(output.status.success(), "{text}");
+        // Each profile that has run prints a summary line, which starts with its name.
         let ran = text
             .lines()
             .filter_map(|line| line.split_once(": 1 seeds from 7"));
@@ -117,6 +125,7 @@ fn released_flags_select_profiles() {
 fn a_script_reports_skipped_actions_and_unmet_expectations() {
     let out = env!("CARGO_TARGET_TMPDIR");
     let file = format!("{out}/unmet.sim");
+    // There is no node 99, so the crash is skipped, and the expected `crash` counter stays at zero.
     std::fs::write(&file, "profile ranges\nat 50ms Crash 99\nexpect crash").unwrap();
     let output = run_binary(&["--script", &file, "--shrink", "--out", out]);
     assert_eq!(output.status.code(), Some(1));

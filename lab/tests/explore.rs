@@ -94,10 +94,10 @@ fn rejected_trace_is_a_violation() {
 /// A scope that is small enough to exhaust repeatedly with different options.
 fn two_candidates() -> Scope {
     Scope {
-        terms: 2,
+        max_term: 2,
         slow_disk: true,
         budgets: Budgets {
-            timeouts: 2,
+            election_timeouts: 2,
             ..Budgets::default()
         },
         drop_if: |body| matches!(body, Body::Append { .. }),
@@ -281,7 +281,10 @@ fn reductions_preserve_coverage() {
 /// Uses the `forgets-vote` scope, in which a crash loses a vote and a term gets two leaders.
 #[test]
 fn counterexample_explains_every_step() {
-    let scope = broken_scopes().remove(2);
+    let scope = broken_scopes()
+        .into_iter()
+        .find(|scope| scope.name == "forgets-vote")
+        .expect("the scope exists");
     let message = search(&scope, 100_000)
         .violation
         .expect("the scope has a violation")
@@ -330,7 +333,7 @@ fn last_line_is_json() {
     let message = "votes: incomplete: stopped at the requested limit of 2000 states";
     assert!(text.contains(message), "a requested limit is reported");
     assert!(last["states"].as_u64().unwrap() >= 4_000);
-    // `judged` is the released name for the trace validation totals.
+    // The `judged` fields hold the trace validation totals.
     assert_eq!(last["scopes"][0]["judged"]["walks"], 500);
     assert!(last["judged"].as_u64().unwrap() > 20_000);
 }

@@ -16,7 +16,8 @@ fn run_binary(args: &[&str]) -> Output {
         .expect("the binary runs")
 }
 
-fn last(output: &Output) -> serde_json::Value {
+/// The JSON object that `--json` prints as the last line. Its `rules` has one row per mutant.
+fn json_summary(output: &Output) -> serde_json::Value {
     let text = String::from_utf8_lossy(&output.stdout);
     let line = text.lines().last().expect("the output is not empty");
     serde_json::from_str(line).expect("the last line is JSON")
@@ -35,19 +36,19 @@ fn sabotage_is_an_alias_of_mutation() {
 fn a_mutant_is_caught_and_the_last_line_is_json() {
     let output = run_binary(&["--only", "e4-pre-vote", "--json"]);
     assert!(output.status.success());
-    let last = last(&output);
-    // `switches` is the released name for the number of mutants.
-    assert_eq!(last["switches"], 1);
-    assert_eq!(last["killed"], 1);
-    assert_eq!(last["survivors"], 0);
-    assert_eq!(last["rules"][0]["caught_by"], "Elected by a majority");
+    let summary = json_summary(&output);
+    // `switches` is the number of mutants.
+    assert_eq!(summary["switches"], 1);
+    assert_eq!(summary["killed"], 1);
+    assert_eq!(summary["survivors"], 0);
+    assert_eq!(summary["rules"][0]["caught_by"], "Elected by a majority");
 }
 
 #[test]
-fn json_output_keeps_the_released_check_names() {
-    let last = last(&run_binary(&["--only", "c1-no-sessions", "--json"]));
+fn json_output_keeps_the_legacy_check_names() {
+    let summary = json_summary(&run_binary(&["--only", "c1-no-sessions", "--json"]));
     for field in ["caught_by", "harm"] {
-        assert_eq!(last["rules"][0][field], "Session answers identical");
+        assert_eq!(summary["rules"][0][field], "Session answers identical");
     }
 }
 
@@ -70,6 +71,7 @@ fn a_link_opens_the_run_with_its_mutant() {
         description.starts_with("A rule is switched off on S"),
         "{description}"
     );
+    // A `claim` is the violation that the link promises to reproduce.
     let claim = run.claim.clone().expect("the link records its violation");
     assert_eq!(claim.check, "Elected by a majority");
     let replayed = Script::of_run(&run)
@@ -90,19 +92,19 @@ fn surviving_mutant_fails_the_run() {
     let run_one_seed = |mutant: &str| run_binary(&["--max-seeds", "1", "--json", "--only", mutant]);
     let output = run_one_seed("r8-too-large");
     assert_eq!(output.status.code(), Some(1));
-    assert_eq!(last(&output)["survivors"], 1);
+    assert_eq!(json_summary(&output)["survivors"], 1);
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(text.contains("r8-too-large: not caught by"));
     // In contrast, one seed is enough for a mutant that the model checker (`explore`) catches. The
     // report then names the model checker's scenario (scope) and check instead of a seed.
     let output = run_one_seed("m10-speaks");
     assert!(output.status.success());
-    let last = last(&output);
+    let summary = json_summary(&output);
     assert_eq!(
-        (&last["killed"], &last["survivors"]),
+        (&summary["killed"], &summary["survivors"]),
         (&1.into(), &0.into())
     );
-    let row = &last["rules"][0];
+    let row = &summary["rules"][0];
     assert_eq!(row["caught_by"], "explore, lost-disk: ElectionSafety");
     assert_eq!(
         (&row["scope"], &row["scope_check"]),
@@ -116,7 +118,7 @@ fn surviving_mutant_fails_the_run() {
 fn the_control_run_finds_nothing() {
     let output = run_binary(&["--control", "--max-seeds", "2", "--steps", "2000", "--json"]);
     assert!(output.status.success());
-    assert_eq!(last(&output)["violations"], 0);
+    assert_eq!(json_summary(&output)["violations"], 0);
 }
 
 #[test]
@@ -148,7 +150,7 @@ fn voting_and_then_campaigning_creates_two_leases() {
         nodes: all_nodes,
     });
     let failed = late_pre_vote::play(&setup).failed_checks();
-    // "Silence kept" is the released name of the quiet period check.
+    // "Silence kept" is the name of the quiet period check.
     for check in ["Silence kept", "One lease at a time"] {
         assert!(failed.contains(&check), "{check} holds; broken: {failed:?}");
     }

@@ -28,13 +28,20 @@ fn counters(profile: &'static str, seed: u64) -> Counters {
     outcome(profile, seed).counters
 }
 
+/// The minimum total of a coverage counter, over all seeds that are run.
+struct AtLeast(u64);
+
 /// Runs seeds until each counter in the space-separated list has reached `min`.
-fn assert_reaches(profile: &'static str, min: u64, names: &str) {
-    assert_reaches_all(profile, min, names.split_whitespace().collect());
+fn assert_counters_reach(profile: &'static str, min: AtLeast, names: &str) {
+    assert_listed_counters_reach(profile, min, names.split_whitespace().collect());
 }
 
-/// Like `assert_reaches`, for counter names that contain spaces.
-fn assert_reaches_all(profile: &'static str, min: u64, mut missing: Vec<&str>) {
+/// Like `assert_counters_reach`, for counter names that contain spaces.
+fn assert_listed_counters_reach(
+    profile: &'static str,
+    AtLeast(min): AtLeast,
+    mut missing: Vec<&str>,
+) {
     let mut total = Counters::default();
     for seed in 0..200 {
         total.merge(&counters(profile, seed));
@@ -85,7 +92,7 @@ fn a_recorded_script_replays_its_run_exactly() {
 }
 
 #[test]
-fn released_profile_names_still_select_a_profile() {
+fn legacy_profile_names_still_select_a_profile() {
     for (alias, name) in ALIASES {
         assert_eq!(Profile::named(alias).unwrap().name, name);
     }
@@ -109,25 +116,24 @@ fn every_ranges_run_moves_a_replica_under_load() {
 #[test]
 fn ranges_move_under_leases_locks_and_watches() {
     let names = "snapshots.installed leases.renewed leases.ended locks.granted watches.events watches.resumed";
-    assert_reaches("ranges", 10, names);
+    assert_counters_reach("ranges", AtLeast(10), names);
 }
 
-/// Each name is a coverage counter that the profile must reach the given number of times.
 #[test]
 fn migrations_cover_crashes_backups_and_recoveries() {
     let names = "backups.during_migration crashes.during_migration crashes.during_move
         leases.revoked_across_ranges migrations.aborted reads.redirected writes.redirected writes.out_of_bounds
         recoveries.from_backup recoveries.from_survivors recoveries.during_migration
         watches.events_in_main watches.compacted_in_main";
-    assert_reaches("migrations", 1, names);
+    assert_counters_reach("migrations", AtLeast(1), names);
     let more =
         "bootstrap.clusters_created wal.power_cuts_during_migration wal.torn_tails wal.io_errors
         locks.held_during_migration locks.granted_after_migration leases.regranted
         transfers.delayed_after_election";
-    assert_reaches("mixed", 1, &format!("{names} {more}"));
-    assert_reaches(
+    assert_counters_reach("mixed", AtLeast(1), &format!("{names} {more}"));
+    assert_counters_reach(
         "migrations",
-        10,
+        AtLeast(10),
         "migrations.completed watches.events watches.compacted",
     );
 }
@@ -140,10 +146,14 @@ fn clients_cover_failovers_expiry_and_compaction() {
         watches.events_in_main watches.fragments watches.resumed watches.compacted_in_main
         watches.auto_compactions watches.denied users.written users.denied snapshots.installed
         watches.isolation_reported locks.cleanups_deleted locks.cleanups_missed wal.batches_on_reserve";
-    assert_reaches("service", 10, &format!("{names} corruption.suspect_ticks"));
-    assert_reaches(
+    assert_counters_reach(
+        "service",
+        AtLeast(10),
+        &format!("{names} corruption.suspect_ticks"),
+    );
+    assert_counters_reach(
         "mixed",
-        1,
+        AtLeast(1),
         &format!("{names} leases.renewed_after_recovery"),
     );
 }
@@ -154,17 +164,17 @@ fn permissions_cover_revocations_and_lease_guards() {
         "calls.unauthorized permissions.empty_leases_revoked permissions.range_reads_allowed
         permissions.range_reads_denied permissions.reads_after_notice permissions.renewals_rejected
         permissions.shared_leases_attached permissions.shared_leases_revoked";
-    assert_reaches("permissions", 20, names);
+    assert_counters_reach("permissions", AtLeast(20), names);
 }
 
 #[test]
 fn clients_cover_freezes_and_disk_stalls() {
-    assert_reaches_all("service", 10, vec!["freeze", "disk hangs"]);
+    assert_listed_counters_reach("service", AtLeast(10), vec!["freeze", "disk hangs"]);
 }
 
 #[test]
 fn learners_campaign_after_interrupted_promotions() {
-    assert_reaches("promotions", 3, "raft.learner_campaigns");
+    assert_counters_reach("promotions", AtLeast(3), "raft.learner_campaigns");
     for seed in 0..8 {
         assert!(
             counters("lost-promotion", seed).get("raft.learner_campaigns") > 0,
@@ -177,7 +187,8 @@ fn learners_campaign_after_interrupted_promotions() {
 /// including its lease grants.
 #[test]
 fn a_slow_store_grants_the_last_leases() {
-    let mut script = Profile::named("service").unwrap().script(12);
+    let seed = 12;
+    let mut script = Profile::named("service").unwrap().script(seed);
     assert!(script.plugins.contains(&"lease-failovers"));
     script.setup.host.apply_min = 400_000;
     script.setup.host.apply_max = 400_000;
@@ -185,14 +196,13 @@ fn a_slow_store_grants_the_last_leases() {
     assert_eq!(script.generate(DEFAULT_STEPS).failure(), None);
 }
 
-/// The `real-log` profile must reach each of these coverage counters three times.
 #[test]
 fn wal_covers_io_errors_torn_writes_and_full_disks() {
     let names =
         "wal.failed_starts wal.io_errors wal.torn_tails wal.shared_batches wal.starts_after_trim
         wal.snapshots_installed wal.batches_on_reserve wal.replays_without_leader wal.tombstones
         wal.power_cuts_during_migration linearizability.operations trace.events";
-    assert_reaches("real-log", 3, names);
+    assert_counters_reach("real-log", AtLeast(3), names);
 }
 
 #[test]
@@ -201,9 +211,11 @@ fn nodes_bootstrap_join_leave_and_lose_disks() {
         "bootstrap.crashes_at_writes bootstrap.ids_reserved bootstrap.removals bootstrap.rejoins
         bootstrap.used_ids_rejected bootstrap.lost_disks_detected bootstrap.old_peers_rejected
         bootstrap.old_peers_disconnected";
-    assert_reaches("joining", 20, names);
+    assert_counters_reach("joining", AtLeast(20), names);
 }
 
+/// `liveness.majority_only` is 1 for a run whose writes succeeded while only a majority of the nodes
+/// could take part. At least half of the runs must get that far.
 #[test]
 fn most_runs_prove_progress_with_only_a_majority() {
     for profile in ["ranges", "migrations", "mixed", "real-log", "joining"] {
@@ -214,9 +226,9 @@ fn most_runs_prove_progress_with_only_a_majority() {
 
 #[test]
 fn a_lock_is_held_and_granted_across_migrations() {
-    assert_reaches(
+    assert_counters_reach(
         "mixed",
-        1,
+        AtLeast(1),
         "locks.held_during_migration locks.granted_after_migration",
     );
 }

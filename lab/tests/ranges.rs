@@ -27,13 +27,19 @@ fn with_node_3_cut_off() -> Cluster {
     found.expect("some seed has another leader")
 }
 
+#[derive(Debug, PartialEq, Eq)]
+struct ReadCounts {
+    completed: u64,
+    redirected: u64,
+}
+
 /// Writes a key through node 1, and reads it through node 3, which has an outdated range map (the table
-/// that routes keys to Raft groups). Returns the number of completed reads and the number of redirects.
+/// that routes keys to Raft groups).
 fn write_and_read(
     mut cluster: Cluster,
     key: &str,
     mode: &'static ReadMode,
-) -> Result<(u64, u64), CheckError> {
+) -> Result<ReadCounts, CheckError> {
     let is_current = |cluster: &Cluster| cluster.view_of(1).map == *cluster.map();
     cluster.wait("node 1 does not learn the map", &is_current)?;
     let node = 1;
@@ -42,6 +48,7 @@ fn write_and_read(
         node,
         key: key.clone(),
     })?;
+    // `wait` runs the cluster until the condition holds. The text is the error if it never does.
     cluster.wait("no write", &|cluster| cluster.acked_write(&key).is_some())?;
     // Node 3 is still part of the cluster, but has missed the latest map.
     assert!(cluster.view_of(3).map.generation < cluster.map().generation);
@@ -51,11 +58,14 @@ fn write_and_read(
     let mut readers = Readers::new(&mut Streams::new(seed), std::slice::from_ref(mode));
     readers.begin(&mut cluster, 3, key);
     readers.wait(&mut cluster)?;
-    Ok((readers.completed, readers.redirected))
+    Ok(ReadCounts {
+        completed: readers.completed,
+        redirected: readers.redirected,
+    })
 }
 
 /// Adds a range while node 3 is partitioned, so that its map routes the key to the wrong group.
-fn read_with_stale_map(mode: &'static ReadMode) -> Result<(u64, u64), CheckError> {
+fn read_with_stale_map(mode: &'static ReadMode) -> Result<ReadCounts, CheckError> {
     let mut cluster = with_node_3_cut_off();
     // The new range `s` holds the keys from `g` up to `m`, which include `hat`.
     cluster.act(Event::add("s", "g", "m"))?;
@@ -64,7 +74,7 @@ fn read_with_stale_map(mode: &'static ReadMode) -> Result<(u64, u64), CheckError
 }
 
 /// Moves node 3's replica away while it is partitioned, so that it still runs an outdated replica.
-fn read_at_a_retired_replica(mode: &'static ReadMode) -> Result<(u64, u64), CheckError> {
+fn read_at_a_retired_replica(mode: &'static ReadMode) -> Result<ReadCounts, CheckError> {
     let mut cluster = with_node_3_cut_off();
     let name = "r".into();
     let from = 3;
@@ -82,9 +92,16 @@ fn stale_map_read_finds_the_newest_value() {
         .iter()
         .filter(|mode| **mode != ReadMode::Stale)
     {
-        // Each result is the number of completed reads and the number of redirects.
-        assert_eq!(read_with_stale_map(mode), Ok((1, 1)));
-        assert_eq!(read_at_a_retired_replica(mode), Ok((1, 0)));
+        let redirected_once = ReadCounts {
+            completed: 1,
+            redirected: 1,
+        };
+        assert_eq!(read_with_stale_map(mode), Ok(redirected_once));
+        let not_redirected = ReadCounts {
+            completed: 1,
+            redirected: 0,
+        };
+        assert_eq!(read_at_a_retired_replica(mode), Ok(not_redirected));
     }
 }
 

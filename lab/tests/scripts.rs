@@ -45,19 +45,25 @@ fn a_short_run_passes_and_its_script_replays_it() {
 #[test]
 fn misdirected_write_applies_only_to_the_modeled_disk() {
     let node = 1;
+    // How many records too early the write lands. Even the largest value must survive printing.
     let before = u64::MAX;
     let fault = raftwerk_sim::Action::Misdirect { node, before };
     assert!(fault.to_string().contains(&before.to_string()));
-    for (plugins, count) in [("", 1), ("wal", 0)] {
+    for (plugins, misdirected_writes) in [("", 1), ("wal", 0)] {
+        // `Load 600000` starts a write in 60% of all ticks, and `heal` ends the faults.
         let text =
             format!("profile mixed\nseed 58\nplugins {plugins}\nat 25ms Load 600000\nheal 2000ms");
         let mut script: Script = text.parse().unwrap();
+        let fault_at_micros = 1_000_000;
         script
             .actions
-            .push((1_000_000, Event::Machine(fault.clone())));
+            .push((fault_at_micros, Event::Machine(fault.clone())));
         let outcome = script.run();
         assert_eq!(outcome.failure(), None);
-        assert_eq!(outcome.counters.get("misdirected write"), count);
+        assert_eq!(
+            outcome.counters.get("misdirected write"),
+            misdirected_writes
+        );
     }
 }
 
@@ -88,6 +94,7 @@ impl Plugin for Fragile {
     }
 }
 
+/// Does nothing, so shrinking should remove it.
 struct Unrelated;
 
 impl Plugin for Unrelated {}
@@ -96,6 +103,7 @@ static FRAGILE: Profile = Profile {
     name: "fragile",
     about: "",
     setup: |seed| Setup {
+        // A cluster with ranges, whose nodes have no zones.
         zones: Some(0),
         clients: 3,
         ..Setup::playground(3, seed)
@@ -110,7 +118,8 @@ static FRAGILE: Profile = Profile {
 /// Of over 90 actions and two plug-ins, only the two pauses and the failing plug-in remain.
 #[test]
 fn a_failure_shrinks_to_its_cause() {
-    let mut outcome = FRAGILE.run(0);
+    let seed = 0;
+    let mut outcome = FRAGILE.run(seed);
     assert!(
         outcome.failure().unwrap().contains("both paused") && outcome.script.actions.len() > 90
     );
@@ -123,7 +132,8 @@ fn a_failure_shrinks_to_its_cause() {
     assert!(outcome.shrink(max_runs).is_none());
 }
 
-/// A profile's opening is a list of steps that run before the random actions. This one never completes.
+/// A profile's opening is a list of steps that run before the random actions. A step returns `None`
+/// until the cluster is ready for it, so the one step here never completes.
 #[test]
 fn an_opening_that_times_out_is_a_violation() {
     static STUCK: Profile = Profile {

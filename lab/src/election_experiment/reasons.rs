@@ -60,14 +60,18 @@ const SPREAD_5: Series = series(150, 155, 1_000);
 const SPREAD_50: Series = series(150, 200, 1_000);
 const SHORTEST: Series = series(12, 24, 1_000);
 
-/// All variants. Each group starts with its baseline.
+/// The description of a variant that changes no assumption.
+const BASELINE: &str = "";
+
+/// All variants, grouped by series. Each group starts with `PAPER`, the default assumptions for the
+/// Raft paper's experiment, and its other variants each change one of them.
 pub const VARIANTS: [Variant; 23] = [
-    variant(NO_SPREAD, "", PAPER),
+    variant(NO_SPREAD, BASELINE, PAPER),
     variant(NO_SPREAD, "everything up to 0.1 ms late", jitter(100)),
     variant(NO_SPREAD, "everything up to 0.5 ms late", jitter(500)),
     variant(NO_SPREAD, "up to 1 ms of jitter", jitter(1_000)),
     variant(NO_SPREAD, "everything up to 5 ms late", jitter(5_000)),
-    variant(SPREAD_5, "", PAPER),
+    variant(SPREAD_5, BASELINE, PAPER),
     variant(SPREAD_5, "up to 1 ms of jitter", jitter(1_000)),
     variant(
         SPREAD_5,
@@ -81,7 +85,7 @@ pub const VARIANTS: [Variant; 23] = [
     variant(SPREAD_5, "broadcasts of 10 ms", Rules::Quick.assumptions()),
     variant(SPREAD_5, "broadcasts of 5 ms", FAST),
     variant(SPREAD_5, "RequestVote before fsync", REQUESTS_BEFORE_FSYNC),
-    variant(SPREAD_50, "", PAPER),
+    variant(SPREAD_50, BASELINE, PAPER),
     variant(SPREAD_50, "up to 1 ms of jitter", jitter(1_000)),
     variant(
         SPREAD_50,
@@ -91,7 +95,7 @@ pub const VARIANTS: [Variant; 23] = [
     variant(SPREAD_50, "broadcasts of 10 ms", Rules::Quick.assumptions()),
     variant(SPREAD_50, "broadcasts of 5 ms", FAST),
     variant(SPREAD_50, "RequestVote before fsync", REQUESTS_BEFORE_FSYNC),
-    variant(SHORTEST, "", PAPER),
+    variant(SHORTEST, BASELINE, PAPER),
     variant(SHORTEST, "RequestVote before fsync", REQUESTS_BEFORE_FSYNC),
     variant(SHORTEST, "heartbeats set all timers together", SYNCHRONIZED),
     variant(SHORTEST, "broadcasts of 10 ms", Rules::Quick.assumptions()),

@@ -153,8 +153,8 @@ impl Action {
         }
     }
 
-    /// The same action, performed by another node.
-    pub fn at(mut self, other: u8) -> Action {
+    /// The same action, performed by the node `other`. Unchanged if [`Action::node`] is `None`.
+    pub fn with_node(mut self, other: u8) -> Action {
         match &mut self {
             Action::Deliver(_)
             | Action::Duplicate(_)

@@ -241,8 +241,8 @@ pub(crate) fn check_transfer(
 fn check_lost_not_committed(world: &World, committed_logs: &CommittedLogs) -> Result<(), Finding> {
     let committed = committed_logs.entries(world.committed_log()).iter();
     let mut commands = committed.filter_map(|entry| entry.entry.command);
-    // A proposal's command is its own request ID (ticket), and `lost` has one bit per ID.
-    match commands.find(|ticket| (world.lost() >> ticket) & 1 == 1) {
+    // A proposal's command is its own request ID (ticket), and `lost_proposals` has one bit per ID.
+    match commands.find(|ticket| (world.lost_proposals() >> ticket) & 1 == 1) {
         None => Ok(()),
         Some(ticket) => {
             let detail = format!("request #{ticket} was reported as lost, but is committed");
@@ -289,7 +289,7 @@ pub(crate) fn check(
         }
     }
     // With a fixed membership, committed entries must stay on a quorum forever.
-    let is_membership_fixed = table.env.targets.is_empty();
+    let is_membership_fixed = table.env.target_memberships.is_empty();
     if is_membership_fixed {
         check_durable_on_quorum(world, table, committed_logs, &table.env.members)
     } else {

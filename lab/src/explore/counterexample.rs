@@ -143,7 +143,7 @@ fn describe_action(table: &Table, action: Action) -> String {
             target,
             ticket,
         } => {
-            let target = &table.env.targets[usize::from(target)];
+            let target = &table.env.target_memberships[usize::from(target)];
             format!(
                 "{} is asked for other members: {} (request #{ticket})",
                 node_id(node),

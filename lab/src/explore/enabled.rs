@@ -4,9 +4,17 @@ use super::action::{Action, encode_read_path};
 use super::scope::Order;
 use super::symmetry::node_id;
 use super::transition::Model;
-use super::world::{Budget, FIRST_CHANGE, FIRST_READ, FIRST_TRANSFER, WRITE, World};
+use super::world::{
+    Budget, FIRST_CHANGE, FIRST_READ, FIRST_TRANSFER, PROPOSAL_TICKETS, WRITE, World,
+};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Body, ReadPath};
+
+/// A pending item is either a message number, or the `WRITE` flag with a node's index. Returns that
+/// node, or `None` for a message.
+fn writing_node(item: u32) -> Option<u8> {
+    (item & WRITE != 0).then_some((item & !WRITE) as u8)
+}
 
 impl Model {
     /// Replaces `actions` with all actions that are enabled in `world`.
@@ -26,17 +34,18 @@ impl Model {
 
     /// Adds the deliveries and write completions for unordered delivery: any pending one may come next.
     fn add_unordered_deliveries(&self, world: &World, actions: &mut Vec<Action>) {
-        let mut last = None;
+        let mut previous = None;
         for message in world.pending() {
-            // The list is sorted, so identical messages are adjacent.
-            if last.replace(*message) == Some(*message) {
+            // Identical messages need only one action. The list is sorted, so they are adjacent.
+            if previous == Some(*message) {
                 continue;
             }
+            previous = Some(*message);
             actions.push(Action::Deliver(*message));
-            self.add_copies(world, *message, actions);
+            self.add_duplicates_and_forgeries(world, *message, actions);
         }
         for node in 0..self.scope.nodes {
-            let writes = self.table.summary(world.state(node)).writes as u8;
+            let writes = self.table.summary(world.state(node)).pending_write_count as u8;
             let persist = |count| Action::Persist { node, count };
             actions.extend((1..=writes).map(persist));
         }
@@ -45,44 +54,46 @@ impl Model {
     /// Adds the deliveries and write completions for ordered delivery: the head of the queue, and
     /// any delayed item.
     fn add_ordered_deliveries(&self, world: &World, actions: &mut Vec<Action>) {
-        if let Some(first) = world.queue_head() {
-            self.add_completion(world, first, actions);
+        if let Some(head) = world.queue_head() {
+            self.add_completion(world, head, actions);
             if world.left(Budget::Delays) > 0 {
-                // A queue item is a message number, or the `WRITE` flag with the index of a node.
-                actions.push(match first & WRITE {
-                    0 => Action::Delay(first),
-                    _ => Action::StallWrites((first & !WRITE) as u8),
+                actions.push(match writing_node(head) {
+                    Some(node) => Action::StallWrites(node),
+                    None => Action::Delay(head),
                 });
             }
         }
-        let mut last = None;
-        for late in world.delayed_items() {
-            if last.replace(late) != Some(late) {
-                self.add_completion(world, late, actions);
+        let mut previous = None;
+        for item in world.delayed_items() {
+            // Identical items need only one action. Delayed items are sorted, so they are adjacent.
+            if previous != Some(item) {
+                self.add_completion(world, item, actions);
             }
+            previous = Some(item);
         }
     }
 
     /// Adds the action that completes a pending item, which is a message or a write.
     fn add_completion(&self, world: &World, item: u32, actions: &mut Vec<Action>) {
-        if item & WRITE != 0 {
-            let node = (item & !WRITE) as u8;
+        if let Some(node) = writing_node(item) {
             actions.push(Action::Persist { node, count: 1 });
         } else {
             actions.push(Action::Deliver(item));
-            self.add_copies(world, item, actions);
+            self.add_duplicates_and_forgeries(world, item, actions);
         }
     }
 
-    /// Adds the duplication and forgery of a message, if their budgets allow.
-    fn add_copies(&self, world: &World, message: u32, actions: &mut Vec<Action>) {
+    /// Adds the actions that deliver a message twice, or deliver a granted vote as if another node had
+    /// sent it, if their budgets allow.
+    fn add_duplicates_and_forgeries(&self, world: &World, message: u32, actions: &mut Vec<Action>) {
         if world.left(Budget::Duplicates) > 0 {
             actions.push(Action::Duplicate(message));
         }
-        let vote = &self.table.message_record(message).message;
-        if world.left(Budget::Forgeries) > 0 && vote.body == (Body::VoteReply { granted: true }) {
+        let original = &self.table.message_record(message).message;
+        if world.left(Budget::Forgeries) > 0 && original.body == (Body::VoteReply { granted: true })
+        {
             let voters = (0..self.scope.nodes)
-                .filter(|voter| node_id(*voter) != vote.from && node_id(*voter) != vote.to);
+                .filter(|voter| node_id(*voter) != original.from && node_id(*voter) != original.to);
             actions.extend(voters.map(|voter| Action::Forge { message, voter }));
         }
     }
@@ -93,7 +104,7 @@ impl Model {
         let is_leader = summary.role == Role::Leader;
         let has_budget = |budget| world.left(budget) > 0;
         // The election timer also fires on leaders, to check that they ignore it.
-        if has_budget(Budget::Timeouts) && summary.term.0 < self.scope.terms {
+        if has_budget(Budget::ElectionTimeouts) && summary.term.0 < self.scope.max_term {
             actions.push(Action::Timeout(node));
         }
         // A clock may advance as long as it stays within the allowed skew of the slowest.
@@ -114,23 +125,24 @@ impl Model {
         if is_leader && has_budget(Budget::TransferTimeouts) {
             actions.push(Action::TransferTimeout(node));
         }
-        if !is_leader && has_budget(Budget::Hints) && summary.term.0 < self.scope.terms {
+        // A hint tells a follower that its leader has stopped, so that it may start a pre-vote early.
+        if !is_leader && has_budget(Budget::FailoverHints) && summary.term.0 < self.scope.max_term {
             actions.extend([Action::Hint(node), Action::EarlyPreVote(node)]);
         }
         // Each fault has one action for every number of writes or entries that could survive it.
         if has_budget(Budget::Reboots) {
-            let kept = 0..=summary.writes as u8;
+            let kept = 0..=summary.pending_write_count as u8;
             actions.extend(kept.map(|kept| Action::Reboot { node, kept }));
         }
         if has_budget(Budget::Corruptions) {
             let kept = 0..summary.disk.len() as u8;
             actions.extend(kept.map(|kept| Action::Corrupt { node, kept }));
         }
-        if has_budget(Budget::Failures) && summary.writes > 0 {
-            let kept = 0..=summary.writes as u8;
+        if has_budget(Budget::DiskFailures) && summary.pending_write_count > 0 {
+            let kept = 0..=summary.pending_write_count as u8;
             actions.extend(kept.map(|kept| Action::FailDisk { node, kept }));
         }
-        if is_leader && has_budget(Budget::Links) {
+        if is_leader && has_budget(Budget::LinkReports) {
             for peer in self.others(node) {
                 actions.push(Action::LinkDown { node, peer });
                 actions.push(Action::LinkUp { node, peer });
@@ -142,24 +154,24 @@ impl Model {
     /// Adds the enabled client and admin requests for a node.
     fn add_requests(&self, world: &World, node: u8, is_leader: bool, actions: &mut Vec<Action>) {
         let budgets = &self.scope.budgets;
-        // The sequence number of the next request of a kind, if its budget allows one.
-        let next = |budget, total: u8| {
+        // Returns how many requests of a kind were already made, or `None` if no more are allowed.
+        // The next request's ID (ticket) is that count, added to the first ID for its kind.
+        let requests_so_far = |budget, total: u8| {
             let left = world.left(budget);
             (left > 0).then(|| total - left)
         };
-        if let Some(number) = next(Budget::Reads, budgets.reads) {
-            // A ticket is a request ID. Each kind of request has its own range of them.
-            let ticket = FIRST_READ + number;
+        if let Some(count) = requests_so_far(Budget::Reads, budgets.reads) {
+            let ticket = FIRST_READ + count;
             let default_path = if is_leader {
                 &[ReadPath::Leader]
             } else {
                 &[ReadPath::Follower]
             };
-            let paths = match self.scope.paths {
+            let read_paths = match self.scope.read_paths {
                 [] => default_path,
-                paths => paths,
+                read_paths => read_paths,
             };
-            for path in paths {
+            for path in read_paths {
                 let path = encode_read_path(*path);
                 actions.push(Action::Read { node, ticket, path });
             }
@@ -167,20 +179,22 @@ impl Model {
         if !is_leader {
             return;
         }
-        if let Some(ticket) = next(Budget::Proposals, budgets.proposals) {
+        if let Some(count) = requests_so_far(Budget::Proposals, budgets.proposals) {
+            let ticket = PROPOSAL_TICKETS.start + count;
             actions.push(Action::Propose { node, ticket });
         }
-        if let Some(number) = next(Budget::Changes, budgets.changes) {
-            let ticket = FIRST_CHANGE + number;
-            let targets = 0..self.table.env.targets.len() as u8;
-            actions.extend(targets.map(|target| Action::Change {
+        if let Some(count) = requests_so_far(Budget::MembershipChanges, budgets.membership_changes)
+        {
+            let ticket = FIRST_CHANGE + count;
+            let target_indexes = 0..self.table.env.target_memberships.len() as u8;
+            actions.extend(target_indexes.map(|target| Action::Change {
                 node,
                 target,
                 ticket,
             }));
         }
-        if let Some(number) = next(Budget::Transfers, budgets.transfers) {
-            let ticket = FIRST_TRANSFER + number;
+        if let Some(count) = requests_so_far(Budget::Transfers, budgets.transfers) {
+            let ticket = FIRST_TRANSFER + count;
             let to = self.others(node);
             actions.extend(to.map(|to| Action::Transfer { node, to, ticket }));
         }

@@ -11,8 +11,15 @@ use std::hash::{Hash, Hasher};
 
 const FACTOR: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 
-/// A node ID that is never used. Link events for it are no-ops.
+/// A node ID that no node has.
 pub(crate) const NO_NODE: NodeId = NodeId(0);
+
+/// Gives the core an input whose only effect is to tell it the time. The core has no such input, so
+/// this reports that the connection to a nonexistent node is up.
+pub(crate) fn feed_no_op(raft: &mut Raft, now: Time) {
+    let is_up = true;
+    raft.link(now, NO_NODE, is_up);
+}
 
 /// An incremental hash over a stream of words.
 #[derive(Clone, Copy, Debug)]
@@ -39,13 +46,13 @@ impl Fingerprint {
 
     /// Adds a value.
     pub fn add(&mut self, value: &impl Hash) {
-        value.hash(&mut Stream(|word| self.word(word)));
+        value.hash(&mut CallbackHasher(|word| self.word(word)));
     }
 
     /// Adds a core, except for its RNG state.
     pub fn add_core(&mut self, raft: &Raft, rng_position: RngPosition) {
         let mut position = 0;
-        raft.hash(&mut Stream(|word| {
+        raft.hash(&mut CallbackHasher(|word| {
             if rng_position.0 != Some(position) {
                 self.word(word);
             }
@@ -114,21 +121,20 @@ impl RngPosition {
 /// the core's hash includes its last input (which it keeps only to explain trace events).
 fn normalize(raft: &mut Raft, now: Time) {
     while raft.poll().is_some() {}
-    // A link report for a nonexistent node has no other effect.
-    raft.link(now, NO_NODE, true);
+    feed_no_op(raft, now);
     while raft.poll().is_some() {}
 }
 
 fn words(value: &impl Hash) -> Vec<u64> {
     let mut words = Vec::new();
-    value.hash(&mut Stream(|word| words.push(word)));
+    value.hash(&mut CallbackHasher(|word| words.push(word)));
     words
 }
 
 /// A `Hasher` that passes everything a value hashes to a callback, as 64-bit words.
-struct Stream<F: FnMut(u64)>(F);
+struct CallbackHasher<F: FnMut(u64)>(F);
 
-impl<F: FnMut(u64)> Hasher for Stream<F> {
+impl<F: FnMut(u64)> Hasher for CallbackHasher<F> {
     /// Unused, because the callback collects the result.
     fn finish(&self) -> u64 {
         0

@@ -12,7 +12,7 @@
 //! submission times of pending writes. Whether a write was submitted before the current time is part of the
 //! state.
 
-use super::fingerprint::{Fingerprint, NO_NODE, RngPosition};
+use super::fingerprint::{Fingerprint, RngPosition};
 use super::scope::Clocks;
 use super::snapshots::SnapshotState;
 use super::step::Input;
@@ -69,7 +69,7 @@ pub(crate) struct Environment {
     /// The initial members.
     pub members: Members,
     /// Memberships that may be requested.
-    pub targets: Vec<Members>,
+    pub target_memberships: Vec<Members>,
     /// Writes wait until the search completes them; otherwise they complete at once.
     pub slow_disk: bool,
     /// Whether outgoing messages are checked against the sender's disk.
@@ -90,8 +90,8 @@ pub(crate) struct Host {
     pub raft: Raft,
     pub disk: Durable,
     /// Pending writes, each with its submission time.
-    pub writes: VecDeque<(Write, Time)>,
-    /// The incarnation number.
+    pub pending_writes: VecDeque<(Write, Time)>,
+    /// The number of restarts so far.
     pub incarnation: u8,
     /// The local time.
     pub now: Time,
@@ -101,13 +101,14 @@ pub(crate) struct Host {
     pub applied: Index,
     /// Snapshots on disk and in transit.
     pub snapshot_state: SnapshotState,
-    /// This incarnation's unresolved requests.
-    pub open: Vec<Ticket>,
+    /// The IDs (tickets) of the requests that the core has accepted since it started, and whose
+    /// outcome it has not reported yet.
+    pub pending_requests: Vec<Ticket>,
     /// Whether the disk has failed. This incarnation must then not write or send anything.
-    pub failed: bool,
+    pub has_disk_failed: bool,
     /// Set when this node, as a learner, rejects a candidate for an outdated log. Holds the ID of the
     /// node's membership entry at that time. While that entry is active, the learner may campaign.
-    pub blocked_under: Option<LogId>,
+    pub may_campaign_as_learner_under: Option<LogId>,
 }
 
 impl Host {
@@ -121,20 +122,19 @@ impl Host {
         let host = Host {
             raft: boot(id, env, 0, disk.clone(), START)?,
             disk,
-            writes: VecDeque::new(),
+            pending_writes: VecDeque::new(),
             incarnation: 0,
             now: START,
             ticks: 0,
             applied: Index(0),
             snapshot_state: SnapshotState::default(),
-            open: Vec::new(),
-            failed: false,
-            blocked_under: None,
+            pending_requests: Vec::new(),
+            has_disk_failed: false,
+            may_campaign_as_learner_under: None,
         };
-        // This input changes nothing. It only makes the host handle the core's startup outputs.
-        let no_op = Input::Link(NO_NODE, true);
+        // Run one empty step, in which the host handles the core's startup outputs.
         let collect_trace = false;
-        let result = host.run(no_op, env, collect_trace);
+        let result = host.run(Input::NoOp, env, collect_trace);
         result.finding.map_or(Ok(result.host), Err)
     }
 
@@ -142,15 +142,20 @@ impl Host {
     pub fn fingerprint(&self, env: &Environment) -> u128 {
         let mut hasher = Fingerprint::new();
         hasher.add_core(&self.raft, env.rng_position);
-        hasher.add(&(&self.disk, self.incarnation, self.applied, self.failed));
-        hasher.add(&self.open);
-        if let Some(membership) = &self.blocked_under {
+        hasher.add(&(
+            &self.disk,
+            self.incarnation,
+            self.applied,
+            self.has_disk_failed,
+        ));
+        hasher.add(&self.pending_requests);
+        if let Some(membership) = &self.may_campaign_as_learner_under {
             hasher.add(membership);
         }
         if self.snapshot_state != SnapshotState::default() {
             hasher.add(&self.snapshot_state);
         }
-        for (write, submitted_at) in &self.writes {
+        for (write, submitted_at) in &self.pending_writes {
             // Exact times would multiply the states, so hash only whether the clock has advanced
             // since the write was submitted.
             hasher.add(&(write, *submitted_at < self.now));
@@ -162,6 +167,7 @@ impl Host {
             let lease_end = view.lease();
             let no_votes_until = view.quiet();
             let times = [Some(self.now), lease_end, no_votes_until];
+            // The hasher skips values of type `Time`, so each time is added as a plain number.
             hasher.add(&times.map(|time| time.map_or(0, |time| time.0)));
             // On a leader: when each voter began its promise not to vote for another node.
             hasher.add(&view.contacts());
@@ -191,10 +197,13 @@ impl Host {
             return true;
         } else if env.fault == Some(HostFault::ReportsEarly) && unreported_writes > 0 {
             // This faulty host reports its writes as durable without having performed them.
-            let (last_write, _) = self.writes.back().expect("a reported write was submitted");
+            let (last_write, _) = self
+                .pending_writes
+                .back()
+                .expect("a reported write was submitted");
             self.raft.persisted(now, last_write.seq);
-        } else if !env.slow_disk && !self.writes.is_empty() {
-            let (oldest_write, _) = &self.writes[0];
+        } else if !env.slow_disk && !self.pending_writes.is_empty() {
+            let (oldest_write, _) = &self.pending_writes[0];
             let seq = oldest_write.seq;
             self.complete_writes(1);
             self.raft.persisted(now, seq);
@@ -207,7 +216,7 @@ impl Host {
     /// Persists the oldest pending writes.
     pub fn complete_writes(&mut self, count: usize) {
         for _ in 0..count {
-            if let Some((write, _)) = self.writes.pop_front() {
+            if let Some((write, _)) = self.pending_writes.pop_front() {
                 self.write(write);
             }
         }
@@ -220,19 +229,27 @@ impl Host {
     /// entry 3 was lost, entry 4 is dropped. With a correct host, nothing is dropped.
     fn write(&mut self, mut write: Write) {
         // A snapshot can be installed only if it was received and stored (staged) earlier.
-        write.install = write.install.filter(|meta| self.activate_staged(meta));
-        let last = write
-            .install
-            .as_ref()
-            .map_or(self.disk.last(), |meta| meta.last);
-        // The first appended entry must directly follow the log on disk, after the write's own
-        // truncation (`cut_from`). Skip ahead to that entry, or skip all if the write lacks it.
-        let next = last.index.next();
-        let next = write.cut_from.map_or(next, |cut| cut.min(next));
+        if let Some(snapshot) = &write.install {
+            let was_staged = self.activate_staged(snapshot);
+            if !was_staged {
+                write.install = None;
+            }
+        }
+        // Find the index at which the log on disk will continue, once this write has installed its
+        // snapshot and truncated the log (`cut_from`).
+        let last_entry = match &write.install {
+            Some(snapshot) => snapshot.last,
+            None => self.disk.last(),
+        };
+        let mut next_index = last_entry.index.next();
+        if let Some(first_truncated) = write.cut_from {
+            next_index = next_index.min(first_truncated);
+        }
+        // Append only from that index on. If the write has no entry there, it appends nothing.
         let skipped = write
             .append
             .iter()
-            .take_while(|entry| entry.id.index != next)
+            .take_while(|entry| entry.id.index != next_index)
             .count();
         if skipped > 0 {
             write.append = write.append[skipped..].into();
@@ -240,39 +257,40 @@ impl Host {
         self.disk.perform(&write);
     }
 
-    /// Simulates log corruption that leaves only the first `kept` entries readable.
+    /// Simulates log corruption that destroys all entries after the first `readable_entries`.
     ///
     /// The node may have acknowledged the lost entries, so their index range is stored on disk as a
     /// `Suspicion`. If the node has not recovered from an earlier corruption, the ranges are merged.
-    pub fn corrupt_log(&mut self, kept: usize) {
+    pub fn corrupt_log(&mut self, readable_entries: usize) {
         let disk = &mut self.disk;
-        let end = disk.entries.last().map_or(Index(0), |last| last.id.index);
-        disk.entries.truncate(kept);
+        let last_index = disk.entries.last().map_or(Index(0), |last| last.id.index);
+        disk.entries.truncate(readable_entries);
         let corrupt_range = Suspicion {
-            from: Index(kept as u64 + 1),
-            to: Some(end),
+            from: Index(readable_entries as u64 + 1),
+            to: Some(last_index),
             since: disk.hard_state.term,
         };
         disk.condition = Condition::Suspect(match disk.condition {
-            Condition::Suspect(before) => Suspicion {
-                from: corrupt_range.from.min(before.from),
-                to: corrupt_range.to.max(before.to),
+            Condition::Suspect(earlier) => Suspicion {
+                from: corrupt_range.from.min(earlier.from),
+                to: corrupt_range.to.max(earlier.to),
                 since: corrupt_range.since,
             },
             Condition::Clean | Condition::TornTail { .. } => corrupt_range,
         });
     }
 
-    /// Crashes and restarts the node. The oldest `kept` pending writes reach the disk first.
-    pub fn reboot(&mut self, kept: usize, env: &Environment) -> Result<(), Finding> {
-        let lost = self.writes.len() - kept;
+    /// Crashes and restarts the node. The oldest `surviving_writes` pending writes reach the disk first.
+    pub fn reboot(&mut self, surviving_writes: usize, env: &Environment) -> Result<(), Finding> {
+        let lost_writes = self.pending_writes.len() - surviving_writes;
         // Each `HostFault` below breaks the storage contract on purpose, to test the checks.
-        if env.fault == Some(HostFault::KeepsLaterWrites) && kept > 0 && lost > 0 {
-            // Lose the oldest write, although the `kept` writes after it survive.
-            self.writes.pop_front();
+        if env.fault == Some(HostFault::KeepsLaterWrites) && surviving_writes > 0 && lost_writes > 0
+        {
+            // Lose the oldest write, although later writes survive.
+            self.pending_writes.pop_front();
         }
-        self.complete_writes(kept);
-        self.writes.clear();
+        self.complete_writes(surviving_writes);
+        self.pending_writes.clear();
         if env.fault == Some(HostFault::ForgetsVote) {
             self.disk.hard_state.vote = None;
         }
@@ -284,8 +302,8 @@ impl Host {
         // The state machine is loaded from the active snapshot.
         self.applied = Index(self.snapshot_state.entries.len() as u64);
         self.snapshot_state.staged.clear();
-        self.open.clear();
-        self.failed = false;
+        self.pending_requests.clear();
+        self.has_disk_failed = false;
         let id = self.raft.view().id();
         self.raft = boot(id, env, self.incarnation, self.disk.clone(), self.now)?;
         Ok(())

@@ -8,9 +8,31 @@
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     keys: Vec<u128>,
-    /// Each slot holds a key's number plus one (zero if the slot is free) and the key's highest bits. The
-    /// length is a power of two, and the load factor is at most 3/4.
-    slots: Vec<(u32, u32)>,
+    /// The length is a power of two, and the load factor is at most 3/4.
+    slots: Vec<Slot>,
+}
+
+/// A position in the hash table.
+#[derive(Clone, Copy, Debug, Default)]
+struct Slot {
+    /// The key's number plus one, so that zero can mark a free slot.
+    number_plus_one: u32,
+    /// The key's top bits, which rule out most other keys without loading this one.
+    tag: u32,
+}
+
+impl Slot {
+    fn occupied(number: u32, key: u128) -> Slot {
+        Slot {
+            number_plus_one: number + 1,
+            tag: tag(key),
+        }
+    }
+
+    /// The number of the key in this slot, or `None` if the slot is free.
+    fn number(self) -> Option<u32> {
+        self.number_plus_one.checked_sub(1)
+    }
 }
 
 impl Index {
@@ -24,8 +46,7 @@ impl Index {
         if self.slots.is_empty() {
             return None;
         }
-        // A slot holds the key's number plus one, so that zero can mark a free slot.
-        self.slots[self.slot(key)].0.checked_sub(1)
+        self.slots[self.probe(key)].number()
     }
 
     /// Inserts a key. Returns its number and whether it is new.
@@ -34,30 +55,30 @@ impl Index {
         if is_three_quarters_full {
             self.grow();
         }
-        let slot = self.slot(key);
-        if let Some(found) = self.slots[slot].0.checked_sub(1) {
+        let position = self.probe(key);
+        if let Some(found) = self.slots[position].number() {
             return (found, false);
         }
         let number = u32::try_from(self.keys.len()).expect("fewer than four billion keys");
         self.keys.push(key);
-        self.slots[slot] = (number + 1, tag(key));
+        self.slots[position] = Slot::occupied(number, key);
         (number, true)
     }
 
-    /// The slot that holds the key, or the free one where it belongs.
-    fn slot(&self, key: u128) -> usize {
+    /// Returns the position of the slot that holds the key, or of the free slot where it belongs. The
+    /// search starts at the position given by the key's low bits.
+    fn probe(&self, key: u128) -> usize {
         let mask = self.slots.len() - 1;
-        let mut slot = key as usize & mask;
+        let mut position = key as usize & mask;
         loop {
-            let (number, bits) = self.slots[slot];
-            let occupant = number.checked_sub(1);
-            let Some(number) = occupant else {
-                return slot;
+            let slot = self.slots[position];
+            let Some(number) = slot.number() else {
+                return position;
             };
-            if bits == tag(key) && self.keys[number as usize] == key {
-                return slot;
+            if slot.tag == tag(key) && self.keys[number as usize] == key {
+                return position;
             }
-            slot = (slot + 1) & mask;
+            position = (position + 1) & mask;
         }
     }
 
@@ -65,11 +86,11 @@ impl Index {
         let length = (2 * self.slots.len()).max(64);
         // Free the old table first, to lower the peak memory use.
         self.slots = Vec::new();
-        self.slots = vec![(0, 0); length];
+        self.slots = vec![Slot::default(); length];
         for number in 0..self.keys.len() {
             let key = self.keys[number];
-            let slot = self.slot(key);
-            self.slots[slot] = (number as u32 + 1, tag(key));
+            let position = self.probe(key);
+            self.slots[position] = Slot::occupied(number as u32, key);
         }
     }
 }
@@ -90,10 +111,12 @@ mod tests {
         // 32 bits), so that lookups must resolve collisions.
         let key = |n: u128| n << 94 | (n & 3);
         for n in 0..1_000 {
-            assert_eq!(index.insert(key(n)), (n as u32, true));
+            let (number, is_new) = index.insert(key(n));
+            assert!(number == n as u32 && is_new);
         }
         for n in 0..1_000 {
-            assert_eq!(index.insert(key(n)), (n as u32, false));
+            let (number, is_new) = index.insert(key(n));
+            assert!(number == n as u32 && !is_new);
             assert_eq!(index.find(key(n)), Some(n as u32));
         }
         assert_eq!((index.len(), index.find(key(1_000))), (1_000, None));

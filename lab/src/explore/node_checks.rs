@@ -54,22 +54,23 @@ fn check_open_requests(host: &Host) -> Result<(), Finding> {
     // A ticket is a request ID. Proposals and membership changes have the lowest IDs, followed by
     // leadership transfers, and then reads.
     let is_read = |ticket: &&Ticket| ticket.0 >= u64::from(FIRST_READ);
-    let reads = host.open.iter().filter(is_read).count();
-    let waiting: usize = view.reads().iter().map(|waiting| waiting.count).sum();
+    let pending_reads = host.pending_requests.iter().filter(is_read).count();
+    let reads_in_core: usize = view.reads().iter().map(|batch| batch.count).sum();
     let is_leader = view.role() == Role::Leader;
-    // A leader also counts reads forwarded by followers.
+    // A leader's core also holds the reads that followers have forwarded.
     let reads_are_tracked = if is_leader {
-        reads <= waiting
+        pending_reads <= reads_in_core
     } else {
-        reads == waiting
+        pending_reads == reads_in_core
     };
-    let is_proposal = |ticket: &Ticket| ticket.0 < u64::from(FIRST_TRANSFER);
-    if reads_are_tracked && (is_leader || !host.open.iter().any(is_proposal)) {
+    let is_proposal_or_change = |ticket: &Ticket| ticket.0 < u64::from(FIRST_TRANSFER);
+    if reads_are_tracked && (is_leader || !host.pending_requests.iter().any(is_proposal_or_change))
+    {
         return Ok(());
     }
     let id = view.id();
-    let open = &host.open;
-    let detail = format!("{id} has {open:?} open; reads that wait in its core: {waiting}");
+    let open = &host.pending_requests;
+    let detail = format!("{id} has {open:?} open; reads that wait in its core: {reads_in_core}");
     Err(Finding::new("NobodyIsForgotten", detail))
 }
 
@@ -86,7 +87,7 @@ pub(crate) fn record_blocked_candidate(host: &mut Host, body: &Body) {
         && membership.id < last
         && last < view.last()
     {
-        host.blocked_under = Some(membership.id);
+        host.may_campaign_as_learner_under = Some(membership.id);
     }
 }
 
@@ -113,7 +114,7 @@ fn check_candidate_is_eligible(host: &Host) -> Result<(), Finding> {
     let is_voter = |members: &Members| members.is_voter(id);
     let has_blocked_candidate = view
         .membership()
-        .is_some_and(|newest| host.blocked_under == Some(newest.id));
+        .is_some_and(|newest| host.may_campaign_as_learner_under == Some(newest.id));
     if newest.is_some_and(|(_, members)| is_voter(members))
         || has_blocked_candidate
         || previous_if_uncommitted.is_some_and(|(_, members)| is_voter(members))

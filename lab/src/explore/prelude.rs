@@ -25,7 +25,7 @@ pub enum PreludeStep {
     ChangeMembers {
         /// The leader's ID.
         leader: u8,
-        /// The position of the new membership in the scope's `targets`.
+        /// The position of the new membership in the scope's `target_memberships`.
         target_index: u8,
     },
     /// Delivers all messages between these nodes, including any sent as a result, and completes their writes.
@@ -118,10 +118,10 @@ pub(crate) fn prepare(model: &mut Model) -> Result<(World, Vec<Action>), Finding
             PreludeStep::DropTo(ids) => prelude.drop_messages_to(ids),
         }
     }
-    // The search must find enough free tickets for its budgets.
+    // The request IDs (tickets) that the prelude has left over must cover the search's budgets.
     assert!(
         budgets.proposals <= free_proposal_tickets.end
-            && free_change_tickets.start + budgets.changes <= free_change_tickets.end,
+            && free_change_tickets.start + budgets.membership_changes <= free_change_tickets.end,
         "the prelude and the search need too many request IDs"
     );
     let Prelude {
@@ -130,7 +130,7 @@ pub(crate) fn prepare(model: &mut Model) -> Result<(World, Vec<Action>), Finding
         actions,
     } = prelude;
     world.set_budgets(&budgets);
-    model.searching = true;
+    model.is_prelude_over = true;
     Ok((world, actions))
 }
 
@@ -139,16 +139,16 @@ impl Prelude<'_> {
     fn act(&mut self, action: Action) -> Result<(), Finding> {
         // Reset the budgets, so that every prelude step is allowed.
         self.world.set_budgets(&Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             heartbeats: 1,
             proposals: 1,
-            changes: 1,
+            membership_changes: 1,
             delays: 1,
             ..Budgets::default()
         });
         let mut after = World::default();
         match self.model.act(&self.world, action, &mut after) {
-            Effect::World(_) => {
+            Effect::Changed { .. } => {
                 self.actions.push(action);
                 self.world = after;
             }
@@ -176,7 +176,7 @@ impl Prelude<'_> {
     /// Delivers the matching messages among these nodes, and completes their writes, until none are
     /// left.
     fn deliver_among(&mut self, ids: &[u8], filter: fn(&Body) -> bool) -> Result<(), Finding> {
-        while let Some(action) = self.next(ids, filter) {
+        while let Some(action) = self.next_action(ids, filter) {
             self.act(action)?;
         }
         Ok(())
@@ -184,7 +184,7 @@ impl Prelude<'_> {
 
     /// The next delivery for [`deliver_among`](Self::deliver_among), or else the next write
     /// completion.
-    fn next(&self, ids: &[u8], filter: fn(&Body) -> bool) -> Option<Action> {
+    fn next_action(&self, ids: &[u8], filter: fn(&Body) -> bool) -> Option<Action> {
         let is_listed = |node: NodeId| node_index(node).is_some_and(|n| ids.contains(&(n + 1)));
         let table = &self.model.table;
         // A pending item is a message number, unless it has the `WRITE` flag.
@@ -198,7 +198,8 @@ impl Prelude<'_> {
         }
         let nodes = ids.iter().map(|id| id - 1);
         let nodes = nodes.filter(|node| *node < self.model.scope.nodes);
-        let mut writing = nodes.filter(|node| table.summary(self.world.state(*node)).writes > 0);
+        let mut writing =
+            nodes.filter(|node| table.summary(self.world.state(*node)).pending_write_count > 0);
         writing
             .next()
             .map(|node| Action::Persist { node, count: 1 })

@@ -1,7 +1,6 @@
 //! Replays a path on real cores to collect their trace events.
 
 use super::action::Action;
-use super::fingerprint::NO_NODE;
 use super::host::Host;
 use super::step::Input;
 use super::symmetry::{node_id, node_index};
@@ -18,15 +17,15 @@ impl Replay {
     /// Boots the nodes for the first time. Also returns their boot events, which describe the initial disks.
     pub fn new(table: &Table, nodes: u8) -> (Replay, Vec<Event>) {
         let mut events = Vec::new();
-        let first = |node| {
+        let boot = |node| {
             let host = Host::first_boot(node_id(node), &table.env).ok()?;
             let collect_trace = true;
-            // This input changes nothing. It only collects the trace events of the node's start.
-            let result = host.run(Input::Link(NO_NODE, true), &table.env, collect_trace);
+            // The events of the node's start are collected during its first step.
+            let result = host.run(Input::NoOp, &table.env, collect_trace);
             events.extend(result.events);
             Some(result.host)
         };
-        let hosts = (0..nodes).map_while(first).collect();
+        let hosts = (0..nodes).map_while(boot).collect();
         (Replay { hosts }, events)
     }
 

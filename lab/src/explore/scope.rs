@@ -67,15 +67,15 @@ pub struct Scope {
     /// The number of initial learners, which follow the voters. Remaining nodes start empty.
     pub learners: u8,
     /// Memberships that may be requested.
-    pub targets: &'static [Target],
+    pub target_memberships: &'static [Target],
     /// Highest term a node may campaign in; at most eight.
-    pub terms: u64,
+    pub max_term: u64,
     /// How often each event may happen.
     pub budgets: Budgets,
     /// The message delivery order.
     pub order: Order,
     /// The read paths to try. If empty, each node uses the leader or follower path for its role.
-    pub paths: &'static [ReadPath],
+    pub read_paths: &'static [ReadPath],
     /// Clocks that advance independently; without them, no time passes.
     pub clocks: Option<Clocks>,
     /// Fixed steps, such as electing a leader, that lead to the state in which the search starts.
@@ -114,11 +114,11 @@ impl Scope {
             nodes: 3,
             voters: 3,
             learners: 0,
-            targets: &[],
-            terms: 1,
+            target_memberships: &[],
+            max_term: 1,
             budgets: Budgets::default(),
             order: Order::Any,
-            paths: &[],
+            read_paths: &[],
             clocks: None,
             prelude: NO_PRELUDE,
             slow_disk: false,
@@ -182,7 +182,11 @@ impl Scope {
         Environment {
             rng_position: RngPosition::find(&config, Time(0)),
             members: self.members(),
-            targets: self.targets.iter().map(Target::members).collect(),
+            target_memberships: self
+                .target_memberships
+                .iter()
+                .map(Target::members)
+                .collect(),
             config,
             slow_disk: self.slow_disk,
             check_durability: self.check_durability,
@@ -219,7 +223,7 @@ impl Scope {
         let classes: Vec<u8> = (0..self.nodes).map(class).collect();
         // Symmetry does not hold with ordered delivery, because a leader sends in node ID order, or
         // with membership targets, because they name nodes.
-        if self.symmetric && self.order == Order::Any && self.targets.is_empty() {
+        if self.symmetric && self.order == Order::Any && self.target_memberships.is_empty() {
             Symmetries::preserving(&classes)
         } else {
             Symmetries::trivial(classes.len())

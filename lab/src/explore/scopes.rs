@@ -55,6 +55,10 @@ const PROMOTE_EITHER_LEARNER: &[Target] = &[
     },
 ];
 
+/// The positions of the two memberships in `PROMOTE_EITHER_LEARNER`.
+const PROMOTE_S5: u8 = 0;
+const PROMOTE_S6: u8 = 1;
+
 /// Selects all appends. Dropping them leaves only elections.
 fn appends(body: &Body) -> bool {
     matches!(body, Body::Append { .. })

@@ -40,8 +40,7 @@ pub struct Report {
     pub delays: Option<u8>,
     /// Coverage maxima, which show that the search was not vacuous.
     pub reached: Maxima,
-    /// Three counts, in this order: distinct node states, distinct messages and distinct node
-    /// steps.
+    /// The numbers of distinct node states, messages and node steps, in that order.
     pub parts: [usize; 3],
     /// The number of node permutations used for symmetry reduction.
     pub symmetries: usize,
@@ -111,7 +110,7 @@ struct Layer {
     /// The end offset of each world in `words`.
     ends: Vec<usize>,
     validator_states: Vec<u32>,
-    /// The number of the layer's first path.
+    /// The number of the layer's first path. The others follow consecutively.
     first: u32,
 }
 
@@ -177,7 +176,11 @@ impl Search {
     fn run(&mut self, start: &World, limit: usize, on_progress: &mut dyn FnMut(Progress) -> bool) {
         let validator_state = match self.initial_validator_state() {
             Ok(validator_state) => validator_state,
-            Err(finding) => return self.violation = Some((Vec::new(), finding)),
+            Err(finding) => {
+                // The violation is in the prelude, so the path to it is empty.
+                self.violation = Some((Vec::new(), finding));
+                return;
+            }
         };
         let mut layer = Layer::default();
         self.mark_visited(start, validator_state);
@@ -211,7 +214,9 @@ impl Search {
                     return;
                 }
             }
-            self.depth += u32::from(!next_layer.ends.is_empty());
+            if !next_layer.ends.is_empty() {
+                self.depth += 1;
+            }
             layer = next_layer;
         }
         self.complete = true;
@@ -253,7 +258,7 @@ impl Search {
                 Err(finding) => return self.record_violation(path_number, action, finding),
             };
             let stepped_node = match effect {
-                Effect::World(stepped_node) => stepped_node,
+                Effect::Changed { stepped_node } => stepped_node,
                 // The action has changed neither the cluster's state nor the trace validator's.
                 _ if next_validator_state == validator_state => continue,
                 // Only the validator's state has changed, which still makes this a new path.
@@ -284,7 +289,8 @@ impl Search {
         }
     }
 
-    /// Validates the last action's trace, if validation is enabled.
+    /// Passes the last action's trace events to the trace validator, and returns the validator's new
+    /// state. The state stays the same if validation is disabled, or if no node took a step.
     fn validate_step(&mut self, validator_state: u32) -> Result<u32, Finding> {
         match self.model.last_node_step {
             Some(step) if self.model.scope.validation != Validation::Nothing => {

@@ -48,34 +48,42 @@ impl Host {
     /// The in-memory log, including its compacted prefix.
     pub fn log(&self) -> Vec<Entry> {
         let view = self.raft.view();
-        let base = view.base().index.0 as usize;
-        let kept = view.tail(usize::MAX);
-        if base == 0 {
-            return kept;
+        let compacted_len = view.base().index.0 as usize;
+        let uncompacted = view.tail(usize::MAX);
+        if compacted_len == 0 {
+            return uncompacted;
         }
-        // Entries up to `base` are compacted, so take them from the core's current snapshot. If the
-        // write that installs that snapshot is still pending, the host has it among the staged ones.
+        // Take the compacted entries from the core's current snapshot. Usually that is the host's
+        // active snapshot. But while the write that installs it is pending, it is still among the
+        // received (staged) snapshots.
         let mut staged = self.snapshot_state.staged.iter();
-        let staged = staged.find(|(meta, _)| Some(meta) == view.snapshot());
-        let entries = staged.map_or(&self.snapshot_state.entries, |(_, entries)| entries);
-        let compacted = entries.get(..base).unwrap_or(entries);
-        [compacted, &kept].concat()
+        let snapshot_entries = match staged.find(|(meta, _)| Some(meta) == view.snapshot()) {
+            Some((_, staged_entries)) => staged_entries,
+            None => &self.snapshot_state.entries,
+        };
+        let compacted = snapshot_entries
+            .get(..compacted_len)
+            .unwrap_or(snapshot_entries);
+        [compacted, &uncompacted].concat()
     }
 
     /// The on-disk log, preceded by the active snapshot's entries.
     pub fn disk_log(&self) -> Cow<'_, [Entry]> {
-        let entries = &self.snapshot_state.entries;
-        let kept = &self.disk.entries;
-        if entries.is_empty() {
-            return Cow::Borrowed(kept);
+        let snapshot_entries = &self.snapshot_state.entries;
+        let log_entries = &self.disk.entries;
+        if snapshot_entries.is_empty() {
+            return Cow::Borrowed(log_entries);
         }
-        let first = kept.first().map_or(u64::MAX, |first| first.id.index.0);
-        let before = entries.iter().take_while(|entry| entry.id.index.0 < first);
-        Cow::Owned(before.chain(kept).cloned().collect())
+        // The snapshot and the log may overlap, so take from the snapshot only what precedes the log.
+        let log_start = log_entries.first().map(|first| first.id.index);
+        let compacted = snapshot_entries
+            .iter()
+            .take_while(|entry| log_start.is_none_or(|start| entry.id.index < start));
+        Cow::Owned(compacted.chain(log_entries).cloned().collect())
     }
 
-    /// Completes a pending snapshot transfer or request, after the core was drained. Returns false
-    /// if there is none.
+    /// Reports a sent snapshot as delivered, or else takes a snapshot that the core has requested.
+    /// Returns false if there is nothing to do.
     pub fn serve_snapshots(&mut self) -> bool {
         if let Some((to, lane)) = self.snapshot_state.sent.take() {
             self.raft.streamed(self.now, to, lane, Streamed::Delivered);
@@ -95,7 +103,7 @@ impl Host {
 
     /// Handles the core's request to send a snapshot. Returns the message that carries it. `lane`
     /// identifies the leader's replication session with the receiver.
-    pub fn stream(
+    pub fn send_snapshot(
         &mut self,
         to: NodeId,
         meta: &SnapshotMeta,
@@ -107,6 +115,8 @@ impl Host {
             return Err(Finding::new("SendsWhatItHas", detail));
         }
         self.snapshot_state.sent = Some((to, lane));
+        // The snapshot travels as an AppendEntries with all of its entries, marked by `SNAPSHOT_ROUND`.
+        // The receiving host reads only `lane` and `entries`, so the rest of the body is filler.
         Ok(Message {
             cluster: view.config().cluster,
             from: view.id(),
@@ -124,8 +134,8 @@ impl Host {
     }
 
     /// Stores a received snapshot without installing it, and reports it to the core. The message is an
-    /// AppendEntries that holds every entry in the snapshot, as built by [`stream`](Self::stream).
-    pub fn stage(&mut self, message: &Message) {
+    /// AppendEntries that holds every entry in the snapshot, as built by [`Self::send_snapshot`].
+    pub fn stage_snapshot(&mut self, message: &Message) {
         let Body::Append { lane, entries, .. } = &message.body else {
             return;
         };
@@ -141,21 +151,16 @@ impl Host {
             membership: membership.unwrap_or_default(),
             ..SnapshotMeta::default()
         };
-        if !self
-            .snapshot_state
-            .staged
-            .iter()
-            .any(|(other, _)| *other == meta)
-        {
-            self.snapshot_state
-                .staged
-                .push((meta.clone(), entries.to_vec()));
+        let staged = &mut self.snapshot_state.staged;
+        let is_duplicate = staged.iter().any(|(staged_meta, _)| *staged_meta == meta);
+        if !is_duplicate {
+            staged.push((meta.clone(), entries.to_vec()));
         }
         self.raft.staged(self.now, *lane, meta);
     }
 
     /// Loads a snapshot into the state machine. It must be the active snapshot.
-    pub fn load(&mut self, meta: &SnapshotMeta) -> Result<(), Finding> {
+    pub fn load_snapshot(&mut self, meta: &SnapshotMeta) -> Result<(), Finding> {
         let is_active = self.disk.snapshot.as_ref() == Some(meta);
         if !is_active || meta.last.index <= self.applied {
             let detail = format!(
@@ -174,10 +179,14 @@ impl Host {
     /// only with a `HostFault`.
     pub fn activate_staged(&mut self, meta: &SnapshotMeta) -> bool {
         let staged = &mut self.snapshot_state.staged;
-        let position = staged.iter().position(|(other, _)| other == meta);
-        if let Some(position) = position {
-            self.snapshot_state.entries = staged.remove(position).1;
-        }
-        position.is_some()
+        let Some(position) = staged
+            .iter()
+            .position(|(staged_meta, _)| staged_meta == meta)
+        else {
+            return false;
+        };
+        let (_, entries) = staged.remove(position);
+        self.snapshot_state.entries = entries;
+        true
     }
 }

@@ -1,6 +1,6 @@
 //! One step of one node: feeds it an input, and handles all resulting outputs.
 
-use super::fingerprint::NO_NODE;
+use super::fingerprint::{NO_NODE, feed_no_op};
 use super::host::{Environment, Finding, Host, HostFault};
 use super::{durability, node_checks, snapshots};
 use raftwerk_core::trace::{Event, Timer};
@@ -47,7 +47,9 @@ pub(crate) enum Input<'a> {
     /// The disk fails permanently; this many pending writes survive.
     FailDisk(usize),
     /// The host reports that a connection broke or was restored.
-    Link(NodeId, bool),
+    Link { peer: NodeId, is_up: bool },
+    /// Changes nothing, but makes the host handle any outputs that the core already has.
+    NoOp,
 }
 
 /// The result of a step.
@@ -59,7 +61,7 @@ pub(crate) struct StepResult {
     pub outputs: Vec<Output>,
     /// The trace events, if requested.
     pub events: Vec<Event>,
-    /// Whether the node rejected the input.
+    /// Whether the input was a request, such as a proposal, and the node rejected it.
     pub is_rejected: bool,
     /// The violation, if there is one.
     pub finding: Option<Finding>,
@@ -102,7 +104,9 @@ impl StepResult {
         let host = &mut self.host;
         let now = host.now;
         match input {
-            Input::Deliver(message) if snapshots::is_snapshot(message) => host.stage(message),
+            Input::Deliver(message) if snapshots::is_snapshot(message) => {
+                host.stage_snapshot(message)
+            }
             Input::Deliver(message) => {
                 node_checks::record_blocked_candidate(host, &message.body);
                 host.raft.receive(now, message.clone());
@@ -110,19 +114,20 @@ impl StepResult {
             Input::Persist(count) => self.persist(count, env),
             Input::Timeout => host.raft.fire(now, Timer::Election),
             Input::Heartbeat => host.raft.fire(now, Timer::Heartbeat),
-            Input::CheckQuorumTimeout => self.wait(env.config.timing.election_max),
-            Input::TransferTimeout => self.wait(env.config.timing.transfer_limit),
+            Input::CheckQuorumTimeout => self.advance_clock_past(env.config.timing.election_max),
+            Input::TransferTimeout => self.advance_clock_past(env.config.timing.transfer_limit),
             Input::Hint => {
+                // A node that knows no leader gets a hint about a nonexistent node.
                 let leader = host.raft.view().leader().unwrap_or(NO_NODE);
                 host.raft.peer_stopped(now, leader);
             }
             Input::EarlyPreVote => {
-                let due = host.raft.deadline();
-                let election = host.raft.view().election();
+                let next_deadline = host.raft.deadline();
+                let election_timer = host.raft.view().election();
                 // A deadline before the election timeout can only be that of an early pre-vote.
-                if election.is_some_and(|election| due < election.due) {
-                    host.now = due;
-                    host.raft.expire(due);
+                if election_timer.is_some_and(|timer| next_deadline < timer.due) {
+                    host.now = next_deadline;
+                    host.raft.expire(next_deadline);
                 }
             }
             Input::Tick => self.tick(env),
@@ -139,18 +144,20 @@ impl StepResult {
                 let accepted = host.raft.read(now, ticket, path).is_ok();
                 self.track_request(ticket, accepted);
             }
-            Input::Reboot(kept) => {
-                host.reboot(kept, env)?;
+            Input::Reboot(surviving_writes) => {
+                host.reboot(surviving_writes, env)?;
+                // The restarted core is a new instance, whose tracing must be set again.
                 host.raft.listen(collect_trace);
             }
-            Input::Corrupt(kept) => {
-                host.corrupt_log(kept);
+            Input::Corrupt(readable_entries) => {
+                host.corrupt_log(readable_entries);
                 let surviving_writes = 0;
                 host.reboot(surviving_writes, env)?;
                 host.raft.listen(collect_trace);
             }
-            Input::FailDisk(kept) => self.fail(kept),
-            Input::Link(peer, up) => host.raft.link(now, peer, up),
+            Input::FailDisk(surviving_writes) => self.fail_disk(surviving_writes),
+            Input::Link { peer, is_up } => host.raft.link(now, peer, is_up),
+            Input::NoOp => feed_no_op(&mut host.raft, now),
         }
         Ok(())
     }
@@ -158,7 +165,7 @@ impl StepResult {
     /// Completes the oldest `count` writes, and reports them to the core.
     fn persist(&mut self, count: usize, env: &Environment) {
         let host = &mut self.host;
-        let (last_write, _) = &host.writes[count - 1];
+        let (last_write, _) = &host.pending_writes[count - 1];
         let seq = last_write.seq;
         host.complete_writes(count);
         // A host with this fault has already reported the writes, when they were submitted.
@@ -167,36 +174,38 @@ impl StepResult {
         }
     }
 
-    /// Fails the disk after `kept` more writes.
-    fn fail(&mut self, kept: usize) {
+    /// Completes the oldest `surviving_writes` pending writes, and then fails the disk permanently.
+    fn fail_disk(&mut self, surviving_writes: usize) {
         let host = &mut self.host;
-        // Report the first write that is lost, or the last write if all of them survive.
-        let (failed_write, _) = &host.writes[kept.min(host.writes.len() - 1)];
+        // The error names the first write that is lost, or the last write if all of them survive.
+        let (failed_write, _) =
+            &host.pending_writes[surviving_writes.min(host.pending_writes.len() - 1)];
         let seq = failed_write.seq;
-        host.complete_writes(kept);
-        host.writes.clear();
-        host.failed = true;
+        host.complete_writes(surviving_writes);
+        host.pending_writes.clear();
+        host.has_disk_failed = true;
         host.raft.persist_failed(host.now, seq);
     }
 
-    /// Advances the clock to just past `span`, and expires the core's timers.
-    fn wait(&mut self, span: Span) {
+    /// Advances the clock by slightly more than `span`, and fires the timers that are then due.
+    fn advance_clock_past(&mut self, span: Span) {
         let host = &mut self.host;
         host.now = host.now + span + Span::millis(1);
         host.raft.expire(host.now);
     }
 
+    /// Advances the clock by one step, and tells the core the new time.
     fn tick(&mut self, env: &Environment) {
         let host = &mut self.host;
         host.ticks += 1;
         host.now = host.now + env.clocks.map_or(Span(0), |clocks| clocks.step);
-        // A no-op input, which tells the core the new time.
-        host.raft.link(host.now, NO_NODE, true);
+        feed_no_op(&mut host.raft, host.now);
     }
 
     /// A client proposes; during a transfer the proposal must be rejected (thesis 3.10).
     fn propose(&mut self, ticket: Ticket) -> Result<(), Finding> {
         let host = &mut self.host;
+        // The command is the request's ID (ticket), so that the checks can match entries to requests.
         let command = Payload::from([ticket.0 as u8].as_slice());
         let transferring = host.raft.view().transfer().is_some();
         let accepted = host.raft.propose(host.now, ticket, command).is_ok();
@@ -208,18 +217,21 @@ impl StepResult {
         Ok(())
     }
 
-    /// Tracks an accepted request until the core reports its outcome.
+    /// Records whether the core has accepted a request. An accepted request stays pending until the
+    /// core reports its outcome.
     fn track_request(&mut self, ticket: Ticket, accepted: bool) {
         self.is_rejected = !accepted;
-        self.host.open.extend(accepted.then_some(ticket));
+        if accepted {
+            self.host.pending_requests.push(ticket);
+        }
     }
 
     /// Handles the core's outputs and performs the host's own tasks, such as applying entries, until
     /// neither is left. Then checks the node's invariants.
     ///
-    /// The core remembers its last input in order to explain trace events, and that input is part of
-    /// its hash. So every step ends with the same no-op input, a link report for a nonexistent node.
-    /// Without it, two equal states that were reached by different inputs would count as different.
+    /// The core's hash includes its last input, which it keeps to explain trace events. So every step
+    /// ends with the same no-op input. Otherwise two equal states that were reached by different inputs
+    /// would count as different.
     fn drain(&mut self, env: &Environment) -> Result<(), Finding> {
         let mut last_input_was_noop = false;
         loop {
@@ -233,7 +245,7 @@ impl StepResult {
                 // The task has reported its result to the core, which may cause more outputs.
                 last_input_was_noop = false;
             } else if had_output || !last_input_was_noop {
-                self.host.raft.link(self.host.now, NO_NODE, true);
+                feed_no_op(&mut self.host.raft, self.host.now);
                 last_input_was_noop = true;
             } else {
                 // The no-op input came last, and has caused no further work.
@@ -258,12 +270,12 @@ impl StepResult {
     /// Performs one of the core's outputs as a host would, and checks that it is allowed.
     fn handle_output(&mut self, output: Output, env: &Environment) -> Result<(), Finding> {
         let host = &mut self.host;
-        if host.failed && matches!(output, Output::Write(_) | Output::Send(_)) {
+        if host.has_disk_failed && matches!(output, Output::Write(_) | Output::Send(_)) {
             let detail = format!("the disk failed, and yet: {output:?}");
             return Err(Finding::new("SilentAfterFailure", detail));
         }
         match output {
-            Output::Write(write) => host.writes.push_back((write, host.now)),
+            Output::Write(write) => host.pending_writes.push_back((write, host.now)),
             Output::Send(message) => {
                 if env.check_durability {
                     durability::check_send(host, &message)?;
@@ -279,18 +291,18 @@ impl StepResult {
             }
             Output::TakeSnapshot { .. } => host.snapshot_state.requested = true,
             Output::Stream { to, meta, lane } => {
-                let message = host.stream(to, &meta, lane)?;
+                let message = host.send_snapshot(to, &meta, lane)?;
                 self.sends.push(message);
             }
-            Output::Install { meta } => host.load(&meta)?,
-            Output::Discard { meta } => host
-                .snapshot_state
-                .staged
-                .retain(|(other, _)| *other != *meta),
+            Output::Install { meta } => host.load_snapshot(&meta)?,
+            Output::Discard { meta } => {
+                let staged = &mut host.snapshot_state.staged;
+                staged.retain(|(staged_meta, _)| *staged_meta != *meta);
+            }
             // The node has recovered from log corruption, so remove the record of it from the disk.
             Output::Trusted => host.disk.condition = Condition::Clean,
             // A node fences itself by stopping permanently. Only a failed disk justifies that.
-            Output::Fenced(Fence::Storage) if host.failed => {}
+            Output::Fenced(Fence::Storage) if host.has_disk_failed => {}
             Output::Fenced(reason) => {
                 let detail = format!("{} fenced itself: {reason:?}", host.raft.view().id());
                 return Err(Finding::new("NobodyFenced", detail));
@@ -301,7 +313,7 @@ impl StepResult {
                 | Output::ReadAt { ticket, .. }
                 | Output::ReadFailed { ticket, .. } = &output
                 {
-                    host.open.retain(|open| open != ticket);
+                    host.pending_requests.retain(|pending| pending != ticket);
                 }
                 self.outputs.push(output);
             }

@@ -29,8 +29,7 @@ pub(crate) struct NodeSummary {
     pub disk: Box<[EntrySummary]>,
     /// The active membership.
     pub members: Members,
-    /// The number of pending writes.
-    pub writes: usize,
+    pub pending_write_count: usize,
     /// Whether the node has detected log corruption and has not yet recovered.
     pub suspect: bool,
     /// Whether the node holds a valid lease by its own clock.
@@ -54,7 +53,7 @@ impl NodeSummary {
             members: view
                 .membership()
                 .map_or_else(Members::default, |membership| membership.members.clone()),
-            writes: host.writes.len(),
+            pending_write_count: host.pending_writes.len(),
             suspect: view.suspect().is_some(),
             has_lease: view.lease().is_some_and(|end| end > host.now),
             ticks: host.ticks,
@@ -69,6 +68,7 @@ fn summarize_log(entries: &[Entry]) -> Box<[EntrySummary]> {
         EntrySummary {
             term: entry.id.term,
             digest,
+            // The model checker's commands have one byte: the ID of the request that proposed them.
             command: match &entry.body {
                 EntryBody::Command(bytes) => bytes.first().copied(),
                 _ => None,

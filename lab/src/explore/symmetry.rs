@@ -44,13 +44,16 @@ impl Symmetries {
     /// Precomputes the composition table.
     fn of(perms: Vec<Vec<u8>>) -> Symmetries {
         let find = |perm: &Vec<u8>| perms.iter().position(|known| known == perm);
-        let compose = |b: &Vec<u8>, a: &Vec<u8>| {
-            let composed = a.iter().map(|middle| b[usize::from(*middle)]).collect();
+        let compose = |second: &Vec<u8>, first: &Vec<u8>| {
+            let composed = first
+                .iter()
+                .map(|middle| second[usize::from(*middle)])
+                .collect();
             find(&composed).expect("closed under composition")
         };
         let composition = perms
             .iter()
-            .map(|b| perms.iter().map(|a| compose(b, a)).collect())
+            .map(|second| perms.iter().map(|first| compose(second, first)).collect())
             .collect();
         Symmetries { perms, composition }
     }
@@ -60,9 +63,9 @@ impl Symmetries {
         self.perms.len()
     }
 
-    /// The permutation that applies `a` and then `b`.
-    pub fn compose(&self, b: usize, a: usize) -> usize {
-        self.composition[b][a]
+    /// The permutation that applies `first` and then `second`.
+    pub fn compose(&self, second: usize, first: usize) -> usize {
+        self.composition[second][first]
     }
 
     /// A node's index under a permutation.
@@ -133,6 +136,8 @@ mod tests {
 
     #[test]
     fn symmetry_groups_are_closed_and_have_the_expected_size() {
+        // `classes` gives each node a class, such as voter or learner, and nodes are swapped only
+        // within a class. For example, four voters and two learners have 4! * 2! = 48 permutations.
         for (classes, size) in [
             (vec![0; 3], 6),
             (vec![0, 0, 0, 0], 24),

@@ -187,7 +187,8 @@ impl Table {
             has_no_effect: true,
             finding: result.finding.map(Box::new),
         };
-        // A violation or a rejected input leaves the node in its old state.
+        // A violation or a rejected request leaves the node in its old state. A violation still counts
+        // as an effect, so that the message that causes it is not pruned as useless.
         if step.finding.is_some() || result.is_rejected {
             step.has_no_effect = result.is_rejected;
             return step;
@@ -264,7 +265,10 @@ impl Table {
                 target,
                 ticket: number,
                 ..
-            } => Input::Change(ticket(number), &self.env.targets[usize::from(target)]),
+            } => Input::Change(
+                ticket(number),
+                &self.env.target_memberships[usize::from(target)],
+            ),
             Action::Transfer {
                 to, ticket: number, ..
             } => Input::Transfer(ticket(number), node_id(to)),
@@ -278,8 +282,14 @@ impl Table {
             Action::Reboot { kept, .. } => Input::Reboot(usize::from(kept)),
             Action::Corrupt { kept, .. } => Input::Corrupt(usize::from(kept)),
             Action::FailDisk { kept, .. } => Input::FailDisk(usize::from(kept)),
-            Action::LinkDown { peer, .. } => Input::Link(node_id(peer), false),
-            Action::LinkUp { peer, .. } => Input::Link(node_id(peer), true),
+            Action::LinkDown { peer, .. } => Input::Link {
+                peer: node_id(peer),
+                is_up: false,
+            },
+            Action::LinkUp { peer, .. } => Input::Link {
+                peer: node_id(peer),
+                is_up: true,
+            },
             Action::Duplicate(_)
             | Action::Delay(_)
             | Action::StallWrites(_)
@@ -309,9 +319,9 @@ impl Table {
                 to: permute(to),
                 ticket,
             },
-            // Membership targets need no permuting, because scopes with targets use no symmetry
-            // reduction.
-            _ => action.at(permute(action.node().unwrap_or_default())),
+            // The remaining actions name only the node that performs them. (A membership change also
+            // names its new members, but scopes with such changes use no symmetry reduction.)
+            _ => action.with_node(permute(action.node().unwrap_or_default())),
         }
     }
 

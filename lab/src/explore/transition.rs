@@ -26,7 +26,7 @@ pub(crate) struct Model {
     pub table: Table,
     pub committed_logs: CommittedLogs,
     /// True once the prelude is over. From then on, messages that match `Scope::drop_if` are dropped.
-    pub searching: bool,
+    pub is_prelude_over: bool,
     /// The node step taken in the last action; `None` if no node moved.
     pub last_node_step: Option<u32>,
 }
@@ -36,8 +36,9 @@ pub(crate) struct Model {
 pub(crate) enum Effect {
     /// The node rejected the input, or nothing changed.
     Nothing,
-    /// A new state was written to the output argument. Holds the node that took a step, if any.
-    World(Option<u8>),
+    /// The new cluster state was written to the output argument. `stepped_node` is `None` if the
+    /// action only delayed a message or write.
+    Changed { stepped_node: Option<u8> },
     /// A violation.
     Finding(Finding),
 }
@@ -45,13 +46,13 @@ pub(crate) enum Effect {
 impl Model {
     /// Starts with an empty table.
     pub fn new(scope: &Scope) -> Model {
-        assert!(scope.terms <= MAX_TERMS, "at most {MAX_TERMS} terms");
+        assert!(scope.max_term <= MAX_TERMS, "at most {MAX_TERMS} terms");
         let symmetries = scope.symmetries();
         Model {
             committed_logs: CommittedLogs::new(symmetries.len()),
             table: Table::new(scope.env(), symmetries),
             scope: scope.clone(),
-            searching: false,
+            is_prelude_over: false,
             last_node_step: None,
         }
     }
@@ -75,14 +76,14 @@ impl Model {
             Action::Delay(message) => {
                 let every_copy = false;
                 after.delay(message, every_copy);
-                return Effect::World(None);
+                return Effect::Changed { stepped_node: None };
             }
             Action::StallWrites(node) => {
                 // All pending writes of a node have the same token in the queue.
                 let write_token = WRITE | u32::from(node);
                 let every_copy = true;
                 after.delay(write_token, every_copy);
-                return Effect::World(None);
+                return Effect::Changed { stepped_node: None };
             }
             Action::Deliver(message) => {
                 after.remove_any(message);
@@ -125,19 +126,19 @@ impl Model {
             Action::Duplicate(_) => Some(Budget::Duplicates),
             Action::Delay(_) | Action::StallWrites(_) => Some(Budget::Delays),
             Action::Forge { .. } => Some(Budget::Forgeries),
-            Action::Timeout(_) => Some(Budget::Timeouts),
+            Action::Timeout(_) => Some(Budget::ElectionTimeouts),
             Action::Heartbeat(_) => Some(Budget::Heartbeats),
             Action::CheckQuorumTimeout(_) => Some(Budget::CheckQuorumTimeouts),
             Action::TransferTimeout(_) => Some(Budget::TransferTimeouts),
-            Action::Hint(_) | Action::EarlyPreVote(_) => Some(Budget::Hints),
+            Action::Hint(_) | Action::EarlyPreVote(_) => Some(Budget::FailoverHints),
             Action::Propose { .. } => Some(Budget::Proposals),
-            Action::Change { .. } => Some(Budget::Changes),
+            Action::Change { .. } => Some(Budget::MembershipChanges),
             Action::Transfer { .. } => Some(Budget::Transfers),
             Action::Read { .. } => Some(Budget::Reads),
             Action::Reboot { .. } => Some(Budget::Reboots),
             Action::Corrupt { .. } => Some(Budget::Corruptions),
-            Action::FailDisk { .. } => Some(Budget::Failures),
-            Action::LinkDown { .. } | Action::LinkUp { .. } => Some(Budget::Links),
+            Action::FailDisk { .. } => Some(Budget::DiskFailures),
+            Action::LinkDown { .. } | Action::LinkUp { .. } => Some(Budget::LinkReports),
         };
         let Some(budget) = budget else {
             return;
@@ -157,17 +158,18 @@ impl Model {
     /// Runs one step at `node`, adds its messages and writes to the world, and checks its effects.
     fn step_node(&mut self, node: u8, action: Action, world: &mut World) -> Effect {
         let state = world.state(node);
-        let writes_before = self.table.summary(state).writes;
+        let writes_before = self.table.summary(state).pending_write_count;
         let step_number = self.table.find_or_run_step(state, action);
         self.last_node_step = Some(step_number);
         let step = self.table.step(step_number);
         if let Some(finding) = &step.finding {
             return Effect::Finding(finding.as_ref().clone());
         }
-        // With ordered delivery, even a delivery that changes nothing must consume its message.
-        if step.has_no_effect
-            && (self.scope.order == Order::Any || !matches!(action, Action::Deliver(_)))
-        {
+        // A step without effect is skipped. The exception is an ordered delivery, which must still
+        // remove its message from the head of the queue.
+        let is_ordered_delivery =
+            self.scope.order == Order::Fifo && matches!(action, Action::Deliver(_));
+        if step.has_no_effect && !is_ordered_delivery {
             return Effect::Nothing;
         }
         // Remember how much was committed when the read began. Its read index must cover that.
@@ -179,11 +181,11 @@ impl Model {
         }
         world.set_state(node, step.next);
         let first_new_message = world.pending().len();
-        // Send the step's messages, except those that the scope drops to stay small.
+        // Send the step's messages. To stay small, a scope may drop some kinds, except in its prelude.
         for message in &step.sends {
-            if !self.searching
-                || !(self.scope.drop_if)(&self.table.message_record(*message).message.body)
-            {
+            let body = &self.table.message_record(*message).message.body;
+            let is_dropped = self.is_prelude_over && (self.scope.drop_if)(body);
+            if !is_dropped {
                 world.push(*message);
             }
         }
@@ -208,7 +210,9 @@ impl Model {
             }
             world.sort_pending();
         }
-        Effect::World(Some(node))
+        Effect::Changed {
+            stepped_node: Some(node),
+        }
     }
 
     /// Updates the queue after a step of `node`, so that it has one token per pending disk write.
@@ -234,7 +238,7 @@ impl Model {
         // Queue one token for each write that this step has submitted. A node's writes complete in
         // order, so if an earlier write is delayed, the new ones are delayed too.
         let is_stalled = world.delayed_items().any(|item| item == token);
-        for _ in token_count..self.table.summary(world.state(node)).writes {
+        for _ in token_count..self.table.summary(world.state(node)).pending_write_count {
             world.push(if is_stalled { token | DELAYED } else { token });
         }
         world.sort_delayed();
@@ -243,18 +247,18 @@ impl Model {
     /// Removes the replies in flight that their receivers will always ignore, after a step of `node`.
     /// The messages that this step has sent start at index `first_new_message` of the queue.
     fn prune_replies(&mut self, world: &mut World, node: u8, first_new_message: usize) {
-        // Copy the node states, because `retain_pending` borrows the world.
-        let mut states = [0; 8];
+        // Copy the node states to the stack, because `retain_pending` borrows the world.
+        const MAX_NODES: usize = 8;
+        let mut states = [0; MAX_NODES];
         states[..world.states().len()].copy_from_slice(world.states());
         let table = &mut self.table;
         let mut position = 0;
         world.retain_pending(|message| {
+            let is_new = position >= first_new_message;
             position += 1;
             let reply = &table.message_record(message).message;
             // Only new replies, and replies to the node that has just changed, can have become obsolete.
-            let Some(to) =
-                node_index(reply.to).filter(|to| *to == node || position > first_new_message)
-            else {
+            let Some(to) = node_index(reply.to).filter(|to| *to == node || is_new) else {
                 return true;
             };
             let state = states[usize::from(to)];

@@ -38,7 +38,8 @@ pub struct Coverage {
 /// A path and the violation at its end.
 pub(crate) type FailingPath = (Vec<Action>, Finding);
 
-/// Replays one walk on fresh nodes, and validates their trace.
+/// Replays actions on fresh nodes, and checks their trace events against the reference machine, a
+/// separate implementation of the Raft paper's rules.
 struct WalkValidator {
     replay: Replay,
     machine: Machine,
@@ -56,12 +57,12 @@ impl WalkValidator {
         let mut walker = WalkValidator { replay, machine };
         validator::validate(&mut walker.machine, &boot_events)?;
         for action in prelude {
-            walker.follow(model, *action)?;
+            walker.replay_and_validate(model, *action)?;
         }
         Ok(walker)
     }
 
-    fn follow(&mut self, model: &Model, action: Action) -> Result<(), Finding> {
+    fn replay_and_validate(&mut self, model: &Model, action: Action) -> Result<(), Finding> {
         let events = self.replay.act(&model.table, action);
         validator::validate(&mut self.machine, &events)
     }
@@ -77,21 +78,21 @@ pub(crate) fn walk(
     model: &mut Model,
     start: &World,
     prelude: &[Action],
-    validated: &mut Coverage,
+    totals: &mut Coverage,
 ) -> Option<FailingPath> {
-    (0..model.scope.walks)
-        .find_map(|number| walk_once(model, start, prelude, number, validated).err())
+    (0..model.scope.walks).find_map(|seed| walk_once(model, start, prelude, seed, totals).err())
 }
 
-/// Runs the walk with seed `number`.
+/// Takes random actions from `start`, and checks each step.
 fn walk_once(
     model: &mut Model,
     start: &World,
     prelude: &[Action],
-    number: u64,
-    validated: &mut Coverage,
+    seed: u64,
+    totals: &mut Coverage,
 ) -> Result<(), FailingPath> {
-    let mut rng = Stream::new(number, Purpose::Walk, 0);
+    let stream_owner = 0;
+    let mut rng = Stream::new(seed, Purpose::Walk, stream_owner);
     let mut path = Vec::new();
     let mut walker = WalkValidator::new(model, prelude).map_err(|finding| (Vec::new(), finding))?;
     let mut world = start.clone();
@@ -103,24 +104,27 @@ fn walk_once(
         let action = actions.swap_remove(rng.below(actions.len() as u64) as usize);
         let stepped_node = match model.act(&world, action, &mut after) {
             Effect::Nothing => continue,
-            Effect::World(stepped_node) => stepped_node,
+            Effect::Changed { stepped_node } => stepped_node,
             Effect::Finding(finding) => {
                 path.push(action);
                 return Err((path, finding));
             }
         };
         path.push(action);
-        let checked = stepped_node.map_or(Ok(()), |node| {
-            cluster_checks::check(&after, &model.table, &model.committed_logs, node)
-        });
-        let validated_step = checked.and_then(|()| walker.follow(model, action));
-        validated_step.map_err(|finding| (path.clone(), finding))?;
+        // The invariants across nodes can only have changed if a node took a step.
+        let invariants = match stepped_node {
+            Some(node) => cluster_checks::check(&after, &model.table, &model.committed_logs, node),
+            None => Ok(()),
+        };
+        if let Err(finding) = invariants.and_then(|()| walker.replay_and_validate(model, action)) {
+            return Err((path, finding));
+        }
         std::mem::swap(&mut world, &mut after);
         model.enabled_actions(&world, &mut actions);
     }
-    validated.walks += 1;
-    validated.steps += path.len() as u64;
-    validated.events += walker.machine.accepted() as u64;
+    totals.walks += 1;
+    totals.steps += path.len() as u64;
+    totals.events += walker.machine.accepted() as u64;
     Ok(())
 }
 
@@ -129,21 +133,22 @@ pub(crate) fn rejection_reason(
     model: &Model,
     prelude: &[Action],
     path: &[Action],
-    validated: &mut Coverage,
+    totals: &mut Coverage,
 ) -> Option<String> {
-    let mut accepted = 0;
-    let mut follow = || {
+    // Counts the trace events of all steps before the first rejected one, for `totals`.
+    let mut accepted_events = 0;
+    let mut replay_path = || {
         let mut walker = WalkValidator::new(model, prelude)?;
         for action in path {
-            accepted = walker.machine.accepted();
-            walker.follow(model, *action)?;
+            accepted_events = walker.machine.accepted();
+            walker.replay_and_validate(model, *action)?;
         }
-        accepted = walker.machine.accepted();
+        accepted_events = walker.machine.accepted();
         Ok(())
     };
-    let result: Result<(), Finding> = follow();
-    validated.walks += 1;
-    validated.steps += path.len() as u64;
-    validated.events += accepted as u64;
+    let result: Result<(), Finding> = replay_path();
+    totals.walks += 1;
+    totals.steps += path.len() as u64;
+    totals.events += accepted_events as u64;
     result.err().map(|finding| finding.detail)
 }

@@ -6,7 +6,7 @@
 //! | leaders       | the leaders of terms 1 to 8, four bits each, zero for none                          |
 //! | committed log | the committed log's number (see `committed_log`)                                    |
 //! | reads         | for reads 0 to 3: the committed length at their start plus one; zero if not pending |
-//! | ended         | one bit for each completed request                                                  |
+//! | completed     | one bit for each completed request                                                  |
 //! | lost          | one bit for each proposal that was reported as lost                                 |
 //! | budgets (two) | the remaining budgets, four bits each                                               |
 //! | the rest      | in-flight messages, sorted; with ordered delivery, a queue of messages and          |
@@ -16,7 +16,7 @@
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Budgets {
     /// Election timers that fire.
-    pub timeouts: u8,
+    pub election_timeouts: u8,
     /// Heartbeat timers that fire.
     pub heartbeats: u8,
     /// Check-quorum timeouts.
@@ -24,11 +24,11 @@ pub struct Budgets {
     /// Leadership transfer timeouts.
     pub transfer_timeouts: u8,
     /// Failover hints and early pre-votes, together.
-    pub hints: u8,
+    pub failover_hints: u8,
     /// Proposals; at most eight.
     pub proposals: u8,
     /// Membership changes; at most four.
-    pub changes: u8,
+    pub membership_changes: u8,
     /// Leadership transfers; at most four.
     pub transfers: u8,
     /// Reads; at most four.
@@ -38,12 +38,12 @@ pub struct Budgets {
     /// Restarts with a corrupt log.
     pub corruptions: u8,
     /// Permanent disk failures.
-    pub failures: u8,
+    pub disk_failures: u8,
     /// Messages that arrive twice.
     pub duplicates: u8,
     /// Reports that a connection broke or was restored.
-    pub links: u8,
-    /// With ordered messages: how many may be out of order.
+    pub link_reports: u8,
+    /// With `Order::Fifo`: how often a message, write or other event may break the queue's order.
     pub delays: u8,
     /// Votes that a broken network forges.
     pub forgeries: u8,
@@ -52,22 +52,22 @@ pub struct Budgets {
 /// One of the budgets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Budget {
-    Timeouts,
+    ElectionTimeouts,
     Heartbeats,
     CheckQuorumTimeouts,
     TransferTimeouts,
     Proposals,
-    Changes,
+    MembershipChanges,
     Transfers,
     Reads,
     Reboots,
-    Failures,
+    DiskFailures,
     Duplicates,
-    Links,
+    LinkReports,
     Delays,
     Forgeries,
     Corruptions,
-    Hints,
+    FailoverHints,
 }
 
 /// The maximum number of terms in a world.
@@ -100,9 +100,9 @@ pub(crate) struct World {
 // Word offsets, counted from the end of the node states.
 const LEADERS: usize = 0;
 const COMMITTED_LOG: usize = 1;
-const READS: usize = 2;
-const ENDED: usize = 3;
-const LOST: usize = 4;
+const PENDING_READS: usize = 2;
+const COMPLETED_REQUESTS: usize = 3;
+const LOST_PROPOSALS: usize = 4;
 const BUDGETS: usize = 5;
 /// The number of fixed words, after which the pending items start.
 const FIXED_WORDS: usize = 7;
@@ -130,9 +130,9 @@ impl World {
         &self.words
     }
 
-    /// The parts that do not depend on node IDs: reads, ended tickets, budgets.
+    /// The parts that do not depend on node IDs: pending reads, completed and lost requests, budgets.
     pub fn id_independent(&self) -> &[u32] {
-        &self.words[self.nodes + READS..self.nodes + FIXED_WORDS]
+        &self.words[self.nodes + PENDING_READS..self.nodes + FIXED_WORDS]
     }
 
     /// The state number of each node.
@@ -185,7 +185,7 @@ impl World {
     pub fn read_start_len(&self, ticket: u8) -> Option<usize> {
         let shift = 8 * u32::from(ticket - FIRST_READ);
         // Each read has one byte, which holds the length plus one, or zero if it is not pending.
-        let committed_len = self.words[self.nodes + READS] >> shift & 255;
+        let committed_len = self.words[self.nodes + PENDING_READS] >> shift & 255;
         committed_len
             .checked_sub(1)
             .map(|committed_len| committed_len as usize)
@@ -195,13 +195,13 @@ impl World {
     pub fn set_read(&mut self, ticket: u8, committed_len: Option<usize>) {
         let shift = 8 * u32::from(ticket - FIRST_READ);
         let committed_len = committed_len.map_or(0, |committed_len| committed_len as u32 + 1);
-        let word = &mut self.words[self.nodes + READS];
+        let word = &mut self.words[self.nodes + PENDING_READS];
         *word = *word & !(255 << shift) | committed_len << shift;
     }
 
     /// Marks a request as completed. Returns false if it already was.
     pub fn complete_request(&mut self, ticket: u8) -> bool {
-        let word = &mut self.words[self.nodes + ENDED];
+        let word = &mut self.words[self.nodes + COMPLETED_REQUESTS];
         let before = *word;
         *word |= 1 << ticket;
         *word != before
@@ -209,17 +209,17 @@ impl World {
 
     /// One bit for each completed request.
     pub fn completed_requests(&self) -> u32 {
-        self.words[self.nodes + ENDED]
+        self.words[self.nodes + COMPLETED_REQUESTS]
     }
 
     /// One bit for each proposal that was reported as certainly lost.
-    pub fn lost(&self) -> u32 {
-        self.words[self.nodes + LOST]
+    pub fn lost_proposals(&self) -> u32 {
+        self.words[self.nodes + LOST_PROPOSALS]
     }
 
     /// Records that a proposal was reported as lost.
     pub fn set_lost(&mut self, ticket: u8) {
-        self.words[self.nodes + LOST] |= 1 << ticket;
+        self.words[self.nodes + LOST_PROPOSALS] |= 1 << ticket;
     }
 
     /// The remaining amount of a budget.
@@ -242,25 +242,25 @@ impl World {
             budgets.proposals <= 8,
             "at most eight proposals have request IDs"
         );
-        let counts = [budgets.changes, budgets.transfers, budgets.reads];
+        let counts = [budgets.membership_changes, budgets.transfers, budgets.reads];
         assert!(
             counts.iter().all(|count| *count <= 4),
             "at most four requests of each other kind have request IDs"
         );
         let list = [
-            (Budget::Timeouts, budgets.timeouts),
+            (Budget::ElectionTimeouts, budgets.election_timeouts),
             (Budget::Heartbeats, budgets.heartbeats),
             (Budget::CheckQuorumTimeouts, budgets.check_quorum_timeouts),
             (Budget::TransferTimeouts, budgets.transfer_timeouts),
-            (Budget::Hints, budgets.hints),
+            (Budget::FailoverHints, budgets.failover_hints),
             (Budget::Proposals, budgets.proposals),
-            (Budget::Changes, budgets.changes),
+            (Budget::MembershipChanges, budgets.membership_changes),
             (Budget::Transfers, budgets.transfers),
             (Budget::Reads, budgets.reads),
             (Budget::Reboots, budgets.reboots),
-            (Budget::Failures, budgets.failures),
+            (Budget::DiskFailures, budgets.disk_failures),
             (Budget::Duplicates, budgets.duplicates),
-            (Budget::Links, budgets.links),
+            (Budget::LinkReports, budgets.link_reports),
             (Budget::Delays, budgets.delays),
             (Budget::Forgeries, budgets.forgeries),
             (Budget::Corruptions, budgets.corruptions),

@@ -60,8 +60,8 @@ impl Recorder {
                 outcome: Outcome::Unknown,
             })
         });
-        let served = self.history.iter().filter(|(operation, index)| {
-            operation.action != Action::Get || world.serves(&operation.key, *index)
+        let served = self.history.iter().filter(|(operation, read_index)| {
+            operation.action != Action::Get || world.serves(&operation.key, *read_index)
         });
         served
             .map(|(operation, _)| operation.clone())

@@ -66,7 +66,9 @@ enum Event {
     Pending(usize),
 }
 
-/// Returns the events with their earliest and latest time, and the distinct unknown-outcome writes.
+/// Converts the operations at these indexes of the history to events, each as `(call time, return time,
+/// event)`. Also returns the distinct writes without a response, which `Event::Pending` refers to by
+/// position.
 fn events(history: &[Operation], indexes: &[usize]) -> (Vec<(u64, u64, Event)>, Vec<Action>) {
     let mentioned: BTreeSet<&Payload> = indexes
         .iter()
@@ -77,7 +79,7 @@ fn events(history: &[Operation], indexes: &[usize]) -> (Vec<(u64, u64, Event)>, 
     let mut placeholder = None;
     for &index in indexes {
         let operation = &history[index];
-        let called = history[index].called;
+        let called = operation.called;
         match operation.outcome {
             Outcome::Completed { at, .. } => {
                 assert!(at >= called, "operation {index} ends before it is called");
@@ -93,11 +95,14 @@ fn events(history: &[Operation], indexes: &[usize]) -> (Vec<(u64, u64, Event)>, 
                 {
                     *value = placeholder.get_or_insert_with(|| value.clone()).clone();
                 }
-                let known = writes.iter().position(|other| *other == write);
-                let number = known.unwrap_or(writes.len());
-                if known.is_none() {
-                    writes.push(write);
-                }
+                // Equal writes share one number.
+                let number = match writes.iter().position(|other| *other == write) {
+                    Some(known) => known,
+                    None => {
+                        writes.push(write);
+                        writes.len() - 1
+                    }
+                };
                 // The event only makes the write pending, so it takes no time. The write itself may
                 // take effect at any later point.
                 events.push((called, called, Event::Pending(number)));
@@ -143,8 +148,9 @@ struct Progress {
 }
 
 impl Progress {
-    /// Charges states and bytes to the limit. Returns false if the search must stop.
-    fn spend(&mut self, states: u64, bytes: u64) -> bool {
+    /// Subtracts `cost` from the remaining limit. Returns false if the search must stop.
+    fn spend(&mut self, cost: Limit) -> bool {
+        let Limit { states, bytes } = cost;
         self.gave_up |= states > self.remaining.states || bytes > self.remaining.bytes;
         if !self.gave_up {
             self.remaining.states -= states;
@@ -188,7 +194,12 @@ impl Search<'_> {
                 let (at, response) = operation.response().expect("the operation is completed");
                 let action = &operation.action;
                 // Each candidate that is tried counts as one state against the search limit.
-                let proceed = || progress.spend(1, 0);
+                let proceed = || {
+                    progress.spend(Limit {
+                        states: 1,
+                        bytes: 0,
+                    })
+                };
                 let next = pending::after(&key.candidates, &self.writes, action, response, proceed);
                 let rank = (key.linearized, Reverse(at));
                 if next.is_empty() && progress.dead_end.as_ref().is_none_or(|end| rank > end.rank) {
@@ -201,7 +212,9 @@ impl Search<'_> {
                 next
             }
         };
-        if progress.spend(0, self.state_bytes * candidates.len() as u64) {
+        // Porcupine stores the resulting candidates, so they count against the memory limit.
+        let bytes = self.state_bytes * candidates.len() as u64;
+        if progress.spend(Limit { states: 0, bytes }) {
             candidates
         } else {
             Vec::new()

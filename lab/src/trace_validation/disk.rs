@@ -12,8 +12,11 @@ use raftwerk_core::{HardState, Index, LogId, Term};
 enum Change {
     Append(Term),
     TruncateTo(Index),
-    /// Replaces the log with a log that matches it up to this index.
-    Replace(Log, Index),
+    /// Replaces the log with `log`, which matches the old log up to the index `unchanged_up_to`.
+    Replace {
+        log: Log,
+        unchanged_up_to: Index,
+    },
 }
 
 /// Everything that a node's disk could hold after a crash.
@@ -33,54 +36,60 @@ pub(super) struct Disk {
 
 impl Disk {
     /// A disk with exactly this content.
-    pub fn holding(log: Log, hard: HardState) -> Disk {
+    pub fn holding(log: Log, hard_state: HardState) -> Disk {
         Disk {
             base: log,
             changes: Vec::new(),
-            hard_states: vec![hard],
+            hard_states: vec![hard_state],
         }
     }
 
     /// Records an append in memory.
     pub fn append(&mut self, term: Term) {
         self.changes
-            .push((Change::Append(term), self.newest_hard_state()));
+            .push((Change::Append(term), self.newest_hard_state_position()));
     }
 
     /// Records a truncation in memory.
     pub fn truncate(&mut self, length: Index) {
-        self.changes
-            .push((Change::TruncateTo(length), self.newest_hard_state()));
+        self.changes.push((
+            Change::TruncateTo(length),
+            self.newest_hard_state_position(),
+        ));
     }
 
     /// Records that a snapshot has replaced the log. `log` holds the entries that the snapshot covers.
     pub fn replace(&mut self, log: Log, unchanged_up_to: Index) {
-        let change = Change::Replace(log, unchanged_up_to);
-        self.changes.push((change, self.newest_hard_state()));
+        let change = Change::Replace {
+            log,
+            unchanged_up_to,
+        };
+        self.changes
+            .push((change, self.newest_hard_state_position()));
     }
 
     /// Records a change of term or vote.
-    pub fn set_hard_state(&mut self, hard: HardState) {
-        if self.hard_states.last() != Some(&hard) {
-            self.hard_states.push(hard);
+    pub fn set_hard_state(&mut self, hard_state: HardState) {
+        if self.hard_states.last() != Some(&hard_state) {
+            self.hard_states.push(hard_state);
         }
     }
 
     /// The position of the newest hard state in `hard_states`.
-    fn newest_hard_state(&self) -> usize {
+    fn newest_hard_state_position(&self) -> usize {
         self.hard_states.len() - 1
     }
 
-    /// Maps the candidate in each possible vote.
+    /// Applies `renamed` to each possible hard state, to change the node ID in its vote.
     pub fn rename_votes(&mut self, renamed: impl Fn(HardState) -> HardState) {
         self.hard_states
             .iter_mut()
-            .for_each(|hard| *hard = renamed(*hard));
+            .for_each(|hard_state| *hard_state = renamed(*hard_state));
     }
 
     /// Records that the newest term and vote are on disk, because a sent message depended on them.
     pub fn relied_on_hard_state(&mut self) {
-        self.discard_hard_states(self.newest_hard_state());
+        self.discard_hard_states(self.newest_hard_state_position());
     }
 
     /// Discards the `count` oldest hard states (terms and votes), which can no longer be on disk.
@@ -104,12 +113,14 @@ impl Disk {
             length = match change {
                 Change::Append(_) => length + 1,
                 Change::TruncateTo(to) => to.0.min(length),
-                Change::Replace(log, _) => log.len() as u64,
+                Change::Replace { log, .. } => log.len() as u64,
             };
             let first_changed_index = match change {
                 Change::Append(_) => length_before + 1,
                 Change::TruncateTo(to) => to.0 + 1,
-                Change::Replace(_, unchanged_up_to) => unchanged_up_to.0 + 1,
+                Change::Replace {
+                    unchanged_up_to, ..
+                } => unchanged_up_to.0 + 1,
             };
             if first_changed_index <= durable.0 {
                 last_durable_change = Some((position, *hard_state_position));
@@ -150,8 +161,8 @@ impl Disk {
     }
 
     /// Whether the disk can hold this term and vote.
-    pub fn may_hold(&self, hard: HardState) -> bool {
-        self.hard_states.contains(&hard)
+    pub fn may_hold(&self, hard_state: HardState) -> bool {
+        self.hard_states.contains(&hard_state)
     }
 
     /// All possible hard states, for error messages.
@@ -164,6 +175,6 @@ fn apply(log: &mut Log, change: Change) {
     match change {
         Change::Append(term) => log.push(term),
         Change::TruncateTo(length) => log.truncate(length.0 as usize),
-        Change::Replace(new, _) => *log = new,
+        Change::Replace { log: new_log, .. } => *log = new_log,
     }
 }

@@ -164,7 +164,8 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
             // A pre-candidate gives up when it votes for another node, `to`. During a fast failover,
             // it may also give up when it merely grants that node a pre-vote.
             let node = state.node(id);
-            // Pre-votes are sorted by proposed term, so this skips those for earlier terms.
+            // The set is ordered by (proposed term, voter, candidate), so the range skips the pre-votes
+            // for earlier terms.
             let mut pre_votes = state.pre_votes.range((node.term, id, to)..);
             let has_granted_pre_vote =
                 pre_votes.any(|(_, voter, candidate)| (*voter, *candidate) == (id, to));
@@ -242,21 +243,22 @@ fn check_may_campaign(
     // A removed voter may campaign until its removal is committed, because it may be the only node
     // whose log can win (thesis 4.2.2).
     let is_uncommitted = newest.is_some_and(|(entry, _)| entry.index > node.commit);
-    let before = state.membership_before(id).filter(|_| is_uncommitted);
-    let is_voter_somewhere =
-        newest.is_some_and(|(_, members)| is_voter(members)) || before.is_some_and(is_voter);
+    let previous_if_uncommitted = state.membership_before(id).filter(|_| is_uncommitted);
+    let is_voter_somewhere = newest.is_some_and(|(_, members)| is_voter(members))
+        || previous_if_uncommitted.is_some_and(is_voter);
     // A learner may campaign once after it has rejected a candidate whose log is older. That candidate
-    // may hold the learner's promotion and need its vote, and then only the learner's log can win.
-    // `blocked_under` is the membership entry that the learner had at the time of the rejection.
-    let has_blocked = newest.is_some_and(|(entry, _)| node.blocked_under == Some(entry));
-    let has_attempt_left = follows_pre_vote || !node.has_campaigned;
+    // may hold the learner's promotion and need its vote, and then only the learner's log can win. The
+    // permission lasts while the learner keeps the membership entry that it had at the time.
+    let is_permitted_learner =
+        newest.is_some_and(|(entry, _)| node.may_campaign_as_learner_under == Some(entry));
+    let has_attempt_left = follows_pre_vote || !node.has_campaigned_as_learner;
     require(
-        is_voter_somewhere || (has_blocked && has_attempt_left),
+        is_voter_somewhere || (is_permitted_learner && has_attempt_left),
         VOTER_CAMPAIGNS,
         || format!("{id} is not a voter in {newest:?}"),
     )?;
-    if has_blocked && !follows_pre_vote {
-        state.node_mut(id).has_campaigned = true;
+    if is_permitted_learner && !follows_pre_vote {
+        state.node_mut(id).has_campaigned_as_learner = true;
     }
     Ok(())
 }

@@ -163,15 +163,15 @@ fn append(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
 
 /// Paper figure 2, AppendEntries: if prevLogIndex and prevLogTerm match, append any new entries.
 ///
-/// The request ends at index `to`, and the follower reports that `new` of its entries were new. The
-/// event does not list them, so they are copied from the leader's log.
+/// The request ends at `last_index`. The event reports only how many of its entries were new to the
+/// follower, so the entries themselves are copied from the leader's log.
 fn accepted(
     state: &mut State,
     id: NodeId,
     leader: NodeId,
     prev: LogId,
-    to: Index,
-    new: usize,
+    last_index: Index,
+    reported_new_count: usize,
 ) -> RuleResult {
     check_follows(state, id, leader)?;
     let node = state.node(id);
@@ -180,23 +180,24 @@ fn accepted(
     })?;
     let term = node.term;
     let leader_log = &state.leader_states[&term].log;
-    let from = node.log.len();
-    let added = (to.0 as usize).saturating_sub(from);
-    let is_valid = added == new && (to.0 as usize) <= leader_log.len();
+    let old_len = node.log.len();
+    let new_count = (last_index.0 as usize).saturating_sub(old_len);
+    let is_valid = new_count == reported_new_count && (last_index.0 as usize) <= leader_log.len();
     require(is_valid, MATCHES_LEADER, || {
         format!(
-            "{new} new up to {to}; log ended at {from}, the leader's at {}",
+            "{reported_new_count} new up to {last_index}; log ended at {old_len}, the leader's at {}",
             last(leader_log)
         )
     })?;
-    let entries = leader_log[from.min(to.0 as usize)..to.0 as usize].to_vec();
+    // If the follower already had every entry of the request, this range is empty.
+    let entries = leader_log[old_len.min(last_index.0 as usize)..last_index.0 as usize].to_vec();
     let node = state.node_mut(id);
     entries.into_iter().for_each(|term| node.append(term));
     let node = state.node(id);
     let leader_log = &state.leader_states[&term].log;
     let match_len = last_matching_index(&node.log, leader_log);
-    require(match_len >= to, MATCHES_LEADER, || {
-        format!("agrees up to {match_len}, not {to}")
+    require(match_len >= last_index, MATCHES_LEADER, || {
+        format!("agrees up to {match_len}, not {last_index}")
     })
 }
 
@@ -217,12 +218,12 @@ fn rejected(
     id: NodeId,
     leader: NodeId,
     prev: LogId,
-    mine: Option<Term>,
+    reported_term: Option<Term>,
 ) -> RuleResult {
     check_follows(state, id, leader)?;
     let node = state.node(id);
-    // `mine` is the term that the follower reports for its own entry at prevLogIndex, if any.
-    let is_accurate = mine.is_none() || term_at(&node.log, prev.index) == mine;
+    // `reported_term` is the term that the follower reports for its own entry at prevLogIndex, if any.
+    let is_accurate = reported_term.is_none() || term_at(&node.log, prev.index) == reported_term;
     require(
         !contains(&node.log, prev) && is_accurate,
         VALID_REJECTION,
@@ -239,33 +240,36 @@ fn rejected(
 fn truncated(
     state: &mut State,
     id: NodeId,
-    at: Index,
-    mine: Term,
-    theirs: Term,
-    removed: u64,
+    first_removed: Index,
+    reported_local_term: Term,
+    reported_leader_term: Term,
+    removed_count: u64,
 ) -> RuleResult {
     let node = state.node(id);
-    require(at > node.commit, COMMITTED_STAYS, || {
-        format!("{at} is cut, committed up to {}", node.commit)
+    require(first_removed > node.commit, COMMITTED_STAYS, || {
+        format!("{first_removed} is cut, committed up to {}", node.commit)
     })?;
     let leader_state = state.leader_states.get(&node.term);
-    let leader_term = leader_state.and_then(|leader_state| term_at(&leader_state.log, at));
-    let local_term = term_at(&node.log, at);
-    let conflict = local_term == Some(mine) && leader_term == Some(theirs) && mine != theirs;
+    let leader_term =
+        leader_state.and_then(|leader_state| term_at(&leader_state.log, first_removed));
+    let local_term = term_at(&node.log, first_removed);
+    let conflict = local_term == Some(reported_local_term)
+        && leader_term == Some(reported_leader_term)
+        && reported_local_term != reported_leader_term;
     // The truncation must remove the whole suffix.
-    let suffix_len = (node.log.len() as u64 + 1).saturating_sub(at.0);
-    let removes_suffix = removed == suffix_len;
+    let suffix_len = (node.log.len() as u64 + 1).saturating_sub(first_removed.0);
+    let removes_suffix = removed_count == suffix_len;
     let is_follower = node.role == Role::Follower;
     require(
         conflict && removes_suffix && is_follower,
         REAL_CONFLICT,
         || {
             format!(
-                "{mine} against {theirs} at {at}; here {local_term:?}, the leader's {leader_term:?}"
+                "{reported_local_term} against {reported_leader_term} at {first_removed}; here {local_term:?}, the leader's {leader_term:?}"
             )
         },
     )?;
-    state.node_mut(id).truncate(Index(at.0 - 1));
+    state.node_mut(id).truncate(Index(first_removed.0 - 1));
     Ok(())
 }
 

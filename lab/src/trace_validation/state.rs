@@ -33,9 +33,9 @@ pub(super) struct Node {
     pub votes: BTreeMap<NodeId, bool>,
     /// Set when this node, as a learner, rejects a candidate for an outdated log. Holds the ID of the
     /// node's membership entry at that time. While that entry is active, the learner may campaign once.
-    pub blocked_under: Option<LogId>,
+    pub may_campaign_as_learner_under: Option<LogId>,
     /// Whether the learner has used that one campaign.
-    pub has_campaigned: bool,
+    pub has_campaigned_as_learner: bool,
     /// For a leader: how much each peer is known to have on disk (matchIndex).
     pub matched: BTreeMap<NodeId, Index>,
     /// The snapshots from which the node could restart, each given by its last index. There are several

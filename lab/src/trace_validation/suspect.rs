@@ -99,17 +99,21 @@ fn trusted(state: &mut State, id: NodeId, reason: TrustReason, durable: Index) -
         TrustReason::NewerTerm { since } => {
             since == suspicion.since && term_at(&node.log, durable) > Some(since)
         }
-        // The node may have acknowledged entries up to `suspicion.to`. Its disk reaches that far again,
-        // with entries from a leader of the corruption's term or a later one.
-        TrustReason::Covered { to } => {
+        // Before the corruption, the node may have acknowledged entries up to `suspicion.to`. It claims
+        // to have them on disk again.
+        TrustReason::Covered { to: repaired_up_to } => {
+            // The entries must come from a leader of the corruption's term (`since`) or a later term,
+            // or from a snapshot, which holds only committed entries.
             let leaders = state.leader_states.range(suspicion.since..=node.term);
-            let mut logs = leaders.map(|(_, leader_state)| &leader_state.log);
-            let matches_leader = logs.any(|log| last_matching_index(log, &node.log) >= to);
-            // The log may also come from a snapshot, which holds only committed entries.
-            let committed = last_matching_index(&state.committed, &node.log) >= to;
-            suspicion.to.is_some_and(|acknowledged| acknowledged <= to)
-                && durable >= to
-                && (matches_leader || committed)
+            let mut leader_logs = leaders.map(|(_, leader_state)| &leader_state.log);
+            let matches_leader =
+                leader_logs.any(|log| last_matching_index(log, &node.log) >= repaired_up_to);
+            let is_committed = last_matching_index(&state.committed, &node.log) >= repaired_up_to;
+            suspicion
+                .to
+                .is_some_and(|acknowledged| acknowledged <= repaired_up_to)
+                && durable >= repaired_up_to
+                && (matches_leader || is_committed)
         }
     };
     let is_valid = durable <= node.durable && node.suspect.is_some_and(is_repaired);

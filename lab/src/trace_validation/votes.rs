@@ -96,33 +96,39 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
 }
 
 /// Checks that a vote compared the voter's real last log entry.
-fn check_own_last(node: &Node, mine: LogId) -> RuleResult {
-    require(mine == node.last(), OWN_LAST_ENTRY, || {
-        format!("{mine}, log ends at {}", node.last())
+fn check_own_last(node: &Node, voter_last: LogId) -> RuleResult {
+    require(voter_last == node.last(), OWN_LAST_ENTRY, || {
+        format!("{voter_last}, log ends at {}", node.last())
     })
 }
 
 /// Paper figure 2, RequestVote: grant if votedFor is null or the candidate, and its log is at least
 /// as up-to-date.
-fn granted(state: &mut State, id: NodeId, to: NodeId, proposed: Term, theirs: LogId) -> RuleResult {
+fn granted(
+    state: &mut State,
+    id: NodeId,
+    candidate: NodeId,
+    proposed_term: Term,
+    candidate_last: LogId,
+) -> RuleResult {
     let node = state.node(id);
-    require(proposed == node.term, OWN_TERM, || {
-        format!("term {proposed} in {}", node.term)
+    require(proposed_term == node.term, OWN_TERM, || {
+        format!("term {proposed_term} in {}", node.term)
     })?;
-    let is_available = node.vote.is_none_or(|vote| vote == to);
+    let is_available = node.vote.is_none_or(|vote| vote == candidate);
     require(is_available, ONE_VOTE, || {
-        format!("for {to}, given to {:?}", node.vote)
+        format!("for {candidate}, given to {:?}", node.vote)
     })?;
-    check_up_to_date(node, theirs)?;
-    let campaign = state.campaigns.get(&(proposed, to));
+    check_up_to_date(node, candidate_last)?;
+    let campaign = state.campaigns.get(&(proposed_term, candidate));
     let was_requested =
-        campaign.is_some_and(|campaign| campaign.requests_sent && campaign.last == theirs);
+        campaign.is_some_and(|campaign| campaign.requests_sent && campaign.last == candidate_last);
     require(was_requested, WAS_REQUESTED, || format!("{campaign:?}"))?;
     let node = state.node_mut(id);
-    node.vote = Some(to);
+    node.vote = Some(candidate);
     node.disk.set_hard_state(HardState {
-        term: proposed,
-        vote: Some(to),
+        term: proposed_term,
+        vote: Some(candidate),
     });
     Ok(())
 }
@@ -131,30 +137,31 @@ fn granted(state: &mut State, id: NodeId, to: NodeId, proposed: Term, theirs: Lo
 fn granted_pre_vote(
     state: &mut State,
     id: NodeId,
-    to: NodeId,
-    proposed: Term,
-    theirs: LogId,
+    candidate: NodeId,
+    proposed_term: Term,
+    candidate_last: LogId,
 ) -> RuleResult {
     let node = state.node(id);
-    require(proposed >= node.term, OWN_TERM, || {
-        format!("term {proposed} in {}", node.term)
+    require(proposed_term >= node.term, OWN_TERM, || {
+        format!("term {proposed_term} in {}", node.term)
     })?;
-    check_up_to_date(node, theirs)?;
-    let was_requested = state.pre_campaigns.get(&(proposed, to));
-    let was_requested = was_requested.is_some_and(|logs| logs.contains(&theirs));
+    check_up_to_date(node, candidate_last)?;
+    let was_requested = state.pre_campaigns.get(&(proposed_term, candidate));
+    let was_requested = was_requested.is_some_and(|logs| logs.contains(&candidate_last));
     require(was_requested, WAS_REQUESTED, || {
-        format!("{to} about {theirs}")
+        format!("{candidate} about {candidate_last}")
     })?;
-    Arc::make_mut(&mut state.pre_votes).insert((proposed, id, to));
+    Arc::make_mut(&mut state.pre_votes).insert((proposed_term, id, candidate));
     Ok(())
 }
 
 /// Paper 5.4.1: the later last term wins, then the longer log.
-fn check_up_to_date(node: &Node, theirs: LogId) -> RuleResult {
-    let mine = node.last();
-    let is_valid = (theirs.term, theirs.index) >= (mine.term, mine.index);
+fn check_up_to_date(node: &Node, candidate_last: LogId) -> RuleResult {
+    let voter_last = node.last();
+    let is_valid =
+        (candidate_last.term, candidate_last.index) >= (voter_last.term, voter_last.index);
     require(is_valid, LOG_UP_TO_DATE, || {
-        format!("{theirs} against {mine}")
+        format!("{candidate_last} against {voter_last}")
     })
 }
 
@@ -162,9 +169,9 @@ fn check_up_to_date(node: &Node, theirs: LogId) -> RuleResult {
 fn rejected(
     state: &mut State,
     id: NodeId,
-    to: NodeId,
-    pre: bool,
-    proposed: Term,
+    candidate: NodeId,
+    is_pre_vote: bool,
+    proposed_term: Term,
     reason: VoteRefusal,
 ) -> RuleResult {
     let node = state.node(id);
@@ -175,13 +182,13 @@ fn rejected(
             leader_state.is_some_and(|leader_state| leader_state.leader == leader)
         }
         VoteRefusal::OlderTerm { theirs, mine } => {
-            mine == node.term && theirs == proposed && theirs < mine
+            mine == node.term && theirs == proposed_term && theirs < mine
         }
         VoteRefusal::VotedFor(vote) => {
-            node.vote == Some(vote) && vote != to && proposed == node.term
+            node.vote == Some(vote) && vote != candidate && proposed_term == node.term
         }
         VoteRefusal::LogBehind { theirs, mine } => mine == node.last() && theirs < mine,
-        VoteRefusal::Leading => node.role == Role::Leader && proposed <= node.term,
+        VoteRefusal::Leading => node.role == Role::Leader && proposed_term <= node.term,
         VoteRefusal::NoMembership => state.membership(id).is_none(),
         // The voter has lost log entries to corruption.
         VoteRefusal::Suspect => node.suspect.is_some(),
@@ -198,29 +205,28 @@ fn rejected(
     {
         // Allow this learner one campaign, as long as `entry` remains its active membership.
         let node = state.node_mut(id);
-        node.blocked_under = Some(entry);
-        node.has_campaigned = false;
+        node.may_campaign_as_learner_under = Some(entry);
+        node.has_campaigned_as_learner = false;
     }
-    let kind = if pre { "pre-vote" } else { "vote" };
+    let kind = if is_pre_vote { "pre-vote" } else { "vote" };
     require(is_valid, VALID_REJECTION, || {
-        format!("{kind} for {to} in {proposed} because of {reason:?}")
+        format!("{kind} for {candidate} in {proposed_term} because of {reason:?}")
     })
 }
 
 /// Paper 5.2: a response counts only in the campaign that requested it, and only once per voter.
 ///
-/// `pre` is true for a pre-vote. `reported` holds the number of granted votes and the quorum size, as
-/// the candidate has computed them.
+/// `reported` holds the number of granted votes and the quorum size, as the candidate has computed them.
 fn counted(
     state: &mut State,
     id: NodeId,
     from: NodeId,
-    pre: bool,
+    is_pre_vote: bool,
     granted: bool,
     reported: (usize, usize),
 ) -> RuleResult {
     let node = state.node(id);
-    let phase = if pre {
+    let phase = if is_pre_vote {
         Role::PreCandidate
     } else {
         Role::Candidate
@@ -229,7 +235,7 @@ fn counted(
         format!("{:?} counts for {phase:?}", node.role)
     })?;
     if granted {
-        check_was_granted(state, id, from, pre)?;
+        check_was_granted(state, id, from, is_pre_vote)?;
     }
     let members = state.membership(id).map(|(_, members)| members.clone());
     let members = members.unwrap_or_default();
@@ -241,21 +247,21 @@ fn counted(
     let node = state.node_mut(id);
     node.votes.insert(from, granted);
     let voters = node.votes.iter();
-    let yes = voters.filter(|(voter, granted)| **granted && members.is_voter(**voter));
+    let granted_votes = voters.filter(|(voter, granted)| **granted && members.is_voter(**voter));
     // Compare the number of granted votes and the quorum size with what the node reported.
-    let counted = (yes.count(), members.voters.len() / 2 + 1);
-    require(counted == reported, VOTE_COUNT, || {
-        format!("{reported:?} is reported, {counted:?} is right")
+    let expected = (granted_votes.count(), members.voters.len() / 2 + 1);
+    require(expected == reported, VOTE_COUNT, || {
+        format!("{reported:?} is reported, {expected:?} is right")
     })
 }
 
 /// Checks that a counted vote was actually granted and sent.
-fn check_was_granted(state: &State, id: NodeId, from: NodeId, pre: bool) -> RuleResult {
+fn check_was_granted(state: &State, id: NodeId, from: NodeId, is_pre_vote: bool) -> RuleResult {
     let term = state.node(id).term;
     let was_granted = if from == id {
         let campaign = state.campaigns.get(&(term, id));
-        pre || campaign.is_some_and(|campaign| campaign.requests_sent)
-    } else if pre {
+        is_pre_vote || campaign.is_some_and(|campaign| campaign.requests_sent)
+    } else if is_pre_vote {
         state.pre_votes.contains(&(Term(term.0 + 1), from, id))
     } else {
         state.votes.contains(&(term, from, id))

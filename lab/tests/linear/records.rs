@@ -34,6 +34,9 @@ fn record(
     })
 }
 
+/// For a response that does not report the store's revision.
+const NO_STORE_REVISION: Option<StoreRevision> = None;
+
 /// A completed operation whose response shows the key as `observed`.
 fn response(
     client: Client,
@@ -52,7 +55,7 @@ fn response(
 }
 
 /// Two puts succeed at revisions 2 and 5. A later read must report version 2, create revision 2 and
-/// mod revision 5.
+/// mod revision 5. (The response to a put shows the key as it was before that put.)
 #[test]
 fn versions_and_revisions_in_responses_are_checked() {
     let history = |version, created, modified| {
@@ -84,7 +87,7 @@ fn versions_and_revisions_in_responses_are_checked() {
                     CreateRevision(created),
                     ModRevision(modified),
                 ),
-                None,
+                NO_STORE_REVISION,
             ),
         ]
     };
@@ -123,7 +126,7 @@ fn unreported_revision_is_between_its_neighbors() {
                 CalledAt(6),
                 ReturnedAt(9),
                 record("2", Version(2), CreateRevision(4), ModRevision(modified)),
-                None,
+                NO_STORE_REVISION,
             ),
             response(
                 Client(1),
@@ -231,12 +234,14 @@ fn a_version_counts_the_unknown_writes_that_happened() {
             CalledAt(90),
             ReturnedAt(91),
             observed,
-            None,
+            NO_STORE_REVISION,
         ));
         history
     };
     // There are 61 puts in total, so no higher version is possible.
     assert!(is_linearizable(&history(30)));
     assert!(is_linearizable(&history(61)));
-    assert_eq!(violating_index(&history(62)), 81);
+    let impossible = history(62);
+    let read_position = impossible.len() - 1;
+    assert_eq!(violating_index(&impossible), read_position);
 }

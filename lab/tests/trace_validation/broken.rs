@@ -85,7 +85,8 @@ impl TraceBuilder {
         }
     }
 
-    /// Asserts that an event would violate `rule`, without appending it.
+    /// Asserts that an event would violate the rule whose text starts with `rule`. The event is not
+    /// appended, and the rule is recorded as tested.
     fn assert_rejects(&mut self, node: u64, term: Term, kind: Kind, rule: &str) {
         let event = self.event(node, term, kind);
         match self.machine.clone().accept(&event) {
@@ -99,7 +100,14 @@ impl TraceBuilder {
 
     /// `node` campaigns in `term` with last entry `last`, and wins the vote of `voter`, whose last
     /// entry is `voter_last`.
-    fn campaign(&mut self, node: u64, term: Term, voter: u64, last: LogId, voter_last: LogId) {
+    fn campaign_and_win_vote(
+        &mut self,
+        node: u64,
+        term: Term,
+        voter: u64,
+        last: LogId,
+        voter_last: LogId,
+    ) {
         let before = self
             .machine
             .node_state(NodeId(voter))
@@ -112,7 +120,7 @@ impl TraceBuilder {
             term,
             saw_higher_term(before.role, node, before.term, term),
         );
-        self.accept(voter, term, granted(node, term, last, voter_last));
+        self.accept(voter, term, granted_vote(node, term, last, voter_last));
         self.accept(voter, term, released(Held::Vote(NodeId(node))));
         self.accept(node, term, counted_vote(voter, VotesSoFar(2)));
     }
@@ -120,7 +128,7 @@ impl TraceBuilder {
     /// S1 leads term 1, and its no-op entry is on the disks of S1 and S2 and committed by S1.
     fn with_leader() -> TraceBuilder {
         let mut trace = TraceBuilder::new();
-        trace.campaign(S1, Term(1), S2, INITIAL_ENTRY, INITIAL_ENTRY);
+        trace.campaign_and_win_vote(S1, Term(1), S2, INITIAL_ENTRY, INITIAL_ENTRY);
         trace.accept(S1, Term(1), became_leader(&[S1, S2]));
         trace.accept(
             S1,
@@ -133,7 +141,7 @@ impl TraceBuilder {
         trace.accept(
             S2,
             Term(1),
-            accepted(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
+            accepted_append(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
         );
         trace.accept(S2, Term(1), persisted(Index(2)));
         trace.accept(S1, Term(1), matched(S2, Index(2)));

@@ -71,7 +71,7 @@ pub fn saw_higher_term(was: Role, from: u64, mine: Term, theirs: Term) -> Kind {
 }
 
 /// A vote for candidate `to`, after comparing its last entry with the voter's.
-pub fn granted(to: u64, proposed: Term, theirs: LogId, mine: LogId) -> Kind {
+pub fn granted_vote(to: u64, proposed: Term, theirs: LogId, mine: LogId) -> Kind {
     Kind::GrantedVote {
         to: NodeId(to),
         pre: false,
@@ -105,7 +105,7 @@ pub fn persisted(durable: Index) -> Kind {
 }
 
 /// A follower accepts an AppendEntries that ends at index `last` and has `new` new entries.
-pub fn accepted(leader: u64, prev: LogId, last: Index, NewEntries(new): NewEntries) -> Kind {
+pub fn accepted_append(leader: u64, prev: LogId, last: Index, NewEntries(new): NewEntries) -> Kind {
     let leader = NodeId(leader);
     Kind::AcceptedAppend {
         leader,
@@ -139,7 +139,7 @@ pub fn applying(from: Index, to: Index) -> Kind {
     Kind::Applying { from, to }
 }
 
-pub fn command(id: LogId) -> Kind {
+pub fn appended_command(id: LogId) -> Kind {
     let ticket = Ticket(1);
     Kind::AppendedCommand { ticket, id }
 }
@@ -155,7 +155,7 @@ pub fn refused_vote(to: u64, proposed: Term, reason: VoteRefusal) -> Kind {
 }
 
 /// A leader appends a membership entry.
-pub fn appended(id: LogId, step: Step) -> Kind {
+pub fn appended_membership(id: LogId, step: Step) -> Kind {
     Kind::AppendedMembership { id, step }
 }
 
@@ -193,7 +193,7 @@ pub fn backtracked(peer: u64, next: Index) -> Kind {
 }
 
 /// A follower installs a snapshot that ends with entry `last`, because its own log ends at `end`.
-pub fn installing(last: LogId, end: LogId) -> Kind {
+pub fn installing_snapshot(last: LogId, end: LogId) -> Kind {
     Kind::InstallingSnapshot {
         last,
         reason: InstallReason::Ahead { end },

@@ -47,11 +47,11 @@ fn random_traces_are_accepted() {
     let mut accepted = 0;
     let mut restarts = 0;
     let mut truncations = 0;
-    let mut changes = 0;
+    let mut membership_changes = 0;
     let mut transfers = 0;
-    let mut taken = 0;
-    let mut trimmed = 0;
-    let mut installed = 0;
+    let mut snapshots_taken = 0;
+    let mut compactions = 0;
+    let mut snapshots_installed = 0;
     for seed in 1..=80 {
         let setup = Setup::random(seed);
         let trace = trace(&mut World::traced(&setup), 4_000);
@@ -63,26 +63,30 @@ fn random_traces_are_accepted() {
             match event.kind {
                 Kind::Booted { .. } => restarts += 1,
                 Kind::CutLog { .. } => truncations += 1,
-                Kind::AppendedMembership { .. } => changes += 1,
+                Kind::AppendedMembership { .. } => membership_changes += 1,
                 Kind::SentTimeoutNow { .. } => transfers += 1,
-                Kind::SnapshotTaken { .. } => taken += 1,
-                Kind::Trimmed { .. } => trimmed += 1,
-                Kind::SnapshotInstalled { .. } => installed += 1,
+                Kind::SnapshotTaken { .. } => snapshots_taken += 1,
+                Kind::Trimmed { .. } => compactions += 1,
+                Kind::SnapshotInstalled { .. } => snapshots_installed += 1,
                 _ => {}
             }
         }
     }
     // The runs must contain enough events of each kind, or the test would prove little.
-    let snapshot_counts = [taken, trimmed, installed];
-    let seen = [accepted, restarts, truncations, changes, transfers];
-    let seen: Vec<usize> = seen.into_iter().chain(snapshot_counts).collect();
-    // In the order of `seen`: all events, restarts, truncations, membership changes, transfers, and
-    // then snapshots taken, log compactions and snapshots installed.
-    let minimums = [100_000, 400, 60, 100, 20, 1_000, 500, 40];
-    let enough = seen
+    let counts_and_minimums: [(usize, usize); 8] = [
+        (accepted, 100_000),
+        (restarts, 400),
+        (truncations, 60),
+        (membership_changes, 100),
+        (transfers, 20),
+        (snapshots_taken, 1_000),
+        (compactions, 500),
+        (snapshots_installed, 40),
+    ];
+    let enough = counts_and_minimums
         .iter()
-        .zip(minimums)
-        .all(|(count, minimum)| *count >= minimum);
+        .all(|(count, minimum)| count >= minimum);
+    let seen = counts_and_minimums.map(|(count, _)| count);
     assert!(enough, "too few events to validate: {seen:?}");
 }
 

@@ -50,11 +50,11 @@ fn forgets_vote() -> Scope {
 /// cannot start.
 fn keeps_later_writes() -> Scope {
     let scope = Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_ELECTED,
         slow_disk: true,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             reboots: 1,
             ..Budgets::default()
         },
@@ -89,7 +89,7 @@ fn forges_votes() -> Scope {
         voters: 5,
         drop_if: appends,
         budgets: Budgets {
-            timeouts: 2,
+            election_timeouts: 2,
             forgeries: 1,
             ..Budgets::default()
         },
@@ -104,7 +104,7 @@ fn two_candidates(name: &'static str, about: &'static str) -> Scope {
         slow_disk: true,
         drop_if: appends,
         budgets: Budgets {
-            timeouts: 2,
+            election_timeouts: 2,
             reboots: 1,
             ..Budgets::default()
         },

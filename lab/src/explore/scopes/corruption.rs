@@ -21,13 +21,13 @@ const COMMITTED_WITHOUT_S3: &[PreludeStep] = &[
 ];
 
 pub(super) fn scopes() -> Vec<Scope> {
-    // The scope names are released, and use "rot" for corruption.
+    // The command line knows these scopes by their older names, in which "rot" means corruption.
     let base = Scope {
-        terms: 3,
+        max_term: 3,
         prelude: COMMITTED_WITHOUT_S3,
         symmetric: false,
         budgets: Budgets {
-            timeouts: 2,
+            election_timeouts: 2,
             corruptions: 1,
             ..Budgets::default()
         },
@@ -39,10 +39,10 @@ pub(super) fn scopes() -> Vec<Scope> {
         Scope {
             name: "rot-regained",
             about: "log corruption, repair by the leader, then an election",
-            terms: 2,
+            max_term: 2,
             order: Order::Fifo,
             budgets: Budgets {
-                timeouts: 1,
+                election_timeouts: 1,
                 heartbeats: 2,
                 proposals: 1,
                 delays: 1,
@@ -54,10 +54,10 @@ pub(super) fn scopes() -> Vec<Scope> {
         Scope {
             name: "rot-read",
             about: "log corruption, then a read from a majority",
-            terms: 1,
-            paths: &[ReadPath::Quorum],
+            max_term: 1,
+            read_paths: &[ReadPath::Quorum],
             budgets: Budgets {
-                timeouts: 0,
+                election_timeouts: 0,
                 heartbeats: 1,
                 reads: 1,
                 ..base.budgets
@@ -68,11 +68,11 @@ pub(super) fn scopes() -> Vec<Scope> {
         Scope {
             name: "rot-far",
             about: "two corrupt logs, slow disks, a new leader, no messages left out",
-            terms: 2,
+            max_term: 2,
             slow_disk: true,
             order: Order::Fifo,
             budgets: Budgets {
-                timeouts: 1,
+                election_timeouts: 1,
                 heartbeats: 1,
                 corruptions: 2,
                 delays: 1,

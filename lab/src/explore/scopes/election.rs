@@ -16,7 +16,7 @@ pub(super) fn scopes() -> Vec<Scope> {
         five_votes(),
         pre_vote(),
         sticky(),
-        hints(),
+        failover_hints(),
         election_far(),
     ]
 }
@@ -26,9 +26,9 @@ pub(super) fn scopes() -> Vec<Scope> {
 fn election() -> Scope {
     Scope {
         validation: Validation::Steps,
-        terms: 3,
+        max_term: 3,
         budgets: Budgets {
-            timeouts: 3,
+            election_timeouts: 3,
             ..Budgets::default()
         },
         drop_if: empty_appends,
@@ -42,10 +42,10 @@ fn election() -> Scope {
 /// A vote must be on disk before it is sent, and must survive a crash.
 fn votes() -> Scope {
     Scope {
-        terms: 3,
+        max_term: 3,
         slow_disk: true,
         budgets: Budgets {
-            timeouts: 3,
+            election_timeouts: 3,
             reboots: 1,
             ..Budgets::default()
         },
@@ -60,9 +60,9 @@ fn votes() -> Scope {
 /// A leader that steps down within its term must not vote again in it (thesis 6.2).
 fn votes_kept() -> Scope {
     Scope {
-        terms: 2,
+        max_term: 2,
         budgets: Budgets {
-            timeouts: 3,
+            election_timeouts: 3,
             check_quorum_timeouts: 1,
             ..Budgets::default()
         },
@@ -78,7 +78,7 @@ fn votes_kept() -> Scope {
 fn lost_disk() -> Scope {
     let scope = Scope {
         budgets: Budgets {
-            timeouts: 2,
+            election_timeouts: 2,
             reboots: 1,
             ..Budgets::default()
         },
@@ -97,7 +97,7 @@ fn five_votes() -> Scope {
         nodes: 5,
         voters: 5,
         budgets: Budgets {
-            timeouts: 2,
+            election_timeouts: 2,
             duplicates: 1,
             ..Budgets::default()
         },
@@ -112,9 +112,9 @@ fn five_votes() -> Scope {
 /// Elections with pre-vote (thesis 9.6).
 fn pre_vote() -> Scope {
     Scope {
-        terms: 3,
+        max_term: 3,
         budgets: Budgets {
-            timeouts: 3,
+            election_timeouts: 3,
             ..Budgets::default()
         },
         configure: |config| config.switches.pre_vote = true,
@@ -129,10 +129,10 @@ fn pre_vote() -> Scope {
 /// Leader stickiness (thesis 4.2.3).
 fn sticky() -> Scope {
     Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_ELECTED,
         budgets: Budgets {
-            timeouts: 2,
+            election_timeouts: 2,
             check_quorum_timeouts: 1,
             ..Budgets::default()
         },
@@ -147,13 +147,14 @@ fn sticky() -> Scope {
     }
 }
 
-/// Failover hints, true or false, at any followers and at any time.
-fn hints() -> Scope {
+/// A failover hint tells a follower that its leader has stopped, so that it starts a pre-vote before
+/// its election timeout. That must be safe even if the hint is false.
+fn failover_hints() -> Scope {
     Scope {
-        terms: 3,
+        max_term: 3,
         prelude: LEADER_ELECTED,
         budgets: Budgets {
-            hints: 4,
+            failover_hints: 4,
             reboots: 1,
             ..Budgets::default()
         },
@@ -164,7 +165,7 @@ fn hints() -> Scope {
             config.timing.election_max = Span::millis(20_000);
         },
         drop_if: empty_appends,
-        // Early pre-votes prefer the lower ID.
+        // Early pre-votes favor nodes with lower IDs, so the nodes are not interchangeable.
         symmetric: false,
         validation: Validation::Steps,
         ..Scope::new(
@@ -174,13 +175,13 @@ fn hints() -> Scope {
     }
 }
 
-/// The unrestricted election scope, with ordered delivery.
+/// Elections without dropping any kind of message. To keep the search small, delivery is ordered.
 fn election_far() -> Scope {
     Scope {
-        terms: 3,
+        max_term: 3,
         order: Order::Fifo,
         budgets: Budgets {
-            timeouts: 3,
+            election_timeouts: 3,
             delays: 2,
             ..Budgets::default()
         },

@@ -94,7 +94,7 @@ fn lease() -> Scope {
     Scope {
         validation: Validation::Steps,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             heartbeats: 1,
             reads: 1,
             delays: 2,
@@ -112,7 +112,7 @@ fn lease_late() -> Scope {
     Scope {
         validation: Validation::Steps,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             heartbeats: 2,
             delays: 2,
             ..Budgets::default()
@@ -128,7 +128,7 @@ fn lease_late() -> Scope {
 fn lease_shipped() -> Scope {
     Scope {
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             heartbeats: 1,
             reads: 1,
             delays: 1,
@@ -146,7 +146,7 @@ fn lease_shipped() -> Scope {
 fn lease_late_shipped() -> Scope {
     Scope {
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             heartbeats: 2,
             delays: 1,
             ..Budgets::default()
@@ -185,7 +185,7 @@ fn lease_transfer() -> Scope {
 fn lease_restart() -> Scope {
     Scope {
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             heartbeats: 1,
             reboots: 2,
             reads: 1,
@@ -210,7 +210,7 @@ fn lease_votes() -> Scope {
     Scope {
         prelude: ELECTED_UNANNOUNCED,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             heartbeats: 1,
             delays: 2,
             ..Budgets::default()
@@ -229,7 +229,7 @@ fn lease_pre_vote() -> Scope {
         order: Order::Any,
         drop_if: appends,
         budgets: Budgets {
-            timeouts: 3,
+            election_timeouts: 3,
             ..Budgets::default()
         },
         ..frozen_clocks(
@@ -243,10 +243,10 @@ fn lease_pre_vote() -> Scope {
 /// during an election timeout of five.
 fn drifting_clocks(name: &'static str, about: &'static str) -> Scope {
     Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_WITH_LEASE,
         order: Order::Fifo,
-        paths: &[ReadPath::Lease],
+        read_paths: &[ReadPath::Lease],
         clocks: Some(CLOCKS),
         configure: leases,
         ..Scope::new(name, about)

@@ -1,6 +1,6 @@
 //! Membership changes (paper 6; thesis 4).
 
-use super::{PROMOTE_EITHER_LEARNER, empty_appends};
+use super::{PROMOTE_EITHER_LEARNER, PROMOTE_S5, empty_appends};
 use crate::explore::prelude::{ALL, LEADER_ELECTED, PreludeStep};
 use crate::explore::scope::{Order, Scope, Target};
 use crate::explore::world::Budgets;
@@ -36,13 +36,13 @@ fn single_server_change() -> Scope {
         nodes: 4,
         voters: 2,
         learners: 2,
-        targets: PROMOTE_THIRD_VOTER,
-        terms: 3,
+        target_memberships: PROMOTE_THIRD_VOTER,
+        max_term: 3,
         prelude: LEADER_ELECTED,
         order: Order::Fifo,
         budgets: Budgets {
-            timeouts: 2,
-            changes: 2,
+            election_timeouts: 2,
+            membership_changes: 2,
             delays: 2,
             ..Budgets::default()
         },
@@ -62,7 +62,7 @@ const UNCOMMITTED_CHANGE: &[PreludeStep] = &[
     PreludeStep::DeliverAmong(ALL),
     PreludeStep::ChangeMembers {
         leader: 1,
-        target_index: 0,
+        target_index: PROMOTE_S5,
     },
     PreludeStep::DeliverAmong(&[1, 5]),
     PreludeStep::DropAll,
@@ -79,13 +79,13 @@ fn bug_of_2015() -> Scope {
         nodes: 6,
         voters: 4,
         learners: 2,
-        targets: PROMOTE_EITHER_LEARNER,
-        terms: 3,
+        target_memberships: PROMOTE_EITHER_LEARNER,
+        max_term: 3,
         prelude: UNCOMMITTED_CHANGE,
         order: Order::Fifo,
         budgets: Budgets {
-            timeouts: 1,
-            changes: 1,
+            election_timeouts: 1,
+            membership_changes: 1,
             delays: 2,
             ..Budgets::default()
         },
@@ -96,6 +96,9 @@ fn bug_of_2015() -> Scope {
         )
     }
 }
+
+/// The `target_index` for a scope that lists only one membership in its `target_memberships`.
+const ONLY_TARGET: u8 = 0;
 
 /// S1 to S3 start as voters, and S4 as a learner.
 ///
@@ -109,7 +112,7 @@ const BLOCKING_LEARNER: &[PreludeStep] = &[
     PreludeStep::DeliverAmong(ALL),
     PreludeStep::ChangeMembers {
         leader: 1,
-        target_index: 0,
+        target_index: ONLY_TARGET,
     },
     PreludeStep::DropAll,
     PreludeStep::Timeout(3),
@@ -127,15 +130,15 @@ fn lost_promotion() -> Scope {
         nodes: 4,
         voters: 3,
         learners: 1,
-        targets: &[Target {
+        target_memberships: &[Target {
             voters: &[1, 2, 3, 4],
             learners: &[],
         }],
-        terms: 5,
+        max_term: 5,
         prelude: BLOCKING_LEARNER,
         order: Order::Fifo,
         budgets: Budgets {
-            timeouts: 2,
+            election_timeouts: 2,
             proposals: 1,
             delays: 2,
             ..Budgets::default()
@@ -151,16 +154,16 @@ fn lost_promotion() -> Scope {
 /// A removed leader leads until its removal is committed, and does not count itself.
 fn leader_removed() -> Scope {
     Scope {
-        targets: &[Target {
+        target_memberships: &[Target {
             voters: &[2, 3],
             learners: &[],
         }],
-        terms: 3,
+        max_term: 3,
         prelude: LEADER_ELECTED,
         order: Order::Fifo,
         budgets: Budgets {
-            timeouts: 1,
-            changes: 1,
+            election_timeouts: 1,
+            membership_changes: 1,
             proposals: 1,
             delays: 2,
             ..Budgets::default()
@@ -183,8 +186,8 @@ const REPLACE_TWO_VOTERS: &[Target] = &[Target {
 fn joint_change() -> Scope {
     Scope {
         budgets: Budgets {
-            timeouts: 2,
-            changes: 1,
+            election_timeouts: 2,
+            membership_changes: 1,
             delays: 2,
             ..Budgets::default()
         },
@@ -205,7 +208,7 @@ const PARTLY_JOINT: &[PreludeStep] = &[
     PreludeStep::DeliverAmong(ALL),
     PreludeStep::ChangeMembers {
         leader: 1,
-        target_index: 0,
+        target_index: ONLY_TARGET,
     },
     PreludeStep::DeliverAmong(&[1, 4, 5]),
     PreludeStep::DropAll,
@@ -239,7 +242,7 @@ const OUTGOING_VOTERS_LAG: &[PreludeStep] = &[
     PreludeStep::DeliverAmong(ALL),
     PreludeStep::ChangeMembers {
         leader: 1,
-        target_index: 0,
+        target_index: ONLY_TARGET,
     },
     PreludeStep::DeliverAmong(&[1, 2, 3]),
     PreludeStep::DeliverAmong(&[1, 4, 5]),
@@ -252,7 +255,7 @@ const OUTGOING_VOTERS_LAG: &[PreludeStep] = &[
 fn joint_quorum_read() -> Scope {
     Scope {
         prelude: OUTGOING_VOTERS_LAG,
-        paths: &[ReadPath::Quorum],
+        read_paths: &[ReadPath::Quorum],
         budgets: Budgets {
             heartbeats: 1,
             reads: 1,
@@ -271,8 +274,8 @@ fn replace_two_voters(name: &'static str, about: &'static str) -> Scope {
     Scope {
         nodes: 5,
         learners: 2,
-        targets: REPLACE_TWO_VOTERS,
-        terms: 3,
+        target_memberships: REPLACE_TWO_VOTERS,
+        max_term: 3,
         prelude: LEADER_ELECTED,
         order: Order::Fifo,
         ..Scope::new(name, about)

@@ -8,11 +8,11 @@ use crate::explore::world::Budgets;
 
 pub(super) fn scopes() -> Vec<Scope> {
     let two_terms = Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_ELECTED,
         slow_disk: true,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             proposals: 1,
             ..Budgets::default()
         },
@@ -29,10 +29,10 @@ pub(super) fn scopes() -> Vec<Scope> {
         Scope {
             name: "overtaken-far",
             about: "three terms, entries truncated twice, no messages left out",
-            terms: 3,
+            max_term: 3,
             order: Order::Fifo,
             budgets: Budgets {
-                timeouts: 2,
+                election_timeouts: 2,
                 proposals: 2,
                 delays: 1,
                 ..two_terms.budgets

@@ -9,11 +9,11 @@ use crate::explore::world::Budgets;
 
 pub(super) fn scopes() -> Vec<Scope> {
     let one_crash = Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_ELECTED,
         slow_disk: true,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             proposals: 1,
             reboots: 1,
             ..Budgets::default()
@@ -29,9 +29,9 @@ pub(super) fn scopes() -> Vec<Scope> {
         Scope {
             name: "two-writes",
             about: "one term, two proposals, slow disks, one crash, all messages",
-            terms: 1,
+            max_term: 1,
             budgets: Budgets {
-                timeouts: 0,
+                election_timeouts: 0,
                 proposals: 2,
                 ..one_crash.budgets
             },
@@ -41,12 +41,12 @@ pub(super) fn scopes() -> Vec<Scope> {
         Scope {
             name: "disk-failure",
             about: "one term, two proposals, slow disks, one fails permanently",
-            terms: 1,
+            max_term: 1,
             budgets: Budgets {
-                timeouts: 0,
+                election_timeouts: 0,
                 proposals: 2,
                 reboots: 0,
-                failures: 1,
+                disk_failures: 1,
                 ..one_crash.budgets
             },
             ..one_crash.clone()

@@ -1,7 +1,7 @@
 //! Reads: at the leader and through followers (thesis 6.4), and from a majority without the leader
 //! (HotCloud 2017).
 
-use super::PROMOTE_EITHER_LEARNER;
+use super::{PROMOTE_EITHER_LEARNER, PROMOTE_S5, PROMOTE_S6};
 use crate::explore::prelude::{ALL, LEADER_ELECTED, PreludeStep};
 use crate::explore::scope::{Order, Scope};
 use crate::explore::world::Budgets;
@@ -21,10 +21,10 @@ pub(super) fn scopes() -> Vec<Scope> {
 /// A deposed leader must not confirm a read.
 fn read_index() -> Scope {
     Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_ELECTED,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             reads: 1,
             ..Budgets::default()
         },
@@ -45,14 +45,14 @@ fn two_reads() -> Scope {
     }
 }
 
-/// The unrestricted ReadIndex scope, with ordered delivery.
+/// ReadIndex without dropping any kind of message. To keep the search small, delivery is ordered.
 fn read_index_far() -> Scope {
     Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_ELECTED,
         order: Order::Fifo,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             reads: 2,
             proposals: 1,
             reboots: 1,
@@ -70,12 +70,12 @@ fn read_index_far() -> Scope {
 /// highest as its read index. That index must cover everything that any leader has committed.
 fn quorum_read() -> Scope {
     Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_ELECTED,
-        paths: &[ReadPath::Quorum],
+        read_paths: &[ReadPath::Quorum],
         order: Order::Fifo,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             reads: 1,
             proposals: 1,
             delays: 2,
@@ -92,7 +92,7 @@ fn quorum_read() -> Scope {
 fn two_quorum_reads() -> Scope {
     Scope {
         prelude: LEADER_ELECTED,
-        paths: &[ReadPath::Quorum],
+        read_paths: &[ReadPath::Quorum],
         order: Order::Fifo,
         budgets: Budgets {
             reads: 2,
@@ -123,7 +123,7 @@ const COMPETING_PROMOTIONS: &[PreludeStep] = &[
     PreludeStep::DeliverAmong(ALL),
     PreludeStep::ChangeMembers {
         leader: 1,
-        target_index: 0,
+        target_index: PROMOTE_S5,
     },
     PreludeStep::DeliverAmong(&[1, 5]),
     PreludeStep::DropAll,
@@ -132,7 +132,7 @@ const COMPETING_PROMOTIONS: &[PreludeStep] = &[
     PreludeStep::DeliverAmong(&[2, 3, 4]),
     PreludeStep::ChangeMembers {
         leader: 3,
-        target_index: 1,
+        target_index: PROMOTE_S6,
     },
     PreludeStep::DeliverAmong(&[3, 4, 6]),
     PreludeStep::Propose(3),
@@ -146,10 +146,10 @@ fn quorum_read_change() -> Scope {
         nodes: 6,
         voters: 4,
         learners: 2,
-        targets: PROMOTE_EITHER_LEARNER,
-        terms: 2,
+        target_memberships: PROMOTE_EITHER_LEARNER,
+        max_term: 2,
         prelude: COMPETING_PROMOTIONS,
-        paths: &[ReadPath::Quorum],
+        read_paths: &[ReadPath::Quorum],
         order: Order::Fifo,
         budgets: Budgets {
             reads: 1,

@@ -9,7 +9,7 @@ pub(super) fn scopes() -> Vec<Scope> {
     vec![
         replication(),
         duplicates(),
-        links(),
+        link_reports(),
         heartbeats(),
         three_leaders(),
         rejections(),
@@ -21,10 +21,10 @@ pub(super) fn scopes() -> Vec<Scope> {
 /// Two leaders and two client entries: logs diverge and are reconciled.
 fn replication() -> Scope {
     Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_ELECTED,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             proposals: 2,
             ..Budgets::default()
         },
@@ -36,30 +36,31 @@ fn replication() -> Scope {
 /// A duplicated append or response counts once.
 fn duplicates() -> Scope {
     Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_ELECTED,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             proposals: 1,
             duplicates: 1,
             ..Budgets::default()
         },
         ..Scope::new(
             "duplicates",
+            // The entries are the proposal, and the no-op of each term's leader.
             "two terms, three entries, one message arrives twice",
         )
     }
 }
 
 /// Messages on a broken connection are considered lost, but may still arrive.
-fn links() -> Scope {
+fn link_reports() -> Scope {
     Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_ELECTED,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             proposals: 1,
-            links: 1,
+            link_reports: 1,
             ..Budgets::default()
         },
         ..Scope::new(
@@ -72,11 +73,11 @@ fn links() -> Scope {
 /// A heartbeat carries a commit index, but must not commit entries whose append it has overtaken.
 fn heartbeats() -> Scope {
     Scope {
-        terms: 2,
+        max_term: 2,
         prelude: LEADER_ELECTED,
         order: Order::Fifo,
         budgets: Budgets {
-            timeouts: 1,
+            election_timeouts: 1,
             proposals: 1,
             heartbeats: 1,
             delays: 2,
@@ -92,16 +93,17 @@ fn heartbeats() -> Scope {
 /// A third leader reconciles the logs left by two earlier leaders.
 fn three_leaders() -> Scope {
     Scope {
-        terms: 3,
+        max_term: 3,
         prelude: LEADER_ELECTED,
         budgets: Budgets {
-            timeouts: 2,
+            election_timeouts: 2,
             proposals: 1,
             ..Budgets::default()
         },
         drop_if: empty_appends,
         ..Scope::new(
             "three-leaders",
+            // The entries are the proposal, and the no-op of each term's leader.
             "three terms, four entries, heartbeats lost",
         )
     }
@@ -144,10 +146,10 @@ const UNREPLICATED_ENTRIES: &[PreludeStep] = &[
 /// Each append carries one entry; otherwise it would always include the leader's own entry.
 fn old_terms() -> Scope {
     Scope {
-        terms: 4,
+        max_term: 4,
         prelude: UNREPLICATED_ENTRIES,
         budgets: Budgets {
-            timeouts: 2,
+            election_timeouts: 2,
             ..Budgets::default()
         },
         configure: |config| config.limits.append_bytes = 1,
@@ -159,20 +161,21 @@ fn old_terms() -> Scope {
     }
 }
 
-/// The unrestricted replication scope, with ordered delivery.
+/// Replication without dropping any kind of message. To keep the search small, delivery is ordered.
 fn replication_far() -> Scope {
     Scope {
-        terms: 3,
+        max_term: 3,
         prelude: LEADER_ELECTED,
         order: Order::Fifo,
         budgets: Budgets {
-            timeouts: 2,
+            election_timeouts: 2,
             proposals: 2,
             delays: 2,
             ..Budgets::default()
         },
         ..Scope::new(
             "replication-far",
+            // The entries are the proposals, and the no-op of each term's leader.
             "three terms, five entries, no messages left out",
         )
     }

@@ -36,7 +36,8 @@ const BEHIND_LEADER_SNAPSHOT: &[PreludeStep] = &[
     PreludeStep::DropAll,
 ];
 
-fn configure(config: &mut Config) {
+/// Takes a snapshot after three entries, and compacts everything that it covers.
+fn compact_early(config: &mut Config) {
     config.switches.snapshots = true;
     config.limits.snapshot_entries = 3;
     config.limits.retained_entries = 0;
@@ -44,11 +45,11 @@ fn configure(config: &mut Config) {
 
 pub(super) fn scopes() -> Vec<Scope> {
     let install = Scope {
-        terms: 3,
+        max_term: 3,
         prelude: BEHIND_SNAPSHOT,
         slow_disk: true,
         symmetric: false,
-        configure,
+        configure: compact_early,
         budgets: Budgets {
             heartbeats: 2,
             reboots: 1,
@@ -68,7 +69,7 @@ pub(super) fn scopes() -> Vec<Scope> {
             prelude: BEHIND_LEADER_SNAPSHOT,
             order: Order::Fifo,
             budgets: Budgets {
-                timeouts: 1,
+                election_timeouts: 1,
                 heartbeats: 1,
                 delays: 3,
                 ..Budgets::default()

@@ -7,7 +7,7 @@ use crate::explore::world::Budgets;
 
 pub(super) fn scopes() -> Vec<Scope> {
     let one_transfer = Scope {
-        terms: 3,
+        max_term: 3,
         prelude: LEADER_ELECTED,
         budgets: Budgets {
             transfers: 1,
@@ -19,14 +19,14 @@ pub(super) fn scopes() -> Vec<Scope> {
     };
     vec![
         Scope {
-            terms: 2,
+            max_term: 2,
             ..one_transfer.clone()
         },
         Scope {
             name: "transfer-against",
             about: "a transfer races with an election, heartbeats lost",
             budgets: Budgets {
-                timeouts: 1,
+                election_timeouts: 1,
                 proposals: 0,
                 ..one_transfer.budgets
             },
@@ -39,7 +39,7 @@ pub(super) fn scopes() -> Vec<Scope> {
             order: Order::Fifo,
             budgets: Budgets {
                 transfers: 2,
-                timeouts: 1,
+                election_timeouts: 1,
                 delays: 1,
                 ..one_transfer.budgets
             },

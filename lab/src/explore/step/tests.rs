@@ -4,6 +4,9 @@ use super::*;
 use crate::explore::scopes;
 use raftwerk_core::{Index, Lane, LogId, SnapshotMeta, Term};
 
+/// The `collect_trace` argument of `Host::run`.
+const WITHOUT_TRACE: bool = false;
+
 fn env() -> Environment {
     scopes()[0].env()
 }
@@ -29,8 +32,8 @@ fn write_after_disk_failure_is_detected() {
     let env = env();
     let mut host = empty_result(&env).host;
     // Do not tell the core, or it would fence itself.
-    host.failed = true;
-    let result = host.run(Input::Timeout, &env, false);
+    host.has_disk_failed = true;
+    let result = host.run(Input::Timeout, &env, WITHOUT_TRACE);
     assert_eq!(check_name(result.finding), "SilentAfterFailure");
 }
 
@@ -71,6 +74,8 @@ fn campaigning_learner_is_detected() {
     env.members.voters.retain(|node| *node != NodeId(1));
     env.members.learners.push(NodeId(1));
     env.config.sabotage.0 = Some(raftwerk_core::Rule::E16Anybody);
-    let result = empty_result(&env).host.run(Input::Timeout, &env, false);
+    let result = empty_result(&env)
+        .host
+        .run(Input::Timeout, &env, WITHOUT_TRACE);
     assert_eq!(check_name(result.finding), "OnlyVotersCampaign");
 }

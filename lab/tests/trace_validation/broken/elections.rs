@@ -67,7 +67,7 @@ pub fn elections() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S1, Term(1), last, last),
+        granted_vote(S1, Term(1), last, last),
         "currentTerm only increases",
     );
     // S2 has moved to term 1, but S1 has not sent RequestVote yet.
@@ -79,7 +79,7 @@ pub fn elections() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S1, Term(1), last, last),
+        granted_vote(S1, Term(1), last, last),
         "a vote responds to a request from that candidate with that log",
     );
     // S1 has sent RequestVote. S2 must not grant it for another term, or after a wrong log
@@ -88,37 +88,37 @@ pub fn elections() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S1, Term(2), last, last),
+        granted_vote(S1, Term(2), last, last),
         "a vote is for the voter's current term",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S1, Term(1), last, log_id(Term(0), Index(2))),
+        granted_vote(S1, Term(1), last, log_id(Term(0), Index(2))),
         "a vote compares the voter's real last log entry",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S1, Term(1), log_id(Term(0), Index(0)), last),
+        granted_vote(S1, Term(1), log_id(Term(0), Index(0)), last),
         "a vote goes only to a candidate whose log is at least as up-",
     );
     // S2 has granted its vote, but not sent it yet.
-    trace.accept(S2, Term(1), granted(S1, Term(1), last, last));
+    trace.accept(S2, Term(1), granted_vote(S1, Term(1), last, last));
     assert_s1_rejects(
         counted_vote(S2, VotesSoFar(1)),
         "a counted vote was granted, and was on disk before it was sent",
         &mut trace,
     );
-    let vote = |to: u64| released(Held::Vote(NodeId(to)));
+    let sent_vote_to = |to: u64| released(Held::Vote(NodeId(to)));
     trace.assert_rejects(
         S2,
         Term(1),
-        vote(S3),
+        sent_vote_to(S3),
         "a vote that is held for the disk or sent equals votedFor",
     );
     // S2's vote is on disk and sent, so it must survive a crash.
-    trace.accept(S2, Term(1), vote(S1));
+    trace.accept(S2, Term(1), sent_vote_to(S1));
     trace.assert_rejects(
         S2,
         Term(1),
@@ -156,17 +156,18 @@ pub fn elections() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S3, Term(1), last, last),
+        granted_vote(S3, Term(1), last, last),
         "a node votes for at most one candidate in a term",
     );
-    let voted = |node| refused_vote(S3, Term(1), VoteRefusal::VotedFor(NodeId(node)));
+    let rejects_s3_having_voted_for =
+        |node| refused_vote(S3, Term(1), VoteRefusal::VotedFor(NodeId(node)));
     trace.assert_rejects(
         S2,
         Term(1),
-        voted(S2),
+        rejects_s3_having_voted_for(S2),
         "a vote is rejected only for a reason that is true",
     );
-    trace.accept(S2, Term(1), voted(S1));
+    trace.accept(S2, Term(1), rejects_s3_having_voted_for(S1));
     let leader = NodeId(1);
     trace.assert_rejects(
         S2,

@@ -36,7 +36,7 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        command(log_id(Term(1), Index(3))),
+        appended_command(log_id(Term(1), Index(3))),
         "a leader accepts no commands during a leadership transfer",
     );
     trace.accept(S1, Term(1), sent_timeout_now(S2, log_id(Term(1), Index(2))));
@@ -46,7 +46,7 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
         ..TraceBuilder::with_leader()
     };
     let id = log_id(Term(1), Index(3));
-    trace.accept(S1, Term(1), appended(id, Step::Direct));
+    trace.accept(S1, Term(1), appended_membership(id, Step::Direct));
     trace.assert_rejects(
         S1,
         Term(1),
@@ -64,7 +64,7 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        appended(log_id(Term(1), Index(4)), Step::Direct),
+        appended_membership(log_id(Term(1), Index(4)), Step::Direct),
         "a membership change starts only after the previous one and",
     );
     trace.assert_rejects(
@@ -82,13 +82,13 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
     trace.accept(
         S3,
         Term(1),
-        accepted(S1, INITIAL_ENTRY, Index(3), NewEntries(2)),
+        accepted_append(S1, INITIAL_ENTRY, Index(3), NewEntries(2)),
     );
     trace.accept(S1, Term(1), persisted(Index(3)));
     trace.accept(
         S2,
         Term(1),
-        accepted(S1, log_id(Term(1), Index(2)), Index(3), NewEntries(1)),
+        accepted_append(S1, log_id(Term(1), Index(2)), Index(3), NewEntries(1)),
     );
     trace.accept(S2, Term(1), persisted(Index(3)));
     trace.accept(S1, Term(1), matched(S2, Index(3)));

@@ -43,20 +43,20 @@ pub fn snapshots() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S3,
         Term(1),
-        installing(log_id(Term(1), Index(3)), INITIAL_ENTRY),
+        installing_snapshot(log_id(Term(1), Index(3)), INITIAL_ENTRY),
         "a received snapshot covers only committed entries",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        installing(log_id(Term(1), Index(2)), log_id(Term(1), Index(2))),
+        installing_snapshot(log_id(Term(1), Index(2)), log_id(Term(1), Index(2))),
         "a snapshot replaces only a log that ends before it or conflicts with it",
     );
     // S3 replaces its log, but the snapshot is not on disk yet.
     trace.accept(
         S3,
         Term(1),
-        installing(log_id(Term(1), Index(2)), INITIAL_ENTRY),
+        installing_snapshot(log_id(Term(1), Index(2)), INITIAL_ENTRY),
     );
     let installed = Kind::SnapshotInstalled {
         last: log_id(Term(1), Index(2)),
@@ -94,7 +94,7 @@ pub fn corruption() -> BTreeSet<&'static str> {
         to: Some(Index(to)),
         since: Term(1),
     };
-    let corruption_found = |to| Kind::FoundRot {
+    let found_corruption_up_to = |to| Kind::FoundRot {
         suspicion: suspicion(to),
         alone: false,
     };
@@ -107,11 +107,11 @@ pub fn corruption() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S9,
         Term(1),
-        corruption_found(2),
+        found_corruption_up_to(2),
         "corruption is detected at startup, by a node that has a disk",
     );
     // S2 finds entry 2 corrupt, and restarts with only the initial entry.
-    trace.accept(S2, Term(1), corruption_found(2));
+    trace.accept(S2, Term(1), found_corruption_up_to(2));
     trace.accept(S2, Term(1), booted(Term(1), Some(S1), INITIAL_ENTRY));
     trace.assert_rejects(
         S1,
@@ -120,34 +120,32 @@ pub fn corruption() -> BTreeSet<&'static str> {
         "a leader restarts replication only with a peer whose log was corrupt",
     );
     trace.accept(S1, Term(1), peer_suspect(S2));
-    let trusted = |reason, durable| Kind::Trusted {
-        reason,
-        durable: Index(durable),
-    };
-    // S2 claims that its disk, which ends at `durable`, again holds everything up to index `to`.
-    let covered = |to, durable| trusted(TrustReason::Covered { to: Index(to) }, durable);
+    // S2 claims that it has recovered, with the log on its disk ending at index `durable`.
+    let trusted = |reason, durable| Kind::Trusted { reason, durable };
+    // S2 claims that its disk again holds everything up to index `to`, and ends there.
+    let repaired_up_to = |to| trusted(TrustReason::Covered { to }, to);
     let trust_rule = "a suspect node is trusted once its disk matches a leader's";
     // S2 is not trusted again until the lost entry is back on its disk.
-    trace.assert_rejects(S2, Term(1), covered(1, 1), trust_rule);
+    trace.assert_rejects(S2, Term(1), repaired_up_to(Index(1)), trust_rule);
     trace.accept(
         S2,
         Term(1),
-        accepted(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
+        accepted_append(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
     );
-    trace.assert_rejects(S2, Term(1), covered(2, 2), trust_rule);
+    trace.assert_rejects(S2, Term(1), repaired_up_to(Index(2)), trust_rule);
     trace.accept(S2, Term(1), persisted(Index(2)));
     // S2 has entry 2 on disk again. It claims to have recovered because that entry is from a term after
     // the corruption. But the corruption was found in term 1, not 0, and the entry is from term 1 too.
     trace.assert_rejects(
         S2,
         Term(1),
-        trusted(TrustReason::NewerTerm { since: Term(0) }, 2),
+        trusted(TrustReason::NewerTerm { since: Term(0) }, Index(2)),
         trust_rule,
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        trusted(TrustReason::NewerTerm { since: Term(1) }, 2),
+        trusted(TrustReason::NewerTerm { since: Term(1) }, Index(2)),
         trust_rule,
     );
     // S2 may campaign only after it has reported the true reason: it has regained the lost entry.
@@ -158,7 +156,7 @@ pub fn corruption() -> BTreeSet<&'static str> {
         started_election(log_id(Term(1), Index(2))),
         abstain_rule,
     );
-    trace.accept(S2, Term(1), covered(2, 2));
+    trace.accept(S2, Term(1), repaired_up_to(Index(2)));
     trace.accept(S2, Term(2), started_election(log_id(Term(1), Index(2))));
     trace.tested
 }
@@ -191,35 +189,37 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
     // The quiet period is over, so S2 can no longer cite it, and S1 may campaign.
     trace.now = Time(100);
     trace.assert_rejects(S2, Term(0), reject_as_quiet(0), duration_rule);
-    trace.campaign(S1, Term(1), S2, last, last);
+    trace.campaign_and_win_vote(S1, Term(1), S2, last, last);
     // S2's vote for S1 has started a new quiet period. S3 has not voted, and campaigns up to term 2.
     trace.now = Time(150);
     trace.accept(S3, Term(1), started_election(last));
     trace.accept(S3, Term(2), started_election(last));
     trace.accept(S3, Term(2), released(Held::OwnVote));
-    let mut later = trace.clone();
-    for trace in [&mut trace, &mut later] {
-        // S2 may repeat its vote, which makes it quiet until time 250. It must not campaign or vote
-        // for S3 before then.
-        trace.accept(S2, Term(1), granted(S1, Term(1), last, last));
-        trace.assert_rejects(S2, Term(1), pre_vote(Term(2)), quiet_rule);
-        trace.accept(
-            S2,
-            Term(2),
-            saw_higher_term(Role::Follower, S3, Term(1), Term(2)),
-        );
-        trace.assert_rejects(S2, Term(2), granted(S3, Term(2), last, last), quiet_rule);
-    }
+    // S2 may repeat its vote, which makes it quiet until time 250. It must not campaign or vote
+    // for S3 before then.
+    trace.accept(S2, Term(1), granted_vote(S1, Term(1), last, last));
+    trace.assert_rejects(S2, Term(1), pre_vote(Term(2)), quiet_rule);
+    trace.accept(
+        S2,
+        Term(2),
+        saw_higher_term(Role::Follower, S3, Term(1), Term(2)),
+    );
+    trace.assert_rejects(
+        S2,
+        Term(2),
+        granted_vote(S3, Term(2), last, last),
+        quiet_rule,
+    );
     // Once S2's quiet period is over, the same vote is allowed.
-    later.now = Time(250);
-    later.accept(S2, Term(2), granted(S3, Term(2), last, last));
+    trace.now = Time(250);
+    trace.accept(S2, Term(2), granted_vote(S3, Term(2), last, last));
     // Start over with a new cluster, in which S1 becomes the leader.
     let mut trace = TraceBuilder {
         tested: trace.tested,
         ..TraceBuilder::of(Machine::new(&voters(&[1, 2, 3])).with_quiet_period(Some(Span(100))))
     };
     trace.now = Time(100);
-    trace.campaign(S1, Term(1), S2, last, last);
+    trace.campaign_and_win_vote(S1, Term(1), S2, last, last);
     trace.accept(S1, Term(1), became_leader(&[S1, S2]));
     trace.accept(
         S1,
@@ -231,7 +231,11 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
     trace.accept(S1, Term(1), persisted(Index(2)));
     // Both followers hear from the leader, so they must not campaign before time 280.
     trace.now = Time(180);
-    trace.accept(S2, Term(1), accepted(S1, last, Index(2), NewEntries(1)));
+    trace.accept(
+        S2,
+        Term(1),
+        accepted_append(S1, last, Index(2), NewEntries(1)),
+    );
     trace.accept(S2, Term(1), persisted(Index(2)));
     trace.accept(
         S3,
@@ -271,7 +275,7 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
     trace.accept(
         S3,
         Term(2),
-        granted(S2, Term(2), log_id(Term(1), Index(2)), last),
+        granted_vote(S2, Term(2), log_id(Term(1), Index(2)), last),
     );
     trace.tested
 }

@@ -6,7 +6,7 @@ use super::*;
 /// Returns the rules that were tested.
 pub fn replication() -> BTreeSet<&'static str> {
     let mut trace = TraceBuilder::new();
-    trace.campaign(S1, Term(1), S2, INITIAL_ENTRY, INITIAL_ENTRY);
+    trace.campaign_and_win_vote(S1, Term(1), S2, INITIAL_ENTRY, INITIAL_ENTRY);
     trace.accept(S1, Term(1), became_leader(&[S1, S2]));
     // S1 leads term 1, and has not appended its no-op entry yet.
     trace.assert_rejects(
@@ -20,13 +20,13 @@ pub fn replication() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        command(log_id(Term(1), Index(2))),
+        appended_command(log_id(Term(1), Index(2))),
         "only the leader of the term creates entries",
     );
     trace.assert_rejects(
         S1,
         Term(1),
-        command(log_id(Term(1), Index(2))),
+        appended_command(log_id(Term(1), Index(2))),
         "the first entry of a term is a no-op",
     );
     trace.assert_rejects(
@@ -55,23 +55,23 @@ pub fn replication() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        accepted(S3, INITIAL_ENTRY, Index(2), NewEntries(1)),
+        accepted_append(S3, INITIAL_ENTRY, Index(2), NewEntries(1)),
         "only a follower accepts entries, and only from the leader of its term",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        accepted(S1, log_id(Term(1), Index(2)), Index(2), NewEntries(0)),
+        accepted_append(S1, log_id(Term(1), Index(2)), Index(2), NewEntries(0)),
         "entries are accepted only if prevLogIndex and prevLogTerm match",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        accepted(S1, INITIAL_ENTRY, Index(3), NewEntries(2)),
+        accepted_append(S1, INITIAL_ENTRY, Index(3), NewEntries(2)),
         "after accepting entries, the log matches the leader's up to",
     );
     // S2 tells S1 that it has received index 2, and that its disk holds the log up to `durable`.
-    let ack = |durable| {
+    let ack_durable_up_to = |durable| {
         let to = NodeId(1);
         let received = Index(2);
         let durable = Index(durable);
@@ -81,7 +81,7 @@ pub fn replication() -> BTreeSet<&'static str> {
             durable,
         })
     };
-    let rejected = |prev| Kind::RefusedAppend {
+    let rejected_append_after = |prev| Kind::RefusedAppend {
         leader: NodeId(1),
         prev,
         mine: None,
@@ -90,20 +90,24 @@ pub fn replication() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        rejected(INITIAL_ENTRY),
+        rejected_append_after(INITIAL_ENTRY),
         "entries are rejected only if",
     );
-    trace.accept(S2, Term(1), rejected(log_id(Term(1), Index(2))));
+    trace.accept(
+        S2,
+        Term(1),
+        rejected_append_after(log_id(Term(1), Index(2))),
+    );
     // S2 has the entry in memory, but not on disk.
     trace.accept(
         S2,
         Term(1),
-        accepted(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
+        accepted_append(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        ack(2),
+        ack_durable_up_to(2),
         "an acknowledgment covers only durable entries",
     );
     trace.assert_rejects(
@@ -125,7 +129,7 @@ pub fn replication() -> BTreeSet<&'static str> {
     );
     // S2 has the entry on disk and acknowledges it.
     trace.accept(S2, Term(1), persisted(Index(2)));
-    trace.accept(S2, Term(1), ack(2));
+    trace.accept(S2, Term(1), ack_durable_up_to(2));
     // S1 commits up to index 2, and reports each voter as a pair of node ID and matchIndex.
     let commit_with_s3_at =
         |s3_match| committed_by_quorum(Index(0), Index(2), &[(S1, 2), (S2, 2), (S3, s3_match)]);
@@ -206,7 +210,7 @@ pub fn replication() -> BTreeSet<&'static str> {
     // Reads. The no-op entry is at index 2, so a read index of 1 is too low.
     let proof = ReadProof::Round(Round(1));
     let reads = 1;
-    let confirmed = |index| Kind::ReadConfirmed {
+    let read_confirmed_at = |index| Kind::ReadConfirmed {
         proof: proof.clone(),
         index: Index(index),
         reads,
@@ -214,7 +218,7 @@ pub fn replication() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        confirmed(1),
+        read_confirmed_at(1),
         "a read index covers the term's no-op entry",
     );
     // A quorum read bypasses the leader. Each of its `marks` is a voter and that voter's last log index.
@@ -226,23 +230,28 @@ pub fn replication() -> BTreeSet<&'static str> {
                 .map(|(node, last)| (NodeId(*node), Index(*last)))
                 .collect(),
         },
-        index: Index(index),
+        index,
         reads,
     };
     let quorum_read_rule = "a quorum read uses the highest last index in a majority of a";
     // One response is not a majority, and the read must use the highest reported last index.
-    trace.assert_rejects(S2, Term(1), quorum_read(&[(S1, 2)], 2), quorum_read_rule);
     trace.assert_rejects(
         S2,
         Term(1),
-        quorum_read(&[(S1, 2), (S2, 1)], 1),
+        quorum_read(&[(S1, 2)], Index(2)),
+        quorum_read_rule,
+    );
+    trace.assert_rejects(
+        S2,
+        Term(1),
+        quorum_read(&[(S1, 2), (S2, 1)], Index(1)),
         quorum_read_rule,
     );
     // S1 confirms a read at index 2, and may serve it only after applying that far.
     let ticket = Ticket(7);
     let path = ReadPath::Leader;
     trace.accept(S1, Term(1), Kind::ReadQueued { ticket, path });
-    trace.accept(S1, Term(1), confirmed(2));
+    trace.accept(S1, Term(1), read_confirmed_at(2));
     let index = Index(2);
     trace.assert_rejects(
         S1,
@@ -261,7 +270,7 @@ pub fn replication() -> BTreeSet<&'static str> {
     trace.accept(
         S3,
         Term(1),
-        accepted(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
+        accepted_append(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
     );
     trace.assert_rejects(
         S3,
