@@ -50,8 +50,10 @@ pub enum Op {
 
 /// An external action on a run.
 ///
-/// Links store a variant by its position and files by its name, so add new variants at the end and
-/// keep the serialized names. A bare number is a node ID or, for message actions, a message ID.
+/// A run shared as a URL stores a variant by its position, and a run file stores it by its name. So
+/// add new variants at the end, and keep the serialized names.
+///
+/// A bare number is a node ID or, for message actions, a message ID.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Action {
     /// Crash a node, losing its unsynced writes.
@@ -208,7 +210,7 @@ pub enum Action {
         to: u64,
     },
     /// Corrupt a node's currentTerm and votedFor. The node cannot restart safely, so its machine
-    /// restarts as the next spare node (pitfall D9).
+    /// restarts with an empty disk under an unused ID (pitfall D9).
     #[serde(rename = "RotVote")]
     CorruptVote(u64),
     /// Corrupt a byte of a node's snapshot. The node detects it on startup or when sending it.
@@ -225,9 +227,9 @@ pub enum Action {
     },
     /// Restart all running nodes with these timeouts. `None` restores the initial timeouts.
     Timeouts(Option<Timeouts>),
-    /// Make a node propose a new routing table (range map) or a step of a key migration. Nodes of a
-    /// sharded cluster do this on their own; the action repeats it when one Raft group is replayed
-    /// alone.
+    /// Make a node propose a new routing table (range map) or a step of a key migration. In a
+    /// sharded cluster, nodes make these proposals on their own. A replay of just one of its Raft
+    /// groups lacks that logic, so it repeats each proposal with this action.
     Propose {
         /// The node.
         node: u64,
@@ -276,7 +278,7 @@ impl Op {
     /// # Errors
     /// [`ActionError::InvalidOperation`] if it would not.
     pub fn validate(&self) -> Result<(), ActionError> {
-        // A read has no command, so validate its key as that of a delete.
+        // A read has no command. To validate its key, use a delete of the same key.
         let command = self
             .command()
             .unwrap_or_else(|| Command::delete(self.key()));
@@ -323,6 +325,7 @@ impl Action {
             (Self::Cut { from, to }, Self::Restore { from: a, to: b }) => (from, to) == (a, b),
             (Self::Clog { from, to }, Self::Unclog { from: a, to: b }) => (from, to) == (a, b),
             (Self::Link { ends: earlier, .. }, Self::Link { ends: later, .. }) => earlier == later,
+            // New timeouts, like new settings for a link, replace the earlier ones.
             (Self::Partition(_), Self::Heal) | (Self::Timeouts(_), Self::Timeouts(_)) => true,
             _ => false,
         }

@@ -78,14 +78,14 @@ pub(crate) struct Checks {
     leaders: Vec<(u64, u64)>,
     /// By node: its latest vote, as (term, candidate). Survives a crash.
     votes: Vec<(u64, NodeId)>,
-    /// By node: the newest term in which it voted, below which it must never restart. Unlike
-    /// `votes`, this is reset when the node gets a new disk.
+    /// By node: the newest term in which it voted. The node must never restart in a lower term.
+    /// Unlike `votes`, this is reset when the node gets a new disk.
     vote_terms: Vec<u64>,
     /// The learners that have rejected a candidate because their own log is newer, and have not
     /// heard from a leader since. The candidate may be unable to win without that vote, so each of
     /// these learners may campaign once.
-    blockers: BTreeMap<NodeId, elections::Blocker>,
-    /// The number of campaigns by learners in `blockers`.
+    blocking_learners: BTreeMap<NodeId, elections::Blocker>,
+    /// The number of campaigns by learners in `blocking_learners`.
     pub learner_campaigns: u64,
     /// The reference store, which executes the committed log independently.
     oracle: Oracle,
@@ -99,15 +99,14 @@ pub(crate) struct Checks {
     pending_writes: Vec<PendingWrites>,
     /// By node: when it last heard from each peer as leader, and how its learners are catching up.
     leader_states: Vec<LeaderState>,
-    /// Snapshots already checked: their last entry, and the hash of their bytes.
-    snapshots: BTreeMap<LogId, u64>,
-    /// The number of snapshots installed.
-    installed: u64,
+    /// The hash of each checked snapshot's bytes, by its last entry.
+    checked_snapshots: BTreeMap<LogId, u64>,
+    installed_snapshots: u64,
     /// The highest index that a completed linearizable operation reflects. An operation that starts
     /// later must reflect at least this index.
     completed_index: u64,
     /// When each index completed, for checking the age that stale reads report.
-    finished: CompletionTimes,
+    completion_times: CompletionTimes,
     violation: Option<Violation>,
     /// Whether only external checkers report violations, to measure what they catch alone.
     pub muted: bool,
@@ -115,8 +114,9 @@ pub(crate) struct Checks {
     pub only_safety: bool,
     /// Indexes into `ALL` of the failed checks, in order of failure.
     failed_checks: Vec<usize>,
-    /// Number of the current event, and its time.
+    /// The number of the current simulation event.
     pub event: u64,
+    /// The simulation time in microseconds.
     pub now: u64,
     /// Replica events for external checkers.
     pub node_events: NodeEvents,
@@ -168,7 +168,8 @@ impl Checks {
     pub fn failed_checks(&self) -> Vec<&'static str> {
         self.failed_checks
             .iter()
-            .map(|position| ALL[*position].1)
+            .map(|position| ALL[*position])
+            .map(|(_, name, _)| name)
             .collect()
     }
 
@@ -219,7 +220,10 @@ impl Checks {
 
     /// How many different snapshots were taken, and how many times one was installed.
     pub fn snapshots(&self) -> (u64, u64) {
-        (self.snapshots.len() as u64, self.installed)
+        (
+            self.checked_snapshots.len() as u64,
+            self.installed_snapshots,
+        )
     }
 
     /// The leader of the highest term so far.
@@ -235,8 +239,8 @@ impl Checks {
     /// Approximate bytes of memory held.
     pub fn memory(&self) -> u64 {
         // Rough sizes of one list item and one B-tree entry.
-        let tables =
-            16 * self.leaders.len() + 48 * (self.failed_requests.len() + self.snapshots.len());
+        let tables = 16 * self.leaders.len()
+            + 48 * (self.failed_requests.len() + self.checked_snapshots.len());
         self.global_log.memory() + self.oracle.memory() + self.tickets.memory() + tables as u64
     }
 

@@ -116,10 +116,10 @@ impl ClusterState {
 /// Schedules and draws the random faults of a run. The world applies them (`world::inject`).
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Faults {
-    /// The time of the next crash, freeze, network cut or early timeout. These share one schedule;
-    /// every other kind of fault has its own.
-    next: u64,
-    next_stall: u64,
+    /// The time of the next basic fault: a crash, freeze, network cut or early timeout. These share
+    /// one schedule, and every other kind of fault has its own.
+    next_basic_at: u64,
+    next_stall_at: u64,
     /// Active faults, as (end time, fault).
     active: Vec<(u64, Fault)>,
     timing_rng: Stream,
@@ -133,8 +133,9 @@ pub(crate) struct Faults {
     disk_full: DiskFullInjector,
     pub wipe: WipeInjector,
     corruption: CorruptionInjector,
-    /// The scheduled permanent failure as (time, node), and the node that has already failed.
+    /// The permanent failure that has yet to happen, as (time, node).
     scheduled_failure: Option<(u64, u64)>,
+    /// The node that has failed permanently.
     failed_node: Option<u64>,
 }
 
@@ -146,17 +147,17 @@ impl Faults {
         let selection_rng = Stream::new(setup.seed, Purpose::Faults, 2);
         let mut stall_rng = Stream::new(setup.seed, Purpose::Stall, 0);
         let plan = &setup.faults;
-        let mut next = NEVER;
-        let mut next_stall = NEVER;
+        let mut next_basic_at = NEVER;
+        let mut next_stall_at = NEVER;
         if plan.is_on() {
-            next = timing_rng.within(plan.pause_min, plan.pause_max);
+            next_basic_at = timing_rng.within(plan.pause_min, plan.pause_max);
         }
         if plan.stalls() {
-            next_stall = stall_rng.within(plan.stall_pause_min, plan.stall_pause_max);
+            next_stall_at = stall_rng.within(plan.stall_pause_min, plan.stall_pause_max);
         }
         Faults {
-            next,
-            next_stall,
+            next_basic_at,
+            next_stall_at,
             active: Vec::new(),
             timing_rng,
             selection_rng,
@@ -178,11 +179,11 @@ impl Faults {
 
     /// When the next fault begins or ends.
     pub fn due(&self) -> u64 {
-        let next = self.next.min(self.next_stall);
-        let next = next.min(self.churn.next).min(self.write_errors.next);
-        let next = next.min(self.clocks.next).min(self.bursts.next);
-        let next = next.min(self.disk_full.next).min(self.wipe.due());
-        let next = next.min(self.corruption.next).min(self.clogs.next);
+        let next = self.next_basic_at.min(self.next_stall_at);
+        let next = next.min(self.churn.next_at).min(self.write_errors.next_at);
+        let next = next.min(self.clocks.next_at).min(self.bursts.next_at);
+        let next = next.min(self.disk_full.next_at).min(self.wipe.due());
+        let next = next.min(self.corruption.next_at).min(self.clogs.next_at);
         let next = next.min(self.scheduled_failure.map_or(NEVER, |(time, _)| time));
         self.active
             .iter()
@@ -192,15 +193,15 @@ impl Faults {
 
     /// Stops injecting faults. The caller must undo the active faults.
     pub fn stop(&mut self) {
-        self.next = NEVER;
-        self.next_stall = NEVER;
-        self.churn.next = NEVER;
-        self.write_errors.next = NEVER;
-        self.clocks.next = NEVER;
-        self.bursts.next = NEVER;
-        self.disk_full.next = NEVER;
-        self.corruption.next = NEVER;
-        self.clogs.next = NEVER;
+        self.next_basic_at = NEVER;
+        self.next_stall_at = NEVER;
+        self.churn.next_at = NEVER;
+        self.write_errors.next_at = NEVER;
+        self.clocks.next_at = NEVER;
+        self.bursts.next_at = NEVER;
+        self.disk_full.next_at = NEVER;
+        self.corruption.next_at = NEVER;
+        self.clogs.next_at = NEVER;
         self.wipe.stop();
         self.scheduled_failure = None;
         self.active.clear();
@@ -225,42 +226,43 @@ impl Faults {
     /// The fault that ends now, if any.
     pub fn take_expired(&mut self, now: u64) -> Option<Fault> {
         let position = self.active.iter().position(|(time, _)| *time <= now)?;
-        Some(self.active.remove(position).1)
+        let (_, fault) = self.active.remove(position);
+        Some(fault)
     }
 
     /// Draws the fault that is due, from the first schedule that has one. Faults that last a while
     /// also get an end time. `None` means no fault this time.
     pub fn draw(&mut self, now: u64, plan: &FaultPlan, state: ClusterState) -> Option<Fault> {
-        if self.next_stall <= now {
+        if self.next_stall_at <= now {
             return self.draw_stall(now, plan, state);
         }
-        if self.churn.next <= now {
+        if self.churn.next_at <= now {
             return self.churn.draw(now, &plan.churn, state).map(Fault::Admin);
         }
-        if self.write_errors.next <= now {
+        if self.write_errors.next_at <= now {
             let (node, duration) = self.write_errors.draw(now, plan, state)?;
-            return self.schedule_end(Fault::FailDisk(node), now + duration);
+            return self.activate_until(Fault::FailDisk(node), now + duration);
         }
-        if self.disk_full.next <= now {
+        if self.disk_full.next_at <= now {
             let (fault, duration) = self.disk_full.draw(now, plan, state)?;
-            return self.schedule_end(fault, now + duration);
+            return self.activate_until(fault, now + duration);
         }
-        if self.bursts.next <= now {
+        if self.bursts.next_at <= now {
             let (fault, duration) = self.bursts.draw(now, &plan.bursts, state)?;
             // A transfer request has no duration, so there is no end to schedule.
             if matches!(fault, Fault::BurstTransfer(_)) {
                 return Some(fault);
             }
-            return self.schedule_end(fault, now + duration);
+            return self.activate_until(fault, now + duration);
         }
-        if self.clogs.next <= now {
+        if self.clogs.next_at <= now {
             let (fault, duration) = self.clogs.draw(now, &plan.clogs, state);
-            return self.schedule_end(fault, now + duration);
+            return self.activate_until(fault, now + duration);
         }
-        if self.clocks.next <= now {
+        if self.clocks.next_at <= now {
             return Some(self.clocks.draw(now, &plan.clocks, state));
         }
-        if self.corruption.next <= now {
+        if self.corruption.next_at <= now {
             return self.corruption.draw(now, &plan.corruption, state);
         }
         if self.wipe.due() <= now {
@@ -270,18 +272,18 @@ impl Faults {
             self.failed_node = Some(node);
             return Some(Fault::FailPermanently(node));
         }
-        self.draw_common(now, plan, state)
+        self.draw_basic(now, plan, state)
     }
 
     /// Draws from the basic classes: crashes, freezes, partitions and early timeouts.
-    fn draw_common(&mut self, now: u64, plan: &FaultPlan, state: ClusterState) -> Option<Fault> {
+    fn draw_basic(&mut self, now: u64, plan: &FaultPlan, state: ClusterState) -> Option<Fault> {
         let ClusterState {
             nodes,
             leader,
             down,
             ..
         } = state;
-        self.next = now
+        self.next_basic_at = now
             + self
                 .timing_rng
                 .within(plan.pause_min.max(1), plan.pause_max);
@@ -294,17 +296,17 @@ impl Faults {
         // Any node except `random_node`.
         let distance = self.selection_rng.within(1, nodes.max(2) - 1);
         let other = (random_node + distance - 1) % nodes + 1;
-        // A random subset of the nodes. It is shifted below, because bit n stands for node n.
-        let set = self.selection_rng.below(1 << nodes);
+        // A random subset of the nodes. Bit n stands for node n, so bit 0 is unused.
+        let node_set = self.selection_rng.below(1 << nodes) << 1;
         let node = leader.filter(|_| targets_leader).unwrap_or(random_node);
-        // The classes are in the order of `FaultPlan::weights`.
+        // `class` is an index into `FaultPlan::weights`.
         let fault = match class {
             0 => Fault::Crash(node),
             1 => Fault::Freeze(node),
             2 => Fault::Cut(random_node, other),
             3 => Fault::CutBoth(random_node, other),
             4 => Fault::Isolate(node),
-            5 => Fault::Partition(set << 1),
+            5 => Fault::Partition(node_set),
             _ => Fault::TimeOut(random_node),
         };
         let takes_node_down = matches!(fault, Fault::Crash(_) | Fault::Freeze(_));
@@ -318,8 +320,9 @@ impl Faults {
         Some(fault)
     }
 
-    /// Schedules the fault's end. Returns `None` if too many faults are active.
-    fn schedule_end(&mut self, fault: Fault, until: u64) -> Option<Fault> {
+    /// Makes the fault active until time `until`, and returns it. If too many faults are active,
+    /// the fault is skipped and the result is `None`.
+    fn activate_until(&mut self, fault: Fault, until: u64) -> Option<Fault> {
         let has_capacity = self.active.len() < MAX_ACTIVE_FAULTS;
         if has_capacity {
             self.active.push((until, fault));
@@ -332,7 +335,7 @@ impl Faults {
         let pause = self
             .stall_rng
             .within(plan.stall_pause_min.max(1), plan.stall_pause_max);
-        self.next_stall = now + pause;
+        self.next_stall_at = now + pause;
         let duration = self.stall_rng.within(plan.stall_min, plan.stall_max);
         let targets_leader = self.stall_rng.chance(plan.target_leader_per_million);
         let random_node = self.stall_rng.within(1, state.nodes);
@@ -436,7 +439,7 @@ mod tests {
         assert!(matches!(fault, Some(Fault::Stall(1..=3))), "{fault:?}");
         assert_eq!(faults.due(), now + 5);
         assert_eq!(faults.take_expired(now + 5), fault);
-        // While one disk is stalled, the next stall is skipped.
+        // `max_down` is 1, so while one disk is stalled, the next stall is skipped.
         now = faults.due();
         state.stalled = 1;
         assert_eq!(

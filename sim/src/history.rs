@@ -1,12 +1,13 @@
 //! A recorded run of any [`Simulation`], with playback, seeking and branches.
 //!
 //! A position is an event count; an action counts as one event. Seeking restores the nearest
-//! earlier snapshot and replays from there. The result is identical, including trace event IDs,
+//! earlier checkpoint and replays from there. The result is identical, including trace event IDs,
 //! because the state depends only on the setup and the actions. An action in the past starts a new
 //! branch and keeps the original.
 //!
-//! Memory is bounded: snapshots are thinned to [`MAX_SNAPSHOT_BYTES`], trace events and marks have
-//! their own limits, a branch ends at [`MAX_POSITION`], and there are at most [`MAX_BRANCHES`].
+//! Memory is bounded: checkpoints are thinned to [`MAX_CHECKPOINT_BYTES`], trace events and marks
+//! have their own limits, a branch ends at [`MAX_POSITION`], and there are at most
+//! [`MAX_BRANCHES`].
 
 mod annotations;
 mod branch;
@@ -26,13 +27,13 @@ pub use messages::{MessageCache, MessageInFlight, MessageOutcome, TracedMessage}
 pub use simulation::Simulation;
 use std::sync::Arc;
 
-/// Limit on the estimated total size of all snapshots. In this module, a snapshot is a copy of the
-/// whole simulation to seek from, not a Raft snapshot.
-pub const MAX_SNAPSHOT_BYTES: u64 = 32 << 20;
-/// Snapshot limit per branch.
-const MAX_SNAPSHOTS: usize = 512;
-/// A branch with no more snapshots than this is not thinned, even above the memory limit.
-const MIN_SNAPSHOTS: usize = 8;
+/// Limit on the estimated total size of all checkpoints. A checkpoint is a copy of the whole
+/// simulation to seek from.
+pub const MAX_CHECKPOINT_BYTES: u64 = 32 << 20;
+/// Checkpoint limit per branch.
+const MAX_CHECKPOINTS: usize = 512;
+/// A branch with no more checkpoints than this is not thinned, even above the memory limit.
+const MIN_CHECKPOINTS: usize = 8;
 /// A long branch drops detail from its timeline chart to save memory. A new branch that forks from
 /// it replays the shared events to restore that detail, but only up to this many, because the
 /// replay blocks the UI.
@@ -62,7 +63,7 @@ pub struct BranchInfo {
 pub struct History<S: Simulation = World> {
     /// Holds no data. Two histories are clones of the same run if their `Arc`s are the same
     /// pointer, which lets a `MessageCache` tell whether it is still valid.
-    run: Arc<()>,
+    run_identity: Arc<()>,
     world: S,
     /// Sorted by ID.
     branches: Vec<Branch<S>>,
@@ -92,10 +93,10 @@ impl<S: Simulation> History<S> {
         let mut root = Branch::new(root_id, parent, &world, Recorder::new(&world));
         // A branch normally leaves the trace events before its start to its parent. The root has no
         // parent, so it stores the events that the nodes emitted while booting.
-        root.trace(&world);
+        root.store_trace_events(&world);
         root.last_shared_trace_id = 0;
         History {
-            run: Arc::default(),
+            run_identity: Arc::default(),
             world,
             branches: vec![root],
             current: 0,
@@ -106,13 +107,14 @@ impl<S: Simulation> History<S> {
     /// Plays one event; false if there are no more events or the run is full.
     pub fn forward(&mut self) -> bool {
         if self.position() < self.end() {
-            self.replay();
+            self.replay_next();
             return true;
         }
         if self.end() >= MAX_POSITION || !self.world.step() {
             return false;
         }
-        self.record(None);
+        let no_action = None;
+        self.record_last_event(no_action);
         true
     }
 
@@ -129,16 +131,17 @@ impl<S: Simulation> History<S> {
     pub fn seek(&mut self, position: u64) {
         let position = position.min(self.end());
         let current_position = self.position();
-        let snapshot = self.nearest_snapshot(position);
-        let snapshot_position = snapshot.map_or(0, S::events);
-        // Restore a snapshot to go back, or if that is faster than playing forward.
-        if (current_position > position || current_position < snapshot_position)
-            && let Some(snapshot) = snapshot
+        let checkpoint = self.nearest_checkpoint(position);
+        let checkpoint_position = checkpoint.map_or(0, S::events);
+        // Events can only be played forward. Restore the checkpoint (a saved copy of the world) if
+        // the target lies behind the current position, or if the checkpoint is closer to it.
+        if (current_position > position || current_position < checkpoint_position)
+            && let Some(checkpoint) = checkpoint
         {
-            self.world = snapshot.clone();
+            self.world = checkpoint.clone();
         }
         while self.position() < position {
-            self.replay();
+            self.replay_next();
         }
     }
 
@@ -154,8 +157,8 @@ impl<S: Simulation> History<S> {
         played
     }
 
-    /// Performs an action at a time between now and the next event. In the past, this starts a
-    /// branch.
+    /// Performs an action at a time between now and the next event. If later events are already
+    /// recorded, the action starts a new branch, so that those events are kept.
     ///
     /// # Errors
     /// The action is not possible. The history is unchanged.
@@ -184,7 +187,8 @@ impl<S: Simulation> History<S> {
         if position >= MAX_POSITION {
             return Err(HistoryError::RunFull);
         }
-        // The action must not come after the next event. `u64::MAX` is excluded: it means "never".
+        // The action must not come after the next event. Without a next event, any time is allowed
+        // except `u64::MAX`, which the simulator uses for "never".
         let latest = self.next_time().unwrap_or(u64::MAX - 1);
         let at = at.clamp(self.now(), latest.max(self.now()));
         if starts_branch {
@@ -198,7 +202,7 @@ impl<S: Simulation> History<S> {
         } else {
             self.world.act_at(&action, at)?;
         }
-        self.record(Some(&action));
+        self.record_last_event(Some(&action));
         self.branches[self.current]
             .actions
             .insert(position, (at, action));
@@ -210,8 +214,8 @@ impl<S: Simulation> History<S> {
     /// # Errors
     /// The branch limit has been reached.
     pub fn branch_here(&mut self) -> Result<(), HistoryError> {
-        let evicted = self.branch_to_evict()?;
-        let parent = self.owner(self.position());
+        let evicted_index = self.branch_to_evict()?;
+        let parent = self.branch_owning(self.position());
         // To save memory, a long branch drops detail from its whole timeline chart. If the parent
         // did that after this position, replay the events up to here to restore the detail, unless
         // that would take too long.
@@ -224,8 +228,8 @@ impl<S: Simulation> History<S> {
         let fork = Branch::new(self.next_branch, Some(parent.id), &self.world, timeline);
         self.branches.push(fork);
         self.next_branch += 1;
-        if let Some(oldest) = evicted {
-            self.branches.remove(oldest);
+        if let Some(index) = evicted_index {
+            self.branches.remove(index);
         }
         self.current = self.branches.len() - 1;
         Ok(())
@@ -234,8 +238,8 @@ impl<S: Simulation> History<S> {
     /// Rebuilds the timeline up to the current position by replaying it.
     fn rebuild_timeline(&self) -> Recorder {
         let mut world = self
-            .owner(0)
-            .nearest_snapshot(0)
+            .branch_owning(0)
+            .nearest_checkpoint(0)
             .expect("the first snapshot is never dropped")
             .clone();
         let mut timeline = Recorder::new(&world);
@@ -248,47 +252,48 @@ impl<S: Simulation> History<S> {
     }
 
     /// Plays an event that is already recorded.
-    fn replay(&mut self) {
+    fn replay_next(&mut self) {
         let recorded = self.action_at(self.position());
         replay_event(&mut self.world, recorded);
     }
 
-    /// Records the latest event at the end of the branch.
-    fn record(&mut self, action: Option<&S::Action>) {
+    /// Appends the event that the world has just played to the current branch. `action` is set if
+    /// that event was an action.
+    fn record_last_event(&mut self, action: Option<&S::Action>) {
         let branch = &mut self.branches[self.current];
         branch.end = self.world.events();
         branch.times.push(self.world.now());
-        branch.trace(&self.world);
+        branch.store_trace_events(&self.world);
         branch.timeline.record(&self.world, action);
-        if branch.end.is_multiple_of(branch.snapshot_interval) {
-            branch.snapshot(&self.world);
-            self.thin_snapshots();
+        if branch.end.is_multiple_of(branch.checkpoint_interval) {
+            branch.save_checkpoint(&self.world);
+            self.thin_checkpoints();
         }
     }
 
-    /// Drops every second snapshot of the largest branch, repeatedly, until all are within their
-    /// limits.
-    fn thin_snapshots(&mut self) {
+    /// While the checkpoints are too many or too large, drops every second checkpoint of the branch
+    /// whose checkpoints take the most memory.
+    fn thin_checkpoints(&mut self) {
         loop {
             let total: u64 = self
                 .branches
                 .iter()
-                .map(|branch| branch.snapshot_bytes)
+                .map(|branch| branch.checkpoint_bytes)
                 .sum();
             let Some(largest) = self
                 .branches
                 .iter_mut()
-                .max_by_key(|branch| branch.snapshot_bytes)
+                .max_by_key(|branch| branch.checkpoint_bytes)
             else {
                 return;
             };
-            let has_too_many = largest.snapshots.len() > MAX_SNAPSHOTS;
-            if (total <= MAX_SNAPSHOT_BYTES && !has_too_many)
-                || largest.snapshots.len() <= MIN_SNAPSHOTS
+            let has_too_many = largest.checkpoints.len() > MAX_CHECKPOINTS;
+            if (total <= MAX_CHECKPOINT_BYTES && !has_too_many)
+                || largest.checkpoints.len() <= MIN_CHECKPOINTS
             {
                 return;
             }
-            largest.thin();
+            largest.thin_checkpoints();
         }
     }
 
@@ -306,7 +311,9 @@ impl<S: Simulation> History<S> {
         oldest.map(Some).ok_or(HistoryError::TooManyBranches)
     }
 
-    /// The current branch and its ancestors, each with the last position that it contributes.
+    /// The current branch, then its parent, and so on up to the root. Each ancestor comes with the
+    /// position at which its child forks off, because its later events do not lead to the current
+    /// branch. The current branch has no such limit, and comes with `u64::MAX`.
     fn ancestry(&self) -> impl Iterator<Item = (&Branch<S>, u64)> {
         let first = (&self.branches[self.current], u64::MAX);
         std::iter::successors(Some(first), |(branch, _)| {
@@ -318,22 +325,24 @@ impl<S: Simulation> History<S> {
 
     /// The branch that recorded the event after this position: the current branch or one of its
     /// ancestors. At a fork position, that is the child.
-    fn owner(&self, position: u64) -> &Branch<S> {
+    fn branch_owning(&self, position: u64) -> &Branch<S> {
         let owner = self
             .ancestry()
             .find(|(branch, _)| position >= branch.fork_position);
-        owner.expect("the first branch begins at 0").0
+        let (branch, _) = owner.expect("the first branch begins at 0");
+        branch
     }
 
     /// The action that follows a position on this branch, with its time.
     #[must_use]
     pub fn action_at(&self, position: u64) -> Option<(u64, S::Action)> {
-        self.owner(position).actions.get(&position).cloned()
+        self.branch_owning(position).actions.get(&position).cloned()
     }
 
-    fn nearest_snapshot(&self, position: u64) -> Option<&S> {
-        self.ancestry()
-            .find_map(|(branch, last)| branch.nearest_snapshot(position.min(last)))
+    fn nearest_checkpoint(&self, position: u64) -> Option<&S> {
+        self.ancestry().find_map(|(branch, last_position)| {
+            branch.nearest_checkpoint(position.min(last_position))
+        })
     }
 
     /// All branches, oldest first.
@@ -365,8 +374,8 @@ impl<S: Simulation> History<S> {
         self.current = index;
         let target = position.min(self.end());
         // The current world belongs to the old branch, so restart from a saved copy on the new one.
-        if let Some(snapshot) = self.nearest_snapshot(target) {
-            self.world = snapshot.clone();
+        if let Some(checkpoint) = self.nearest_checkpoint(target) {
+            self.world = checkpoint.clone();
         }
         self.seek(target);
     }

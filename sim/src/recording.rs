@@ -57,8 +57,8 @@ pub struct Recording<S = Setup, A = Action> {
     /// The current position.
     #[serde(rename = "here")]
     pub position: SavedPosition,
-    /// The failure that this recording claims to reproduce on its root branch, if a test tool saved
-    /// it because a check failed.
+    /// Set if a test tool saved the recording because a check failed. Describes that failure, which
+    /// a replay of the root branch should reproduce.
     #[serde(default)]
     pub claim: Option<Claim>,
     /// The lesson in progress.
@@ -96,7 +96,8 @@ impl Default for RecordedBranch {
 /// An action with its position and time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedAction<A = Action> {
-    /// The action's event number. If 0, the action follows all events up to its time.
+    /// The action's event number, counted from 1. Zero means that the number is unknown: the action
+    /// then follows all events up to its time.
     #[serde(default)]
     pub event: u64,
     /// The time in microseconds.
@@ -223,8 +224,8 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
             "a moment lies beyond its end",
         )?;
 
-        // The root must come first, and every other branch after its parent. The saved position and
-        // a lesson's forks must name branches that exist.
+        // The root (the branch without `from`) must come first, and every other branch after its
+        // parent. The saved position and a lesson's forks must name branches that exist.
         let follows_parent = |(index, branch): (usize, &RecordedBranch<A>)| match branch.from {
             None => index == 0,
             Some((parent, _)) => parent < index,
@@ -355,10 +356,10 @@ impl Recording {
     /// Flattens the branches that lead to the current position into a linear run.
     #[must_use]
     pub fn run(&self) -> Run {
-        // Walk from the current branch up to the root, collecting the actions in reverse. `last` is
-        // the last event of the visited branch that leads to the current position.
+        // Walk from the current branch up to the root, collecting the actions in reverse. Only the
+        // events of a branch up to `last_event` lead to the current position.
         let mut branch = self.position.branch;
-        let mut last = self.position.event.unwrap_or(u64::MAX);
+        let mut last_event = self.position.event.unwrap_or(u64::MAX);
         let mut actions = Vec::new();
         loop {
             let recorded_branch = &self.branches[branch];
@@ -366,19 +367,18 @@ impl Recording {
                 .actions
                 .iter()
                 .rev()
-                .filter(|action| action.event <= last);
+                .filter(|action| action.event <= last_event);
             actions.extend(recorded.map(|action| TimedAction {
                 at: action.at,
                 action: action.action.clone(),
             }));
-            let Some((parent, event)) = recorded_branch.from else {
+            let Some((parent, fork_event)) = recorded_branch.from else {
                 break;
             };
-            // Take the minimum, because a branch may fork at an event that its parent itself
-            // inherited. For example, with forks at event 30 and then at 50, only 30 events of the
-            // grandparent count.
+            // Take the minimum, because the position may lie before the fork. For example, at event
+            // 30 of a branch that forks at event 50, only the parent's first 30 events count.
             branch = parent;
-            last = last.min(event);
+            last_event = last_event.min(fork_event);
         }
         actions.reverse();
         Run {

@@ -89,9 +89,10 @@ pub struct Setup {
     /// In a sharded cluster, the simulation time at which this Raft group was created.
     #[serde(skip)]
     pub created_at: u64,
-    /// Whether key ranges work as in the real server. A new range then gets its keys by a migration
-    /// from the initial Raft group, `main`. Also, a node pauses its replicas of ranges until it has
-    /// confirmed that its routing table is current.
+    /// Whether a sharded cluster manages its key ranges as the real server does:
+    ///
+    /// - A new range gets its keys by a migration from the initial Raft group, `main`.
+    /// - A node pauses its range replicas until it has confirmed that its routing table is current.
     #[serde(skip)]
     pub has_migrations: bool,
     /// Whether a Raft group may use replica IDs above [`MAX_NODES`]. The web UI cannot replay such
@@ -218,14 +219,14 @@ pub struct DiskModel {
     /// The rate of crashes that keep some unsynced writes, in order unless `reorder_per_million`
     /// applies. Other crashes keep none.
     pub keep_per_million: u32,
-    /// Among crashes that keep writes, the rate that also leave a torn write.
+    /// How often a crash that keeps unsynced writes also leaves a torn write.
     pub tear_per_million: u32,
-    /// Among crashes that keep writes, the rate that keep arbitrary records instead of a prefix.
+    /// How often a crash that keeps unsynced writes keeps arbitrary records instead of a prefix.
     /// Recovery truncates the log at the first gap.
     #[serde(default)]
     pub reorder_per_million: u32,
-    /// The number of most recent fsyncs that a disk reports as complete although their data is only
-    /// in a volatile cache, which a crash loses. Raft's guarantees hold only for 0.
+    /// Simulates a disk that lies: the data of its last `volatile_syncs` fsyncs is only in a cache,
+    /// and a crash loses it. Raft's guarantees hold only for 0.
     #[serde(default, rename = "lies")]
     pub volatile_syncs: u32,
 }
@@ -362,9 +363,9 @@ impl Setup {
         self
     }
 
-    /// The node that a client tries after `node` has not served it. Skips replicas that no longer
-    /// exist: a Raft group that was recovered from quorum loss has so many that trying them all
-    /// would exceed the client's timeout.
+    /// The node that a client tries after `node` has not served it. Skips the IDs of replicas that
+    /// no longer exist. After a recovery from quorum loss, a Raft group has so many dead IDs that
+    /// trying them all would exceed the client's timeout.
     pub(crate) fn node_after(&self, node: u64) -> u64 {
         let next = node % self.nodes + 1;
         let is_dead = |id: u64| (self.dead_replicas >> id) & 1 == 1;
@@ -373,7 +374,8 @@ impl Setup {
         all.find(|id| !is_dead(*id)).unwrap_or(next)
     }
 
-    /// The initial members of every node except the spares.
+    /// The initial membership: the lowest node IDs are voters, the next ones learners, and the
+    /// highest (the spares) are not members.
     #[must_use]
     pub fn initial_members(&self) -> Members {
         let members = self.nodes.saturating_sub(self.spares);

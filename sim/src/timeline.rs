@@ -97,12 +97,14 @@ pub(crate) struct Recorder {
     marks: Vec<Mark>,
     /// The recent client writes, so that the UI can point out one that was lost.
     pub writes: writes::Writes,
-    /// The commit index, the number of elections and whether a check had failed, as of the previous
-    /// event. A change of any of them gets a mark.
+    /// The commit index as of the previous event, to detect a new commit.
     committed: u64,
+    /// The number of elections won as of the previous event, to detect a new leader.
     elections: u64,
-    violated: bool,
-    /// Only every n-th commit gets a mark; the number doubles when there are too many.
+    /// Whether a check has failed. Only the first failure gets a mark.
+    has_violation: bool,
+    /// A commit gets a mark only if its index is a multiple of this. Doubles whenever there are too
+    /// many marks.
     commits_per_mark: u64,
     /// The last event at which spans were merged or marks dropped.
     pub last_thinned_position: u64,
@@ -111,6 +113,7 @@ pub(crate) struct Recorder {
 impl Recorder {
     /// Starts with the current world.
     pub fn new(world: &impl Simulation) -> Recorder {
+        // `truncated_to` also initializes the counters from `world`.
         let empty = Recorder {
             commits_per_mark: 1,
             ..Recorder::default()
@@ -140,7 +143,7 @@ impl Recorder {
         if let Some(world) = world.as_world() {
             copy.committed = world.committed();
             copy.elections = world.counts().elections;
-            copy.violated = world.violation().is_some();
+            copy.has_violation = world.violation().is_some();
         }
         copy
     }
@@ -154,7 +157,7 @@ impl Recorder {
         faults.take(count).map(Mark::to_marker).collect()
     }
 
-    /// The last note up to an event.
+    /// The last [`Note`] (an event that the simulation describes itself) up to a position.
     pub fn note_until(&self, position: u64) -> Option<TimelineMarker> {
         let mut notes = self
             .marks
@@ -175,6 +178,7 @@ impl Recorder {
         let Some(world) = world.as_world() else {
             return;
         };
+        // Only a single Raft group has writes, elections, commits and violations to track.
         self.writes.record(world);
         let committed = world.committed();
         let elections = world.counts().elections;
@@ -190,9 +194,9 @@ impl Recorder {
             self.committed = committed;
         }
         if let Some(violation) = world.violation()
-            && !self.violated
+            && !self.has_violation
         {
-            self.violated = true;
+            self.has_violation = true;
             self.add_mark(world, MarkSubject::Violation(violation.check));
         }
     }
@@ -254,13 +258,13 @@ impl Recorder {
             let mut count = 0_u32;
             let marks = &mut self.marks;
             marks.retain(|mark| {
-                let is_candidate = match mark.subject {
+                let may_be_dropped = match mark.subject {
                     MarkSubject::Violation(_) => false,
                     MarkSubject::Commit(_) => true,
                     _ => thins_all_kinds,
                 };
-                count += u32::from(is_candidate);
-                !is_candidate || count.is_multiple_of(2)
+                count += u32::from(may_be_dropped);
+                !may_be_dropped || count.is_multiple_of(2)
             });
             if marks.len() <= MAX_MARKS * 3 / 4 {
                 break;
@@ -289,15 +293,15 @@ impl Recorder {
 
 /// Merges the shortest span into the previous one. The last span still grows and is left alone.
 fn merge_shortest_span(spans: &mut Vec<Span>) {
-    let inner = 1..spans.len().saturating_sub(1);
-    let Some(shortest) = inner.min_by_key(|at| spans[*at].to - spans[*at].from) else {
+    let inner_indexes = 1..spans.len().saturating_sub(1);
+    let Some(shortest) = inner_indexes.min_by_key(|at| spans[*at].to - spans[*at].from) else {
         return;
     };
     let removed = spans.remove(shortest);
     spans[shortest - 1].to = removed.to;
 }
 
-/// A timeline marker without its text.
+/// The stored form of a [`TimelineMarker`]. It has no text, which depends on the reader's language.
 #[derive(Clone, Debug)]
 struct Mark {
     time: u64,
@@ -322,7 +326,10 @@ pub enum MarkSubject {
 
 /// A mark whose text is rendered on demand, because the language can change during a run.
 #[derive(Clone)]
-pub struct Note(TimelineMarkerKind, Arc<dyn Fn() -> String + Send + Sync>);
+pub struct Note {
+    kind: TimelineMarkerKind,
+    text: Arc<dyn Fn() -> String + Send + Sync>,
+}
 
 impl Note {
     /// `text` describes the event in the current language.
@@ -330,13 +337,16 @@ impl Note {
         kind: TimelineMarkerKind,
         text: impl Fn() -> String + Send + Sync + 'static,
     ) -> Note {
-        Note(kind, Arc::new(text))
+        Note {
+            kind,
+            text: Arc::new(text),
+        }
     }
 }
 
 impl fmt::Debug for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.1())
+        f.write_str(&(self.text)())
     }
 }
 
@@ -359,7 +369,7 @@ impl Mark {
                 action.to_string(),
                 Some(action.clone()),
             ),
-            MarkSubject::Note(Note(kind, text)) => (*kind, text(), None),
+            MarkSubject::Note(Note { kind, text }) => (*kind, text(), None),
             MarkSubject::Violation(check) => {
                 let title = crate::describe_check(check).map_or(*check, |(title, _)| title);
                 (TimelineMarkerKind::Violation, title.to_string(), None)

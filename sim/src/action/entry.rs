@@ -45,9 +45,11 @@ pub fn encode_delta(entry: &[u8], store: &Store) -> String {
     encode_token(postcard::to_allocvec(&segments).expect("segments are serializable"))
 }
 
-/// Reverses [`encode_delta`]. Returns `None` unless the result is a key migration step or a
-/// settings change, the only entries that a node proposes without a client. If the store has other
-/// settings than at encoding, the entry's own checksum fails and the result is `None` too.
+/// Reverses [`encode_delta`]. Returns `None` if the token is malformed, and also in these cases:
+///
+/// - The entry is neither a key migration step nor a settings change. A node proposes no other
+///   entries without a client.
+/// - The entry's checksum fails, as it does if the store's settings have changed since encoding.
 pub fn decode_delta(token: &str, store: &Store) -> Option<Payload> {
     let settings = settings_in(store);
     let mut entry = Vec::new();
@@ -82,12 +84,16 @@ mod tests {
         // Two stores whose settings differ in one comma-separated field.
         let [store, other_store] = ["a,bbb,ccc,d", "a,BBB,ccc,d"].map(|json| {
             let mut store = Store::new();
-            store.apply(1, 0, &set_settings(0, json));
+            let index = 1;
+            let timestamp = 0;
+            let settings_revision = 0;
+            store.apply(index, timestamp, &set_settings(settings_revision, json));
             store
         });
         // The encoding copies `bbb` from the settings, so it decodes only against the same
         // settings.
-        let entry = set_settings(1, "x,ccc,bbb,y");
+        let settings_revision = 1;
+        let entry = set_settings(settings_revision, "x,ccc,bbb,y");
         let text = encode_delta(&entry, &store);
         assert_eq!(decode_delta(&text, &store).as_deref(), Some(&*entry));
         assert_eq!(decode_delta(&text, &other_store), None);

@@ -35,7 +35,7 @@ impl Checks {
                 membership: membership.id,
                 has_campaigned: false,
             };
-            self.blockers.insert(view.id(), blocker);
+            self.blocking_learners.insert(view.id(), blocker);
         }
     }
 
@@ -49,7 +49,7 @@ impl Checks {
     pub(super) fn on_campaign(&mut self, raft: &Raft, follows_pre_vote: bool) {
         let view = raft.view();
         let membership = view.membership();
-        if let Some(blocker) = self.blockers.get_mut(&view.id())
+        if let Some(blocker) = self.blocking_learners.get_mut(&view.id())
             && membership.is_some_and(|membership| membership.id == blocker.membership)
         {
             // A pre-vote and the election that follows it count as one campaign.
@@ -80,7 +80,7 @@ impl Checks {
     }
 
     /// Checks that a new leader has this term's votes from a majority of each voter set.
-    pub(super) fn on_votes(&mut self, nodes: &[Node], raft: &Raft, term: u64) {
+    pub(super) fn check_vote_quorum(&mut self, nodes: &[Node], raft: &Raft, term: u64) {
         let view = raft.view();
         let leader = raft.view().id();
         let Some(membership) = view.membership() else {

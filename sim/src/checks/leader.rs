@@ -16,15 +16,16 @@ use std::collections::BTreeMap;
 /// The checker's state for one leader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaderState {
-    /// The leader's term and the index of its membership entry. When either changes, the leader
-    /// gets a new election timeout in which to hear from a quorum.
-    epoch: (u64, Index),
-    /// When `epoch` last changed. Every peer counts as contacted at that time.
-    since: Time,
+    term: u64,
+    /// The index of the leader's membership entry.
+    membership_index: Index,
+    /// When `term` or `membership_index` last changed. From then on, the leader has a whole
+    /// election timeout in which to hear from a quorum.
+    timeout_start: Time,
     /// When the leader last heard from each peer, in local time.
     last_contact: BTreeMap<NodeId, Time>,
     /// The newest catch-up round of each future voter.
-    rounds: BTreeMap<NodeId, TimedRound>,
+    catch_up_rounds: BTreeMap<NodeId, TimedRound>,
 }
 
 /// A catch-up round (thesis 4.2.1), in which a learner that is to become a voter fetches all
@@ -99,33 +100,32 @@ impl Checks {
         let Some(membership) = view.membership().filter(|_| view.role() == Role::Leader) else {
             return;
         };
-        // A new term or membership restarts the timeout, and a new term also ends all catch-up
-        // rounds.
         let term = view.term().0;
-        let epoch = (term, membership.index());
         let quorum = Quorum::of(&membership.members);
         let leader_state = self.leader_state(leader);
-        let (previous_term, _) = leader_state.epoch;
-        if previous_term != term {
-            leader_state.rounds.clear();
+        let is_new_term = leader_state.term != term;
+        if is_new_term {
+            leader_state.catch_up_rounds.clear();
         }
-        if leader_state.epoch != epoch {
-            leader_state.epoch = epoch;
-            leader_state.since = now;
+        // A new term or membership restarts the timeout.
+        if is_new_term || leader_state.membership_index != membership.index() {
+            leader_state.term = term;
+            leader_state.membership_index = membership.index();
+            leader_state.timeout_start = now;
         }
-        leader_state.update_rounds(view, now);
+        leader_state.update_catch_up_rounds(view, now);
         // The leader need not step down if check-quorum is disabled, or if one of its timers is due
         // and it has not had the chance to react yet.
         if view.check_quorum().is_none() || raft.deadline() <= now {
             return;
         }
         // Every peer counts as contacted when the leader's term or membership last changed.
-        let epoch_start = leader_state.since;
+        let timeout_start = leader_state.timeout_start;
         let contact_time = |node: NodeId| {
             leader_state
                 .last_contact
                 .get(&node)
-                .map_or(epoch_start, |contact| epoch_start.max(*contact))
+                .map_or(timeout_start, |contact| timeout_start.max(*contact))
         };
         if !quorum.majority(|node| node == leader || now.since(contact_time(node)) < timeout) {
             let last_contact = &leader_state.last_contact;
@@ -151,11 +151,10 @@ impl Checks {
         // its ticket, the ID of the request that started it.
         let ticket = view.change().map(|change| change.ticket);
         let leader_state = self.leader_states.get(view.id().0 as usize - 1);
-        let round = leader_state.and_then(|leader_state| leader_state.rounds.get(&node));
+        let round = leader_state.and_then(|leader_state| leader_state.catch_up_rounds.get(&node));
         let Some(round) = round.filter(|round| ticket == Some(round.ticket)) else {
-            // The checks start timing a round only when they see it, after a batch of the leader's
-            // outputs. A round that they never saw began and ended within one batch, so it was fast
-            // enough.
+            // Rounds are recorded only between two batches of the leader's outputs. An unrecorded
+            // round began and ended within one batch, so it was fast enough.
             return false;
         };
         // The duration is `None` while the round is unfinished.
@@ -229,7 +228,8 @@ impl Checks {
         let stopped_early = next > lowest_next && prev_term.is_some_and(|term| term > hint.term);
         // A correct follower's hint never has a later term than the rejected prevLogTerm, so the
         // leader should have ignored such a hint.
-        if peer_after.pace == Pace::Probe && (stopped_early || hint.term > probe.term) {
+        let followed_invalid_hint = hint.term > probe.term;
+        if peer_after.pace == Pace::Probe && (stopped_early || followed_invalid_hint) {
             let detail = describe(&format!(
                 "the entry before nextIndex has term {prev_term:?}"
             ));
@@ -240,10 +240,12 @@ impl Checks {
 
 impl LeaderState {
     /// Starts timing each catch-up round that the leader has begun, and completes finished ones.
-    fn update_rounds(&mut self, view: View, now: Time) {
+    fn update_catch_up_rounds(&mut self, view: View, now: Time) {
         let Some(change) = view.change() else {
-            return self.rounds.clear();
+            return self.catch_up_rounds.clear();
         };
+        // In a catch-up round, a future voter must fetch the log up to `target_index`. `ticket`
+        // identifies the membership change, and `number` the round within it.
         let ticket = change.ticket;
         for (node, number, target_index) in change.rounds {
             let new_round = TimedRound {
@@ -253,7 +255,7 @@ impl LeaderState {
                 started_at: now,
                 duration: None,
             };
-            let round = self.rounds.entry(node).or_insert(new_round);
+            let round = self.catch_up_rounds.entry(node).or_insert(new_round);
             if (round.ticket, round.number, round.target_index) != (ticket, number, target_index) {
                 *round = new_round;
             }
@@ -264,7 +266,7 @@ impl LeaderState {
 }
 
 impl TimedRound {
-    /// Returns this round, marked as complete if `matched` has reached its goal.
+    /// Returns this round, with its duration set if the peer's matchIndex has reached the target.
     fn update(self, matched: Index, now: Time) -> TimedRound {
         let duration = (matched >= self.target_index).then(|| now.since(self.started_at));
         TimedRound {

@@ -15,7 +15,7 @@ use raftwerk_core::{Index, LogId, Members, NodeId, Raft, Term, Time};
 impl Checks {
     /// A log has changed: the active membership must match its newest membership entry. If this
     /// node is the leader that just appended the entry, the change must have been allowed.
-    pub(super) fn on_members(
+    pub(super) fn check_membership(
         &mut self,
         nodes: &[Node],
         raft: &Raft,
@@ -73,7 +73,7 @@ impl Checks {
         }
         // Find the first precondition of a membership change that does not hold.
         let added_voters = || new.voters.iter().filter(|node| !old.is_voter(**node));
-        let problem = if leaves_too_few(raft, old, new) {
+        let problem = if autopilot_removed_too_many(raft, old, new) {
             "which leaves fewer voters than the autopilot's target".to_string()
         } else if old_id.index.0 > after.commit {
             "although the previous membership is not committed".to_string()
@@ -103,7 +103,7 @@ impl Checks {
 
 /// Whether the autopilot has made this change and removed too many voters. The autopilot changes
 /// the membership without a request, and may remove voters only down to its target count.
-fn leaves_too_few(raft: &Raft, old: &Members, new: &Members) -> bool {
+fn autopilot_removed_too_many(raft: &Raft, old: &Members, new: &Members) -> bool {
     let view = raft.view();
     // Only a requested change has a request ID (`ticket`).
     let is_automatic = view.change().is_some_and(|change| change.ticket.is_none());
@@ -124,22 +124,24 @@ fn is_safe_step(old: &Members, new: &Members) -> bool {
         return new.outgoing == old.voters;
     }
     // Without joint consensus, at most one voter may be added or removed.
-    let exclusive_voters = |members: &Members, other: &Members| {
+    let voters_only_in_first = |members: &Members, other: &Members| {
         members
             .voters
             .iter()
             .filter(|node| !other.is_voter(**node))
             .count()
     };
-    exclusive_voters(old, new) + exclusive_voters(new, old) <= 1
+    let removed = voters_only_in_first(old, new);
+    let added = voters_only_in_first(new, old);
+    removed + added <= 1
 }
 
 /// Whether a node's disk holds an entry, in its log or inside its snapshot.
 ///
-/// An entry that the disk lost to an injected wipe or corruption still counts, because that loss
-/// cannot help a candidate without the entry to win an election. A wiped node never votes again,
-/// and a node with a corrupt log does not vote until its log is repaired (pitfalls D3, D9,
-/// `faults::tolerance`).
+/// An entry still counts after an injected wipe or corruption has destroyed it. What matters is
+/// that the node never votes for a candidate that lacks the entry, and that remains true: a wiped
+/// node never votes again, and a node with a corrupt log does not vote until the log is repaired
+/// (pitfalls D3, D9, `faults::tolerance`).
 pub(super) fn has_entry_on_disk(nodes: &[Node], node: NodeId, id: LogId) -> bool {
     let holds = |device: &Device| device.has_entry(id.index.0, Some(id.term.0));
     let node = nodes.get(node.0 as usize - 1);

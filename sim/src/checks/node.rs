@@ -56,9 +56,10 @@ impl Checks {
         self.on_term_after_boot(node.id, summary.term);
         self.start_quiet_period(raft, node.time(self.now));
         self.record_entries(node.id, raft, 1, summary.last.index.0);
-        // With the same summary as both old and new state, this only checks that the node uses the
-        // newest membership in its log. That needs no list of the other nodes.
-        self.on_members(&[], raft, &summary, &summary);
+        // With `summary` as both the old and the new state, this only checks that the node uses the
+        // newest membership in its log.
+        let no_other_nodes: &[Node] = &[];
+        self.check_membership(no_other_nodes, raft, &summary, &summary);
         if summary.snapshot != LogId::ORIGIN {
             self.check_snapshot_committed(node.id, summary.snapshot);
             self.on_load(node.id, summary.snapshot.index.0, store);
@@ -73,10 +74,9 @@ impl Checks {
     /// keeps in a file. Checks that this index really is committed.
     pub fn on_commit_restored(&mut self, node: &mut Node) {
         let summary = node.summary;
-        // Index 1, which holds the initial membership, is always accepted. When an operator
-        // recovers a Raft group by force, the new group's first entry has the same ID as the old
-        // group's. A node that had applied the old entry then restores index 1 before the new group
-        // has committed anything.
+        // Always accept index 1, which holds the initial membership. A forced recovery replaces a
+        // Raft group with a new one, and the first entries of both groups have the same ID. So a
+        // node may restore index 1 from the old group before the new group has committed anything.
         let bootstrap_index = 1;
         let snapshot_index = summary.snapshot.index.0;
         let committed_index = self.global_log.committed().max(snapshot_index);
@@ -142,16 +142,17 @@ impl Checks {
         }
         if after.last != before.last {
             self.on_log_changed(node.id, raft, &before, &after);
-            self.on_members(nodes, raft, &before, &after);
+            self.check_membership(nodes, raft, &before, &after);
         }
         let has_new_role_or_term = before.role != after.role || before.term != after.term;
         if has_new_role_or_term && matches!(after.role, Role::PreCandidate | Role::Candidate) {
-            self.on_campaign(raft, before.role == Role::PreCandidate);
+            let follows_pre_vote = before.role == Role::PreCandidate;
+            self.on_campaign(raft, follows_pre_vote);
         }
         if after.role == Role::Leader && (before.role != Role::Leader || before.term != after.term)
         {
             self.on_elected(node.id, raft, after.term);
-            self.on_votes(nodes, raft, after.term);
+            self.check_vote_quorum(nodes, raft, after.term);
         }
         if after.commit > before.commit {
             self.on_commit_advanced(nodes, node.id, raft, &before, &after);
@@ -202,9 +203,9 @@ impl Checks {
         let first = raft.view().first().0;
         let last = raft.view().last().index.0;
         if index < first {
-            // The leader has compacted the entry that it must have. Check instead that its last
-            // compacted entry is committed, which implies that its snapshot covers all earlier
-            // committed entries. The returned index is not needed.
+            // The required entry lies before the leader's log, in its snapshot. The snapshot covers
+            // that entry if the snapshot's own last entry is committed. `checked_first_index`
+            // reports a violation if not, and is called only for that.
             self.checked_first_index(node, raft);
             return;
         }
@@ -214,12 +215,13 @@ impl Checks {
             let entry = entry.expect("the index is within the log");
             (entry.id.term.0, hash_of(entry))
         });
-        // Index 0 means that earlier terms have committed nothing.
         if index > 0 && found != expected {
-            let committed = expected.map_or(0, |(term, _)| term);
-            let has = match found {
+            let committed_term = expected.map_or(0, |(term, _)| term);
+            let leader_entry = match found {
                 None => t!("violation.no_entry").to_string(),
-                Some((other, _)) if other != committed => t!("violation.other_term", other),
+                Some((found_term, _)) if found_term != committed_term => {
+                    t!("violation.other_term", other = found_term)
+                }
                 Some(_) => t!("violation.other_entry").to_string(),
             };
             self.fail(
@@ -230,14 +232,14 @@ impl Checks {
                     term,
                     last,
                     index,
-                    committed,
-                    has
+                    committed = committed_term,
+                    has = leader_entry
                 ),
             );
         }
     }
 
-    /// Checks Leader Append-Only, and records the new entries in the global log.
+    /// Checks Leader Append-Only, and records the node's new entries.
     fn on_log_changed(
         &mut self,
         node: u64,
@@ -266,8 +268,8 @@ impl Checks {
         self.record_entries(node, raft, unchanged_up_to + 1, after.last.index.0);
     }
 
-    /// Records the entries `from..=to` in the log of everything seen on any node, which checks Log
-    /// Matching and finds gaps.
+    /// Adds a node's entries `from..=to` to `global_log`, which holds every entry seen on any node.
+    /// Reports a gap in the node's log, and any entry that violates Log Matching.
     fn record_entries(&mut self, node: u64, raft: &Raft, from: u64, to: u64) {
         let Some(first) = self.checked_first_index(node, raft) else {
             return;

@@ -59,7 +59,7 @@ struct Session {
     opened_index: u64,
     /// Index of its latest request.
     last_used_index: u64,
-    newest: Option<ExecutedRequest>,
+    last_request: Option<ExecutedRequest>,
 }
 
 /// The response that an entry must produce.
@@ -77,18 +77,20 @@ pub(super) enum ExpectedResponse {
 pub(super) struct Oracle {
     revision: u64,
     changes: SharedList<Change>,
-    /// The position of each key's newest change in the history.
-    newest: BTreeMap<Payload, usize>,
+    /// Positions in `changes`.
+    newest_change_by_key: BTreeMap<Payload, usize>,
     sessions: BTreeMap<u64, Session>,
     leases: Vec<i64>,
     /// The oldest revision that can be read; `None` until the store keeps past versions.
-    compacted: Option<u64>,
+    oldest_revision: Option<u64>,
     /// Each settings revision, with the index of its entry.
     settings: Vec<(u64, Payload)>,
     /// Index of the last migration step; 0 if there was none.
     last_migration_index: u64,
-    /// The ID of the newest migration, and the index of its first step.
-    migration: (u64, u64),
+    /// The ID of the newest migration; 0 if there was none.
+    migration_id: u64,
+    /// Index of the newest migration's first step; 0 if there was none.
+    migration_start_index: u64,
     /// A copy of the real store after each migration step, oldest first.
     stores_after_migration_steps: Vec<Store>,
 }
@@ -98,13 +100,14 @@ impl Default for Oracle {
         Oracle {
             revision: 1,
             changes: SharedList::default(),
-            newest: BTreeMap::new(),
+            newest_change_by_key: BTreeMap::new(),
             sessions: BTreeMap::new(),
             leases: Vec::new(),
-            compacted: None,
+            oldest_revision: None,
             settings: Vec::new(),
             last_migration_index: 0,
-            migration: (0, 0),
+            migration_id: 0,
+            migration_start_index: 0,
             stores_after_migration_steps: Vec::new(),
         }
     }
@@ -122,8 +125,8 @@ impl Oracle {
         self.start_versions_if_needed(&request.command);
         // While keys migrate to another Raft group, they are *sealed* against writes. The reference
         // store cannot predict that, so it accepts the real store's rejection.
-        let has_seen_migration = self.last_migration_index > 0;
-        let is_sealed = has_seen_migration && is_rejected_as_sealed(&request.command, actual);
+        let is_sealed =
+            self.has_seen_migration() && is_rejected_as_sealed(&request.command, actual);
         let Some(tag) = request.session else {
             return ExpectedResponse::Executed(match is_sealed {
                 true => actual.clone(),
@@ -135,10 +138,13 @@ impl Oracle {
             return ExpectedResponse::NotExecuted(CommandResult::UnknownSession);
         };
         session.last_used_index = index;
-        let last_sequence = session.newest.as_ref().map_or(0, |newest| newest.sequence);
-        match &session.newest {
-            Some(newest) if last_sequence == tag.sequence => {
-                return ExpectedResponse::NotExecuted(newest.response.clone());
+        let last_sequence = session
+            .last_request
+            .as_ref()
+            .map_or(0, |last_request| last_request.sequence);
+        match &session.last_request {
+            Some(last_request) if last_sequence == tag.sequence => {
+                return ExpectedResponse::NotExecuted(last_request.response.clone());
             }
             _ if last_sequence >= tag.sequence => {
                 return ExpectedResponse::NotExecuted(CommandResult::StaleSequence {
@@ -152,7 +158,7 @@ impl Oracle {
         }
         let result = self.perform(index, &request.command, actual);
         if let Some(session) = self.sessions.get_mut(&tag.session) {
-            session.newest = Some(ExecutedRequest {
+            session.last_request = Some(ExecutedRequest {
                 sequence: tag.sequence,
                 index,
                 command: request.command,
@@ -162,6 +168,10 @@ impl Oracle {
         ExpectedResponse::Executed(result)
     }
 
+    fn has_seen_migration(&self) -> bool {
+        self.last_migration_index > 0
+    }
+
     /// Executes a command, without session handling. This reference store models a single Raft
     /// group. If a result depends on other groups, it returns `actual`, the real store's response.
     fn perform(&mut self, index: u64, command: &Command, actual: &CommandResult) -> CommandResult {
@@ -169,40 +179,40 @@ impl Oracle {
         match command {
             // Once keys have migrated, only the real store knows which of them belong to another
             // group, so accept its rejection.
-            _ if self.last_migration_index > 0
+            _ if self.has_seen_migration()
                 && matches!(actual, CommandResult::Rejected(StoreError::Moved)) =>
             {
                 actual.clone()
             }
             Command::Put { key, value } => {
-                let previous = self.change(index, next_revision, key, Some(value), NO_LEASE);
+                let previous = self.set_or_remove(index, next_revision, key, Some(value), NO_LEASE);
                 let revision = self.revision;
                 CommandResult::Put { revision, previous }
             }
             Command::Delete { key } => {
-                let previous = self.change(index, next_revision, key, None, NO_LEASE);
+                let previous = self.set_or_remove(index, next_revision, key, None, NO_LEASE);
                 let revision = self.revision;
                 CommandResult::Deleted { revision, previous }
             }
             Command::CompareAndSet { key, expect, value } => {
-                let succeeded = match (expect, self.item(key)) {
+                let succeeded = match (expect, self.current_item(key)) {
                     (Expect::Absent | Expect::Revision(0), found) => found.is_none(),
                     (Expect::Value(value), Some(found)) => found.value == *value,
                     (Expect::Revision(revision), Some(found)) => found.mod_revision == *revision,
                     (_, None) => false,
                 };
                 if succeeded {
-                    self.change(index, next_revision, key, value.as_ref(), NO_LEASE);
+                    self.set_or_remove(index, next_revision, key, value.as_ref(), NO_LEASE);
                 }
                 let revision = self.revision;
-                let current = self.item(key).cloned();
+                let current = self.current_item(key).cloned();
                 CommandResult::Compared {
                     succeeded,
                     revision,
                     current,
                 }
             }
-            Command::OpenSession => self.open(index, actual),
+            Command::OpenSession => self.open_session(index, actual),
             // The reference store does not model keys that arrive from outside this Raft group or
             // leave it, so it trusts `actual`, the real store's response.
             Command::Migration { .. } | Command::Import { .. } => actual.clone(),
@@ -210,21 +220,21 @@ impl Oracle {
                 Some(_) => CommandResult::SessionClosed,
                 None => CommandResult::UnknownSession,
             },
-            // A node's own range read during a key migration, which the reference store does not
-            // model.
+            // After a key migration is aborted, a node reads a key range to find the conflicting
+            // key. The reference store does not model range reads.
             Command::Transaction(transaction) if migration::is_conflict_search(transaction) => {
                 actual.clone()
             }
             Command::Transaction(transaction) => self.transact(index, transaction),
             Command::Compact { revision } => self.compact(*revision),
-            Command::GrantLease { lease, .. } => self.grant(*lease),
-            Command::RevokeLeases { leases } => self.revoke(index, leases),
+            Command::GrantLease { lease, .. } => self.grant_lease(*lease),
+            Command::RevokeLeases { leases } => self.revoke_leases(index, leases),
             // A shared lease has keys in several Raft groups. Simulated clients never reuse a lease
             // ID, so in this group, releasing a shared lease is the same as revoking it.
             Command::SharedLeases {
                 step: LeaseStep::Release,
                 leases,
-            } => self.revoke(index, &Vec::from_iter(leases.iter().map(|lease| lease.id))),
+            } => self.revoke_leases(index, &Vec::from_iter(leases.iter().map(|lease| lease.id))),
             // The other operations on shared leases depend on the state of other groups. A checker
             // in `raftwerk-lab` that sees all groups covers them.
             Command::SharedLeases { .. } => actual.clone(),
@@ -258,7 +268,7 @@ impl Oracle {
         let succeeded = transaction
             .compares
             .iter()
-            .all(|compare| self.evaluate(compare));
+            .all(|compare| self.compare_holds(compare));
         let operations = if succeeded {
             &transaction.success
         } else {
@@ -271,9 +281,10 @@ impl Oracle {
             Operation::Put(put) => {
                 let lease = put.lease.unwrap_or(NO_LEASE);
                 // A put without a value keeps the key's current value.
-                let current_value = || self.item(&put.key).map(|item| item.value.clone());
+                let current_value = || self.current_item(&put.key).map(|item| item.value.clone());
                 let value = put.value.clone().or_else(current_value);
-                let previous = self.change(index, next_revision, &put.key, value.as_ref(), lease);
+                let previous =
+                    self.set_or_remove(index, next_revision, &put.key, value.as_ref(), lease);
                 OperationResult::Put {
                     revision: self.revision,
                     // `put.previous` says whether the client asked for the previous value.
@@ -291,12 +302,16 @@ impl Oracle {
                 let revision = self.revision;
                 OperationResult::Range { revision, found }
             }
-            Operation::Delete { keys, previous } => {
-                let deleted = self.remove(index, next_revision, |item| keys.contains(&item.key));
+            Operation::Delete {
+                keys,
+                previous: wants_previous,
+            } => {
+                let deleted =
+                    self.remove_matching(index, next_revision, |item| keys.contains(&item.key));
                 OperationResult::Deleted {
                     revision: self.revision,
                     count: deleted.len() as u64,
-                    previous: if *previous { deleted } else { Vec::new() },
+                    previous: if *wants_previous { deleted } else { Vec::new() },
                 }
             }
             other => panic!("no client of the simulator sends {other:?}"),
@@ -308,7 +323,7 @@ impl Oracle {
         }
     }
 
-    fn evaluate(&self, compare: &Compare) -> bool {
+    fn compare_holds(&self, compare: &Compare) -> bool {
         let found = self.single_key(&compare.keys);
         match (&compare.target, compare.relation) {
             (Target::Value(value), Relation::Equal) => {
@@ -328,14 +343,14 @@ impl Oracle {
 
     fn single_key(&self, keys: &Keys) -> Option<&KeyValue> {
         match keys {
-            Keys::One(key) => self.item(key),
+            Keys::One(key) => self.current_item(key),
             other => panic!("no client of the simulator names {other:?}"),
         }
     }
 
     /// Opens a session, and evicts the least recently used session if the limit is reached.
     /// `actual` is the real store's response to the same entry.
-    fn open(&mut self, index: u64, actual: &CommandResult) -> CommandResult {
+    fn open_session(&mut self, index: u64, actual: &CommandResult) -> CommandResult {
         if self.sessions.len() >= MAX_SESSIONS {
             // Order the sessions by last use, and then by ID.
             let last_use = |(id, session): (&u64, &Session)| (session.last_used_index, *id);
@@ -348,21 +363,18 @@ impl Oracle {
         // cannot predict. It then accepts any ID that is not in use.
         let session = match *actual {
             CommandResult::SessionOpened { session }
-                if self.last_migration_index > 0 && !self.is_open(session) =>
+                if self.has_seen_migration() && !self.is_open(session) =>
             {
                 session
             }
             _ => index,
         };
-        let opened_index = index;
-        let last_used_index = index;
-        let newest = None;
         self.sessions.insert(
             session,
             Session {
-                opened_index,
-                last_used_index,
-                newest,
+                opened_index: index,
+                last_used_index: index,
+                last_request: None,
             },
         );
         CommandResult::SessionOpened { session }
@@ -371,7 +383,7 @@ impl Oracle {
     /// Sets a key, or removes it if `value` is `None`, and returns its previous record. The store
     /// moves to `revision`, unless the call removes a missing key, which changes nothing. All
     /// changes of one transaction pass the same revision.
-    fn change(
+    fn set_or_remove(
         &mut self,
         index: u64,
         revision: u64,
@@ -379,7 +391,7 @@ impl Oracle {
         value: Option<&Payload>,
         lease: i64,
     ) -> Option<KeyValue> {
-        let previous = self.item(key).cloned();
+        let previous = self.current_item(key).cloned();
         if value.is_none() && previous.is_none() {
             return None;
         }
@@ -394,13 +406,15 @@ impl Oracle {
             version: previous.as_ref().map_or(0, |previous| previous.version) + 1,
             lease,
         });
-        self.record(index, key, item);
+        self.record_change(index, key, item);
         previous
     }
 
     /// Appends a change to the history.
-    fn record(&mut self, index: u64, key: &Payload, item: Option<KeyValue>) {
-        let previous_change = self.newest.insert(key.clone(), self.changes.len());
+    fn record_change(&mut self, index: u64, key: &Payload, item: Option<KeyValue>) {
+        let previous_change = self
+            .newest_change_by_key
+            .insert(key.clone(), self.changes.len());
         self.changes.push(Change {
             index,
             revision: self.revision,
@@ -410,14 +424,14 @@ impl Oracle {
         });
     }
 
-    fn item(&self, key: &[u8]) -> Option<&KeyValue> {
+    fn current_item(&self, key: &[u8]) -> Option<&KeyValue> {
         self.item_at(key, u64::MAX)
     }
 
     /// A key's record right after an index was applied.
     pub fn item_at(&self, key: &[u8], index: u64) -> Option<&KeyValue> {
         // Follow the key's changes from newest to oldest.
-        let mut position = self.newest.get(key).copied();
+        let mut position = self.newest_change_by_key.get(key).copied();
         while let Some(change) = position.and_then(|position| self.changes.get(position)) {
             if change.index <= index {
                 return change.item.as_ref();
@@ -431,7 +445,7 @@ impl Oracle {
     pub fn differs_from(&self, store: &Store, index: u64) -> Option<String> {
         // Compare the keys first, then the sessions.
         let mut key_count = 0;
-        for key in self.newest.keys() {
+        for key in self.newest_change_by_key.keys() {
             let expected = self.item_at(key, index);
             let found = store.get(key);
             if expected != found.as_ref() {
@@ -457,20 +471,21 @@ impl Oracle {
         {
             return Some(format!("session {id}, which was opened later"));
         }
-        // Next, compare sequence numbers. The reference store may be ahead of `index`, and knows
-        // only the sessions that are open now, each with its newest request. So only sessions that
-        // were open at `index` and still are can be compared.
+        // Next, compare sequence numbers. The reference store may be ahead of `index`, and keeps no
+        // history of sessions. So compare only those that were open at `index` and still are.
         let open_at_index = self
             .sessions
             .iter()
             .filter(|(_, session)| session.opened_index <= index);
         let mut mismatched = open_at_index.filter(|(id, session)| {
             let found = stored_sequences.get(id).copied();
-            match &session.newest {
-                // If the session's newest request was executed by `index`, the store must have
-                // exactly its sequence number. Otherwise the store must have a lower one.
-                Some(newest) if newest.index <= index => found != Some(newest.sequence),
-                Some(newest) => found.is_none_or(|found| found >= newest.sequence),
+            match &session.last_request {
+                // If the session's last request was executed at or before `index`, `store` must
+                // have its sequence number. If it came later, `store` must have a lower one.
+                Some(last_request) if last_request.index <= index => {
+                    found != Some(last_request.sequence)
+                }
+                Some(last_request) => found.is_none_or(|found| found >= last_request.sequence),
                 // A session that has executed no request is at sequence number 0.
                 None => found != Some(0),
             }
@@ -479,7 +494,7 @@ impl Oracle {
             let found = stored_sequences.get(id);
             format!(
                 "session {id} at sequence number {found:?}, but its newest request is {:?}",
-                session.newest
+                session.last_request
             )
         })
     }
@@ -496,8 +511,8 @@ impl Oracle {
 
     /// The request with this tag, if it is the newest request executed in its session.
     pub fn executed(&self, tag: SessionTag) -> Option<&ExecutedRequest> {
-        let newest = self.sessions.get(&tag.session)?.newest.as_ref()?;
-        (newest.sequence == tag.sequence).then_some(newest)
+        let last_request = self.sessions.get(&tag.session)?.last_request.as_ref()?;
+        (last_request.sequence == tag.sequence).then_some(last_request)
     }
 
     /// The approximate size of a deep copy, in bytes.
@@ -505,7 +520,7 @@ impl Oracle {
         // Each item is assumed to take about 64 bytes beyond its own size.
         let sessions = self.sessions.len() * (size_of::<Session>() + 64);
         let changes = self.changes.len() * (size_of::<Change>() + 64);
-        (sessions + changes + 64 * self.newest.len()) as u64
+        (sessions + changes + 64 * self.newest_change_by_key.len()) as u64
     }
 }
 
@@ -563,7 +578,8 @@ mod tests {
             for (at, request) in opening.chain(others).enumerate() {
                 // Leave gaps in the indexes, as no-op and membership entries do.
                 let index = 2 * at as u64 + 1;
-                let expected = store.apply(index, 0, &request.encode());
+                let timestamp = 0;
+                let expected = store.apply(index, timestamp, &request.encode());
                 // The oracle needs the real response only for key migrations, so pass a dummy.
                 let response = oracle.execute(index, request, &CommandResult::Malformed);
                 let (ExpectedResponse::Executed(result) | ExpectedResponse::NotExecuted(result)) =

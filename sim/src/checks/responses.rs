@@ -77,9 +77,9 @@ impl Checks {
             }
             return;
         };
-        // The reference store must begin to keep past versions of keys at the same entry as the
-        // real store. That is the first entry whose encoding is new enough to support transactions,
-        // even if its command is not a transaction.
+        // The real store starts to keep past versions of keys when it first applies an entry in the
+        // encoding that supports transactions, whatever the command. The reference store must start
+        // at the same entry.
         if Request::version_of(entry) >= raftwerk_kv::TRANSACTION_VERSION {
             self.oracle.keep_versions();
         }
@@ -122,19 +122,19 @@ impl Checks {
         }
         // `tag` holds the write's session and sequence number, if it was sent in a session.
         match write.tag {
-            None if *write.command == Command::OpenSession => self.on_opened(&write),
-            None => self.on_sessionless(&write),
-            // The write was rejected because its key is moving to another Raft group. Nothing is
-            // left to check: `execute` has verified that the request had not been executed earlier,
-            // and a retry is allowed to succeed later.
+            None if *write.command == Command::OpenSession => self.check_session_opened(&write),
+            None => self.check_sessionless_write(&write),
+            // The write was rejected because its key is moving to another Raft group. `execute`
+            // checked that rejection when the entry was applied, and a retry may still succeed.
             Some(_) if is_rejected_as_sealed(write.command, write.result) => {}
-            Some(tag) => self.on_executed(&write, tag),
+            Some(tag) => self.check_session_write(&write, tag),
         }
         self.mark_completed(index);
     }
 
     /// A node committed a conflicting entry. Fails if a client response depended on that index.
     pub(super) fn on_commit_overwritten(&mut self, node: u64, id: LogId) {
+        // The highest index that a client response has reflected.
         let reported = self.completed_index;
         if id.index.0 <= reported {
             let detail = format!(
@@ -145,7 +145,7 @@ impl Checks {
     }
 
     /// The session must have been opened by the acknowledged entry, after the request began.
-    fn on_opened(&mut self, write: &WriteResponse) {
+    fn check_session_opened(&mut self, write: &WriteResponse) {
         let index = write.id.index.0;
         let opened = match *write.result {
             CommandResult::SessionOpened { session } => self.oracle.opened_at(session),
@@ -161,7 +161,7 @@ impl Checks {
     }
 
     /// Without a session, a write takes effect at the entry that its response names.
-    fn on_sessionless(&mut self, write: &WriteResponse) {
+    fn check_sessionless_write(&mut self, write: &WriteResponse) {
         let index = write.id.index.0;
         let is_stored = match (write.command, write.result) {
             (Command::Put { key, value }, CommandResult::Put { revision, .. }) => self
@@ -181,7 +181,7 @@ impl Checks {
 
     /// A write in a session must have executed once, with this command and response, between the
     /// start of the operation and the acknowledged entry.
-    fn on_executed(&mut self, write: &WriteResponse, tag: SessionTag) {
+    fn check_session_write(&mut self, write: &WriteResponse, tag: SessionTag) {
         let SessionTag { session, sequence } = tag;
         let is_session_expired =
             *write.result == CommandResult::UnknownSession && !self.oracle.is_open(session);

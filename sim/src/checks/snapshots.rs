@@ -15,11 +15,11 @@ impl Checks {
     /// Checks a local or received snapshot once it is complete on disk.
     pub fn on_snapshot(&mut self, node: u64, snapshot: &Snapshot) {
         let meta = &snapshot.meta;
-        if self.snapshots.get(&meta.last) == Some(&meta.hash) {
+        if self.checked_snapshots.get(&meta.last) == Some(&meta.hash) {
             // The same snapshot was checked before.
             return;
         }
-        self.snapshots.insert(meta.last, meta.hash);
+        self.checked_snapshots.insert(meta.last, meta.hash);
         self.check_snapshot_committed(node, meta.last);
         let membership = &meta.membership;
         let committed = self.global_log.members_at(meta.last.index.0);
@@ -111,7 +111,7 @@ impl Checks {
 
     /// A state machine was loaded from a snapshot that came from another node.
     pub fn on_installed(&mut self, node: u64, last: u64, store: &Store) {
-        self.installed += 1;
+        self.installed_snapshots += 1;
         self.on_load(node, last, store);
     }
 

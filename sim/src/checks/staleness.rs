@@ -12,16 +12,18 @@ const MAX_SAMPLES: usize = 512;
 /// rises. When the list is full, every second sample of the older half is dropped. This weakens the
 /// check for very old states but causes no false positives.
 #[derive(Clone, Debug, Default)]
-pub(super) struct CompletionTimes(VecDeque<(u64, u64)>);
+pub(super) struct CompletionTimes {
+    samples: VecDeque<(u64, u64)>,
+}
 
 impl CompletionTimes {
     /// Records that all operations up to `index` have completed by `now`.
-    pub fn raise(&mut self, now: u64, index: u64) {
-        self.0.push_back((now, index));
-        if self.0.len() > MAX_SAMPLES {
+    pub fn record(&mut self, now: u64, index: u64) {
+        self.samples.push_back((now, index));
+        if self.samples.len() > MAX_SAMPLES {
             // Keep the whole newer half, and every second sample of the older half.
             let mut position = 0;
-            self.0.retain(|_| {
+            self.samples.retain(|_| {
                 position += 1;
                 position > MAX_SAMPLES / 2 || position % 2 == 0
             });
@@ -29,11 +31,13 @@ impl CompletionTimes {
     }
 
     /// The highest index that had completed before `time`.
-    fn before(&self, time: u64) -> u64 {
-        let earlier_count = self.0.partition_point(|(sampled_at, _)| *sampled_at < time);
+    fn highest_index_before(&self, time: u64) -> u64 {
+        let earlier_count = self
+            .samples
+            .partition_point(|(sampled_at, _)| *sampled_at < time);
         let last_sample = earlier_count
             .checked_sub(1)
-            .map(|position| self.0[position]);
+            .map(|position| self.samples[position]);
         last_sample.map_or(0, |(_, index)| index)
     }
 }
@@ -55,7 +59,7 @@ impl Checks {
             .div_ceil(slowest_rate);
         // The state must include every operation that had completed before this time.
         let cutoff = self.now.saturating_sub(real_age);
-        let required_index = self.finished.before(cutoff);
+        let required_index = self.completion_times.highest_index_before(cutoff);
         if applied < required_index {
             let detail = format!(
                 "S{node} says that its state is {age} microseconds old; it covers {applied}, and \
@@ -69,7 +73,7 @@ impl Checks {
     pub(super) fn mark_completed(&mut self, index: u64) {
         if index > self.completed_index {
             self.completed_index = index;
-            self.finished.raise(self.now, index);
+            self.completion_times.record(self.now, index);
         }
     }
 }

@@ -27,7 +27,7 @@ fn check_name(check: Check) -> &'static str {
         .1
 }
 
-/// Three nodes with a leader and two writes; also returns the leader.
+/// Three nodes that have elected a leader and committed x=1, then x=2. Also returns the leader.
 fn stable_cluster() -> (World, u64) {
     stable_cluster_with_seed(11)
 }
@@ -52,10 +52,13 @@ fn stable_cluster_with_seed(seed: u64) -> (World, u64) {
     (world, leader)
 }
 
+/// The client that `send_request` uses.
+const CLIENT: u64 = 1;
+
 fn send_request(world: &mut World, node: u64, op: Op) {
     world
         .act(&Action::Request {
-            client: 1,
+            client: CLIENT,
             node,
             op,
         })
@@ -87,6 +90,11 @@ fn failing_checks(world: &mut World, micros: u64) -> BTreeSet<&'static str> {
     }
 }
 
+/// One of the two followers in a cluster of three.
+fn a_follower(leader: u64) -> u64 {
+    leader % 3 + 1
+}
+
 fn followers(leader: u64) -> impl Iterator<Item = u64> {
     (1..=3).filter(move |node| *node != leader)
 }
@@ -102,6 +110,7 @@ fn erase_followers(world: &mut World, leader: u64, term_decrease: u64) {
             .forge(|hard_state, entries| {
                 hard_state.term = Term(hard_state.term.0 - term_decrease);
                 hard_state.vote = None;
+                // Keep only the initial membership.
                 entries.truncate(1);
             });
         world.act(&Action::Restart(node)).unwrap();
@@ -114,7 +123,8 @@ fn detects_two_leaders_in_one_term() {
     let seen = (1..20).any(|seed| {
         let (mut world, leader) = stable_cluster_with_seed(seed);
         // The followers go back one term, so their next election is for the leader's term.
-        erase_followers(&mut world, leader, 1);
+        let term_decrease = 1;
+        erase_followers(&mut world, leader, term_decrease);
         failing_checks(&mut world, 2_000_000).contains(check_name(Check::ElectionSafety))
     });
     assert!(seen);
@@ -124,7 +134,8 @@ fn detects_two_leaders_in_one_term() {
 #[test]
 fn detects_leader_missing_committed_entries() {
     let (mut world, leader) = stable_cluster();
-    erase_followers(&mut world, leader, 0);
+    let term_decrease = 0;
+    erase_followers(&mut world, leader, term_decrease);
     let found = failing_checks(&mut world, 3_000_000);
     assert!(
         found.contains(check_name(Check::LeaderCompleteness)),
@@ -140,8 +151,7 @@ fn detects_leader_missing_committed_entries() {
 #[test]
 fn detects_entry_changed_on_disk() {
     let (mut world, leader) = stable_cluster();
-    // Any follower.
-    let node = leader % 3 + 1;
+    let node = a_follower(leader);
     world.act(&Action::Crash(node)).unwrap();
     world.nodes[node as usize - 1].disk.forge(|_, entries| {
         let last = entries.len() - 1;
@@ -159,7 +169,7 @@ fn detects_entry_changed_on_disk() {
 fn detects_inconsistent_disk() {
     // A follower restarts with log entries whose term is above its currentTerm.
     let (mut world, leader) = stable_cluster();
-    let node = leader % 3 + 1;
+    let node = a_follower(leader);
     world.act(&Action::Crash(node)).unwrap();
     world.nodes[node as usize - 1]
         .disk
@@ -174,6 +184,7 @@ fn detects_inconsistent_disk() {
 #[test]
 fn detects_committed_entry_lost_from_disks() {
     let (mut world, leader) = stable_cluster();
+    // Both followers' disks lose all but their first two entries, and with them committed writes.
     for node in followers(leader) {
         world.nodes[node as usize - 1]
             .disk
@@ -189,7 +200,7 @@ fn detects_committed_entry_lost_from_disks() {
 #[test]
 fn detects_diverged_state_machine() {
     let (mut world, leader) = stable_cluster();
-    let node = leader % 3 + 1;
+    let node = a_follower(leader);
     world.act(&Action::Crash(node)).unwrap();
     world.act(&Action::Restart(node)).unwrap();
     // Restart the follower's replica with a store that has applied an entry that is not in the log.
@@ -229,18 +240,19 @@ fn detects_invalid_state_transitions() {
     let (mut world, leader) = stable_cluster();
     let summary = world.nodes[leader as usize - 1].summary;
     let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
-    let later = super::NodeSummary {
+    let after = super::NodeSummary {
         term: summary.term + 1,
         ..summary
     };
     let before = super::NodeSummary {
         commit: summary.commit - 1,
-        ..later
+        ..after
     };
+    // `World` derefs to its Raft group. Deref once, to borrow two of its fields together.
     let group = &mut *world;
     group
         .checks
-        .on_commit_advanced(&group.nodes, leader, &raft, &before, &later);
+        .on_commit_advanced(&group.nodes, leader, &raft, &before, &after);
     assert_eq!(
         world.violation().map(|violation| violation.check),
         Some(check_name(Check::CommitRule))
@@ -259,10 +271,10 @@ fn detects_message_sent_before_durable() {
     let (world, leader) = stable_cluster();
     let node = world.node(leader as usize - 1);
     let raft = node.raft().cloned().unwrap();
-    let send = |body| Message {
+    let to_follower = |body| Message {
         cluster: ClusterId(1),
         from: NodeId(leader),
-        to: NodeId(leader % 3 + 1),
+        to: NodeId(a_follower(leader)),
         term: raft.view().term(),
         body,
     };
@@ -281,7 +293,7 @@ fn detects_message_sent_before_durable() {
     // Returns the check that fails if the leader sends this message.
     let failure = |body| {
         let mut checks = Checks::default();
-        checks.on_send(&raft, &node.disk, &send(body));
+        checks.on_send(&raft, &node.disk, &to_follower(body));
         checks.violation().map(|violation| violation.check)
     };
     assert_eq!(failure(accepted(last)), None);
@@ -301,9 +313,9 @@ fn detects_message_sent_before_durable() {
         transfer: false,
     };
     assert_eq!(failure(request_vote(last_id)), None);
-    let beyond = LogId::new(last_id.term.0, last.0 + 1);
+    let beyond_disk = LogId::new(last_id.term.0, last.0 + 1);
     assert_eq!(
-        failure(request_vote(beyond)),
+        failure(request_vote(beyond_disk)),
         Some(check_name(Check::DurableFirst))
     );
 }
@@ -337,13 +349,20 @@ fn detects_second_vote_in_term() {
         checks.on_send(&raft, &disk, &message);
         checks.violation().map(|violation| violation.check)
     };
-    let first = 7;
-    let second = 8;
+    let first_candidate = 7;
+    let second_candidate = 8;
     let term = 5;
-    assert_eq!(vote(first, term), None);
-    assert_eq!(vote(first, term), None, "a vote may be repeated");
-    assert_eq!(vote(second, term + 1), None, "a new term allows a new vote");
-    assert_eq!(vote(first, term + 1), Some(check_name(Check::OneVote)));
+    assert_eq!(vote(first_candidate, term), None);
+    assert_eq!(vote(first_candidate, term), None, "a vote may be repeated");
+    assert_eq!(
+        vote(second_candidate, term + 1),
+        None,
+        "a new term allows a new vote"
+    );
+    assert_eq!(
+        vote(first_candidate, term + 1),
+        Some(check_name(Check::OneVote))
+    );
 }
 
 #[test]
@@ -355,7 +374,10 @@ fn detects_truncation_of_committed_entry() {
             cut_from: Some(Index(3)),
             ..empty_write()
         };
-        world.nodes[node as usize - 1].disk.submit(truncation, 0);
+        let no_cause = 0;
+        world.nodes[node as usize - 1]
+            .disk
+            .submit(truncation, no_cause);
     }
     let found = failing_checks(&mut world, 100_000);
     assert!(
@@ -381,6 +403,7 @@ fn empty_write() -> raftwerk_core::Write {
 #[test]
 fn detects_outputs_out_of_order() {
     let mut checks = Checks::default();
+    // `on_output` keeps the previous output's place in the required order here.
     let mut last_rank = 0;
     let apply = Output::Apply {
         from: Index(1),

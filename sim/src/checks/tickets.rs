@@ -96,8 +96,9 @@ impl Checks {
             let detail = format!("S{node} resolves {ticket}, which is not open: {output:?}");
             return self.fail(Check::Tickets, detail);
         };
+        let (_, kind) = open.remove(position);
         // Reads have no `Outcome`. `HandedOver` is a completed leadership transfer.
-        match (open.remove(position).1, outcome) {
+        match (kind, outcome) {
             (TicketKind::Read, None) => {}
             (TicketKind::Entry(id), Some(outcome)) => self.on_settled(node, id, outcome, emitted),
             (TicketKind::Transfer, Some(Outcome::HandedOver(to))) => self.on_transferred(node, to),
@@ -106,7 +107,7 @@ impl Checks {
             }
             (TicketKind::Transfer | TicketKind::Change, Some(Outcome::Aborted(_))) => {}
             (TicketKind::Change, Some(Outcome::Unknown)) => {}
-            (kind, _) => {
+            _ => {
                 let detail = format!("S{node} resolves {ticket} of kind {kind:?} with {output:?}");
                 self.fail(Check::Tickets, detail);
             }
@@ -183,6 +184,7 @@ impl Checks {
                 // has stepped down, until it learns who the new leader is.
                 TicketKind::Transfer
                     if view.role() != Role::Leader || view.transfer().is_some() => {}
+                // A membership change is still running.
                 TicketKind::Change if view.change().is_some() => {}
                 _ => leaked = Some((*ticket, *kind)),
             }

@@ -87,6 +87,8 @@ impl Checks {
     /// A message was processed at local time `now`. The election timer must have been reset if the
     /// message came from the leader or won this node's vote, and must be untouched otherwise.
     pub fn on_handled(&mut self, raft: &Raft, now: Time, arrival: Arrival) {
+        // A message of a leadership transfer exempts its receiver from the ban on voting and
+        // campaigning during a leader's lease. That exemption ends with the message.
         self.set_transferring(false);
         let view = raft.view();
         let is_current_term = arrival.term == view.term().0;
@@ -105,7 +107,7 @@ impl Checks {
             self.start_quiet_period(raft, now);
             // A learner may campaign only to break an election deadlock. Now that there is a
             // leader, that permission ends.
-            self.blockers.remove(&view.id());
+            self.blocking_learners.remove(&view.id());
         }
         if let MessageKind::Vote(candidate_last) | MessageKind::PreVote(candidate_last) =
             arrival.kind
@@ -125,9 +127,8 @@ impl Checks {
             );
             return self.fail(Check::ElectionTimer, detail);
         }
-        // `chosen_candidate_last` is set only if the message is a RequestVote from the candidate
-        // that this node has voted for in the current term. It is the ID of that candidate's last
-        // log entry.
+        // If the message is a RequestVote, and this node's vote in the current term went to its
+        // sender, take the sender's last log entry.
         let chosen_candidate_last = match arrival.kind {
             MessageKind::Vote(candidate_last)
                 if is_current_term && view.vote() == Some(arrival.from) =>
@@ -136,11 +137,13 @@ impl Checks {
             }
             _ => None,
         };
-        // A vote must not go to a candidate whose log is behind. votedFor may have been set by an
-        // earlier request from the same candidate, so the sign that this request was granted is
-        // that the election timer was reset.
+        // A vote must not go to a candidate whose log is behind. votedFor does not show that this
+        // request was granted, because an earlier request from the same candidate may have set it.
+        // A reset of the election timer does show it.
+        let was_timer_reset = old_timer != new_timer;
         if let Some(candidate_last) = chosen_candidate_last
-            .filter(|candidate_last| old_timer != new_timer && *candidate_last < view.last())
+            && was_timer_reset
+            && candidate_last < view.last()
         {
             let id = view.id();
             let own_last = view.last();
@@ -150,9 +153,10 @@ impl Checks {
             );
             self.fail(Check::CompleteLog, detail);
         }
-        let voted = chosen_candidate_last.is_some();
+        let voted_for_sender = chosen_candidate_last.is_some();
         // A new vote must reset the timer. A repeated vote may.
-        let is_new_vote = voted && arrival.old_term_and_vote != (view.term().0, view.vote());
+        let is_new_vote =
+            voted_for_sender && arrival.old_term_and_vote != (view.term().0, view.vote());
         if is_new_vote && new_timer.set != now {
             let id = view.id();
             let to = arrival.from;
@@ -161,12 +165,12 @@ impl Checks {
             return self.fail(Check::ElectionTimer, detail);
         }
         // With leader leases, a node that has just voted must not vote or campaign for a while.
-        if voted && new_timer.set == now {
+        if voted_for_sender && new_timer.set == now {
             self.start_quiet_period(raft, now);
         }
         // Any other timer change is allowed only if the node has just become a candidate.
         let campaigns = view.role() == Role::Candidate && arrival.role != Role::Candidate;
-        if old_timer != new_timer && !is_from_leader && !voted && !campaigns {
+        if was_timer_reset && !is_from_leader && !voted_for_sender && !campaigns {
             let detail = format!(
                 "{} must not reset its election timer {old_timer:?} on {arrival:?}",
                 view.id()

@@ -47,7 +47,7 @@ pub(crate) enum TargetRole {
 /// The admin request schedule.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct ChurnInjector {
-    pub next: u64,
+    pub next_at: u64,
     stream: Stream,
 }
 
@@ -55,15 +55,15 @@ impl ChurnInjector {
     pub fn new(setup: &Setup) -> ChurnInjector {
         let churn = &setup.faults.churn;
         let mut stream = Stream::new(setup.seed, Purpose::Churn, 0);
-        let next =
+        let next_at =
             super::first_fault_time(&mut stream, churn.is_on(), churn.pause_min, churn.pause_max);
-        ChurnInjector { next, stream }
+        ChurnInjector { next_at, stream }
     }
 
     /// Draws the request that is due. `None` if no node considers itself leader.
     pub fn draw(&mut self, now: u64, churn: &Churn, state: ClusterState) -> Option<AdminRequest> {
         let rng = &mut self.stream;
-        self.next = now + rng.within(churn.pause_min.max(1), churn.pause_max);
+        self.next_at = now + rng.within(churn.pause_min.max(1), churn.pause_max);
         let nodes = state.nodes;
         // Positions in the list of weights below. The third kind sets the whole membership.
         const TRANSFER: usize = 0;
@@ -166,15 +166,17 @@ fn next_replacement_step(
         members.learners = without(&members.learners, old);
         members.voters = without(&members.voters, old);
     }
-    let same =
+    let same_nodes =
         |a: &[NodeId], b: &[NodeId]| a.len() == b.len() && a.iter().all(|node| b.contains(node));
-    let done = same(&members.voters, &current.voters) && same(&members.learners, &current.learners);
-    (!done && !members.voters.is_empty()).then_some(members)
+    let is_done = same_nodes(&members.voters, &current.voters)
+        && same_nodes(&members.learners, &current.learners);
+    (!is_done && !members.voters.is_empty()).then_some(members)
 }
 
+/// The nodes in a bit set, in which bit n stands for node n.
 fn nodes_in(bits: u16) -> Vec<NodeId> {
-    let set = (1..16).filter(|node| bits & (1 << node) != 0);
-    set.map(NodeId).collect()
+    let nodes = (1..16).filter(|node| bits & (1 << node) != 0);
+    nodes.map(NodeId).collect()
 }
 
 #[cfg(test)]
@@ -205,7 +207,7 @@ mod tests {
     #[test]
     fn admin_requests_go_to_a_presumed_leader() {
         let mut setup = Setup::playground(5, 7);
-        assert_eq!(ChurnInjector::new(&setup).next, NEVER);
+        assert_eq!(ChurnInjector::new(&setup).next_at, NEVER);
         setup.faults.churn = Churn {
             pause_min: 10,
             pause_max: 20,
@@ -222,9 +224,9 @@ mod tests {
             leader_set: 0,
         };
         let mut draw = |state| {
-            let now = injector.next;
+            let now = injector.next_at;
             let request = injector.draw(now, &setup.faults.churn, state);
-            assert!((now + 10..=now + 20).contains(&injector.next));
+            assert!((now + 10..=now + 20).contains(&injector.next_at));
             request
         };
         assert_eq!(draw(state), None);
@@ -236,12 +238,12 @@ mod tests {
             assert!(drawn.iter().any(|request| request.leader == leader));
         }
         assert!(drawn.iter().all(|request| [2, 4].contains(&request.leader)));
-        let many = drawn.iter().filter_map(|request| match request.action {
+        let memberships = drawn.iter().filter_map(|request| match request.action {
             AdminAction::SetMembers { voters, learners } => Some((voters, learners)),
             _ => None,
         });
         // In these bit sets, no node is both a voter and a learner, and only nodes 1 to 5 occur.
-        for (voters, learners) in many {
+        for (voters, learners) in memberships {
             assert_eq!(voters & learners, 0);
             assert_eq!((voters | learners) & !0b11_1110, 0);
         }

@@ -13,7 +13,7 @@ use crate::setup::{Clocks, MILLION, Setup};
 /// The clock fault schedule.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct DriftInjector {
-    pub next: u64,
+    pub next_at: u64,
     /// The number of nodes that have been given their initial rate, at time zero.
     initialized_nodes: u64,
     stream: Stream,
@@ -23,7 +23,7 @@ impl DriftInjector {
     pub fn new(setup: &Setup) -> DriftInjector {
         let is_enabled = setup.faults.clocks.is_on();
         DriftInjector {
-            next: if is_enabled { 0 } else { NEVER },
+            next_at: if is_enabled { 0 } else { NEVER },
             initialized_nodes: 0,
             stream: Stream::new(setup.seed, Purpose::Clock, 0),
         }
@@ -36,11 +36,11 @@ impl DriftInjector {
         if self.initialized_nodes < state.nodes {
             self.initialized_nodes += 1;
             if self.initialized_nodes == state.nodes {
-                self.next = now + rng.within(plan.pause_min, plan.pause_max);
+                self.next_at = now + rng.within(plan.pause_min, plan.pause_max);
             }
             return Fault::ClockRate(self.initialized_nodes, draw_rate(rng, plan.drift_ppm));
         }
-        self.next = now + rng.within(plan.pause_min.max(1), plan.pause_max);
+        self.next_at = now + rng.within(plan.pause_min.max(1), plan.pause_max);
         let node = rng.within(1, state.nodes);
         let rate = draw_rate(rng, plan.drift_ppm);
         let jump = rng.within(1, plan.jump_max.max(1));
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn clocks_start_with_a_rate_then_change() {
         let mut setup = Setup::playground(3, 1);
-        assert_eq!(DriftInjector::new(&setup).next, NEVER);
+        assert_eq!(DriftInjector::new(&setup).next_at, NEVER);
         setup.faults.clocks = Clocks {
             pause_min: 10,
             pause_max: 20,
@@ -84,7 +84,7 @@ mod tests {
         };
         let mut drawn = Vec::new();
         for _ in 0..300 {
-            let now = injector.next;
+            let now = injector.next_at;
             drawn.push((now, injector.draw(now, &setup.faults.clocks, state)));
         }
         // First, each node gets its initial rate at time zero. The next fault follows a pause.
@@ -93,7 +93,8 @@ mod tests {
             assert!(matches!(fault, Fault::ClockRate(drawn_node, _) if drawn_node == node));
             assert_eq!(now, 0);
         }
-        assert!((10..=20).contains(&drawn[3].0));
+        let (first_change_at, _) = drawn[3];
+        assert!((10..=20).contains(&first_change_at));
         // Rates stay within 100 ppm of one million, and both extremes occur.
         let rates = drawn.iter().filter_map(|(_, fault)| match fault {
             Fault::ClockRate(_, rate) => Some(*rate),
@@ -104,8 +105,8 @@ mod tests {
                 .clone()
                 .all(|rate| (999_900..=1_000_100).contains(&rate))
         );
-        for end in [999_900, 1_000_100] {
-            assert!(rates.clone().any(|rate| rate == end));
+        for extreme in [999_900, 1_000_100] {
+            assert!(rates.clone().any(|rate| rate == extreme));
         }
         // About a third of the 300 faults are jumps.
         let jumps = drawn

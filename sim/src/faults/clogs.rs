@@ -10,7 +10,7 @@ use crate::setup::{Clogs, Setup};
 /// The clog schedule.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct ClogInjector {
-    pub next: u64,
+    pub next_at: u64,
     stream: Stream,
 }
 
@@ -18,9 +18,9 @@ impl ClogInjector {
     pub fn new(setup: &Setup) -> ClogInjector {
         let plan = &setup.faults.clogs;
         let mut stream = Stream::new(setup.seed, Purpose::Clog, 0);
-        let next =
+        let next_at =
             super::first_fault_time(&mut stream, plan.is_on(), plan.pause_min, plan.pause_max);
-        ClogInjector { next, stream }
+        ClogInjector { next_at, stream }
     }
 
     /// Draws a link direction and a duration. Half of the draws target the leader, if any, because
@@ -28,7 +28,7 @@ impl ClogInjector {
     pub fn draw(&mut self, now: u64, plan: &Clogs, state: ClusterState) -> (Fault, u64) {
         let rng = &mut self.stream;
         let nodes = state.nodes;
-        self.next = now + rng.within(plan.pause_min.max(1), plan.pause_max);
+        self.next_at = now + rng.within(plan.pause_min.max(1), plan.pause_max);
         let duration = rng.within(plan.duration_min, plan.duration_max);
         let targets_leader = rng.below(2) == 0;
         let random_node = rng.within(1, nodes);
@@ -55,7 +55,7 @@ mod tests {
     #[test]
     fn clogs_cover_all_directions_and_favor_the_leader() {
         let mut setup = Setup::playground(3, 1);
-        assert_eq!(ClogInjector::new(&setup).next, NEVER);
+        assert_eq!(ClogInjector::new(&setup).next_at, NEVER);
         setup.faults.clogs = Clogs {
             pause_min: 10,
             pause_max: 20,
@@ -73,13 +73,13 @@ mod tests {
         };
         let mut drawn = std::collections::BTreeMap::new();
         for _ in 0..300 {
-            let now = injector.next;
+            let now = injector.next_at;
             let (fault, duration) = injector.draw(now, &setup.faults.clogs, state);
             let Fault::Clog(from, to) = fault else {
                 panic!("{fault:?}");
             };
             assert!((5..=7).contains(&duration) && from != to);
-            assert!((now + 10..=now + 20).contains(&injector.next));
+            assert!((now + 10..=now + 20).contains(&injector.next_at));
             *drawn.entry((from, to)).or_insert(0) += 1;
         }
         assert_eq!(drawn.len(), 6, "three nodes have six directed links");

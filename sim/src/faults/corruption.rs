@@ -11,7 +11,7 @@ use crate::setup::{CorruptionPlan, Setup};
 /// The corruption schedule.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct CorruptionInjector {
-    pub next: u64,
+    pub next_at: u64,
     stream: Stream,
 }
 
@@ -19,15 +19,15 @@ impl CorruptionInjector {
     pub fn new(setup: &Setup) -> CorruptionInjector {
         let plan = &setup.faults.corruption;
         let mut stream = Stream::new(setup.seed, Purpose::Corruption, 0);
-        let next =
+        let next_at =
             super::first_fault_time(&mut stream, plan.is_on(), plan.pause_min, plan.pause_max);
-        CorruptionInjector { next, stream }
+        CorruptionInjector { next_at, stream }
     }
 
     /// Draws a corruption fault and its target node.
     pub fn draw(&mut self, now: u64, plan: &CorruptionPlan, state: ClusterState) -> Option<Fault> {
         let rng = &mut self.stream;
-        self.next = now + rng.within(plan.pause_min.max(1), plan.pause_max);
+        self.next_at = now + rng.within(plan.pause_min.max(1), plan.pause_max);
         let CorruptionPlan {
             bit_rot,
             misdirected,
@@ -38,17 +38,18 @@ impl CorruptionInjector {
         } = *plan;
         let class = rng.weighted(&[bit_rot, misdirected, lost, vote, snapshot])?;
         let node = rng.within(1, state.nodes);
-        let offset = rng.bits();
-        // Favor the newest records, where corruption is most dangerous.
-        let offset = if rng.below(2) == 0 {
-            offset % 4
+        let random_bits = rng.bits();
+        // Choose how far from the end of the log the corruption lies. Favor the newest records,
+        // where it is most dangerous.
+        let records_back = if rng.below(2) == 0 {
+            random_bits % 4
         } else {
-            offset % 64
+            random_bits % 64
         };
         // `class` is an index into the weights above.
         Some(match class {
-            0 => Fault::CorruptRecord(node, offset),
-            1 => Fault::Misdirect(node, offset),
+            0 => Fault::CorruptRecord(node, records_back),
+            1 => Fault::Misdirect(node, records_back),
             2 => Fault::LoseWrite(node),
             3 => Fault::CorruptVote(node),
             _ => Fault::CorruptSnapshot(node),

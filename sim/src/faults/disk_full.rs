@@ -9,7 +9,7 @@ use crate::setup::{FaultPlan, Setup};
 /// The schedule of low-space faults.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct DiskFullInjector {
-    pub next: u64,
+    pub next_at: u64,
     stream: Stream,
 }
 
@@ -17,13 +17,13 @@ impl DiskFullInjector {
     pub fn new(setup: &Setup) -> DiskFullInjector {
         let plan = &setup.faults;
         let mut stream = Stream::new(setup.seed, Purpose::Full, 0);
-        let next = super::first_fault_time(
+        let next_at = super::first_fault_time(
             &mut stream,
             plan.fill_pause_max > 0,
             plan.fill_pause_min,
             plan.fill_pause_max,
         );
-        DiskFullInjector { next, stream }
+        DiskFullInjector { next_at, stream }
     }
 
     /// Draws a low-space fault and its duration. `None` if too many nodes are down.
@@ -34,7 +34,7 @@ impl DiskFullInjector {
         state: ClusterState,
     ) -> Option<(Fault, u64)> {
         let rng = &mut self.stream;
-        self.next = now + rng.within(plan.fill_pause_min.max(1), plan.fill_pause_max);
+        self.next_at = now + rng.within(plan.fill_pause_min.max(1), plan.fill_pause_max);
         let duration = rng.within(plan.duration_min, plan.duration_max);
         let targets_leader = rng.chance(plan.target_leader_per_million);
         let random_node = rng.within(1, state.nodes);

@@ -45,9 +45,9 @@
 //! **An autopilot** changes the membership without a request, and may remove voters down to its
 //! target count. There are two cases:
 //!
-//! - The run has random membership requests, which may add voters. Any of the voters may then be
-//!   the ones that the autopilot keeps. For example, with five voters and a target of three, only
-//!   one may be lost or abstaining, because two would leave no quorum among those three.
+//! - The run has random membership requests, which may add voters. The autopilot may then keep any
+//!   subset of the voters. For example, with five voters and a target of three, only one voter may
+//!   be lost or abstaining. If two were, the autopilot might keep both, and have no quorum.
 //! - The run has no such requests, so the cluster has the target size from the start. A node that
 //!   is scheduled to **fail permanently** then counts as abstaining until it is down and no longer
 //!   a voter, because the autopilot must replace it without its vote. (In the first case, that node
@@ -108,8 +108,10 @@ mod tests {
         assert!(survives(&[membership(&[1, 2, 3], &[])], &[7]));
         // With node 1 lost, five voters tolerate one abstaining node, but not two.
         let five = [membership(&[1, 2, 3, 4, 5], &[])];
-        assert!(keeps_quorum_without(&five, |node| node.0 == 1, 1));
-        assert!(!keeps_quorum_without(&five, |node| node.0 == 1, 2));
+        let is_lost = |node: NodeId| node.0 == 1;
+        let survives_abstaining = |count| keeps_quorum_without(&five, is_lost, count);
+        assert!(survives_abstaining(1));
+        assert!(!survives_abstaining(2));
         for (voters, missing, has_quorum) in [(5, 2, true), (5, 3, false), (3, 2, false)] {
             assert_eq!(keeps_quorum_despite(voters, missing), has_quorum);
         }

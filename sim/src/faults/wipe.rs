@@ -18,10 +18,8 @@ const MAX_POLL_INTERVAL: u64 = 800_000;
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct WipeInjector {
     wipe_at: u64,
-    /// When the operator sends the next request.
-    poll_at: u64,
-    /// The node whose disk is to be wiped.
-    node: u64,
+    operator_request_at: u64,
+    node_to_wipe: u64,
     has_autopilot: bool,
     /// Whether the operator is simulated. A replay has none, because it repeats the recorded
     /// requests.
@@ -37,8 +35,8 @@ impl WipeInjector {
         let is_enabled = plan.wiped > 0 && setup.spares > 0;
         WipeInjector {
             wipe_at: if is_enabled { plan.wiped_at } else { NEVER },
-            poll_at: NEVER,
-            node: plan.wiped,
+            operator_request_at: NEVER,
+            node_to_wipe: plan.wiped,
             has_autopilot: setup.autopilot.is_some(),
             // Corrupting a node's term and vote also ends in a wiped disk.
             has_operator: is_enabled || plan.corruption.vote > 0,
@@ -49,13 +47,13 @@ impl WipeInjector {
 
     /// When the next event is due.
     pub fn due(&self) -> u64 {
-        self.wipe_at.min(self.poll_at)
+        self.wipe_at.min(self.operator_request_at)
     }
 
     /// Stops the wipes and the operator.
     pub fn stop(&mut self) {
         self.wipe_at = NEVER;
-        self.poll_at = NEVER;
+        self.operator_request_at = NEVER;
         self.has_operator = false;
     }
 
@@ -71,11 +69,11 @@ impl WipeInjector {
         superseded.for_each(|(_, replacement)| *replacement = new);
         self.replacements.push((old, new));
         // The planned wipe is no longer needed once its target has lost its disk.
-        if old == self.node {
+        if old == self.node_to_wipe {
             self.wipe_at = NEVER;
         }
         if self.has_operator {
-            self.poll_at = self.poll_at.min(now + RETRY_DELAY);
+            self.operator_request_at = self.operator_request_at.min(now + RETRY_DELAY);
         }
     }
 
@@ -85,11 +83,11 @@ impl WipeInjector {
             // The wipe is skipped if the cluster cannot tolerate it now, so schedule a retry.
             // `on_machine_returned` cancels the retry if the wipe takes place.
             self.wipe_at = now + RETRY_DELAY;
-            return Some(Fault::Wipe(self.node));
+            return Some(Fault::Wipe(self.node_to_wipe));
         }
-        self.poll_at = now + self.stream.within(1, MAX_POLL_INTERVAL);
-        // Pick the wiped node whose replacement the operator works on next. If there is only one,
-        // draw no random number, so that existing seeds keep their runs.
+        self.operator_request_at = now + self.stream.within(1, MAX_POLL_INTERVAL);
+        // Pick the wiped node that the operator replaces next. If only one node is wiped, draw no
+        // random number: an extra draw would change the runs that saved seeds produce.
         let choice = match self.replacements.len() as u64 {
             1 => 0,
             count => self.stream.below(count.max(1)) as usize,

@@ -28,7 +28,7 @@ impl<S: Simulation> History<S> {
         }
         // Edit an existing annotation on its own branch. A new one goes to the branch that recorded
         // this position.
-        let owner = existing.unwrap_or(self.owner(position).id);
+        let owner = existing.unwrap_or(self.branch_owning(position).id);
         let owner = self.branches.iter_mut().find(|branch| branch.id == owner);
         let annotations = &mut owner
             .expect("the owner is this branch or an ancestor")
@@ -61,8 +61,8 @@ impl<S: Simulation> History<S> {
         // Walk from this branch up to the root. An ancestor's annotations are visible only up to
         // the earliest fork on the way to it.
         let mut last_visible = u64::MAX;
-        self.ancestry().flat_map(move |(branch, last)| {
-            last_visible = last_visible.min(last);
+        self.ancestry().flat_map(move |(branch, last_position)| {
+            last_visible = last_visible.min(last_position);
             let visible = branch.annotations.range(..=last_visible);
             visible.map(|(at, text)| (branch.id, *at, text.as_str()))
         })

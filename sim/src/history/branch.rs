@@ -1,9 +1,9 @@
-//! One branch of a run: its actions, event times and snapshots.
+//! One branch of a run: its actions, event times and checkpoints.
 //!
 //! A branch stores only the events after its fork. Earlier events belong to its parent.
 
 use super::Simulation;
-use super::events::EventLog;
+use super::events::TraceLog;
 use crate::timeline::Recorder;
 use crate::world::World;
 use std::collections::BTreeMap;
@@ -25,17 +25,17 @@ pub(super) struct Branch<S: Simulation = World> {
     pub last_shared_trace_id: u64,
     /// The last recorded position.
     pub end: u64,
-    /// Actions and their times, by position.
+    /// Each action as (time, action), keyed by the position before the action.
     pub actions: BTreeMap<u64, (u64, S::Action)>,
     /// The user's annotations, by position.
     pub annotations: BTreeMap<u64, String>,
     /// Copies of the whole simulation to seek from, by position.
-    pub snapshots: BTreeMap<u64, S>,
-    pub snapshot_bytes: u64,
-    /// Events between two snapshots.
-    pub snapshot_interval: u64,
+    pub checkpoints: BTreeMap<u64, S>,
+    pub checkpoint_bytes: u64,
+    /// Events between two checkpoints.
+    pub checkpoint_interval: u64,
     /// The trace events after the fork.
-    pub events: EventLog,
+    pub trace_log: TraceLog,
     /// The time of each simulation event after the fork.
     pub times: Times,
     pub timeline: Recorder,
@@ -53,48 +53,49 @@ impl<S: Simulation> Branch<S> {
             end: world.events(),
             actions: BTreeMap::new(),
             annotations: BTreeMap::new(),
-            snapshots: BTreeMap::new(),
-            snapshot_bytes: 0,
-            snapshot_interval: S::SNAPSHOT_INTERVAL,
-            events: EventLog::default(),
+            checkpoints: BTreeMap::new(),
+            checkpoint_bytes: 0,
+            checkpoint_interval: S::SNAPSHOT_INTERVAL,
+            trace_log: TraceLog::default(),
             times: Times::default(),
             timeline,
         };
-        branch.snapshot(world);
+        branch.save_checkpoint(world);
         branch
     }
 
-    /// Stores the trace events of the last step.
-    pub fn trace(&mut self, world: &S) {
+    /// Stores the trace events that the nodes emitted during the last simulation event. Only a
+    /// single Raft group (a `World`) has any.
+    pub fn store_trace_events(&mut self, world: &S) {
         for event in world
             .as_world()
             .into_iter()
             .flat_map(World::last_step_events)
         {
-            self.events.push(event);
+            self.trace_log.push(event);
         }
     }
 
-    /// Stores a copy of the world.
-    pub fn snapshot(&mut self, world: &S) {
+    /// Stores a copy of the world, from which a seek can replay.
+    pub fn save_checkpoint(&mut self, world: &S) {
         let copy = world.checkpoint();
-        self.snapshot_bytes += copy.memory_estimate();
-        self.snapshots.insert(copy.events(), copy);
+        self.checkpoint_bytes += copy.memory_estimate();
+        self.checkpoints.insert(copy.events(), copy);
     }
 
-    /// Drops every second snapshot, but never the first.
-    pub fn thin(&mut self) {
-        self.snapshot_interval *= 2;
+    /// Drops every second checkpoint, but never the first.
+    pub fn thin_checkpoints(&mut self) {
+        self.checkpoint_interval *= 2;
         let fork = self.fork_position;
-        let spacing = self.snapshot_interval;
-        self.snapshots
-            .retain(|position, _| *position == fork || position % spacing == 0);
-        self.snapshot_bytes = self.snapshots.values().map(S::memory_estimate).sum();
+        let interval = self.checkpoint_interval;
+        self.checkpoints
+            .retain(|position, _| *position == fork || position % interval == 0);
+        self.checkpoint_bytes = self.checkpoints.values().map(S::memory_estimate).sum();
     }
 
-    /// The snapshot at or before a position.
-    pub fn nearest_snapshot(&self, position: u64) -> Option<&S> {
-        self.snapshots
+    /// The checkpoint at or before a position.
+    pub fn nearest_checkpoint(&self, position: u64) -> Option<&S> {
+        self.checkpoints
             .range(..=position)
             .next_back()
             .map(|(_, world)| world)
@@ -104,8 +105,8 @@ impl<S: Simulation> Branch<S> {
     pub fn memory(&self) -> u64 {
         // A rough size per action, including its B-tree entry.
         let actions = 96 * self.actions.len() as u64;
-        self.snapshot_bytes
-            + self.events.memory()
+        self.checkpoint_bytes
+            + self.trace_log.memory()
             + self.times.memory()
             + actions
             + self.timeline.memory()

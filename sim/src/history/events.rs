@@ -21,7 +21,7 @@ struct EventHeader {
     end: u32,
     /// Bit 0 is set for a notable event, such as an election or a commit. The other bits count the
     /// simulation steps since the chunk's first event.
-    step_and_flag: u32,
+    step_and_notable_bit: u32,
 }
 
 /// Consecutive events, encoded back to back in `bytes`.
@@ -36,24 +36,25 @@ struct Chunk {
 #[derive(Serialize, Deserialize)]
 struct StoredEvent<E> {
     /// This event's ID minus the ID of the event that caused it; 0 if no cause is known.
-    cause_back: u64,
+    cause_distance: u64,
     event: E,
 }
 
-/// Events of one branch, with consecutive numbers.
+/// The trace events of one branch, which have consecutive IDs. An event's *step* is the position in
+/// the run at which a node emitted it. One step may have several trace events.
 #[derive(Clone, Debug, Default)]
-pub(super) struct EventLog {
+pub(super) struct TraceLog {
     chunks: VecDeque<Chunk>,
-    bytes: u64,
+    total_bytes: u64,
 }
 
 impl Chunk {
     fn step(&self, index: usize) -> u64 {
-        self.first_step + u64::from(self.headers[index].step_and_flag >> 1)
+        self.first_step + u64::from(self.headers[index].step_and_notable_bit >> 1)
     }
 
     fn is_notable(&self, index: usize) -> bool {
-        self.headers[index].step_and_flag & 1 == 1
+        self.headers[index].step_and_notable_bit & 1 == 1
     }
 
     fn last_step(&self) -> u64 {
@@ -63,7 +64,7 @@ impl Chunk {
             .map_or(self.first_step, |index| self.step(index))
     }
 
-    fn view(&self, index: usize) -> Option<EventView> {
+    fn decode(&self, index: usize) -> Option<EventView> {
         let start = if index == 0 {
             0
         } else {
@@ -72,8 +73,8 @@ impl Chunk {
         let bytes = &self.bytes[start..self.headers[index].end as usize];
         let stored: StoredEvent<Event> = postcard::from_bytes(bytes).ok()?;
         let id = self.first_id + index as u64;
-        // `cause_back` is the distance back to the event's cause, or 0 if it has none.
-        let cause = (stored.cause_back > 0).then(|| id - stored.cause_back);
+        // `cause_distance` is the distance back to the event's cause, or 0 if it has none.
+        let cause = (stored.cause_distance > 0).then(|| id - stored.cause_distance);
         Some(EventView {
             id,
             step: self.step(index),
@@ -83,7 +84,7 @@ impl Chunk {
     }
 }
 
-impl EventLog {
+impl TraceLog {
     /// Adds the next event.
     pub fn push(&mut self, view: &EventView) {
         // A header stores the event's simulation step as a 31-bit offset from the chunk's first
@@ -113,32 +114,34 @@ impl EventLog {
         let Some(chunk) = self.chunks.back_mut() else {
             return;
         };
-        let cause_back = view.cause.map_or(0, |cause| view.id.saturating_sub(cause));
+        // Store the cause as a distance between event IDs, which encodes in fewer bytes than an ID.
+        // Zero means no cause.
+        let cause_distance = view.cause.map_or(0, |cause| view.id.saturating_sub(cause));
         let stored = StoredEvent {
-            cause_back,
+            cause_distance,
             event: &view.event,
         };
         let bytes = postcard::to_allocvec(&stored).expect("a trace event can be encoded");
         chunk.bytes.extend_from_slice(&bytes);
-        self.bytes += bytes.len() as u64 + size_of::<EventHeader>() as u64;
+        self.total_bytes += bytes.len() as u64 + size_of::<EventHeader>() as u64;
         // The upper 31 bits hold the step's offset in the chunk, and the lowest bit whether the
         // event is notable.
         let step_offset = (view.step - chunk.first_step) as u32;
         let is_notable = view.event.kind.is_landmark();
-        let step_and_flag = (step_offset << 1) | u32::from(is_notable);
+        let step_and_notable_bit = (step_offset << 1) | u32::from(is_notable);
         chunk.headers.push(EventHeader {
             end: chunk.bytes.len() as u32,
-            step_and_flag,
+            step_and_notable_bit,
         });
-        while self.bytes > MAX_BYTES && self.chunks.len() > 1 {
+        while self.total_bytes > MAX_BYTES && self.chunks.len() > 1 {
             if let Some(old) = self.chunks.pop_front() {
                 let headers = old.headers.len() * size_of::<EventHeader>();
-                self.bytes -= (old.bytes.len() + headers) as u64;
+                self.total_bytes -= (old.bytes.len() + headers) as u64;
             }
         }
     }
 
-    /// The event with this number, if it is still stored.
+    /// The event with this ID, if it is still stored.
     pub fn get(&self, id: u64) -> Option<EventView> {
         let chunk_index = self
             .chunks
@@ -147,16 +150,16 @@ impl EventLog {
         let chunk = &self.chunks[chunk_index];
         let index = (id - chunk.first_id) as usize;
         (index < chunk.headers.len())
-            .then(|| chunk.view(index))
+            .then(|| chunk.decode(index))
             .flatten()
     }
 
     /// The simulation step of each notable event, such as an election or a commit, in `(from, to]`.
     pub fn notable_steps(&self, from: u64, to: u64) -> impl Iterator<Item = u64> {
-        let skip = self
+        let earlier_chunks = self
             .chunks
             .partition_point(|chunk| chunk.last_step() <= from);
-        let chunks = self.chunks.iter().skip(skip);
+        let chunks = self.chunks.iter().skip(earlier_chunks);
         let events =
             chunks.flat_map(|chunk| (0..chunk.headers.len()).map(move |index| (chunk, index)));
         let events = events.map(|(chunk, index)| (chunk.step(index), chunk.is_notable(index)));
@@ -171,7 +174,7 @@ impl EventLog {
         self.notable_steps(from, to).next()
     }
 
-    /// Number of the newest event.
+    /// The ID of the newest event.
     pub fn last_id(&self) -> Option<u64> {
         let chunk = self.chunks.back()?;
         Some(chunk.first_id + chunk.headers.len() as u64 - 1)
@@ -179,10 +182,10 @@ impl EventLog {
 
     /// The step of the last notable event before step `before`.
     pub fn notable_step_before(&self, before: u64) -> Option<u64> {
-        let keep = self
+        let candidate_chunks = self
             .chunks
             .partition_point(|chunk| chunk.first_step < before);
-        for chunk in self.chunks.iter().take(keep).rev() {
+        for chunk in self.chunks.iter().take(candidate_chunks).rev() {
             for index in (0..chunk.headers.len()).rev() {
                 if chunk.step(index) < before && chunk.is_notable(index) {
                     return Some(chunk.step(index));
@@ -194,7 +197,7 @@ impl EventLog {
 
     /// Memory use in bytes.
     pub fn memory(&self) -> u64 {
-        self.bytes + (self.chunks.len() * size_of::<Chunk>()) as u64
+        self.total_bytes + (self.chunks.len() * size_of::<Chunk>()) as u64
     }
 }
 
@@ -236,7 +239,7 @@ mod tests {
 
     #[test]
     fn events_round_trip() {
-        let mut log = EventLog::default();
+        let mut log = TraceLog::default();
         let all: Vec<EventView> = (1..2_000)
             .map(|id| event(id, 2 * id, id % 100 == 0))
             .collect();
@@ -252,7 +255,7 @@ mod tests {
 
     #[test]
     fn notable_events_are_found_in_both_directions() {
-        let mut log = EventLog::default();
+        let mut log = TraceLog::default();
         (1..2_000).for_each(|id| log.push(&event(id, 2 * id, id % 100 == 0)));
         // Every hundredth event is notable, and events are two steps apart, so the notable steps
         // are 200, 400, ..., 3,800. `notable_step_after` searches the steps in `(from, to]`.
@@ -267,11 +270,11 @@ mod tests {
 
     #[test]
     fn oldest_events_are_dropped_at_limit() {
-        let mut log = EventLog::default();
+        let mut log = TraceLog::default();
         // An event takes more than 12 bytes with its header, so this many exceed the limit.
         let count = MAX_BYTES / 12;
         (1..count).for_each(|id| log.push(&event(id, id, false)));
-        assert!(log.bytes <= MAX_BYTES);
+        assert!(log.total_bytes <= MAX_BYTES);
         assert_eq!(log.get(1), None);
         assert!(log.get(count - 1).is_some());
     }

@@ -49,8 +49,9 @@ pub struct TracedMessage {
 /// reconstructs them by replaying events on its own copy of the world.
 #[derive(Clone, Debug)]
 pub struct MessageCache {
-    /// A clone of `History::run`. The cache is valid only for a history that has the same pointer.
-    run: Arc<()>,
+    /// A clone of `History::run_identity`. The cache is valid only for a history that has the same
+    /// pointer.
+    run_identity: Arc<()>,
     branch: usize,
     replay_world: World,
     /// The intervals `(from, to]` of event numbers that have been replayed, sorted and disjoint.
@@ -108,7 +109,7 @@ impl MessageCache {
     #[must_use]
     pub fn new(history: &History) -> MessageCache {
         let mut messages = MessageCache {
-            run: history.run.clone(),
+            run_identity: history.run_identity.clone(),
             branch: history.branch(),
             replay_world: history.world.clone(),
             cached_intervals: Vec::new(),
@@ -117,15 +118,15 @@ impl MessageCache {
             in_flight: Vec::new(),
             newest_message_id: 0,
         };
-        let is_start = true;
-        messages.record_messages(is_start);
+        let is_replay_start = true;
+        messages.record_messages(is_replay_start);
         messages
     }
 
     /// Whether this cache belongs to the history's current branch.
     #[must_use]
     pub fn belongs_to(&self, history: &History) -> bool {
-        self.branch == history.branch() && Arc::ptr_eq(&self.run, &history.run)
+        self.branch == history.branch() && Arc::ptr_eq(&self.run_identity, &history.run_identity)
     }
 
     /// All cached messages, in ID order.
@@ -149,23 +150,23 @@ impl MessageCache {
         self.replay_world = world.clone();
         self.in_flight.clear();
         self.newest_message_id = 0;
-        let is_start = true;
-        self.record_messages(is_start);
+        let is_replay_start = true;
+        self.record_messages(is_replay_start);
     }
 
     /// Compares the messages now in flight with those before the last replayed event, to find which
-    /// messages that event sent, delivered or lost. With `is_start`, no event has been replayed
-    /// yet: the messages in flight were sent at some unknown earlier event.
-    fn record_messages(&mut self, is_start: bool) {
+    /// messages that event sent, delivered or lost. With `is_replay_start`, no event has been
+    /// replayed yet: the messages in flight were sent at some unknown earlier event.
+    fn record_messages(&mut self, is_replay_start: bool) {
         let replay_world = &self.replay_world;
         let messages = &mut self.by_id;
         let event = replay_world.events();
         let time = replay_world.now();
         let envelopes = replay_world.network.in_flight(replay_world.index);
-        // The UI treats the response to a heartbeat as a heartbeat too. A response does not say
-        // what it responds to, so it counts if the event that sent it also delivered a heartbeat.
-        // For a response that is already in flight when the replay starts, assume that it does.
-        let mut delivered_heartbeat = is_start;
+        // The UI treats the response to a heartbeat as a heartbeat too. A response does not name
+        // its request, so assume that it responds to a heartbeat if this event delivered one. At
+        // the start of a replay that is unknown, and every successful response counts.
+        let mut delivered_heartbeat = is_replay_start;
         // Update the messages that were in flight. Those that are gone have arrived or were lost.
         self.in_flight.retain(|id| {
             let Some(traced) = messages.get_mut(id) else {
@@ -179,6 +180,7 @@ impl MessageCache {
                     .message
                     .update(envelope.arrival_time(), envelope.lost || cut);
             } else {
+                // A message that vanishes at any time other than its arrival time was dropped.
                 let is_delivered = traced.message.due() == Some(time)
                     && reaches_receiver(replay_world, &traced.message);
                 traced.outcome = Some(MessageOutcome {
@@ -192,14 +194,15 @@ impl MessageCache {
         });
         // Add the messages that this event sent: those with an ID above `newest_message_id`. The
         // cache needs only a summary of each message, not its fields.
-        let with_fields = |_| false;
-        let (peers, clients) = replay_world.in_flight_messages(self.newest_message_id, with_fields);
+        let includes_fields = |_| false;
+        let (peers, clients) =
+            replay_world.in_flight_messages(self.newest_message_id, includes_fields);
         let clients = clients.into_iter().map(MessageInFlight::Client);
         for sent in peers.into_iter().map(MessageInFlight::Peer).chain(clients) {
             let id = sent.id();
             let is_heartbeat =
                 sent.is_heartbeat() || (delivered_heartbeat && sent.is_successful_append_reply());
-            let sent_in_event = (!is_start).then_some(event);
+            let sent_in_event = (!is_replay_start).then_some(event);
             self.in_flight.push(id);
             let message = TracedMessage {
                 message: sent,
@@ -210,7 +213,7 @@ impl MessageCache {
             let message_entry = messages.entry(id).or_insert(message);
             // An earlier replay may have started while this message was in flight, and cached it
             // without knowing its origin. This replay has seen it being sent, so fill that in.
-            if !is_start {
+            if !is_replay_start {
                 message_entry.sent_in_event = sent_in_event;
                 message_entry.is_heartbeat = is_heartbeat;
             }
@@ -218,10 +221,10 @@ impl MessageCache {
         let highest_id = envelopes.last().map_or(0, |envelope| envelope.id);
         self.newest_message_id = self.newest_message_id.max(highest_id);
         // Keep the notable trace events, such as elections and commits.
-        let notable = replay_world.last_step_events().iter();
-        let notable = notable.filter(|event| event.event.kind.is_landmark());
+        let notable_events = replay_world.last_step_events().iter();
+        let notable_events = notable_events.filter(|event| event.event.kind.is_landmark());
         self.events
-            .extend(notable.map(|event| (event.id, event.clone())));
+            .extend(notable_events.map(|event| (event.id, event.clone())));
     }
 
     /// The position from which a replay must continue to cache all events in `(from, to]`, or
@@ -246,12 +249,11 @@ impl MessageCache {
                 .insert(index, (position, position + 1)),
         }
         // Merge with the next interval if the two now touch.
-        let (_, end) = self.cached_intervals[index];
+        let (start, end) = self.cached_intervals[index];
         if let Some((next_start, next_end)) = self.cached_intervals.get(index + 1).copied()
             && next_start <= end
         {
-            let (_, end) = &mut self.cached_intervals[index];
-            *end = next_end;
+            self.cached_intervals[index] = (start, next_end);
             self.cached_intervals.remove(index + 1);
         }
     }
@@ -292,18 +294,18 @@ impl History {
                 return played;
             };
             let position = cache.replay_world.events();
-            let snapshot = self.nearest_snapshot(gap_start);
-            // The replay can only move forward. Restart it from a saved copy of the world if it has
-            // already passed the uncached events, or if that copy is closer to them.
-            if let Some(snapshot) =
-                snapshot.filter(|snapshot| position > gap_start || snapshot.events() > position)
+            let checkpoint = self.nearest_checkpoint(gap_start);
+            // The replay can only move forward. Restart it from the checkpoint (a saved copy of the
+            // world) if it has already passed the gap, or if the checkpoint is closer to the gap.
+            if let Some(checkpoint) = checkpoint
+                .filter(|checkpoint| position > gap_start || checkpoint.events() > position)
             {
-                cache.restart_at(snapshot);
+                cache.restart_at(checkpoint);
             }
             let position = cache.replay_world.events();
             replay_event(&mut cache.replay_world, self.action_at(position));
-            let is_start = false;
-            cache.record_messages(is_start);
+            let is_replay_start = false;
+            cache.record_messages(is_replay_start);
             cache.mark_cached(position);
         }
         max_events

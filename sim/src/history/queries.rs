@@ -40,7 +40,9 @@ impl History {
     fn recorded_notable_event_after(&self, position: u64) -> Option<u64> {
         let ancestry: Vec<(&Branch, u64)> = self.ancestry().collect();
         let mut oldest_first = ancestry.into_iter().rev();
-        oldest_first.find_map(|(branch, last)| branch.events.notable_step_after(position, last))
+        oldest_first.find_map(|(branch, last_position)| {
+            branch.trace_log.notable_step_after(position, last_position)
+        })
     }
 
     /// The notable events and the actions after a position, as (position, time), in order.
@@ -49,18 +51,18 @@ impl History {
         let ancestry: Vec<(&Branch, u64)> = self.ancestry().collect();
         let mut all = Vec::new();
         // Walk from the root to the current branch. Each ancestor contributes the positions from
-        // its own fork up to `last`, where the next branch forks from it.
-        for (branch, last) in ancestry.into_iter().rev() {
+        // its own fork up to `last_position`, where its child forks from it.
+        for (branch, last_position) in ancestry.into_iter().rev() {
             let from = after.max(branch.fork_position);
-            if from >= last {
+            if from >= last_position {
                 continue;
             }
-            let actions = branch.actions.range(from..last);
+            let actions = branch.actions.range(from..last_position);
             // An action is stored under the position before it, so add one to get its own position.
             let actions = actions.map(|(position, _)| position + 1);
             let mut positions: Vec<u64> = branch
-                .events
-                .notable_steps(from, last)
+                .trace_log
+                .notable_steps(from, last_position)
                 .chain(actions)
                 .collect();
             positions.sort_unstable();
@@ -83,9 +85,9 @@ impl History {
     /// The last `count` client requests up to a position, oldest first.
     #[must_use]
     pub fn requests(&self, until: u64, count: usize) -> Vec<TimelineMarker> {
-        let actions = self
-            .ancestry()
-            .flat_map(|(branch, last)| branch.actions.range(..last.min(until)).rev());
+        let actions = self.ancestry().flat_map(|(branch, last_position)| {
+            branch.actions.range(..last_position.min(until)).rev()
+        });
         let requests = actions.filter(|(_, (_, action))| matches!(action, Action::Request { .. }));
         let to_marker = |(position, (time, action)): (&u64, &(u64, Action))| TimelineMarker {
             time: *time,
@@ -105,13 +107,14 @@ impl History {
     pub fn last_event(&self) -> u64 {
         let branch = &self.branches[self.current];
         branch
-            .events
+            .trace_log
             .last_id()
             .unwrap_or(branch.last_shared_trace_id)
     }
 
-    /// The entry at this index on a node's disk. If the disk does not have it now, looks in the
-    /// last saved copy of the world on this branch.
+    /// The entry at this index on a node's disk. If the disk does not have the entry at the current
+    /// position, looks at the same disk in the branch's newest checkpoint (saved copy of the
+    /// world).
     #[must_use]
     pub fn entry_view(&self, node: u64, index: u64) -> Option<EntryView> {
         let read = |world: &World| {
@@ -123,7 +126,7 @@ impl History {
             let at = usize::try_from(index.checked_sub(device.base + 1)?).ok()?;
             Some(EntryView::from(device.entries.get(at)?))
         };
-        read(&self.world).or_else(|| self.nearest_snapshot(self.end()).and_then(read))
+        read(&self.world).or_else(|| self.nearest_checkpoint(self.end()).and_then(read))
     }
 
     /// The setup of the run.
@@ -136,6 +139,8 @@ impl History {
     #[must_use]
     pub fn view(&self, playhead: u64) -> ClusterView {
         let mut view = self.world.view(playhead);
+        // Add what only the history knows: a client write that has vanished from the logs, and each
+        // node's latest trace event.
         let writes = &self.branches[self.current].timeline.writes;
         view.lost = writes.lost(&view, self.position());
         for (node_view, node) in view.nodes.iter_mut().zip(&self.world.nodes) {
@@ -146,10 +151,10 @@ impl History {
 
     /// A reduced view for the animated cluster diagram (the *stage*), cheap enough to build for
     /// every frame. `playhead` is the displayed time, between now and the next event. Only the
-    /// in-flight message with the ID `message` includes its fields.
+    /// in-flight message with the ID `detailed_message` includes its fields.
     #[must_use]
-    pub fn stage(&self, playhead: u64, message: Option<u64>) -> ClusterView {
-        self.world.stage(playhead, message)
+    pub fn stage(&self, playhead: u64, detailed_message: Option<u64>) -> ClusterView {
+        self.world.stage(playhead, detailed_message)
     }
 }
 
@@ -158,12 +163,12 @@ impl<S: Simulation> History<S> {
     /// is none.
     pub fn previous_notable_event(&mut self) -> bool {
         let position = self.position();
-        // Search this branch, then its ancestors. Only an ancestor's events up to `last`, where its
-        // child forks, lead to this position.
-        let found = self.ancestry().find_map(|(branch, last)| {
+        // Search this branch, then its ancestors. Only an ancestor's events up to `last_position`,
+        // where its child forks, lead to this position.
+        let found = self.ancestry().find_map(|(branch, last_position)| {
             branch
-                .events
-                .notable_step_before(position.min(last.saturating_add(1)))
+                .trace_log
+                .notable_step_before(position.min(last_position.saturating_add(1)))
         });
         // Some simulations record no trace events, and mark their notable events with notes on the
         // timeline instead.
@@ -178,9 +183,12 @@ impl<S: Simulation> History<S> {
     /// The last `count` trace events up to this position, newest last.
     #[must_use]
     pub fn recent_events(&self, count: usize) -> Vec<EventView> {
-        let last = self.world.as_world().map_or(0, |world| world.trace_count);
-        let first = (last + 1).saturating_sub(count as u64).max(1);
-        (first..=last).filter_map(|id| self.event(id)).collect()
+        // Trace event IDs count from 1.
+        let last_id = self.world.as_world().map_or(0, |world| world.trace_count);
+        let first_id = (last_id + 1).saturating_sub(count as u64).max(1);
+        (first_id..=last_id)
+            .filter_map(|id| self.event(id))
+            .collect()
     }
 
     /// The trace event with this ID, for following a chain of causes. `None` if it never happened
@@ -190,16 +198,18 @@ impl<S: Simulation> History<S> {
         let (branch, _) = self
             .ancestry()
             .find(|(branch, _)| id > branch.last_shared_trace_id)?;
-        branch.events.get(id)
+        branch.trace_log.get(id)
     }
 
     /// Position of the last event at or before a time.
     #[must_use]
     pub fn position_of_time(&self, time: u64) -> u64 {
-        for (branch, last) in self.ancestry() {
+        // A branch stores only the times of the events after its fork. If all of those are later
+        // than `time`, continue with its parent.
+        for (branch, last_position) in self.ancestry() {
             let events_in_branch = branch.times.count_until(time);
             if events_in_branch > 0 {
-                return (branch.fork_position + events_in_branch).min(last);
+                return (branch.fork_position + events_in_branch).min(last_position);
             }
         }
         0

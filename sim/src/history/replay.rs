@@ -70,17 +70,15 @@ impl<S: Simulation> History<S> {
 
     /// Replays a recording from its initial state, and seeks to its saved position.
     ///
-    /// A recording of a failed run names the failure and its event number in its `claim`. If that
-    /// failure is a panic, the replay stops at that event number, so that it does not panic too.
+    /// A recording of a failed run names the failure and its position in its `claim`. For a panic,
+    /// that is the position just before the event that panicked. The replay stops there, so that it
+    /// does not panic too.
     #[must_use]
     pub fn replayed<T>(start: S, recording: &Recording<T, S::Action>) -> Self {
         let mut history = History::starting_at(start);
-        // The claim describes the failure, if any, that the recording reproduces.
         let claim = recording.claim.as_ref();
         let panic_claim = claim.filter(|claim| claim.check == PANIC);
-        // If the recorded run ended in a panic, stop at the last event before it, so that the
-        // replay does not panic too.
-        let last = panic_claim.map_or(MAX_POSITION, |claim| claim.event);
+        let stop_position = panic_claim.map_or(MAX_POSITION, |claim| claim.event);
         for branch in &recording.branches {
             // Every branch except the root starts at an event of its parent.
             if let Some((parent, event)) = branch.from {
@@ -92,8 +90,8 @@ impl<S: Simulation> History<S> {
                     "a valid recording is within the branch limit: {result:?}"
                 );
             }
-            history.replay_actions(&branch.actions, last);
-            history.play_to(branch.end.min(last));
+            history.replay_actions(&branch.actions, stop_position);
+            history.play_to(branch.end.min(stop_position));
             let notes = branch.annotations.iter();
             let notes = notes.map(|note| (note.event, note.text.clone()));
             history.branches[history.current].annotations.extend(notes);
@@ -102,11 +100,11 @@ impl<S: Simulation> History<S> {
         let saved = &recording.position;
         history.switch(saved.branch);
         if let Some(event) = saved.event {
-            history.play_to(event.min(last));
+            history.play_to(event.min(stop_position));
             history.seek(event);
         } else {
             history.seek(history.position_of_time(saved.at));
-            history.play_until(saved.at, last);
+            history.play_until(saved.at, stop_position);
             if let Some(claim) = claim {
                 // Show the failure that the recording reproduces.
                 history.seek(claim.event);
@@ -115,26 +113,26 @@ impl<S: Simulation> History<S> {
         history
     }
 
-    /// Performs each action at its recorded position, but none at or after position `last`.
-    fn replay_actions(&mut self, actions: &[RecordedAction<S::Action>], last: u64) {
+    /// Performs each action at its recorded position, until `stop_position` is reached.
+    fn replay_actions(&mut self, actions: &[RecordedAction<S::Action>], stop_position: u64) {
         let mut previous_time = None;
         for action in actions {
             // The action is itself an event, so play up to the event before it. Event number 0
             // means that only the action's time is known.
             match action.event.checked_sub(1) {
-                Some(event) => self.play_to(event.min(last)),
-                // Of several such actions with the same time, only the first waits for the events
-                // up to that time. The others follow it immediately.
+                Some(event) => self.play_to(event.min(stop_position)),
+                // If several actions have only a time, and it is the same, play the events up to
+                // that time only before the first action. The others follow it immediately.
                 None if previous_time == Some(action.at) => {}
                 None => {
                     previous_time = Some(action.at);
-                    self.play_until(action.at, last);
+                    self.play_until(action.at, stop_position);
                 }
             }
-            if self.position() >= last {
+            if self.position() >= stop_position {
                 return;
             }
-            // Like every replay, skip actions that are not possible.
+            // A recording may be edited by hand, so an action may be impossible. Skip it.
             let _ = self.act(action.action.clone(), action.at);
         }
     }
@@ -144,9 +142,9 @@ impl<S: Simulation> History<S> {
         while self.position() < event && self.forward() {}
     }
 
-    /// Plays all events up to a time, but none after `last`.
-    fn play_until(&mut self, time: u64, last: u64) {
-        let max_events = last.saturating_sub(self.position());
+    /// Plays all events up to a time, but none after `stop_position`.
+    fn play_until(&mut self, time: u64, stop_position: u64) {
+        let max_events = stop_position.saturating_sub(self.position());
         self.run_until(time, max_events.min(MAX_EVENTS));
     }
 }

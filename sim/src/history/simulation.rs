@@ -13,7 +13,7 @@ pub trait Simulation: Clone {
     /// A change from outside, such as a fault or a request.
     type Action: Clone + Debug;
 
-    /// The initial number of events between snapshots. Seeking replays up to this many.
+    /// The initial number of events between checkpoints. Seeking replays up to this many.
     const SNAPSHOT_INTERVAL: u64;
 
     /// The number of events so far, including actions.

@@ -39,22 +39,24 @@ fn token_and_file_round_trip() {
 #[test]
 fn annotation_is_shown_at_its_event() {
     let mut history = History::of(&sample_recording());
-    // The sample has a root (branch 0) and a child (branch 1), with a note at event 31.
+    // The sample has a root (branch 0) and a child (branch 1), with an annotation at event 31.
     assert_eq!(history.annotation_here(), None);
     assert_eq!(history.annotation_after(0), Some(31));
     history.seek(31);
     assert_eq!(history.annotation_here(), Some("Grüezi, S3"));
-    // Event 30 is the fork. A note there belongs to the child, so the root does not see it.
+    // Event 30 is the fork. An annotation there belongs to the child, so the root lacks it.
     history.back();
     history.annotate("Here S3 crashes").unwrap();
-    history.switch(0);
+    let root = 0;
+    let child = 1;
+    history.switch(root);
     assert_eq!(
         (history.annotation_here(), history.annotation_after(0)),
         (None, None)
     );
     history.annotate("Here are two ways").unwrap();
-    // Removing the child's annotation reveals the root's.
-    history.switch(1);
+    // A blank text removes the child's annotation, which reveals the root's.
+    history.switch(child);
     history.annotate(" ").unwrap();
     assert_eq!(history.annotation_here(), Some("Here are two ways"));
     assert!(
@@ -99,7 +101,8 @@ fn corrupt_tokens_are_detected() {
     for at in 1..token.len() {
         let other = if &token[at..=at] == "A" { "B" } else { "A" };
         let changed = format!("{}{other}{}", &token[..at], &token[at + 1..]);
-        // The last base64 character has unused bits.
+        // A changed character must be detected, unless only the unused bits of the last base64
+        // character have changed. A truncated token must always be detected.
         let decoded = Recording::from_token(&changed);
         assert!(
             decoded.is_err() || decoded == Ok(sample_recording()),
@@ -181,7 +184,7 @@ fn v1_file_is_still_read() {
     assert_eq!(recording.position.at, 900_000);
 }
 
-/// Version 1 links were released.
+/// Users may still have links in format version 1. In this one, S1 crashes.
 #[test]
 fn v1_link_is_still_read() {
     let link = "http://127.0.0.1:7878/?mode=playground#run=1AwcCe30B4KcSAAGg9zYA";

@@ -57,7 +57,10 @@ mod tests {
         ] {
             assert_eq!(decode(&bytes).as_deref(), Some(text));
         }
-        for bytes in [&b"\xff\xfea"[..], b"\xff\xfe\x00\xd8", b"\x89PNG\r\n"] {
+        let utf16_of_odd_length = &b"\xff\xfea"[..];
+        let utf16_with_lone_surrogate = &b"\xff\xfe\x00\xd8"[..];
+        let png_header = &b"\x89PNG\r\n"[..];
+        for bytes in [utf16_of_odd_length, utf16_with_lone_surrogate, png_header] {
             assert_eq!(decode(bytes), None);
         }
     }

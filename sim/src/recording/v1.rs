@@ -41,6 +41,7 @@ pub fn from_token(token: &str) -> Result<Recording, RecordingError> {
         until: packed.until,
         claim: packed.claim,
     };
+    // A token stores each action's time relative to the previous action. Make the times absolute.
     let mut now = 0u64;
     for action in &mut run.actions {
         now = now.saturating_add(action.at);

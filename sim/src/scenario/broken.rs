@@ -42,6 +42,8 @@ impl ScenarioFile {
         let is_last = |step: &ScenarioStep| step.id.as_ref() == Some(&mutant.same_until);
         file.steps
             .truncate(self.steps.iter().position(is_last)? + 1);
+        // The shared steps only bring the run to the point where the two versions differ, so play
+        // them without captions, tasks or expectations.
         for step in &mut file.steps {
             step.caption = None;
             step.task = None;
@@ -61,7 +63,10 @@ pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), ScenarioError> {
     // The name is either that of a bug in the state machine (a host mutant) or that of a bug in the
     // Raft core.
     let host_mutants = [HostMutant::Sessions, HostMutant::SnapshotSessions];
-    let has_name = |rule: &HostMutant| rule.name_and_effect().0 == name;
+    let has_name = |mutant: &HostMutant| {
+        let (mutant_name, _) = mutant.name_and_effect();
+        mutant_name == name
+    };
     // Bit n stands for node n. The mask has 16 bits, so it holds nodes 1 to 15.
     let nodes = (1..=setup.nodes.min(15)).fold(0, |nodes, node| nodes | 1 << node);
     setup.host_mutant = host_mutants.into_iter().find(has_name);

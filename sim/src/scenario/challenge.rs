@@ -72,6 +72,7 @@ impl Challenge {
     /// Whether the reader may take this action.
     #[must_use]
     pub fn allows(&self, action: &Action) -> bool {
+        // `ALLOWED` and `forbid` list command keywords, such as `crash` in `crash 1`.
         let line = CommandText(action).to_string();
         let command = line.split(' ').next().unwrap_or_default();
         ALLOWED.contains(&command) && !self.forbid.iter().any(|other| other == command)
@@ -119,16 +120,18 @@ pub struct ChallengeView {
 /// Checks one branch of a run against a challenge, on its own copy of the world.
 #[derive(Clone, Debug)]
 pub(super) struct Attempt {
-    /// The position and state hash at which the reader takes over.
-    start: (u64, u64),
+    /// The position at which the scripted setup steps end and the reader takes over.
+    start_position: u64,
+    /// The state hash at `start_position`.
+    start_hash: u64,
     branch: usize,
     world: World,
     trace: Trace,
     /// The position at which each goal was reached.
-    reached: Vec<u64>,
-    /// The positions at which a near miss began, with its index.
+    goal_positions: Vec<u64>,
+    /// Each near miss, as (position at which it began, index into `Challenge::near_misses`).
     near_misses: Vec<(u64, usize)>,
-    /// Replay stops at the verdict, so it applies from the position of `world` onwards.
+    /// Once this is set, `world` stays at the position at which the attempt ended.
     verdict: Option<Verdict>,
 }
 
@@ -136,11 +139,12 @@ impl Attempt {
     /// Starts an attempt at the history's current position.
     pub fn new(history: &History) -> Attempt {
         Attempt {
-            start: (history.position(), history.hash()),
+            start_position: history.position(),
+            start_hash: history.hash(),
             branch: history.branch(),
             world: World::traced(history.setup()),
             trace: Trace::default(),
-            reached: Vec::new(),
+            goal_positions: Vec::new(),
             near_misses: Vec::new(),
             verdict: None,
         }
@@ -151,7 +155,8 @@ impl Attempt {
         // On another branch, start the replay over.
         if self.branch != history.branch() {
             *self = Attempt {
-                start: self.start,
+                start_position: self.start_position,
+                start_hash: self.start_hash,
                 ..Attempt::new(history)
             };
         }
@@ -169,11 +174,12 @@ impl Attempt {
             .is_none_or(|(_, action)| challenge.allows(action));
         replay_event(&mut self.world, action);
         let position = self.world.events();
-        let (start, hash) = self.start;
-        // The events up to `start` are the challenge's own setup steps. A saved run could have
-        // altered them, so the state hash at `start` must be the expected one.
-        if position <= start {
-            return (position == start && self.world.hash() != hash).then_some(Verdict::Invalid);
+        // The events up to `start_position` are the challenge's own setup steps. A saved run could
+        // have altered them, so verify the state that they lead to.
+        if position <= self.start_position {
+            let is_altered =
+                position == self.start_position && self.world.hash() != self.start_hash;
+            return is_altered.then_some(Verdict::Invalid);
         }
         if !allowed {
             return Some(Verdict::Invalid);
@@ -193,15 +199,18 @@ impl Attempt {
             return Some(Verdict::Failed);
         }
         // Goals must be reached in order, but one event may reach several.
-        while challenge.goals.get(self.reached.len()).is_some_and(holds) {
-            self.reached.push(position);
+        while challenge
+            .goals
+            .get(self.goal_positions.len())
+            .is_some_and(holds)
+        {
+            self.goal_positions.push(position);
         }
-        if self.reached.len() == challenge.goals.len() {
+        if self.goal_positions.len() == challenge.goals.len() {
             return Some(Verdict::Solved);
         }
-        // A near miss is a condition that comes close to a goal and has a hint for the reader. If
-        // several hold, take the last one listed, which is the closest. Record it unless it is
-        // already the latest one recorded.
+        // A near miss is a condition that comes close to a goal, with a hint for the reader. If
+        // several hold, the last in the list is the closest. Record it only when it changes.
         if let Some(miss) = challenge.near_misses.iter().rposition(holds)
             && self
                 .near_misses
@@ -210,7 +219,7 @@ impl Attempt {
         {
             self.near_misses.push((position, miss));
         }
-        (position - start >= MAX_EVENTS).then_some(Verdict::TooLong)
+        (position - self.start_position >= MAX_EVENTS).then_some(Verdict::TooLong)
     }
 
     /// The goals reached, the latest near miss and the verdict, as of this position in the run.
@@ -218,7 +227,7 @@ impl Attempt {
         let near_miss = self.near_misses.iter().rfind(|(at, _)| *at <= position);
         ChallengeView {
             near_miss: near_miss.map(|(_, miss)| *miss),
-            reached: self.reached.partition_point(|at| *at <= position),
+            reached: self.goal_positions.partition_point(|at| *at <= position),
             verdict: self.verdict.filter(|_| self.world.events() <= position),
         }
     }

@@ -255,7 +255,9 @@ impl Command {
         let words: Vec<&str> = line.split_whitespace().collect();
         let fail = |err: ScenarioError| err.while_parsing(line);
         match words.as_slice() {
+            // `always nothing` cancels all earlier `always` commands.
             ["always", "nothing"] => Ok(Command::CancelAlways),
+            // `refused ACTION` asserts that the simulator rejects the action.
             ["refused", ..] => {
                 let (_, rest) = line.trim().split_at("refused".len());
                 Action::parse(rest).map(Command::Rejected)
@@ -416,6 +418,7 @@ fn parse_link_quality(text: &str) -> Result<Action, ScenarioError> {
             Some((number(a)?, number(b)?))
         }
     };
+    // An oversized rate saturates, and is rejected when the action is performed.
     let rate = |rate: u64| u32::try_from(rate).unwrap_or(u32::MAX);
     let quality = match numbers(words)?.as_slice() {
         [] => None,

@@ -146,6 +146,7 @@ impl Expression {
             )?),
             Expression::Value(value) => value.clone(),
             Expression::Path(segments) => resolve(segments, context)?,
+            // For example, `nodes(S.up)` counts the running nodes.
             Expression::Nodes(_, condition) => {
                 let mut found = 0;
                 for node in &context.view.nodes {
@@ -156,7 +157,7 @@ impl Expression {
         })
     }
 
-    /// Substitutes this node for `S`.
+    /// Replaces the placeholder `S` with a node: for ID 2, `S.up` becomes `S2.up`.
     fn with_node(&self, id: u64) -> Expression {
         let with_node = |operand: &Expression| Box::new(operand.with_node(id));
         match self {
@@ -197,6 +198,7 @@ impl Expression {
             Expression::Value(_) => Vec::new(),
             Expression::Nodes(text, _) => {
                 let found = self.value(context);
+                // If the evaluation fails, show the error in place of the value.
                 let found = found.map_or_else(String::from, |found| found.to_string());
                 vec![format!("nodes({text}) is {found}")]
             }
@@ -425,9 +427,9 @@ fn node_field(
 
 /// Counts a node's links that are not cut, in one direction. `link` maps each node ID to the
 /// (sender, receiver) pair to test.
-fn open_links(view: &ClusterView, link: impl Fn(u64) -> (u64, u64)) -> Value {
-    let links = view.nodes.iter().map(|node| link(node.id));
-    let open = links.filter(|link| link.0 != link.1 && !view.cuts.contains(link));
+fn open_links(cluster: &ClusterView, link: impl Fn(u64) -> (u64, u64)) -> Value {
+    let links = cluster.nodes.iter().map(|node| link(node.id));
+    let open = links.filter(|&(from, to)| from != to && !cluster.cuts.contains(&(from, to)));
     count(open.count())
 }
 
@@ -442,9 +444,11 @@ fn numeric_field(view: &NodeView, name: &str) -> Option<Value> {
         "last_term" => Value::Number(view.log.last_term),
         // The first index that has not been compacted.
         "first" => Value::Number(view.first),
+        // The last index at which the log on disk agrees with the log in memory.
         "durable" => Value::Number(view.disk.durable),
         "disk_term" => Value::Number(view.disk.term),
         "disk_vote" => optional(view.disk.vote),
+        // The number of disk writes in flight.
         "writing" => count(view.disk.writing),
         "revision" => Value::Number(view.store.revision),
         "keys" => count(view.store.keys),
@@ -477,19 +481,22 @@ fn peer_field(view: &NodeView, id: &str, rest: &[Segment]) -> Result<Value, Scen
 fn client_field(view: &ClusterView, id: u64, rest: &[Segment]) -> Result<Value, ScenarioError> {
     let client = view.clients.iter().find(|client| client.id == id);
     let client = client.ok_or_else(|| evaluation_error(format!("there is no C{id}")))?;
-    let last = client.done.last();
+    let last_operation = client.done.last();
     let field = rest.first().map_or("", |segment| segment.name.as_str());
     Ok(match field {
         "waiting" => Value::Bool(client.current.is_some()),
         "done" => count(client.done.len()),
-        "outcome" => last
-            .and_then(|last| last.outcome.as_deref())
+        // `ok`, `failed` or `unknown`.
+        "outcome" => last_operation
+            .and_then(|operation| operation.outcome.as_deref())
             .map_or(Value::None, text),
-        "read" => last
-            .and_then(|last| last.read.as_deref())
+        // The `key=value` that a read returned.
+        "read" => last_operation
+            .and_then(|operation| operation.read.as_deref())
             .map_or(Value::None, text),
-        "answer" => last
-            .and_then(|last| last.answer.as_deref())
+        // The result as text.
+        "answer" => last_operation
+            .and_then(|operation| operation.answer.as_deref())
             .map_or(Value::None, text),
         name => {
             return Err(evaluation_error(format!(

@@ -364,19 +364,22 @@ impl ScenarioFile {
         setup = setup.with_autopilot(self.autopilot);
         setup.learners = self.learners;
         setup.spares = self.spares;
-        let ms = |ms: u64| ms.saturating_mul(1_000);
+        let to_micros = |ms: u64| ms.saturating_mul(1_000);
         let times = &self.times;
+        let (delay_min, delay_max) = times.delay;
+        let (sync_min, sync_max) = times.sync;
+        let (election_min, election_max) = times.election;
         let network = &mut setup.network;
-        network.delay_min = ms(times.delay.0);
-        network.delay_max = ms(times.delay.1);
-        setup.disk.sync_min = ms(times.sync.0);
-        setup.disk.sync_max = ms(times.sync.1);
-        setup.timing.election_min = Span(ms(times.election.0));
-        setup.timing.election_max = Span(ms(times.election.1));
-        setup.timing.heartbeat = Span(ms(times.heartbeat));
-        setup.timing.transfer_limit = Span(ms(times.election.1));
-        setup.client_timeouts.attempt = ms(times.attempt_timeout);
-        setup.client_timeouts.operation = ms(times.operation_timeout);
+        network.delay_min = to_micros(delay_min);
+        network.delay_max = to_micros(delay_max);
+        setup.disk.sync_min = to_micros(sync_min);
+        setup.disk.sync_max = to_micros(sync_max);
+        setup.timing.election_min = Span(to_micros(election_min));
+        setup.timing.election_max = Span(to_micros(election_max));
+        setup.timing.heartbeat = Span(to_micros(times.heartbeat));
+        setup.timing.transfer_limit = Span(to_micros(election_max));
+        setup.client_timeouts.attempt = to_micros(times.attempt_timeout);
+        setup.client_timeouts.operation = to_micros(times.operation_timeout);
         setup.timing.drift_ppm = times.drift_ppm.unwrap_or(setup.timing.drift_ppm);
         // A scenario or a challenge may enable a deliberate bug (a mutant) on every node.
         if self.mutant.is_some() {
@@ -434,7 +437,7 @@ fn translation_errors(
     english: &Captions,
     texts: &Captions,
 ) -> Vec<String> {
-    let sorted = |text: &str| {
+    let sorted_placeholders = |text: &str| {
         let mut names: Vec<String> = placeholders(text)
             .into_iter()
             .flatten()
@@ -447,7 +450,7 @@ fn translation_errors(
     let missing = missing.map(|key| format!("{name}: the text {key:?} is missing in {language:?}"));
     let mismatched = texts.iter().filter_map(|(key, text)| match english.get(key) {
         None => Some(format!("{name}: the text {key:?} of {language:?} is not in \"en\"")),
-        Some(english) if sorted(english) != sorted(text) => Some(format!(
+        Some(english) if sorted_placeholders(english) != sorted_placeholders(text) => Some(format!(
             "{name}: the text {key:?} of {language:?} must show the same values in braces as in \"en\""
         )),
         Some(_) => None,
@@ -519,7 +522,8 @@ impl<'a> Validator<'a, '_> {
         }
     }
 
-    /// Validates one step. Its question must be resolved by one of its `siblings`.
+    /// Validates one step. `siblings` are the steps of the same list. If the step asks a question,
+    /// `answer_at` must name the sibling that reveals the answer.
     fn step(&mut self, location: &str, step: &'a ScenarioStep, siblings: &[ScenarioStep]) {
         self.report_error(
             location,

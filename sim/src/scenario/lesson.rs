@@ -46,7 +46,7 @@ pub enum LessonStatus {
     Failed(String),
 }
 
-/// A note and the position at which it was shown.
+/// A caption, question, answer or task, and the position in the run at which it was shown.
 #[derive(Clone, Debug)]
 struct ShownNote {
     position: u64,
@@ -113,13 +113,12 @@ impl Lesson {
             attempt: None,
         };
         // Play up to the first caption.
-        while lesson.advance(&mut history, u64::MAX) == Advance::Played {}
-        if lesson
-            .file
-            .challenge
-            .as_ref()
-            .is_some_and(|challenge| !challenge.goals.is_empty())
-        {
+        let no_time_limit = u64::MAX;
+        while lesson.advance(&mut history, no_time_limit) == Advance::Played {}
+        // In a challenge, the reader takes over here. The lesson that shows a challenge's solution
+        // has no goals, and plays on as usual.
+        let challenge = lesson.file.challenge.as_ref();
+        if challenge.is_some_and(|challenge| !challenge.goals.is_empty()) {
             if let LessonStatus::Failed(reason) = lesson.status {
                 return Err(ScenarioError::Diverged(reason));
             }
@@ -144,14 +143,16 @@ impl Lesson {
     /// Updates a challenge's progress after an action or a seek. Returns whether the attempt ends
     /// here.
     pub fn check_goals(&mut self, history: &History) -> bool {
-        let active = self.attempt.as_mut().zip(self.file.challenge.as_ref());
-        active.is_some_and(|(attempt, challenge)| attempt.update(challenge, history))
+        let attempt = self.attempt.as_mut().zip(self.file.challenge.as_ref());
+        attempt.is_some_and(|(attempt, challenge)| attempt.update(challenge, history))
     }
 
     /// Plays one event, if it is due at or before `until` (microseconds).
     pub fn advance(&mut self, history: &mut History, until: u64) -> Advance {
         if self.is_challenge() {
-            return match history.run_until(until, 1) {
+            let max_events = 1;
+            let played_events = history.run_until(until, max_events);
+            return match played_events {
                 0 => Advance::NotDue,
                 _ if self.check_goals(history) => Advance::Stop,
                 _ => Advance::Played,
@@ -160,13 +161,13 @@ impl Lesson {
         if history.branch() != self.branch {
             return Advance::Uncontrolled;
         }
-        // Inside the recorded part, replay one event and stop if it has a caption.
+        // The reader has gone back in the run. Replay one recorded event, and stop at a caption.
         if history.position() < history.end() {
             if history.next_time().is_none_or(|next| next > until) || !history.forward() {
                 return Advance::NotDue;
             }
             let current = history.position();
-            let mut captions = self.captions(u64::MAX);
+            let mut captions = self.all_captions();
             return if captions.any(|(position, _)| position == current) {
                 Advance::Stop
             } else {
@@ -186,7 +187,7 @@ impl Lesson {
             return Advance::Stop;
         }
         loop {
-            if let Some(advance) = self.prepare(history) {
+            if let Some(advance) = self.fetch_directive(history) {
                 return advance;
             }
             let Some(directive) = self.directive.take() else {
@@ -214,8 +215,8 @@ impl Lesson {
                 Directive::Step => {
                     self.status = LessonStatus::Failed("there are no more events".to_string());
                 }
-                // This does not occur: `prepare` turns a fork into a choice for the reader and
-                // fetches the next instruction.
+                // This does not occur: `fetch_directive` turns a fork into a choice for the reader
+                // and fetches the next instruction.
                 Directive::Fork(_) => {}
                 Directive::End => self.status = LessonStatus::Finished,
             }
@@ -225,9 +226,10 @@ impl Lesson {
         }
     }
 
-    /// Fetches the script's next instruction without executing it. Returns `Some` if there is a
-    /// caption to read first or the lesson has failed.
-    fn prepare(&mut self, history: &History) -> Option<Advance> {
+    /// Stores the script's next instruction in `directive`, without executing it. Returns `None` if
+    /// it may be executed right away. Otherwise returns the result for `advance`: `Stop` if there
+    /// is a caption, question or task to read first, or `Uncontrolled` if the script has failed.
+    fn fetch_directive(&mut self, history: &History) -> Option<Advance> {
         while self.directive.is_none() {
             match self.player.next(history.world()) {
                 // Offer the fork alongside the current caption.
@@ -272,8 +274,8 @@ impl Lesson {
         has_notes
     }
 
-    /// Plays a copy up to the next caption, to find the notable events, such as elections and
-    /// commits, around which playback slows down.
+    /// Plans the playback speed up to the next caption. Playback slows down around notable events,
+    /// such as actions, elections and commits, so this plays a copy of the world to find them.
     fn plan_tempo(&mut self, world: &World, directive: &Directive) {
         let mut player = self.player.clone();
         let mut world = world.clone();

@@ -39,7 +39,8 @@ pub enum Directive {
 pub enum Note {
     /// A caption.
     Caption(CapturedText),
-    /// A question with its choices, in order, each with the reason why it is wrong.
+    /// A question and its choices. Each choice is its text and the optional explanation to show if
+    /// the choice is wrong.
     Question(CapturedText, Vec<(CapturedText, Option<CapturedText>)>),
     /// The right choice of the last question.
     CorrectChoice(usize),
@@ -58,26 +59,26 @@ pub struct Player {
     has_started: bool,
     /// When the previous step ended, in microseconds.
     step_ended_at: u64,
-    /// The trace position from which a step looks for the event that it waits for. It is the start
-    /// of the previous step, whose commands may have caused that event.
-    trace_start: usize,
+    /// If the current step waits for a trace event, the search starts at this index of `trace`.
+    /// This is where the previous step began, because its commands may have caused the event.
+    event_search_start: usize,
     /// The current step's commands that have not run yet.
     commands: VecDeque<Command>,
     /// The remaining actions of a command that selects several messages, as (action, message ID).
-    targets: VecDeque<(MessageAction, u64)>,
+    message_actions: VecDeque<(MessageAction, u64)>,
     /// The active `always` commands, each of which acts on every new message that matches it.
     always_commands: Vec<(MessageAction, Pattern)>,
-    /// The last message checked against the `always` commands.
-    last_checked_message: u64,
+    /// The `always` commands have seen all messages up to this ID.
+    last_checked_message_id: u64,
     /// The questions that have been put to the reader.
-    open_questions: Vec<QuestionSpec>,
+    asked_questions: Vec<QuestionSpec>,
     trace: Trace,
     /// The number of the last simulation event whose trace events have been added to `trace`.
-    recorded: Option<u64>,
-    /// New lines of the trace.
-    lines: Vec<String>,
-    /// New notes.
-    notes: Vec<Note>,
+    traced_position: Option<u64>,
+    /// The trace lines since the last `take_lines`.
+    new_lines: Vec<String>,
+    /// The captions, questions, answers and tasks since the last `take_notes`.
+    new_notes: Vec<Note>,
 }
 
 impl Player {
@@ -91,16 +92,16 @@ impl Player {
             step_index: 0,
             has_started: false,
             step_ended_at: 0,
-            trace_start: 0,
+            event_search_start: 0,
             commands: VecDeque::new(),
-            targets: VecDeque::new(),
+            message_actions: VecDeque::new(),
             always_commands: Vec::new(),
-            last_checked_message: 0,
-            open_questions: Vec::new(),
+            last_checked_message_id: 0,
+            asked_questions: Vec::new(),
             trace: Trace::default(),
-            recorded: None,
-            lines: Vec::new(),
-            notes: Vec::new(),
+            traced_position: None,
+            new_lines: Vec::new(),
+            new_notes: Vec::new(),
         }
     }
 
@@ -112,20 +113,20 @@ impl Player {
         branch.step_index = 0;
         branch.has_started = false;
         branch.step_ended_at = world.now();
-        branch.trace_start = branch.trace.len();
-        branch.lines.clear();
-        branch.notes.clear();
+        branch.event_search_start = branch.trace.len();
+        branch.new_lines.clear();
+        branch.new_notes.clear();
         branch
     }
 
     /// The lines of the trace since the last call.
     pub fn take_lines(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.lines)
+        std::mem::take(&mut self.new_lines)
     }
 
-    /// The notes since the last call.
+    /// The captions, questions, answers and tasks since the last call.
     pub fn take_notes(&mut self) -> Vec<Note> {
-        std::mem::take(&mut self.notes)
+        std::mem::take(&mut self.new_notes)
     }
 
     /// The number of remaining captions.
@@ -149,33 +150,34 @@ impl Player {
     pub fn next(&mut self, world: &World) -> Result<Directive, ScenarioError> {
         self.record_events(world);
         // Expressions and traces must not depend on the reader's language.
-        let directive = raftwerk_wire::text::in_english(|| self.directive(world));
+        let directive = raftwerk_wire::text::in_english(|| self.find_directive(world));
         directive.map_err(|err| ScenarioError::InStep(self.step(), Box::new(err)))
     }
 
     fn record_events(&mut self, world: &World) {
-        if self.recorded == Some(world.events()) {
+        if self.traced_position == Some(world.events()) {
             return;
         }
-        self.recorded = Some(world.events());
+        self.traced_position = Some(world.events());
         for event in world.last_step_events() {
             let line = self.trace.record(event);
-            self.lines.push(line.text.clone());
+            self.new_lines.push(line.text.clone());
         }
     }
 
-    /// Finds the next thing to do, in order of priority: an `always` command, the rest of the
-    /// current command, the step's next command, and then the next step.
-    fn directive(&mut self, world: &World) -> Result<Directive, ScenarioError> {
+    /// Finds the next thing to do. In order of priority, that is an `always` command (such as
+    /// `always drop any *->3`) that matches a new message, the rest of the current command, the
+    /// step's next command, and then the next step.
+    fn find_directive(&mut self, world: &World) -> Result<Directive, ScenarioError> {
         if let Some(action) = self.next_always_action(world) {
             return Ok(Directive::Act(world.now(), action));
         }
         loop {
-            if let Some((action, id)) = self.targets.pop_front() {
+            if let Some((action, id)) = self.message_actions.pop_front() {
                 return Ok(Directive::Act(world.now(), action.on(id)));
             }
             if let Some(command) = self.commands.pop_front() {
-                if let Some(action) = self.execute(command, world)? {
+                if let Some(action) = self.start_command(command, world)? {
                     return Ok(Directive::Act(self.command_time(world), action));
                 }
                 continue;
@@ -185,16 +187,17 @@ impl Player {
             };
             // The step's commands have all run.
             if self.has_started {
-                self.finish(&step, world)?;
+                self.finish_step(&step, world)?;
                 if let Some(fork) = step.fork {
                     return Ok(Directive::Fork(fork));
                 }
                 continue;
             }
             if !self.is_ready(&step, world)? {
+                // Let the simulation play one event, and then check the condition again.
                 return Ok(Directive::Step);
             }
-            self.begin(&step, world)?;
+            self.begin_step(&step, world)?;
         }
     }
 
@@ -204,10 +207,10 @@ impl Player {
             return None;
         }
         for message in world.peer_messages() {
-            if message.id <= self.last_checked_message {
+            if message.id <= self.last_checked_message_id {
                 continue;
             }
-            self.last_checked_message = message.id;
+            self.last_checked_message_id = message.id;
             let is_match = |(_, pattern): &&(MessageAction, Pattern)| {
                 pattern.matches(message.kind, message.from, message.to)
             };
@@ -223,12 +226,12 @@ impl Player {
         let step = self.steps.get(self.step_index);
         let when = step.and_then(|step| step.when.as_deref());
         let when = when.and_then(|when| When::parse(when).ok());
-        let due = when.and_then(|when| self.due(&when)).unwrap_or(0);
+        let due = when.and_then(|when| self.start_time(&when)).unwrap_or(0);
         due.max(world.now())
     }
 
     /// The start time in microseconds, if the condition is a time.
-    fn due(&self, when: &When) -> Option<u64> {
+    fn start_time(&self, when: &When) -> Option<u64> {
         match when {
             When::At(ms) => Some(ms * 1_000),
             When::After(ms) => Some(self.step_ended_at + ms * 1_000),
@@ -239,7 +242,7 @@ impl Player {
     /// Whether the step's start condition holds. Fails if it cannot hold before the step times out.
     fn is_ready(&self, step: &ScenarioStep, world: &World) -> Result<bool, ScenarioError> {
         let when = step.when.as_deref().map_or(Ok(When::Now), When::parse)?;
-        if let Some(due) = self.due(&when) {
+        if let Some(due) = self.start_time(&when) {
             // Time only advances with events. If no event comes before the start time, the step can
             // start now, and its commands are scheduled for that time.
             return Ok(world.now() >= due || world.next_time().is_none_or(|next| next > due));
@@ -247,7 +250,7 @@ impl Player {
         let is_ready = match &when {
             When::Event(kind, node, substring) => {
                 self.trace
-                    .count_since(self.trace_start, kind, *node, substring)
+                    .count_since(self.event_search_start, kind, *node, substring)
                     > 0
             }
             When::Holds(expression) => self.holds(expression, world)?,
@@ -268,13 +271,14 @@ impl Player {
     }
 
     /// Starts a step: shows its task, if any, and queues its commands.
-    fn begin(&mut self, step: &ScenarioStep, world: &World) -> Result<(), ScenarioError> {
+    fn begin_step(&mut self, step: &ScenarioStep, world: &World) -> Result<(), ScenarioError> {
         self.has_started = true;
-        // The next step may wait for an immediate effect of this step's commands.
-        self.trace_start = self.trace.len();
+        // The next step may wait for a trace event that this step's commands cause at once, so
+        // its search must start here.
+        self.event_search_start = self.trace.len();
         if let Some(key) = &step.task {
             let task = self.capture_text(key, world)?;
-            self.notes.push(Note::Task(task));
+            self.new_notes.push(Note::Task(task));
         }
         for command in &step.commands {
             self.commands.push_back(Command::parse(command)?);
@@ -282,15 +286,16 @@ impl Player {
         Ok(())
     }
 
-    /// Starts a command. Returns its action if it is a single one, and otherwise queues its
-    /// targets.
-    fn execute(
+    /// Starts a command, and logs it in the trace. A command such as `crash 1` is a single action,
+    /// which is returned. A command such as `drop Append 1->2` queues one action per matching
+    /// message in `message_actions`.
+    fn start_command(
         &mut self,
         command: Command,
         world: &World,
     ) -> Result<Option<Action>, ScenarioError> {
         let matching_ids = |message_action: MessageAction, pattern: &Pattern| -> Vec<u64> {
-            // A held message is not held again; only a held one can be released.
+            // `hold` skips the messages that are already held, and `release` those that are not.
             let is_eligible = |held: bool| match message_action {
                 MessageAction::Hold => !held,
                 MessageAction::Release => held,
@@ -306,7 +311,7 @@ impl Player {
         };
         match command {
             Command::Act(action) => {
-                self.lines.push(format!("> {action}"));
+                self.new_lines.push(format!("> {action}"));
                 return Ok(Some(action));
             }
             Command::Each(message_action, pattern) | Command::Next(message_action, pattern)
@@ -319,34 +324,37 @@ impl Player {
             }
             Command::Each(message_action, pattern) => {
                 let ids = matching_ids(message_action, &pattern);
-                self.lines.push(format!(
+                self.new_lines.push(format!(
                     "> {} {pattern}: {}",
                     message_action.name(),
                     ids.len()
                 ));
-                self.targets
+                self.message_actions
                     .extend(ids.into_iter().map(|id| (message_action, id)));
             }
             Command::Next(message_action, pattern) => {
                 let first = matching_ids(message_action, &pattern).into_iter().next();
-                self.lines
+                self.new_lines
                     .push(format!("> {} the next {pattern}", message_action.name()));
-                self.targets.extend(first.map(|id| (message_action, id)));
+                self.message_actions
+                    .extend(first.map(|id| (message_action, id)));
             }
             Command::Always(message_action, pattern) => {
-                // Skip the messages that are already in flight: `always` applies to new ones.
+                // `always` applies to new messages, so skip those already in flight. If another
+                // `always` command is active, it has already checked them.
                 if self.always_commands.is_empty() {
-                    self.last_checked_message =
+                    self.last_checked_message_id =
                         world.peer_messages().last().map_or(0, |message| message.id);
                 }
-                self.lines.push(format!(
+                self.new_lines.push(format!(
                     "> from now on, {} {pattern}",
                     message_action.name()
                 ));
                 self.always_commands.push((message_action, pattern));
             }
+            // The script expects this action to be rejected. Try it on a copy of the world.
             Command::Rejected(action) => match world.clone().act(&action) {
-                Err(err) => self.lines.push(format!("> {action}; refused: {err}")),
+                Err(err) => self.new_lines.push(format!("> {action}; refused: {err}")),
                 Ok(()) => {
                     return Err(ScenarioError::Diverged(format!(
                         "{action}: this should have been refused"
@@ -354,7 +362,7 @@ impl Player {
                 }
             },
             Command::CancelAlways => {
-                self.lines.push("> standing orders end".to_string());
+                self.new_lines.push("> standing orders end".to_string());
                 self.always_commands.clear();
             }
         }
@@ -363,7 +371,7 @@ impl Player {
 
     /// Completes a step: checks its expectations, emits its caption, resolves pending questions and
     /// asks the step's own question.
-    fn finish(&mut self, step: &ScenarioStep, world: &World) -> Result<(), ScenarioError> {
+    fn finish_step(&mut self, step: &ScenarioStep, world: &World) -> Result<(), ScenarioError> {
         for expect in &step.expect {
             let expression = Expression::parse(expect)?;
             if !self.holds(&expression, world)? {
@@ -375,12 +383,12 @@ impl Player {
         }
         if let Some(key) = &step.caption {
             let caption = self.capture_text(key, world)?;
-            self.notes.push(Note::Caption(caption));
+            self.new_notes.push(Note::Caption(caption));
         }
-        for spec in self.open_questions.clone() {
+        for spec in self.asked_questions.clone() {
             if step.id.as_deref() == Some(&spec.answer_at) {
                 let correct = self.correct_choice(&spec, world)?;
-                self.notes.push(Note::CorrectChoice(correct));
+                self.new_notes.push(Note::CorrectChoice(correct));
             }
         }
         if let Some(spec) = &step.question {
@@ -405,8 +413,8 @@ impl Player {
             ));
         }
         let question = self.capture_text(&spec.question, world)?;
-        self.notes.push(Note::Question(question, choices));
-        self.open_questions.push(spec.clone());
+        self.new_notes.push(Note::Question(question, choices));
+        self.asked_questions.push(spec.clone());
         Ok(())
     }
 

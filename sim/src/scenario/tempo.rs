@@ -36,7 +36,7 @@ impl Tempo {
     /// Adds an interval. `notable_times` are the sorted times of its notable events; the last one
     /// ends it.
     pub fn add(&mut self, from: u64, notable_times: &[u64]) {
-        let first = self.segments.len();
+        let first_new_segment = self.segments.len();
         let end = notable_times.last().copied().unwrap_or(from);
         let mut at = from;
         for time in notable_times {
@@ -49,11 +49,11 @@ impl Tempo {
         }
         // If playing the interval would still take longer than `MAX_INTERVAL`, speed up all of its
         // segments by the same factor, so that it takes that long.
-        let playback_time: u64 = self.segments[first..]
+        let playback_time: u64 = self.segments[first_new_segment..]
             .iter()
             .map(Segment::playback_time)
             .sum();
-        for segment in &mut self.segments[first..] {
+        for segment in &mut self.segments[first_new_segment..] {
             segment.rate = segment.rate * playback_time.max(MAX_INTERVAL) / MAX_INTERVAL;
         }
     }
@@ -79,16 +79,16 @@ impl Tempo {
             return None;
         }
         for segment in ahead {
-            let rest = Segment {
+            let rest_of_segment = Segment {
                 from: at,
                 ..*segment
             };
-            if rest.playback_time() > remaining {
+            if rest_of_segment.playback_time() > remaining {
                 // The time runs out within this segment. Advance by at least a microsecond, so that
                 // playback never stalls.
                 return Some(at + (remaining * segment.rate / NORMAL_RATE).max(1));
             }
-            remaining -= rest.playback_time();
+            remaining -= rest_of_segment.playback_time();
             at = segment.until;
         }
         // After the last segment, continue at normal speed.
@@ -124,7 +124,8 @@ mod tests {
         // microseconds.
         assert_eq!(tempo.time_after(1_000, 1_000), Some(21_000));
         assert_eq!(tempo.time_after(180_000, 1_000), Some(181_000));
-        // The first 175 ms have no notable event and take 8.75 ms to play.
+        // The first 175 ms play 20 times faster, in 8.75 ms. The last 25 ms, which lead up to the
+        // event, play at normal speed.
         assert_eq!(tempo.time_after(1_000, 8_750 + 25_000), Some(201_000));
         // No speed is set before or after the interval.
         assert_eq!(tempo.time_after(0, 1_000), None);
@@ -133,6 +134,8 @@ mod tests {
 
     #[test]
     fn playback_time_per_interval_is_capped() {
+        // An interval of 30 simulated seconds, with a notable event every 100 ms. It must take no
+        // more than `MAX_INTERVAL` to play, give or take rounding.
         let notable_times: Vec<u64> = (1..=300).map(|at| at * 100_000).collect();
         let mut tempo = Tempo::default();
         tempo.add(0, &notable_times);

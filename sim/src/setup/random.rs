@@ -41,7 +41,7 @@ struct Streams {
     /// Whether a crash leaves later writes without earlier ones.
     reordering: Stream,
     /// Hard state and snapshot corruption.
-    other_corruption: Stream,
+    vote_and_snapshot_corruption: Stream,
     /// How often snapshots are taken, and how they are sent.
     snapshots: Stream,
 }
@@ -62,7 +62,7 @@ impl Streams {
             corruption: setup(12),
             clogs: setup(13),
             reordering: setup(14),
-            other_corruption: setup(15),
+            vote_and_snapshot_corruption: setup(15),
             snapshots: Stream::new(seed, Purpose::Snapshot, 0),
         }
     }
@@ -85,7 +85,7 @@ impl Setup {
         members::autopilot(&mut streams.autopilot, &mut setup);
         classes::corruption(
             &mut streams.corruption,
-            &mut streams.other_corruption,
+            &mut streams.vote_and_snapshot_corruption,
             &mut setup.faults,
         );
         classes::wipe(&mut streams.wipe, &mut setup);
@@ -131,22 +131,26 @@ mod tests {
         // Of the 100 setups, about two thirds take snapshots, and a minority has an autopilot.
         let with_snapshots = setups.iter().filter(|setup| setup.switches.snapshots);
         assert!((50..90).contains(&with_snapshots.count()));
-        let has_autopilot = setups.iter().filter(|setup| setup.autopilot.is_some());
-        assert!((5..50).contains(&has_autopilot.clone().count()));
+        let with_autopilot = setups.iter().filter(|setup| setup.autopilot.is_some());
+        assert!((5..50).contains(&with_autopilot.clone().count()));
         assert!(
-            has_autopilot
+            with_autopilot
                 .clone()
                 .any(|setup| setup.faults.permanent_failure > 0)
         );
         assert!(
-            has_autopilot
+            with_autopilot
                 .clone()
                 .any(|setup| setup.faults.churn.changes_membership())
         );
         // A minority of the 100 setups has clock faults, and some of those have clock jumps.
-        let drift = setups.iter().filter(|setup| setup.faults.clocks.is_on());
-        assert!((15..50).contains(&drift.clone().count()));
-        assert!(drift.clone().any(|setup| setup.faults.clocks.jump_max > 0));
+        let with_clock_faults = setups.iter().filter(|setup| setup.faults.clocks.is_on());
+        assert!((15..50).contains(&with_clock_faults.clone().count()));
+        assert!(
+            with_clock_faults
+                .clone()
+                .any(|setup| setup.faults.clocks.jump_max > 0)
+        );
         let changes_members = |setup: &&Setup| {
             setup.faults.churn.changes_membership() || setup.faults.permanent_failure > 0
         };
@@ -172,10 +176,10 @@ mod tests {
             wipes.filter(changes_members).count() > 5,
             "the fault should also occur in runs with membership changes"
         );
-        let clog = setups.iter().filter(|setup| setup.faults.clogs.is_on());
-        assert!((20..50).contains(&clog.count()));
+        let with_clogs = setups.iter().filter(|setup| setup.faults.clogs.is_on());
+        assert!((20..50).contains(&with_clogs.count()));
         // Leases are safe only if clocks stay within the configured drift and never jump.
-        for setup in drift.filter(|setup| setup.switches.lease_reads) {
+        for setup in with_clock_faults.filter(|setup| setup.switches.lease_reads) {
             let clocks = &setup.faults.clocks;
             assert_eq!(u64::from(clocks.drift_ppm), setup.timing.drift_ppm);
             assert_eq!(clocks.jump_max, 0);

@@ -74,7 +74,7 @@ impl Setup {
     }
 
     /// The duration ranges for nodes, the network and clients, as (name in errors, minimum,
-    /// maximum).
+    /// maximum). Where a setting is a single value, the minimum is the lowest value allowed.
     fn host_durations(&self) -> [(&'static str, u64, u64); 9] {
         let network = &self.network;
         let disk = &self.disk;
@@ -91,6 +91,7 @@ impl Setup {
             ("taking a snapshot", snapshots.take_min, snapshots.take_max),
             ("sending a chunk again", 1, snapshots.resend),
             ("client pause", workload.pause_min, workload.pause_max),
+            // One attempt must not outlast the whole operation.
             (
                 "client timeout",
                 client_timeouts.attempt,

@@ -14,14 +14,17 @@ const MAX_ENTRIES_BEHIND: u64 = 6;
 #[derive(Clone, Debug)]
 struct Write {
     entry: Entry,
-    /// The positions in the run, as event numbers, at which it was appended and committed.
-    appended_at: u64,
-    committed_at: Option<u64>,
+    /// The position in the run (an event count) at which a leader appended the entry.
+    append_position: u64,
+    /// `None` while the entry is uncommitted.
+    commit_position: Option<u64>,
 }
 
 /// The last [`MAX_WRITES`] commands that leaders appended on one branch.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Writes(VecDeque<Write>);
+pub(crate) struct Writes {
+    recent: VecDeque<Write>,
+}
 
 impl Writes {
     /// Tracks the commands that the last event appended or committed.
@@ -38,37 +41,38 @@ impl Writes {
             };
             match event.kind {
                 Kind::AppendedCommand { id, .. } => {
-                    self.0.extend(entry_at(id.index).map(|entry| Write {
+                    self.recent.extend(entry_at(id.index).map(|entry| Write {
                         entry: entry.clone(),
-                        appended_at: world.events(),
-                        committed_at: None,
+                        append_position: world.events(),
+                        commit_position: None,
                     }))
                 }
                 // The node's commit index has advanced to `to`. That commits a write only if the
                 // node's log has the write's entry, and not another entry at the same index.
                 Kind::Committed { to, .. } => {
                     for write in self
-                        .0
+                        .recent
                         .iter_mut()
-                        .filter(|write| write.committed_at.is_none())
+                        .filter(|write| write.commit_position.is_none())
                     {
                         let id = write.entry.id;
                         if id.index <= to && entry_at(id.index).is_some_and(|entry| entry.id == id)
                         {
-                            write.committed_at = Some(world.events());
+                            write.commit_position = Some(world.events());
                         }
                     }
                 }
                 _ => {}
             }
         }
-        self.0.drain(..self.0.len().saturating_sub(MAX_WRITES));
+        self.recent
+            .drain(..self.recent.len().saturating_sub(MAX_WRITES));
     }
 
     /// The recorded entries, oldest first.
     pub fn entries(&self) -> Vec<EntryView> {
         Vec::from_iter(
-            self.0
+            self.recent
                 .iter()
                 .map(|write| EntryView::abbreviated(&write.entry)),
         )
@@ -76,9 +80,10 @@ impl Writes {
 
     /// Forgets what happened after `position`.
     pub fn truncate(&mut self, position: u64) {
-        self.0.retain(|write| write.appended_at <= position);
-        for write in &mut self.0 {
-            write.committed_at.take_if(|at| *at > position);
+        self.recent
+            .retain(|write| write.append_position <= position);
+        for write in &mut self.recent {
+            write.commit_position.take_if(|at| *at > position);
         }
     }
 
@@ -86,12 +91,15 @@ impl Writes {
     /// must show the run at `position`. If several writes are lost, returns the newest committed
     /// write, or else the newest uncommitted write.
     pub fn lost(&self, view: &ClusterView, position: u64) -> Option<LostEntry> {
-        let writes = self.0.iter().filter(|write| write.appended_at <= position);
+        let writes = self
+            .recent
+            .iter()
+            .filter(|write| write.append_position <= position);
         writes
             .filter(|write| is_overwritten(&write.entry, view) && changes_data(&write.entry))
             .map(|write| LostEntry {
                 entry: EntryView::from(&write.entry),
-                committed: write.committed_at.is_some_and(|at| at <= position),
+                committed: write.commit_position.is_some_and(|at| at <= position),
             })
             // An uncommitted write is only shown while it is recent.
             .filter(|lost| lost.committed || view.committed < lost.entry.index + MAX_ENTRIES_BEHIND)
@@ -112,9 +120,11 @@ fn changes_data(entry: &Entry) -> bool {
     })
 }
 
-/// Whether the entry has lost its place in the log. That requires that no running node has it, and
-/// either a node has committed a different entry at its index, or the index is committed and not
-/// even a crashed node has a copy that could return.
+/// Whether the entry has lost its place in the log. No running node may have the entry, and one of
+/// these must hold:
+///
+/// - A node has committed a different entry at the same index.
+/// - The index is committed, and no crashed node has a copy of the entry that could return.
 fn is_overwritten(entry: &Entry, view: &ClusterView) -> bool {
     let index = entry.id.index.0;
     let term = entry.id.term.0;

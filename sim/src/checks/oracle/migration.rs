@@ -42,8 +42,7 @@ impl Checks {
     /// A key migration takes several steps, each of which is a log entry. Returns the log index of
     /// the newest migration's first step, or 0 if there has been no migration.
     pub fn migration_began(&self) -> u64 {
-        let (_, first_index) = self.oracle.migration;
-        first_index
+        self.oracle.migration_start_index
     }
 
     /// The copy of the real store that was saved after the last migration step at or before this
@@ -60,22 +59,22 @@ impl Oracle {
     fn copy_changes_from(&mut self, store: &Store) {
         self.last_migration_index = store.applied();
         self.revision = store.revision();
-        let (known_migration_id, _) = self.migration;
-        if store.last_migration_id() > known_migration_id {
-            self.migration = (store.last_migration_id(), self.last_migration_index);
+        if store.last_migration_id() > self.migration_id {
+            self.migration_id = store.last_migration_id();
+            self.migration_start_index = self.last_migration_index;
         }
         // Compare every key that either store knows, so that removed keys are found too.
-        let mut keys: Vec<Payload> = self.newest.keys().cloned().collect();
+        let mut keys: Vec<Payload> = self.newest_change_by_key.keys().cloned().collect();
         for item in store.range(b"", None, usize::MAX).items {
             keys.push(item.key);
         }
         for key in &keys {
-            if store.get(key).as_ref() != self.item(key) {
-                self.record(self.last_migration_index, key, store.get(key));
+            if store.get(key).as_ref() != self.current_item(key) {
+                self.record_change(self.last_migration_index, key, store.get(key));
             }
         }
         self.leases = store.leases().map(|lease| lease.id).collect();
-        self.compacted = Some(store.oldest_revision());
+        self.oldest_revision = Some(store.oldest_revision());
         self.stores_after_migration_steps.push(store.clone());
     }
 }

@@ -56,11 +56,10 @@ impl Oracle {
 
     /// Starts the version history, unless it has started.
     pub fn keep_versions(&mut self) {
-        // `compacted` is the oldest readable revision. Earlier versions were not kept, so that is
-        // the current revision. The exception is a store that has never been written, which is at
-        // revision 1: nothing is missing there, and `compacted` is 0.
+        // Earlier versions were not kept, so the oldest readable revision is the current one. A
+        // store at revision 1 has never been written and lacks nothing, which 0 stands for.
         let oldest = if self.revision == 1 { 0 } else { self.revision };
-        self.compacted.get_or_insert(oldest);
+        self.oldest_revision.get_or_insert(oldest);
     }
 
     pub(super) fn compact(&mut self, target: u64) -> CommandResult {
@@ -68,16 +67,17 @@ impl Oracle {
         if target > revision {
             return CommandResult::Rejected(StoreError::Future { revision });
         }
-        // Reject a target at or below the last compaction. `Some(0)` means that there has been no
-        // compaction, so `max(1)` lets even a target of 0 pass in that case.
-        if let Some(revision) = self.compacted.filter(|oldest| *oldest >= target.max(1)) {
+        // Reject a target at or below the last compaction. An oldest revision of 0 means that
+        // nothing has been compacted, so even a target of 0 passes.
+        let is_already_compacted = |oldest: &u64| *oldest > 0 && target <= *oldest;
+        if let Some(revision) = self.oldest_revision.filter(is_already_compacted) {
             return CommandResult::Rejected(StoreError::Compacted { revision });
         }
-        self.compacted = Some(target);
+        self.oldest_revision = Some(target);
         CommandResult::Compacted { revision }
     }
 
-    pub(super) fn grant(&mut self, lease: i64) -> CommandResult {
+    pub(super) fn grant_lease(&mut self, lease: i64) -> CommandResult {
         assert_ne!(lease, 0, "simulated clients choose their lease IDs");
         if self.leases.contains(&lease) {
             return CommandResult::Rejected(StoreError::LeaseExists);
@@ -87,15 +87,15 @@ impl Oracle {
         CommandResult::LeaseGranted { lease, revision }
     }
 
-    pub(super) fn revoke(&mut self, index: u64, leases: &[i64]) -> CommandResult {
+    pub(super) fn revoke_leases(&mut self, index: u64, leases: &[i64]) -> CommandResult {
         let next_revision = self.revision + 1;
-        let before = self.leases.len();
+        let old_lease_count = self.leases.len();
         self.leases.retain(|lease| !leases.contains(lease));
         for lease in leases {
-            self.remove(index, next_revision, |item| item.lease == *lease);
+            self.remove_matching(index, next_revision, |item| item.lease == *lease);
         }
         CommandResult::LeasesRevoked {
-            count: (before - self.leases.len()) as u64,
+            count: (old_lease_count - self.leases.len()) as u64,
             revision: self.revision,
         }
     }
@@ -109,17 +109,20 @@ impl Oracle {
     }
 
     /// Deletes the selected keys in key order, and returns them.
-    pub(super) fn remove(
+    pub(super) fn remove_matching(
         &mut self,
         index: u64,
         revision: u64,
         is_selected: impl Fn(&KeyValue) -> bool,
     ) -> Vec<KeyValue> {
-        let items = self.newest.keys().filter_map(|key| self.item(key));
+        let items = self
+            .newest_change_by_key
+            .keys()
+            .filter_map(|key| self.current_item(key));
         let deleted: Vec<KeyValue> = items.filter(|item| is_selected(item)).cloned().collect();
         for item in &deleted {
             let no_value = None;
-            self.change(index, revision, &item.key, no_value, NO_LEASE);
+            self.set_or_remove(index, revision, &item.key, no_value, NO_LEASE);
         }
         deleted
     }

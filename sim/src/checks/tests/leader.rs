@@ -67,13 +67,14 @@ fn detects_too_many_uncommitted_bytes() {
         checks.check_uncommitted_limit(raft, limit);
         failed_check(&checks)
     };
+    // Append one uncommitted entry. The second argument of `failure` is the limit in bytes.
     propose(&mut raft, Time(world.now()), 1);
     assert_eq!(
         failure(&raft, 1),
         None,
         "a single entry may exceed the limit"
     );
-    // Three entries, with their overhead, take between 100 and 1,000 bytes.
+    // Append two more. With their overhead, the three take between 100 and 1,000 bytes.
     propose(&mut raft, Time(world.now()), 2);
     assert_eq!(failure(&raft, 1_000), None);
     assert_eq!(failure(&raft, 100), Some(check_name(Check::BoundedLog)));
@@ -143,10 +144,11 @@ fn detects_incorrect_backtracking() {
     let is_connected = false;
     probing.link(now, peer, is_connected);
     while probing.poll().is_some() {}
-    // The real core does ignore the stale rejection, so a faulty leader has to be imitated.
-    // Reporting the connection as restored changes the leader's record of the follower, which looks
-    // to the check like a reaction to the rejection.
-    let reconnect = |raft: &mut Raft| raft.link(now, peer, true);
+    // The real core ignores the stale rejection, so imitate a leader that does not. Restoring the
+    // connection changes the leader's replication state for the follower. The check mistakes that
+    // change for a reaction to the rejection.
+    let is_connected = true;
+    let reconnect = |raft: &mut Raft| raft.link(now, peer, is_connected);
     assert_eq!(
         failure(&probing, &valid_rejection, &reconnect),
         violation_name
@@ -248,5 +250,6 @@ fn detects_compaction_of_unapplied_entries() {
         failed_check(&checks)
     };
     assert_eq!(failure(node.applied()), None);
-    assert_eq!(failure(0), Some(check_name(Check::Snapshots)));
+    let nothing_applied = 0;
+    assert_eq!(failure(nothing_applied), Some(check_name(Check::Snapshots)));
 }

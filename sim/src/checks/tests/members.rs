@@ -24,7 +24,9 @@ fn detects_leader_without_votes() {
 #[test]
 fn detects_voting_without_membership() {
     // Node 1 starts with an empty disk, so it has no membership. It may neither campaign nor vote.
-    let config = Setup::playground(3, 1).config(1, 1);
+    let node = 1;
+    let seed = 1;
+    let config = Setup::playground(3, seed).config(node, seed);
     let raft = Raft::boot(config, Durable::default(), Time(0)).unwrap();
     for participate in [
         |checks: &mut Checks, raft: &Raft| checks.on_campaign(raft, false),
@@ -49,32 +51,34 @@ fn blocking_learner_may_campaign_once() {
     let body = EntryBody::Noop;
     disk.entries.push(Entry { id, body });
     disk.hard_state.term = Term(2);
-    let config = Setup::playground(3, 1).config(1, 1);
+    let node = 1;
+    let seed = 1;
+    let config = Setup::playground(3, seed).config(node, seed);
     let mut raft = Raft::boot(config, disk, Time(0)).unwrap();
-    // `recall` sets the commit index. Under an uncommitted membership, any node may campaign.
+    // Under an uncommitted membership any node may campaign, so mark the log as committed.
     assert!(raft.recall(id));
-    // The learner may campaign once, and only after rejecting a candidate whose log goes beyond the
-    // learner's membership entry but is behind the learner's log. Each pair is the (term, index) of
-    // the candidate's last entry.
-    let not_beyond_membership = (0, 1);
-    let behind_learner = (1, 2);
-    let same_as_learner = (2, 2);
+    // A candidate asks the learner for its vote. The learner may then campaign once, but only if
+    // the candidate's last entry is newer than the membership entry and older than the no-op.
+    let not_beyond_membership = LogId::new(0, 1);
+    let behind_learner = LogId::new(1, 2);
+    let same_as_learner = LogId::new(2, 2);
     for (candidate_last, allowed_campaigns) in [
         (not_beyond_membership, 0),
         (behind_learner, 1),
         (same_as_learner, 0),
     ] {
         let mut checks = Checks::default();
-        let (term, index) = candidate_last;
-        checks.on_vote_request(&raft, LogId::new(term, index));
+        checks.on_vote_request(&raft, candidate_last);
         for _ in 0..allowed_campaigns {
-            // A pre-vote and the election that follows it count as one campaign. The flag says
-            // whether the call is for an election that follows a pre-vote.
-            checks.on_campaign(&raft, false);
-            checks.on_campaign(&raft, true);
+            // A pre-vote and the election that follows it count as one campaign.
+            for follows_pre_vote in [false, true] {
+                checks.on_campaign(&raft, follows_pre_vote);
+            }
         }
         assert_eq!(checks.violation(), None);
-        checks.on_campaign(&raft, false);
+        // One more campaign is a violation.
+        let follows_pre_vote = false;
+        checks.on_campaign(&raft, follows_pre_vote);
         let failed = checks.violation().map(|violation| violation.check);
         assert_eq!(
             failed,
@@ -128,7 +132,7 @@ fn detects_premature_membership_change() {
         after.commit = commit.unwrap_or(after.commit);
         after.term += term_increase;
         let mut checks = world.checks.clone();
-        checks.on_members(&world.nodes, &raft, &before, &after);
+        checks.check_membership(&world.nodes, &raft, &before, &after);
         checks.violation().map(|violation| violation.check)
     };
     let real_commit = None;

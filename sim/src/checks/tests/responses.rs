@@ -1,7 +1,7 @@
 //! Tests that responses which contradict the log are detected.
 
 use super::super::{Check, Checks, ReadResponse, WriteResponse, global_log};
-use super::{check_name, followers, run, send_request, stable_cluster};
+use super::{CLIENT, a_follower, check_name, followers, run, send_request, stable_cluster};
 use crate::action::{Action, Op};
 use crate::network::{Content, Endpoint, Reply, ReplyBody};
 use crate::world::World;
@@ -22,9 +22,9 @@ fn checks_after_two_writes() -> Checks {
     // Each request with its response. An empty store is at revision 1, so the puts create revisions
     // 2 and 3.
     let entries = [
-        (Request::from(Command::OpenSession), opened(1)),
-        (request(1), put(2, None)),
-        (request(2), put(3, Some(item(1)))),
+        (Request::from(Command::OpenSession), session_opened(1)),
+        (nth_put(1), put_response(2, None)),
+        (nth_put(2), put_response(3, Some(x_set_to(1)))),
     ];
     for (position, (request, response)) in entries.into_iter().enumerate() {
         let term = 1;
@@ -45,22 +45,22 @@ fn checks_after_two_writes() -> Checks {
 }
 
 /// The request with this sequence number in session 1, which sets x to that number.
-fn request(sequence: u64) -> Request {
+fn nth_put(sequence: u64) -> Request {
     Request::tagged(1, sequence, Command::put("x", sequence.to_string()))
 }
 
 /// The response to opening a session.
-fn opened(session: u64) -> CommandResult {
+fn session_opened(session: u64) -> CommandResult {
     CommandResult::SessionOpened { session }
 }
 
 /// The response to a put that created this revision and replaced `previous`.
-fn put(revision: u64, previous: Option<KeyValue>) -> CommandResult {
+fn put_response(revision: u64, previous: Option<KeyValue>) -> CommandResult {
     CommandResult::Put { revision, previous }
 }
 
 /// The record for x after the request with this sequence number.
-fn item(sequence: u64) -> KeyValue {
+fn x_set_to(sequence: u64) -> KeyValue {
     KeyValue {
         key: b"x".as_slice().into(),
         value: sequence.to_string().as_bytes().into(),
@@ -71,7 +71,7 @@ fn item(sequence: u64) -> KeyValue {
     }
 }
 
-fn tag(sequence: u64) -> SessionTag {
+fn session_tag(sequence: u64) -> SessionTag {
     let session = 1;
     SessionTag { session, sequence }
 }
@@ -92,7 +92,7 @@ fn acknowledge(
     checks.on_acknowledged(WriteResponse {
         id,
         result: response,
-        tag: Some(tag(sequence)),
+        tag: Some(session_tag(sequence)),
         command: &Command::put("x", "2"),
         completed_at_start,
     });
@@ -104,7 +104,7 @@ fn detects_false_write_acknowledgement() {
     // The true acknowledgement: the session's second request was committed in term 1, created
     // revision 3 and replaced x=1. The request began after the first write had completed.
     let id = LogId::new(1, SECOND_WRITE_INDEX);
-    let response = put(3, Some(item(1)));
+    let response = put_response(3, Some(x_set_to(1)));
     let sequence = 2;
     let completed_at_start = FIRST_WRITE_INDEX;
     assert_eq!(
@@ -134,7 +134,7 @@ fn detects_false_write_acknowledgement() {
     );
     let nothing_completed = 0;
     assert_eq!(
-        acknowledge(id, &put(3, None), sequence - 1, nothing_completed),
+        acknowledge(id, &put_response(3, None), sequence - 1, nothing_completed),
         violation_name,
         "not the session's latest request"
     );
@@ -159,7 +159,7 @@ fn detects_false_write_acknowledgement() {
     // The request was executed, but the response omits the value that it replaced.
     let violation_name = Some(check_name(Check::SessionResponses));
     assert_eq!(
-        acknowledge(id, &put(3, None), sequence, completed_at_start),
+        acknowledge(id, &put_response(3, None), sequence, completed_at_start),
         violation_name
     );
 }
@@ -169,11 +169,11 @@ fn detects_false_write_acknowledgement() {
 fn detects_substituted_command() {
     let mut checks = checks_after_two_writes();
     checks.on_acknowledged(WriteResponse {
-        id: LogId::new(1, 3),
-        result: &put(3, Some(item(1))),
-        tag: Some(tag(2)),
+        id: LogId::new(1, SECOND_WRITE_INDEX),
+        result: &put_response(3, Some(x_set_to(1))),
+        tag: Some(session_tag(2)),
         command: &Command::put("x", "blue"),
-        completed_at_start: 2,
+        completed_at_start: FIRST_WRITE_INDEX,
     });
     assert_eq!(failed_check(&checks), Some(check_name(Check::Linearizable)));
 }
@@ -198,15 +198,18 @@ fn detects_wrong_session_id() {
     let violation_name = Some(check_name(Check::Linearizable));
     // The second argument is the highest index that had completed when the request began.
     let nothing_completed = 0;
-    assert_eq!(acknowledge(&opened(1), nothing_completed), None);
-    assert_eq!(acknowledge(&opened(2), nothing_completed), violation_name);
+    assert_eq!(acknowledge(&session_opened(1), nothing_completed), None);
+    assert_eq!(
+        acknowledge(&session_opened(2), nothing_completed),
+        violation_name
+    );
     assert_eq!(
         acknowledge(&CommandResult::SessionClosed, nothing_completed),
         violation_name
     );
     let opening_index = 1;
     assert_eq!(
-        acknowledge(&opened(1), opening_index),
+        acknowledge(&session_opened(1), opening_index),
         violation_name,
         "opened before the request began"
     );
@@ -214,9 +217,9 @@ fn detects_wrong_session_id() {
 
 #[test]
 fn detects_wrong_state_machine_response() {
-    // `request(n)` is the session's nth request, which sets x to n, and `item(n)` is the resulting
-    // record. Requests 1 and 2 have been executed, and the store is at revision 3. This applies one
-    // more entry with the given response, and returns the check that fails.
+    // The session's nth put sets x to n. Puts 1 and 2 have been executed, and the store is at
+    // revision 3. This applies one more entry with the given response, and returns the check that
+    // fails.
     let apply = |request: Request, response: &CommandResult| {
         let mut checks = checks_after_two_writes();
         let index = SECOND_WRITE_INDEX + 1;
@@ -225,24 +228,30 @@ fn detects_wrong_state_machine_response() {
         failed_check(&checks)
     };
     // The third request must create revision 4 and return the second request's value.
-    assert_eq!(apply(request(3), &put(4, Some(item(2)))), None);
+    assert_eq!(apply(nth_put(3), &put_response(4, Some(x_set_to(2)))), None);
     // A wrong previous value or a wrong revision is a violation.
     let violation_name = Some(check_name(Check::Linearizable));
-    assert_eq!(apply(request(3), &put(4, Some(item(1)))), violation_name);
-    assert_eq!(apply(request(3), &put(5, Some(item(2)))), violation_name);
+    assert_eq!(
+        apply(nth_put(3), &put_response(4, Some(x_set_to(1)))),
+        violation_name
+    );
+    assert_eq!(
+        apply(nth_put(3), &put_response(5, Some(x_set_to(2)))),
+        violation_name
+    );
     // A retry is executed once and gets the same response.
-    assert_eq!(apply(request(2), &put(3, Some(item(1)))), None);
+    assert_eq!(apply(nth_put(2), &put_response(3, Some(x_set_to(1)))), None);
     let violation_name = Some(check_name(Check::SessionResponses));
     assert_eq!(
-        apply(request(2), &put(4, Some(item(2)))),
+        apply(nth_put(2), &put_response(4, Some(x_set_to(2)))),
         violation_name,
         "executed twice"
     );
     // A request older than the session's latest must be rejected as stale, and in no other way.
     let stale = CommandResult::StaleSequence { last: 2 };
-    assert_eq!(apply(request(1), &stale), None);
+    assert_eq!(apply(nth_put(1), &stale), None);
     assert_eq!(
-        apply(request(1), &CommandResult::UnknownSession),
+        apply(nth_put(1), &CommandResult::UnknownSession),
         violation_name
     );
 }
@@ -252,23 +261,23 @@ fn detects_wrong_state_machine_response() {
 fn detects_execution_of_failed_request() {
     // Requests 1 and 2 of the session have been executed, and request 3 has not.
     let mut checks = checks_after_two_writes();
-    checks.on_failed(tag(1));
+    checks.on_failed(session_tag(1));
     assert_eq!(
         failed_check(&checks),
         None,
         "only a session's latest request is tracked"
     );
     // Request 2 is reported as failed after it was executed.
-    checks.on_failed(tag(2));
+    checks.on_failed(session_tag(2));
     assert_eq!(failed_check(&checks), Some(check_name(Check::Linearizable)));
     // Request 3 is executed after it was reported as failed.
     let mut checks = checks_after_two_writes();
-    checks.on_failed(tag(3));
+    checks.on_failed(session_tag(3));
     assert_eq!(failed_check(&checks), None);
-    let response = put(4, Some(item(2)));
+    let response = put_response(4, Some(x_set_to(2)));
     let index = SECOND_WRITE_INDEX + 1;
     let digest = index;
-    checks.on_apply(NODE, index, digest, &request(3).encode(), &response);
+    checks.on_apply(NODE, index, digest, &nth_put(3).encode(), &response);
     assert_eq!(failed_check(&checks), Some(check_name(Check::Linearizable)));
 }
 
@@ -279,7 +288,7 @@ fn detects_non_linearizable_reads() {
     let check_read = |item: Option<&KeyValue>, applied, completed_at_start| {
         let mut checks = checks_after_two_writes();
         checks.on_read(ReadResponse {
-            node: 1,
+            node: NODE,
             key: "x",
             item,
             read_index: applied,
@@ -291,9 +300,9 @@ fn detects_non_linearizable_reads() {
     // x is unset at index `before_writes`, is `first` at `first_index`, and `second` at
     // `second_index`.
     let before_writes = 1;
-    let first = item(1);
+    let first = x_set_to(1);
     let first_index = FIRST_WRITE_INDEX;
-    let second = item(2);
+    let second = x_set_to(2);
     let second_index = SECOND_WRITE_INDEX;
 
     // Correct reads.
@@ -330,7 +339,7 @@ fn detects_non_linearizable_reads() {
         "from the future"
     );
     assert_eq!(
-        check_read(Some(&item(3)), second_index, Some(second_index)),
+        check_read(Some(&x_set_to(3)), second_index, Some(second_index)),
         violation_name,
         "the write never happened"
     );
@@ -364,12 +373,12 @@ fn detects_non_linearizable_reads() {
 #[test]
 fn detects_non_monotonic_reads() {
     let mut checks = checks_after_two_writes();
-    let first = item(1);
-    let second = item(2);
+    let first = x_set_to(1);
+    let second = x_set_to(2);
     // Returns the highest completed index after the read, and the check that fails.
     let mut read = |item, applied, completed_at_start| {
         checks.on_read(ReadResponse {
-            node: 1,
+            node: NODE,
             key: "x",
             item: Some(item),
             read_index: applied,
@@ -397,11 +406,11 @@ fn detects_non_monotonic_reads() {
 /// A read index that is too low stays wrong, even if the node happened to have applied more.
 #[test]
 fn detects_stale_read_index() {
-    let second = item(2);
+    let second = x_set_to(2);
     let read = |read_index, completed_at_start| {
         let mut checks = checks_after_two_writes();
         checks.on_read(ReadResponse {
-            node: 1,
+            node: NODE,
             key: "x",
             item: Some(&second),
             read_index,
@@ -436,7 +445,7 @@ fn detects_read_released_before_its_entries() {
     assert_eq!(failed_check(&checks), Some(check_name(Check::FreshReads)));
 }
 
-fn get(world: &mut World, node: u64, mode: ReadMode) {
+fn send_read_of_x(world: &mut World, node: u64, mode: ReadMode) {
     let key = "x".into();
     send_request(world, node, Op::Get { key, mode });
 }
@@ -445,9 +454,9 @@ fn get(world: &mut World, node: u64, mode: ReadMode) {
 #[test]
 fn detects_response_altered_in_transit() {
     let (mut world, leader) = stable_cluster();
-    get(&mut world, leader % 3 + 1, ReadMode::Follower);
+    send_read_of_x(&mut world, a_follower(leader), ReadMode::Follower);
     let mut changed = 0;
-    while !world.is_idle(1) {
+    while !world.is_idle(CLIENT) {
         world.network.forge(|content| {
             if let Content::Reply(reply) = content
                 && let ReplyBody::Read { item, .. } = &mut reply.result
@@ -479,19 +488,19 @@ fn detects_read_from_deposed_leader() {
         let key = "x".into();
         let value = "3".into();
         send_request(&mut world, followers[0], Op::Put { key, value });
-        while !world.is_idle(1) {
+        while !world.is_idle(CLIENT) {
             assert!(world.step());
         }
         let old_leader = world.node(leader as usize - 1);
         let item = old_leader.store().unwrap().get(b"x");
         let applied = old_leader.applied();
         assert!(item.as_ref().is_some_and(|item| *item.value == *b"2"));
-        // Start a read, and respond to it from the old leader's store before the real response
-        // arrives.
-        get(&mut world, followers[1], mode);
+        // Send a read to a follower. Then forge a response to it from the old leader's store, as if
+        // the old leader had served the read without contacting a quorum.
+        send_read_of_x(&mut world, followers[1], mode);
         let reply = Reply {
-            client: 1,
-            attempt: world.clients[0].attempt(),
+            client: CLIENT,
+            attempt: world.clients[CLIENT as usize - 1].attempt(),
             node: leader,
             result: ReplyBody::Read {
                 item,
@@ -501,14 +510,15 @@ fn detects_read_from_deposed_leader() {
             },
         };
         let from = Endpoint::Node(leader);
-        let to = Endpoint::Client(1);
+        let to = Endpoint::Client(CLIENT);
         let content = Content::Reply(reply);
-        // With the shortest delay, the forged response needs one hop and the real response two.
+        // Give the forged response the shortest delay, so that it arrives before the real one.
         world.network.model.delay_max = world.network.model.delay_min;
         world.transmit(from, to, content);
-        while !world.is_idle(1) {
+        while !world.is_idle(CLIENT) {
             assert!(world.step());
         }
+        // Only a stale read may return the old value.
         let violation_name = (mode != ReadMode::Stale).then_some(check_name(Check::FreshReads));
         assert_eq!(failed_check(&world.checks), violation_name, "{mode:?}");
     }

@@ -85,9 +85,11 @@ fn detects_missing_or_stale_session() {
     // `stores[n]` is the real store after the first `n` requests.
     for (at, request) in requests.iter().enumerate() {
         let mut next = stores[at].clone();
-        let response = next.apply(at as u64 + 1, 0, &request.encode());
+        let index = at as u64 + 1;
+        let timestamp = 0;
+        let response = next.apply(index, timestamp, &request.encode());
         stores.push(next);
-        oracle.execute(at as u64 + 1, request.clone(), &response);
+        oracle.execute(index, request.clone(), &response);
     }
     for (index, store) in stores.iter().enumerate() {
         assert_eq!(oracle.differs_from(store, index as u64), None);

@@ -1,7 +1,7 @@
 //! Tests that tickets resolved twice, incorrectly or never are detected in the offending step.
 
 use super::super::{Check, Checks, TicketKind};
-use super::{check_name, failing_checks, followers, run, send_request, stable_cluster};
+use super::{a_follower, check_name, failing_checks, followers, run, send_request, stable_cluster};
 use crate::action::{Action, Op};
 use crate::heal::heal;
 use raftwerk_core::{Index, LogId, Outcome, Output, Refusal, Ticket};
@@ -150,7 +150,7 @@ fn detects_leaked_ticket() {
     let (world, leader) = stable_cluster();
     let raft = world.node(leader as usize - 1).raft().unwrap();
     let last = raft.view().last();
-    let follower = leader % 3 + 1;
+    let follower = a_follower(leader);
     let unappended_entry = |term| TicketKind::Entry(LogId::new(term, last.index.0 + 1));
     // Each case opens a ticket that the node's core is not working on: a read that it never
     // received, an entry that it has already applied, or an entry that it never appended.
@@ -161,13 +161,15 @@ fn detects_leaked_ticket() {
         (follower, TicketKind::Read),
         (follower, unappended_entry(last.term.0)),
     ];
-    for (node, leaked) in cases {
+    for (node, leaked_kind) in cases {
         let mut world = world.clone();
         let unused_ticket = Ticket(1 << 40);
-        world.checks.on_ticket_opened(node, unused_ticket, leaked);
+        world
+            .checks
+            .on_ticket_opened(node, unused_ticket, leaked_kind);
         let found = failing_checks(&mut world, 200_000);
         let seen = found.contains(check_name(Check::Tickets));
-        assert!(seen, "S{node}, {leaked:?}: {found:?}");
+        assert!(seen, "S{node}, {leaked_kind:?}: {found:?}");
     }
     assert!(failing_checks(&mut world.clone(), 200_000).is_empty());
 }
@@ -201,7 +203,8 @@ fn tickets_wait_for_quorum_until_crash() {
     let op = Op::Get { key, mode };
     world.act(&Action::Request { client, node, op }).unwrap();
     run(&mut world, 100_000);
-    assert_eq!((world.violation(), world.checks.open_tickets()), (None, 2));
+    assert_eq!(world.violation(), None);
+    assert_eq!(world.checks.open_tickets(), 2);
     assert!(!world.has_no_pending_requests());
     world.act(&Action::Crash(leader)).unwrap();
     assert_eq!(world.checks.open_tickets(), 0);

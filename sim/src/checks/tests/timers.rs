@@ -84,6 +84,7 @@ fn detects_wrong_election_timer_reset() {
     assert_eq!(failure(stale.clone(), receive), None);
     assert_eq!(failure(stale, reset_timer), violation_name);
     let mut foreign = heartbeat;
+    // Flip a bit to get another cluster's ID.
     foreign.cluster.0 ^= 1;
     assert_eq!(failure(foreign.clone(), ignore), None);
     assert_eq!(failure(foreign, reset_timer), violation_name);
@@ -192,25 +193,36 @@ fn detects_invalid_leadership_transfer() {
     let violation_name = Some(check_name(Check::LeadershipTransfer));
     let (mut world, leader) = stable_cluster();
     let to = followers(leader).next().unwrap();
-    // Returns two results: the check that fails if the leader sends TimeoutNow, and the check that
-    // fails if it accepts a proposal. `extra_entries` pretends that the leader's log has that many
-    // more entries, which the follower lacks.
-    let failures = |world: &crate::World, extra_entries: u64| {
+    // Returns the check that fails if the leader sends TimeoutNow to the follower, pretending that
+    // the follower is `follower_lag` entries behind.
+    let timeout_now_failure = |world: &World, follower_lag: u64| {
         let raft = world.node(leader as usize - 1).raft().unwrap();
         let mut last = raft.view().last();
-        last.index.0 += extra_entries;
-        let mut on_timeout_now = Checks::default();
-        let mut on_proposal = Checks::default();
-        on_timeout_now.on_timeout_now(raft, NodeId(to), last);
-        on_proposal.on_accepted(raft);
-        (failed_check(&on_timeout_now), failed_check(&on_proposal))
+        last.index.0 += follower_lag;
+        let mut checks = Checks::default();
+        checks.on_timeout_now(raft, NodeId(to), last);
+        failed_check(&checks)
     };
+    // Returns the check that fails if the leader accepts a proposal.
+    let proposal_failure = |world: &World| {
+        let raft = world.node(leader as usize - 1).raft().unwrap();
+        let mut checks = Checks::default();
+        checks.on_accepted(raft);
+        failed_check(&checks)
+    };
+    let caught_up = 0;
+    let one_entry_behind = 1;
     // Before the transfer, only a TimeoutNow to a follower that is behind is a violation.
-    assert_eq!(failures(&world, 0), (None, None));
-    assert_eq!(failures(&world, 1), (violation_name, None));
+    assert_eq!(timeout_now_failure(&world, caught_up), None);
+    assert_eq!(
+        timeout_now_failure(&world, one_entry_behind),
+        violation_name
+    );
+    assert_eq!(proposal_failure(&world), None);
     let node = leader;
     let to = Some(to);
     world.act(&Action::Transfer { node, to }).unwrap();
     // During the transfer, accepting a proposal is a violation.
-    assert_eq!(failures(&world, 0), (None, violation_name));
+    assert_eq!(timeout_now_failure(&world, caught_up), None);
+    assert_eq!(proposal_failure(&world), violation_name);
 }

@@ -43,6 +43,8 @@ impl Op {
     }
 }
 
+/// Parses what follows the `=` in `put x=1`, `put x=1 if absent` or `put x=1 if =0`. The last form
+/// writes only if the current value is 0.
 fn put(key: String, rest: &str) -> Op {
     if let Some(value) = rest.strip_suffix(" if absent") {
         let value = value.to_string();

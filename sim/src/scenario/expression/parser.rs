@@ -120,8 +120,8 @@ impl<'a> Parser<'a> {
             return Ok(Expression::Value(Value::Text(quoted.to_string())));
         }
         let word = self.word();
-        // A literal skips the whitespace after it. A path does not yet, because `.` or `(`
-        // continues the path only if it follows the word directly.
+        // Skip the whitespace after the word. If the word begins a path, this is undone below,
+        // because `.` or `(` continues a path only if no whitespace comes before it.
         let after_word = self.rest;
         self.rest = after_word.trim_start();
         match word {
@@ -152,10 +152,10 @@ impl<'a> Parser<'a> {
             return Err(syntax_error("nodes(...) cannot stand inside another"));
         }
         // Keep the source text between the parentheses for error messages.
-        let from = self.rest;
+        let before_condition = self.rest;
         let condition = self.parse_value()?;
         self.is_inside_nodes = false;
-        let text = from[..from.len() - self.rest.len()].trim();
+        let text = before_condition[..before_condition.len() - self.rest.len()].trim();
         let inside = text
             .strip_prefix('(')
             .and_then(|text| text.strip_suffix(')'));
@@ -163,6 +163,7 @@ impl<'a> Parser<'a> {
         Ok(Expression::Nodes(inside, Box::new(condition)))
     }
 
+    /// Consumes a name or number, which may be empty.
     fn word(&mut self) -> &'a str {
         let is_word_char = |next: char| next.is_alphanumeric() || next == '_';
         let end = self
@@ -174,6 +175,7 @@ impl<'a> Parser<'a> {
         word
     }
 
+    /// Parses a path such as `S1.peer(2).next`, whose `first` word is already consumed.
     fn path(&mut self, first: &'a str) -> Result<Expression, ScenarioError> {
         let mut segments = vec![self.segment(first)?];
         while let Some(rest) = self.rest.strip_prefix('.') {
@@ -189,6 +191,7 @@ impl<'a> Parser<'a> {
         Ok(Expression::Path(segments))
     }
 
+    /// Parses the optional arguments after a segment's `name`, as in `peer(2)`.
     fn segment(&mut self, name: &str) -> Result<Segment, ScenarioError> {
         let mut arguments = Vec::new();
         if let Some(rest) = self.rest.strip_prefix('(') {

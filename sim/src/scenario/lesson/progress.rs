@@ -81,11 +81,11 @@ impl Lesson {
         }
         // Fetch the next instruction, so that a caption at this last position is shown too.
         if lesson.directive.is_none() && lesson.status == LessonStatus::Running {
-            lesson.prepare(&replay);
+            lesson.fetch_directive(&replay);
         }
         for (note_index, choice) in &saved.answers {
-            // Restore the reader's answer. If captions were added to the lesson since the save, the
-            // question has a later index, so take the first question at or after the saved index.
+            // Restore the reader's answer. `note_index` was the question's index in `notes_shown`.
+            // If captions have since been added to the lesson, the question now comes later.
             let mut later = lesson.notes_shown.iter_mut().skip(*note_index);
             let question = later.find(|shown| matches!(shown.note, Note::Question(..)))?;
             question.chosen = Some(*choice);

@@ -64,8 +64,8 @@ impl Lesson {
     /// The position of the previous caption, or of the first if there is none.
     #[must_use]
     pub fn previous_caption(&self, history: &History) -> u64 {
-        let current = self.position(history);
-        let mut captions = self.captions(u64::MAX).map(|(position, _)| position);
+        let current = self.shown_until(history);
+        let mut captions = self.all_captions().map(|(position, _)| position);
         let first = captions.next().unwrap_or(0);
         captions
             .take_while(|position| *position < current)
@@ -76,7 +76,7 @@ impl Lesson {
     /// The position up to which the lesson's captions and questions count as shown. On the lesson's
     /// own branch, that is the current position. In a challenge or on another branch, the reader
     /// has left the script, so everything shown so far counts.
-    fn position(&self, history: &History) -> u64 {
+    fn shown_until(&self, history: &History) -> u64 {
         if history.branch() == self.branch && !self.is_challenge() {
             history.position()
         } else {
@@ -89,8 +89,13 @@ impl Lesson {
         notes_shown.filter(move |shown| shown.position <= position)
     }
 
+    /// Every caption that the script has reached so far, with its position.
+    pub(super) fn all_captions(&self) -> impl DoubleEndedIterator<Item = (u64, &CapturedText)> {
+        self.captions_until(u64::MAX)
+    }
+
     /// The captions up to a position, with their positions.
-    pub(super) fn captions(
+    fn captions_until(
         &self,
         position: u64,
     ) -> impl DoubleEndedIterator<Item = (u64, &CapturedText)> {
@@ -104,17 +109,17 @@ impl Lesson {
     /// The caption at the current position.
     #[must_use]
     pub fn caption(&self, history: &History) -> Option<&CapturedText> {
-        let text = self.captions(self.position(history)).next_back();
+        let text = self.captions_until(self.shown_until(history)).next_back();
         text.map(|(_, text)| text)
     }
 
     /// The localized view at the current position.
     #[must_use]
     pub fn view(&self, history: &History, language: &str) -> LessonView {
-        let position = self.position(history);
+        let position = self.shown_until(history);
         let text = self.caption(history);
         // The captions shown so far, plus those that the script has not reached yet.
-        let total_captions = self.captions(u64::MAX).count() + self.player.remaining_captions();
+        let total_captions = self.all_captions().count() + self.player.remaining_captions();
         let title = self.file.text(language, "title");
         let forks = self.forks.iter().filter(|fork| fork.position <= position);
         let name_and_label = |fork: &ForkPoint| {
@@ -130,7 +135,7 @@ impl Lesson {
             id: self.file.id.clone(),
             title: title.unwrap_or_default().to_string(),
             sections: self.file.sections.clone(),
-            caption_number: (self.captions(position).count(), total_captions),
+            caption_number: (self.captions_until(position).count(), total_captions),
             text: text.map_or_else(String::new, |text| self.file.render(language, text)),
             is_current: self
                 .notes_shown
@@ -148,9 +153,10 @@ impl Lesson {
         }
     }
 
+    /// The action that the lesson is waiting for the reader to perform, if any.
     fn task(&self, history: &History, language: &str) -> Option<Task> {
-        let last = self.notes_shown.last().map(|shown| &shown.note);
-        match (last, &self.directive) {
+        let last_note = self.notes_shown.last().map(|shown| &shown.note);
+        match (last_note, &self.directive) {
             (Some(Note::Task(text)), Some(Directive::Act(_, action)))
                 if self.awaits_reader && self.is_at_its_end(history) =>
             {
@@ -194,7 +200,8 @@ impl Lesson {
             }
         }
         let mut latest = latest?;
-        // Show the explanation only after the answer, which it would give away.
+        // The explanation says why the reader's choice is wrong. Hide it until the run has revealed
+        // the correct choice.
         let is_answer_wrong = latest.correct.is_some() && latest.correct != latest.chosen;
         latest.explanation = latest.explanation.filter(|_| is_answer_wrong);
         Some(latest)

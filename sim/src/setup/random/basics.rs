@@ -58,7 +58,8 @@ fn disk(rng: &mut Stream) -> DiskModel {
 }
 
 fn faults(rng: &mut Stream, nodes: u64) -> FaultPlan {
-    // Each class is enabled in one of every `one_in` runs.
+    // Draws the weight of a fault class. The class is enabled in one of every `one_in` runs, and
+    // has weight 0 in the others.
     let mut weight = |one_in: u64| {
         let weight = rng.between(1, 10) as u32;
         if rng.below(one_in) == 0 { weight } else { 0 }
@@ -120,6 +121,7 @@ fn limits(rng: &mut Stream, limits: &mut Limits) {
 
 /// Safety must not depend on the optional rules that only improve liveness.
 fn switches(rng: &mut Stream) -> Switches {
+    // Each rule is on in three of four runs.
     let mut draw_switch = || rng.below(4) > 0;
     let pre_vote = draw_switch();
     let check_quorum = draw_switch();

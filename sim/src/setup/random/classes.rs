@@ -49,7 +49,11 @@ pub(super) fn clogs(rng: &mut Stream) -> Clogs {
 }
 
 /// In a quarter of all runs, disks corrupt data, as long as the cluster keeps a quorum.
-pub(super) fn corruption(rng: &mut Stream, other_rng: &mut Stream, faults: &mut FaultPlan) {
+pub(super) fn corruption(
+    rng: &mut Stream,
+    vote_and_snapshot_rng: &mut Stream,
+    faults: &mut FaultPlan,
+) {
     let is_enabled = rng.below(4) == 0;
     let pause_min = rng.between(20_000, 1_000_000);
     // A weight is from 1 to 9, multiplied by 0 or 1. Zero disables that kind of corruption. Bit rot
@@ -59,7 +63,8 @@ pub(super) fn corruption(rng: &mut Stream, other_rng: &mut Stream, faults: &mut 
     let misdirected = weight();
     let lost = weight();
     // These two kinds have their own stream, so that they do not shift the draws of the others.
-    let mut weight = || other_rng.between(1, 10) as u32 * other_rng.below(2) as u32;
+    let mut weight =
+        || vote_and_snapshot_rng.between(1, 10) as u32 * vote_and_snapshot_rng.below(2) as u32;
     let vote = weight();
     let snapshot = weight();
     if is_enabled {
@@ -88,7 +93,7 @@ pub(super) fn wipe(rng: &mut Stream, setup: &mut Setup) {
 pub(super) fn bursts(rng: &mut Stream, faults: &mut FaultPlan) {
     let is_enabled = rng.below(4) == 0;
     let pause_min = rng.between(300_000, 3_000_000);
-    // Restarts only, transfers only, or both.
+    // The weights of the two kinds of burst: restarts only, transfers only, or both.
     let (restart, transfer) = [(1, 0), (0, 1), (1, 1)][rng.below(3) as usize];
     let bursts = Bursts {
         pause_min,

@@ -38,16 +38,16 @@ const APPLY_SETTINGS: [(u64, u64, u64); 8] = [
 
 /// Draws the apply latency and how often hosts are busy.
 pub(super) fn state_machines(rng: &mut Stream, setup: &mut Setup) {
-    let (apply_max, apply_entries, unapplied) = APPLY_SETTINGS[rng.below(8) as usize];
-    setup.limits.unapplied_entries = unapplied;
+    let (apply_max, apply_entries, max_unapplied_entries) = APPLY_SETTINGS[rng.below(8) as usize];
+    setup.limits.unapplied_entries = max_unapplied_entries;
     let apply_min = rng.within(0, apply_max / 4);
-    let busy = rng.below(2) == 0;
+    let is_ever_busy = rng.below(2) == 0;
     let busy_per_million = rng.between(1, 400_000) as u32;
     setup.host = HostModel {
         apply_min,
         apply_max,
         apply_entries,
-        busy_per_million: if busy { busy_per_million } else { 0 },
+        busy_per_million: if is_ever_busy { busy_per_million } else { 0 },
         busy_max: [500, 5_000, 20_000, 200_000][rng.below(4) as usize],
     };
 }
@@ -56,9 +56,10 @@ pub(super) fn state_machines(rng: &mut Stream, setup: &mut Setup) {
 /// compacted almost at once.
 pub(super) fn snapshots(rng: &mut Stream, setup: &mut Setup) {
     setup.switches.snapshots = rng.below(3) > 0;
-    let often = rng.below(2) == 0;
+    let is_frequent = rng.below(2) == 0;
     let limits = &mut setup.limits;
-    limits.snapshot_entries = if often {
+    // `snapshot_entries` is the number of applied entries between two snapshots.
+    limits.snapshot_entries = if is_frequent {
         rng.between(2, 20)
     } else {
         rng.between(20, 200)

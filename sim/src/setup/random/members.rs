@@ -40,8 +40,8 @@ fn churn(rng: &mut Stream) -> Churn {
     }
 }
 
-/// A third of the runs with five or more nodes use an autopilot, with the surplus nodes as spares.
-/// In half of those runs, one node fails permanently.
+/// A third of the runs with five or more nodes use an autopilot, with the surplus nodes as
+/// learners. In half of those runs, one node fails permanently.
 pub(super) fn autopilot(rng: &mut Stream, setup: &mut Setup) {
     let nodes = setup.nodes;
     let is_enabled = rng.below(3) == 0 && nodes >= 5;
@@ -63,22 +63,25 @@ fn policy(rng: &mut Stream, nodes: u64) -> Policy {
     // The target is three voters, or all nodes but two.
     let target = [3, nodes - 2][rng.below(2) as usize].max(3);
     // The time for which a node may be silent and still count as healthy.
-    let contact = rng.between(300_000, 600_000);
-    let dead_after = contact + rng.between(300_000, 2_000_000);
+    let max_silence = rng.between(300_000, 600_000);
+    let dead_after = max_silence + rng.between(300_000, 2_000_000);
     Policy {
         target,
-        contact: Span(contact),
+        contact: Span(max_silence),
         // The number of entries that a healthy node may lag behind.
         slack: rng.between(5, 100),
-        stable_after: Span(contact + rng.between(0, 1_500_000)),
+        // A learner that has been healthy for this long may be promoted.
+        stable_after: Span(max_silence + rng.between(0, 1_500_000)),
         dead_after: Span(dead_after),
+        // A learner that has been silent for this long is removed.
         forget_after: Span(dead_after + rng.between(1_000_000, 20_000_000)),
+        // The autopilot waits this long after a membership change or an election.
         pause: Span(rng.between(50_000, 800_000)),
     }
 }
 
-/// Adds a spare node for each enabled fault that retires a node ID: wipes and hard state
-/// corruption.
+/// A node that loses its disk, or its term and vote, must return under an unused (*spare*) node ID.
+/// Reserves one such ID for each of those two faults that is enabled.
 pub(super) fn spares(setup: &mut Setup) {
     let wiped = setup.faults.wiped > 0;
     let corrupts_votes = setup.faults.corruption.vote > 0;
