@@ -7,12 +7,12 @@ use raftwerk_core::trace::{Cause, Kind, Step, Timer};
 use raftwerk_core::*;
 
 /// S1 leads three voters, S4 and S5 are learners, and the autopilot is on at every node.
-fn autopilot_cluster(target: u64) -> Cluster {
+fn cluster_with_voter_target(target: u64) -> Cluster {
     let members = Members {
-        learners: vec![NodeId(4), NodeId(5)],
+        learners: vec![NodeId(S4), NodeId(S5)],
         ..Members::of_voters((1..=3).map(NodeId))
     };
-    let mut cluster = Cluster::of(&members, |config| {
+    let mut cluster = Cluster::with_members(&members, |config| {
         config.autopilot = Some(Policy::demo(target));
     });
     cluster.elect(S1);
@@ -45,7 +45,7 @@ fn isolate(cluster: &mut Cluster, id: u64) {
 
 #[test]
 fn healthy_cluster_needs_no_decision() {
-    let mut cluster = autopilot_cluster(3);
+    let mut cluster = cluster_with_voter_target(3);
     cluster.run_for(Span::millis(20_000));
     assert!(decisions(&cluster, S1).is_empty());
     assert_eq!(voters(&cluster, S1), [1, 2, 3]);
@@ -54,10 +54,10 @@ fn healthy_cluster_needs_no_decision() {
 #[test]
 fn off_unless_configured() {
     let members = Members {
-        learners: vec![NodeId(4)],
+        learners: vec![NodeId(S4)],
         ..Members::of_voters((1..=2).map(NodeId))
     };
-    let mut cluster = Cluster::of(&members, |_| {});
+    let mut cluster = Cluster::with_members(&members, |_| {});
     cluster.elect(S1);
     cluster.run_for(Span::millis(20_000));
     assert_eq!(voters(&cluster, S1), [1, 2]);
@@ -67,7 +67,7 @@ fn off_unless_configured() {
 /// With a target of five voters, the autopilot promotes both caught-up learners in turn.
 #[test]
 fn steady_learners_are_promoted_one_at_a_time() {
-    let mut cluster = autopilot_cluster(5);
+    let mut cluster = cluster_with_voter_target(5);
     cluster.run_for(Span::millis(20_000));
     assert_eq!(voters(&cluster, S1), [1, 2, 3, 4, 5]);
     let decisions = decisions(&cluster, S1);
@@ -75,7 +75,7 @@ fn steady_learners_are_promoted_one_at_a_time() {
     assert!(matches!(
         decisions[0],
         Reason::Promote {
-            learner: NodeId(4),
+            learner: NodeId(S4),
             voters: 3,
             wanted: 5,
             ..
@@ -84,7 +84,7 @@ fn steady_learners_are_promoted_one_at_a_time() {
     assert!(matches!(
         decisions[1],
         Reason::Promote {
-            learner: NodeId(5),
+            learner: NodeId(S5),
             voters: 4,
             wanted: 5,
             ..
@@ -93,7 +93,7 @@ fn steady_learners_are_promoted_one_at_a_time() {
     assert!(cluster.has_event(S1, |kind| matches!(
         kind,
         Kind::LearnerCaughtUp {
-            peer: NodeId(4),
+            peer: NodeId(S4),
             ..
         }
     )));
@@ -107,18 +107,18 @@ fn steady_learners_are_promoted_one_at_a_time() {
 /// change.
 #[test]
 fn dead_voter_is_replaced_and_traced() {
-    let mut cluster = autopilot_cluster(3);
+    let mut cluster = cluster_with_voter_target(3);
     cluster.run_for(Span::millis(3_000));
     isolate(&mut cluster, S3);
     cluster.run_for(Span::millis(20_000));
     assert_eq!(voters(&cluster, S1), [1, 2, 4]);
-    assert_eq!(cluster.members(S1).learners, [NodeId(3), NodeId(5)]);
+    assert_eq!(cluster.members(S1).learners, [NodeId(S3), NodeId(S5)]);
     let decisions = decisions(&cluster, S1);
     assert_eq!(decisions.len(), 1, "{decisions:?}");
     let dead_after = Policy::demo(3).dead_after;
     assert!(matches!(
         decisions[0],
-        Reason::Replace { dead: NodeId(3), spare: NodeId(4), silent, .. } if silent >= dead_after
+        Reason::Replace { dead: NodeId(S3), spare: NodeId(S4), silent, .. } if silent >= dead_after
     ));
     // Two voters change, so joint consensus is used. The trace starts with the decision.
     let events = &cluster.node(S1).events;
@@ -166,12 +166,12 @@ fn dead_voter_is_replaced_and_traced() {
 /// The autopilot decides nothing while a manual membership change is running.
 #[test]
 fn waits_for_an_operators_change() {
-    let mut cluster = autopilot_cluster(5);
+    let mut cluster = cluster_with_voter_target(5);
     cluster.run_for(Span::millis(1_500));
     // S6 is not running, so the operator's change waits for it and is eventually aborted.
     let mut target = cluster.members(S1);
-    target.voters.push(NodeId(6));
-    target.learners = vec![NodeId(4), NodeId(5)];
+    target.voters.push(NodeId(S6));
+    target.learners = vec![NodeId(S4), NodeId(S5)];
     cluster
         .reconfigure(S1, Ticket(1), &target)
         .expect("accepted");
@@ -181,7 +181,7 @@ fn waits_for_an_operators_change() {
     cluster.run_for(Span::millis(20_000));
     assert!(matches!(
         cluster.outcomes(S1)[..],
-        [(1, Outcome::Aborted(Abort::NotCaughtUp(NodeId(6))))]
+        [(1, Outcome::Aborted(Abort::NotCaughtUp(NodeId(S6))))]
     ));
     assert_eq!(voters(&cluster, S1), [1, 2, 3, 4, 5]);
 }
@@ -189,7 +189,7 @@ fn waits_for_an_operators_change() {
 /// A new leader measures a voter's silence from its own election, not from the start of the outage.
 #[test]
 fn new_leader_restarts_health_timers() {
-    let mut cluster = autopilot_cluster(3);
+    let mut cluster = cluster_with_voter_target(3);
     cluster.run_for(Span::millis(3_000));
     isolate(&mut cluster, S3);
     cluster.run_for(Span::millis(2_000));
@@ -220,11 +220,11 @@ fn new_leader_restarts_health_timers() {
 fn joined_learner_is_promoted() {
     let mut cluster = Cluster::with(2, |config| config.autopilot = Some(Policy::demo(3)));
     cluster.elect(S1);
-    cluster.boot(config(3), Durable::default(), crate::kit::Files::new());
+    cluster.boot(config(S3), Durable::default(), crate::kit::Files::new());
     cluster.run_for(Span::millis(5_000));
     assert_eq!(voters(&cluster, S1), [1, 2]);
     let mut target = cluster.members(S1);
-    target.learners.push(NodeId(3));
+    target.learners.push(NodeId(S3));
     cluster
         .reconfigure(S1, Ticket(1), &target)
         .expect("accepted");
@@ -234,21 +234,22 @@ fn joined_learner_is_promoted() {
 
 #[test]
 fn invalid_policy_fails_boot() {
-    let mut invalid = config(1);
+    // `target` is the number of voters that the autopilot maintains.
+    let mut invalid = config(S1);
     invalid.autopilot = Some(Policy {
         target: 4,
         ..Policy::demo(3)
     });
     let reasons = invalid.validate().expect_err("four is not a valid target");
     assert!(reasons[0].contains("3, 5 or 7"), "{reasons:?}");
-    let disk = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
+    let disk = Durable::bootstrap(&Members::of_voters([NodeId(S1)]));
     assert!(Raft::boot(invalid, disk, Time(0)).is_err());
 }
 
 /// The leader's view shows which members are unreachable, and the autopilot's last decision.
 #[test]
 fn view_reports_health_and_last_decision() {
-    let mut cluster = autopilot_cluster(5);
+    let mut cluster = cluster_with_voter_target(5);
     isolate(&mut cluster, S5);
     cluster.run_for(Policy::demo(5).stable_after);
     assert_eq!(
@@ -270,7 +271,7 @@ fn view_reports_health_and_last_decision() {
         [(2, false), (3, false), (4, false), (5, true)]
     );
     // At the next heartbeat, the learner S4 has been healthy for long enough to be promoted.
-    cluster.run_for(config(1).timing.heartbeat);
+    cluster.run_for(config(S1).timing.heartbeat);
     let autopilot = cluster
         .view(S1)
         .autopilot()
@@ -284,13 +285,16 @@ fn view_reports_health_and_last_decision() {
 
 #[test]
 fn no_decision_during_a_transfer() {
-    let mut cluster = autopilot_cluster(5);
+    let mut cluster = cluster_with_voter_target(5);
+    // The learners have now been healthy almost long enough to be promoted.
     cluster.run_for(Policy::demo(5).stable_after);
+    // The transfer stays pending, because its target is cut off.
     isolate(&mut cluster, S2);
     cluster.transfer(S1, Ticket(1), Some(S2)).expect("accepted");
     cluster.run_for(Span::millis(100));
     assert_eq!(decisions(&cluster, S1), []);
     cluster.blocked_links.clear();
-    cluster.run_for(config(1).timing.transfer_limit);
+    cluster.run_for(config(S1).timing.transfer_limit);
+    // Once the transfer has timed out, the autopilot decides to promote a learner.
     assert_eq!(decisions(&cluster, S1).len(), 1, "the transfer was aborted");
 }

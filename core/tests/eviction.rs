@@ -39,7 +39,7 @@ fn evicted_entries_stay_on_disk_until_a_snapshot_covers_them() {
     cluster.restart(S2);
     cluster.run_heartbeats(S1);
     assert_eq!(cluster.applied_commands(S2).len(), 20);
-    cluster.snapshot(S1);
+    cluster.take_snapshot(S1);
     assert_eq!(cluster.node(S1).disk.entries.len(), 2);
 }
 
@@ -51,7 +51,7 @@ fn a_leader_keeps_the_entries_that_a_peer_lacks() {
     cluster.blocked_links.clear();
     cluster.run_heartbeats(S1);
     assert_eq!(cluster.applied_commands(S3).len(), 10);
-    assert!(!cluster.view(S1).needs_snapshot() && cluster.node(S3).installed.is_empty());
+    assert!(!cluster.view(S1).needs_snapshot() && cluster.node(S3).installed_snapshots.is_empty());
 }
 
 #[test]
@@ -61,18 +61,21 @@ fn new_leader_snapshots_for_a_peer_behind_evicted_entries() {
         cluster.partition(&[S3], &[S1, S2]);
         commit_and_evict(&mut cluster);
         if has_older_snapshot {
-            cluster.snapshot(S2);
+            cluster.take_snapshot(S2);
         }
         commit_and_evict(&mut cluster);
         // S1 fails. The new leader S2 has evicted the entries that S3 lacks.
         cluster.stop(S1);
         cluster.blocked_links.clear();
         cluster.run_for(Span::millis(2_000));
-        assert!(cluster.view(S2).needs_snapshot() && cluster.node(S3).installed.is_empty());
-        cluster.snapshot(S2);
+        assert!(
+            cluster.view(S2).needs_snapshot() && cluster.node(S3).installed_snapshots.is_empty()
+        );
+        cluster.take_snapshot(S2);
         assert!(!cluster.view(S2).needs_snapshot());
         cluster.run_heartbeats(S2);
         cluster.commit_all(S2, &["y"]);
+        // Two batches of ten commands, and "y".
         assert_eq!(cluster.applied_commands(S3).len(), 21);
     }
 }

@@ -20,7 +20,7 @@ fn new_cluster(size: u64, change: fn(&mut Switches)) -> Cluster {
 /// Gives these nodes the hint that S1's process has stopped.
 fn report_leader_stopped(cluster: &mut Cluster, nodes: impl IntoIterator<Item = u64>) {
     for node in nodes {
-        cluster.feed(node, [Input::PeerStopped(NodeId(1))]);
+        cluster.feed(node, [Input::PeerStopped(NodeId(S1))]);
     }
 }
 
@@ -98,10 +98,10 @@ fn retries_do_not_disrupt_a_candidate_with_a_slow_disk() {
 /// the leader is still running.
 #[test]
 fn false_hints_at_a_minority_do_not_depose_the_leader() {
-    for (size, minority) in [(2, &[2][..]), (3, &[2]), (5, &[2, 3])] {
+    for (size, minority) in [(2, &[S2][..]), (3, &[S2]), (5, &[S2, S3])] {
         let mut cluster = new_cluster(size, |_| {});
         // The minority keeps getting false hints. Halfway through, it is also cut off from the
-        // leader.
+        // leader, except with two nodes, where the leader would then lose its quorum.
         for round in 0..100 {
             if round == 50 && size > 2 {
                 cluster.partition(&[S1], minority);
@@ -148,7 +148,7 @@ fn a_hint_waits_until_the_leader_can_reach_a_restarted_voter() {
     let mut cluster = new_cluster(3, |_| {});
     cluster.partition(&[S1], &[S2, S3]);
     cluster.restart(S3);
-    cluster.feed(S2, [Input::Link(NodeId(3), LINK_UP)]);
+    cluster.feed(S2, [Input::Link(NodeId(S3), LINK_UP)]);
     report_leader_stopped(&mut cluster, [S2]);
     cluster.run_for(Span::millis(150));
     assert!(!has_campaigned(&cluster, S2));
@@ -168,8 +168,8 @@ fn a_reconnect_cancels_the_hint() {
     cluster
         .blocked_links
         .retain(|(from, to)| *from == S1 || *to == S1);
-    cluster.feed(S2, [Input::Link(NodeId(3), LINK_UP)]);
-    cluster.feed(S3, [Input::Link(NodeId(2), LINK_UP)]);
+    cluster.feed(S2, [Input::Link(NodeId(S3), LINK_UP)]);
+    cluster.feed(S3, [Input::Link(NodeId(S2), LINK_UP)]);
     cluster.run_for(Span::millis(200));
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(3_000));
@@ -194,7 +194,7 @@ fn a_late_response_to_the_probe_serves_no_read() {
 fn a_message_from_the_leader_cancels_the_hint() {
     let mut cluster = new_cluster(3, |_| {});
     report_leader_stopped(&mut cluster, [S2, S3]);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.run_for(Span::millis(200));
     assert!(!has_campaigned(&cluster, S2) && !has_campaigned(&cluster, S3));
 }
@@ -217,7 +217,8 @@ fn a_voter_without_a_hint_waits_for_the_election_timeout() {
 #[test]
 fn early_pre_votes_end_at_the_election_timeout() {
     let mut cluster = new_cluster(3, |_| {});
-    cluster.nodes.retain(|id, _| *id == 2);
+    // Stop S1 and S3, so that nobody answers S2.
+    cluster.nodes.retain(|id, _| *id == S2);
     report_leader_stopped(&mut cluster, [S2]);
     cluster.run_for(Span::millis(2_000));
     assert_eq!(
@@ -226,11 +227,12 @@ fn early_pre_votes_end_at_the_election_timeout() {
     );
 }
 
+/// A hint that the leader has stopped makes the voter S3 campaign early, but not the learner S2.
 #[test]
 fn a_learner_does_not_campaign() {
     let mut cluster = new_cluster(3, |_| {});
-    let mut members = Members::of_voters([1, 3].map(NodeId));
-    members.learners = [NodeId(2)].into();
+    let mut members = Members::of_voters([S1, S3].map(NodeId));
+    members.learners = [NodeId(S2)].into();
     cluster.reconfigure(S1, Ticket(1), &members).unwrap();
     cluster.run_for(Span::millis(200));
     cluster.stop(S1);
@@ -239,16 +241,17 @@ fn a_learner_does_not_campaign() {
     assert!(!has_campaigned(&cluster, S2) && has_campaigned(&cluster, S3));
 }
 
+/// A hint that a peer has stopped triggers an early election (fast failover) only if that peer is
+/// the leader, pre-vote and leader stickiness are on, and lease reads are off.
 #[test]
 fn irrelevant_and_unsafe_hints_are_ignored() {
     // Tells `node` that `peer` has stopped, and asserts that nothing changes.
     let assert_ignored = |mut cluster: Cluster, node, peer| {
         let deadline = cluster.node(node).raft.deadline();
         cluster.feed(node, [Input::PeerStopped(NodeId(peer))]);
-        assert_eq!(cluster.view(node).leader(), Some(NodeId(1)));
+        assert_eq!(cluster.view(node).leader(), Some(NodeId(S1)));
         assert_eq!(cluster.node(node).raft.deadline(), deadline);
     };
-    // Fast failover is off with these settings.
     assert_ignored(
         new_cluster(3, |switches| switches.lease_reads = true),
         S2,

@@ -62,8 +62,8 @@ fn follower_does_not_commit_a_conflicting_entry() {
     cluster.commit_all(S2, &["kept"]);
     cluster.blocked_links.clear();
 
-    cluster.heartbeat(S2);
-    let commits_4 = |body: &Body| {
+    cluster.fire_heartbeat_timer(S2);
+    let has_leader_commit_4 = |body: &Body| {
         matches!(
             body,
             Body::Append {
@@ -72,7 +72,7 @@ fn follower_does_not_commit_a_conflicting_entry() {
             }
         )
     };
-    assert!(cluster.is_in_flight(S2, S1, commits_4));
+    assert!(cluster.is_in_flight(S2, S1, has_leader_commit_4));
     cluster.deliver_if(|message| message.to == NodeId(S1));
     assert_eq!(cluster.view(S1).commit(), Index(2));
     cluster.run_heartbeats(S2);
@@ -95,7 +95,7 @@ fn removed_peer_is_kept_until_it_has_the_entry() {
     };
     // Heartbeats reach S3, but the entry that removes it never does.
     for _ in 0..4 {
-        cluster.heartbeat(S1);
+        cluster.fire_heartbeat_timer(S1);
         while cluster.deliver_if(|message| !carries_entries_to_s3(message)) > 0 {}
         cluster.messages.clear();
     }

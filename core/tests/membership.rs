@@ -25,7 +25,7 @@ fn with_learners(ids: &[u64], learners: &[u64]) -> Members {
 fn stable_cluster(size: u64) -> Cluster {
     let mut cluster = Cluster::new(size);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster
 }
@@ -45,9 +45,10 @@ fn cluster_with_learners() -> Cluster {
             .iter()
             .any(|(ticket, _)| *ticket == 900)
     );
+    // Forget the outcome of this setup request, so that tests see only their own.
     cluster
         .nodes
-        .get_mut(&1)
+        .get_mut(&S1)
         .expect("present")
         .completed
         .clear();

@@ -61,6 +61,7 @@ fn stale_diff_fails_the_build() {
         "-let newer = mine < theirs;\n-return newer;",
     ] {
         let err = patched(stale_edit).expect_err("the text is missing");
+        // The error names the mutant and its file, and quotes the diff without the leading "-".
         assert!(
             err.contains("a-rule: src/x.rs") && err.contains(&stale_edit[1..10]),
             "{err}"
@@ -80,8 +81,8 @@ mod broken {
         for rule in Rule::ALL {
             let name = rule.name();
             assert_eq!(Rule::named(name), Some(*rule));
-            // Each mutant cites the source of the rule that it breaks, such as "P5.2" for the
-            // paper.
+            // Each mutant cites the source of the rule that it breaks: the paper ("P5.2"), the
+            // thesis ("T"), HotCloud 2017 or FAST 2018.
             assert!(rule.section().starts_with(['P', 'T', 'H', 'F']), "{name}");
             assert!(
                 rule.what().ends_with('.') && !rule.edits().is_empty(),

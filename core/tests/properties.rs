@@ -59,14 +59,14 @@ fn drained(raft: &mut Raft) -> Vec<Output> {
 
 /// Asserts that two nodes react identically to a sample of next inputs.
 fn assert_same_behavior(left: &Raft, right: &Raft, now: Time, world: &World) {
-    let waiting = world.cluster.messages.iter().cloned().map(Input::Receive);
+    let in_flight = world.cluster.messages.iter().cloned().map(Input::Receive);
     let next = [
         Input::Fire(Timer::Election),
         Input::Fire(Timer::Heartbeat),
         Input::Propose(Ticket(u64::MAX), Payload::from(&b"next"[..])),
         Input::Read(Ticket(u64::MAX), ReadPath::Follower),
     ];
-    for input in next.into_iter().chain(waiting.take(2)) {
+    for input in next.into_iter().chain(in_flight.take(2)) {
         let mut left = left.clone();
         let mut right = right.clone();
         let results = [&mut left, &mut right].map(|raft| input.clone().feed(raft, now));

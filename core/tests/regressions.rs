@@ -9,14 +9,14 @@ use raftwerk_core::*;
 fn committed_but_unsynced_on_s3(pre_vote: bool) -> Cluster {
     let mut cluster = Cluster::with(3, |config| config.switches.pre_vote = pre_vote);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster.auto_persist = false;
     cluster.propose(S1, Ticket(7), "x").expect("accepted");
     cluster.complete_write(S1);
     cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
     cluster.complete_write(S2);
-    cluster.deliver_if(|message| message.to == NodeId(1));
+    cluster.deliver_if(|message| message.to == NodeId(S1));
     assert!(matches!(
         cluster.node(S1).completed[..],
         [(Ticket(7), Outcome::Committed(_))]
@@ -68,7 +68,7 @@ fn e4_votes_from_before_a_restart_do_not_count() {
         cluster
             .messages
             .iter()
-            .filter(|message| message.to == NodeId(3))
+            .filter(|message| message.to == NodeId(S3))
             .cloned(),
     );
     cluster.messages.clear();
@@ -79,7 +79,7 @@ fn e4_votes_from_before_a_restart_do_not_count() {
     cluster.messages = late;
     cluster.deliver_if(|_| true);
     cluster.complete_writes(S3);
-    cluster.deliver_if(|message| message.to == NodeId(3));
+    cluster.deliver_if(|message| message.to == NodeId(S3));
     assert_ne!(
         cluster.view(S3).role(),
         Role::Leader,
@@ -93,7 +93,7 @@ fn e4_votes_from_before_a_restart_do_not_count() {
 fn l3_read_index_reply_from_before_a_restart_is_ignored() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster
         .read(S3, Ticket(1), ReadPath::Follower)
@@ -113,14 +113,14 @@ fn l3_read_index_reply_from_before_a_restart_is_ignored() {
     cluster.restart(S3);
     cluster.propose(S1, Ticket(9), "new").expect("accepted");
     cluster.deliver_all();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster
         .read(S3, Ticket(2), ReadPath::Follower)
         .expect("accepted");
     cluster.messages.clear();
     cluster.feed(S3, [Input::Receive(late)]);
-    assert!(cluster.node(S3).reads.is_empty());
+    assert!(cluster.node(S3).read_results.is_empty());
 }
 
 /// A confirmed read fails if its read index can no longer commit (pitfall L12). S1 is re-elected
@@ -130,7 +130,7 @@ fn l3_read_index_reply_from_before_a_restart_is_ignored() {
 fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster.partition(&[S1], &[S2, S3]);
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
@@ -139,7 +139,7 @@ fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
     // The isolated S1 steps down for lack of a quorum, and campaigns again when the partition
     // heals.
     cluster.now = MUCH_LATER;
-    cluster.feed(S1, [Input::Expire]);
+    cluster.feed(S1, [Input::ExpireTimers]);
     cluster.messages.clear();
     cluster.blocked_links.clear();
     cluster.fire_election_timer(S1);
@@ -157,7 +157,7 @@ fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
     cluster
         .read(S1, Ticket(5), ReadPath::Leader)
         .expect("accepted");
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     for _ in 0..20 {
         cluster.deliver_if(carries_no_entries);
     }
@@ -169,7 +169,7 @@ fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(2_000));
     assert_eq!(
-        cluster.node(S1).reads,
+        cluster.node(S1).read_results,
         [(Ticket(5), Err(Refusal::LeaderLost))]
     );
 }
@@ -180,7 +180,7 @@ fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
 fn l2_follower_read_completes_on_a_slow_link() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster
         .read(S3, Ticket(1), ReadPath::Follower)
@@ -203,7 +203,7 @@ fn l2_follower_read_completes_on_a_slow_link() {
         }
         cluster.expire_due();
     }
-    assert_eq!(cluster.node(S3).reads.len(), 1);
+    assert_eq!(cluster.node(S3).read_results.len(), 1);
 }
 
 /// A leader with a stalled disk steps down if it cannot reach a node to transfer leadership to
@@ -212,7 +212,7 @@ fn l2_follower_read_completes_on_a_slow_link() {
 fn d8_stalled_leader_without_a_successor_steps_down() {
     let mut cluster = Cluster::with(3, |config| config.switches.check_quorum = false);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "a").expect("accepted");

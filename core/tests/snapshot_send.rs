@@ -11,7 +11,10 @@ use raftwerk_core::*;
 fn p7_follower_catches_up_from_a_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     cluster.run_heartbeats(S1);
-    assert_eq!(cluster.node(S3).installed, std::slice::from_ref(&snapshot));
+    assert_eq!(
+        cluster.node(S3).installed_snapshots,
+        std::slice::from_ref(&snapshot)
+    );
     assert_eq!(cluster.applied_commands(S3), ["a", "b", "c", "d"]);
     assert_eq!(cluster.view(S3).last(), snapshot.last);
     assert_eq!(cluster.view(S3).base(), snapshot.last);
@@ -90,10 +93,14 @@ fn s8_matching_reply_ends_the_snapshot_transfer() {
         (Pace::Replicate, None)
     );
     // A late failure report has no effect.
-    let to = NodeId(3);
+    let to = NodeId(S3);
     cluster.feed(
         S1,
-        [Input::Streamed(to, first_session(1), Streamed::Failed)],
+        [Input::SnapshotTransferEnded(
+            to,
+            first_session(1),
+            Streamed::Failed,
+        )],
     );
     assert_eq!(peer(&cluster).pace, Pace::Replicate);
 }
@@ -111,7 +118,7 @@ fn s8_failed_transfer_is_retried() {
         "one transfer despite several heartbeats"
     );
     // A failure report from another replication session (lane) is ignored.
-    let other = Input::Streamed(NodeId(3), Lane::default(), Streamed::Failed);
+    let other = Input::SnapshotTransferEnded(NodeId(S3), Lane::default(), Streamed::Failed);
     cluster.feed(S1, [other]);
     assert_eq!(
         cluster.peer(S1, S3).pace,
@@ -140,7 +147,7 @@ fn s8_failed_transfer_is_retried() {
     assert_eq!(cluster.snapshot_transfers.len(), 1);
     cluster.deliver_snapshot();
     cluster.deliver_all();
-    assert_eq!(cluster.node(S3).installed, [snapshot]);
+    assert_eq!(cluster.node(S3).installed_snapshots, [snapshot]);
 }
 
 /// A snapshot that was delivered but lost in the follower's crash is sent again after a timeout
@@ -164,7 +171,7 @@ fn s8_unconfirmed_snapshot_is_resent() {
     assert_eq!(cluster.snapshot_transfers.len(), 1);
     cluster.deliver_snapshot();
     cluster.deliver_all();
-    assert_eq!(cluster.node(S3).installed, [snapshot]);
+    assert_eq!(cluster.node(S3).installed_snapshots, [snapshot]);
 }
 
 /// A peer that rejects an entry it had acknowledged gets no snapshot, which would hide its data
@@ -173,7 +180,7 @@ fn s8_unconfirmed_snapshot_is_resent() {
 fn s8_peer_that_lost_acknowledged_entries_gets_no_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     assert_eq!(cluster.peer(S1, S2).matched, snapshot.last.index);
-    cluster.feed(S1, [Input::Link(NodeId(2), LINK_DOWN)]);
+    cluster.feed(S1, [Input::Link(NodeId(S2), LINK_DOWN)]);
     // S2 rejects the snapshot's last entry, which it had acknowledged, and hints that its log ends
     // at index 3.
     let last = snapshot.last;
@@ -182,7 +189,7 @@ fn s8_peer_that_lost_acknowledged_entries_gets_no_snapshot() {
         S2,
         S1,
         Term(1),
-        append_reply(Term(1), Round(99), refused(last, hint)),
+        append_reply(Term(1), Round(99), refused(Prev(last), Hint(hint))),
     );
     // The leader keeps probing at the end of its log instead of sending the snapshot.
     assert_eq!(cluster.peer(S1, S2).pace, Pace::Probe);
@@ -194,10 +201,10 @@ fn s8_peer_that_lost_acknowledged_entries_gets_no_snapshot() {
 #[test]
 fn offer_does_not_wait_for_a_heartbeat() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    cluster.feed(S1, [Input::Link(NodeId(3), LINK_DOWN)]);
-    cluster.deliver_if(|message| message.to == NodeId(3));
+    cluster.feed(S1, [Input::Link(NodeId(S3), LINK_DOWN)]);
+    cluster.deliver_if(|message| message.to == NodeId(S3));
     cluster.auto_deliver_snapshots = false;
-    cluster.deliver_if(|message| message.from == NodeId(3));
+    cluster.deliver_if(|message| message.from == NodeId(S3));
     assert_eq!(cluster.peer(S1, S3).pace, Pace::Snapshot);
     let offered =
         |body: &Body| matches!(body, Body::SnapshotOffer { meta, .. } if **meta == snapshot);
@@ -214,9 +221,9 @@ fn s8_unreachable_peer_gets_no_snapshot() {
     cluster.partition(&[S3], &[S1, S2]);
     for round in 0..5 {
         cluster.commit_all(S1, &["x", "y"]);
-        cluster.snapshot(S1);
+        cluster.take_snapshot(S1);
         let link_state = if round % 2 == 0 { LINK_UP } else { LINK_DOWN };
-        cluster.feed(S1, [Input::Link(NodeId(3), link_state)]);
+        cluster.feed(S1, [Input::Link(NodeId(S3), link_state)]);
         cluster.run_for(Span::millis(300));
     }
     assert_eq!(cluster.leaders(), [S1]);
@@ -231,7 +238,7 @@ fn s10_leader_with_an_empty_log_still_sends_a_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     assert_eq!(cluster.view(S1).tail(usize::MAX), Vec::new());
     cluster.run_heartbeats(S1);
-    assert_eq!(cluster.node(S3).installed, [snapshot]);
+    assert_eq!(cluster.node(S3).installed_snapshots, [snapshot]);
 }
 
 /// Entries retained behind a snapshot spare a lagging peer the snapshot (pitfall S10). S3 lacks
@@ -244,11 +251,14 @@ fn s10_retained_entries_avoid_a_snapshot() {
         cluster.commit_all(S1, &["a"]);
         cluster.partition(&[S3], &[S1, S2]);
         cluster.commit_all(S1, &["b", "c", "d"]);
-        cluster.snapshot(S1);
+        cluster.take_snapshot(S1);
         cluster.blocked_links.clear();
         cluster.run_heartbeats(S1);
         assert_eq!(cluster.applied_commands(S3), ["a", "b", "c", "d"]);
-        assert_eq!(cluster.node(S3).installed.len(), expected_installs);
+        assert_eq!(
+            cluster.node(S3).installed_snapshots.len(),
+            expected_installs
+        );
     }
 }
 
@@ -261,7 +271,7 @@ fn s10_log_is_retained_during_a_transfer() {
     cluster.run_heartbeats(S1);
     for text in ["e", "f", "g"] {
         cluster.commit_all(S1, &[text]);
-        cluster.snapshot(S1);
+        cluster.take_snapshot(S1);
         assert_eq!(cluster.view(S1).base(), snapshot.last);
     }
     // The trace reports no compaction beyond the snapshot that S3 is receiving.
@@ -272,17 +282,20 @@ fn s10_log_is_retained_during_a_transfer() {
     ));
     cluster.deliver_snapshot();
     cluster.deliver_all();
-    assert_eq!(cluster.node(S3).installed, std::slice::from_ref(&snapshot));
+    assert_eq!(
+        cluster.node(S3).installed_snapshots,
+        std::slice::from_ref(&snapshot)
+    );
     cluster.run_heartbeats(S1);
     assert_eq!(
         cluster.applied_commands(S3),
         ["a", "b", "c", "d", "e", "f", "g"]
     );
     cluster.commit_all(S1, &["h"]);
-    let last = cluster.snapshot(S1);
+    let newest = cluster.take_snapshot(S1);
     assert_eq!(
         cluster.view(S1).base(),
-        last.last,
+        newest.last,
         "nothing is retained for S3 any more"
     );
     assert_eq!(
@@ -291,8 +304,9 @@ fn s10_log_is_retained_during_a_transfer() {
     );
 }
 
-/// S1 is sending a snapshot to S3, and retains at most two one-byte commands for it.
-fn sending_snapshot() -> Cluster {
+/// S1 is sending S3 a snapshot that ends at index 3. Meanwhile, S1 keeps later entries from being
+/// compacted, as long as they fit in `snapshot_bytes`: at most two one-byte commands.
+fn sending_snapshot_to_s3() -> Cluster {
     let mut cluster = Cluster::with(3, |config| {
         retain_no_entries(config);
         // A one-byte command counts as 33 bytes.
@@ -301,7 +315,7 @@ fn sending_snapshot() -> Cluster {
     cluster.elect(S1);
     cluster.partition(&[S3], &[S1, S2]);
     cluster.commit_all(S1, &["b"]);
-    cluster.snapshot(S1);
+    cluster.take_snapshot(S1);
     cluster.messages.clear();
     cluster.blocked_links.clear();
     cluster.auto_deliver_snapshots = false;
@@ -319,7 +333,7 @@ fn s10_log_retention_is_bounded() {
     cluster.partition(&[S3], &[S1, S2]);
     cluster.run_for(Span::millis(400));
     cluster.commit_all(S1, &["e"]);
-    let second = cluster.snapshot(S1);
+    let second = cluster.take_snapshot(S1);
     assert_eq!(
         cluster.view(S1).base(),
         second.last,
@@ -327,18 +341,18 @@ fn s10_log_retention_is_bounded() {
     );
 
     // For a live peer, entries are kept only up to the byte limit, which is two entries here.
-    let mut cluster = sending_snapshot();
+    let mut cluster = sending_snapshot_to_s3();
     assert_eq!(cluster.peer(S1, S3).pace, Pace::Snapshot);
     let base = cluster.view(S1).base();
     cluster.commit_all(S1, &["e", "f"]);
-    cluster.snapshot(S1);
+    cluster.take_snapshot(S1);
     assert_eq!(
         cluster.view(S1).base(),
         base,
         "two entries are retained for S3"
     );
     cluster.commit_all(S1, &["g"]);
-    let last = cluster.snapshot(S1).last;
+    let last = cluster.take_snapshot(S1).last;
     assert_eq!(
         cluster.view(S1).base(),
         last,
@@ -350,10 +364,10 @@ fn s10_log_retention_is_bounded() {
 /// never catch up (pitfall S10).
 #[test]
 fn s10_large_snapshot_retains_more_log() {
-    let mut cluster = sending_snapshot();
+    let mut cluster = sending_snapshot_to_s3();
     let base = cluster.view(S1).base();
     cluster.commit_all(S1, &["e", "f", "g"]);
-    cluster.snapshot_with_size(S1, 64 << 20);
+    cluster.take_snapshot_with_size(S1, 64 << 20);
     assert_eq!(cluster.view(S1).base(), base);
 }
 
@@ -381,7 +395,7 @@ fn snapshot_is_requested_at_either_limit() {
         kind,
         Kind::SnapshotDue { entries: 4, .. }
     )));
-    cluster.snapshot(S1);
+    cluster.take_snapshot(S1);
     cluster.commit_all(S1, &["g", "h", "i"]);
     assert_eq!(cluster.node(S1).snapshot_requests.len(), 2);
     cluster.commit_all(S1, &["j"]);
@@ -402,7 +416,7 @@ fn the_newest_snapshot_is_sent() {
     let (mut cluster, _) = s3_behind_a_snapshot();
     cluster.partition(&[S3], &[S1, S2]);
     cluster.commit_all(S1, &["e"]);
-    cluster.feed(S1, [Input::Link(NodeId(3), LINK_DOWN)]);
+    cluster.feed(S1, [Input::Link(NodeId(S3), LINK_DOWN)]);
     let base = cluster.view(S1).base();
 
     // Store a newer snapshot, but do not report it to the core yet.
@@ -418,18 +432,23 @@ fn the_newest_snapshot_is_sent() {
     meta.hash = hash(&state);
     meta.bytes = 1;
     let node = cluster.nodes.get_mut(&S1).expect("present");
-    node.files = Files::from([(meta.last, (meta.clone(), state))]);
+    node.files = Files::from([(meta.last, SnapshotFile::new(&meta, state))]);
     node.disk.snapshot = Some(meta.clone());
 
-    // S3's rejection makes the leader choose the old snapshot, and the report replaces it.
+    // Both inputs arrive before the host polls the leader. S3's rejection makes the leader choose
+    // the old snapshot. The report of the newer snapshot must then change that choice.
     let refusal = Message {
-        cluster: ClusterId(7),
-        from: NodeId(3),
-        to: NodeId(1),
+        cluster: CLUSTER_ID,
+        from: NodeId(S3),
+        to: NodeId(S1),
         term: Term(1),
-        body: append_reply(Term(1), Round(1), refused(base, LogId::new(1, 3))),
+        body: append_reply(
+            Term(1),
+            Round(1),
+            refused(Prev(base), Hint(LogId::new(1, 3))),
+        ),
     };
-    let inputs = [Input::Receive(refusal), Input::Snapshotted(meta.clone())];
+    let inputs = [Input::Receive(refusal), Input::SnapshotStored(meta.clone())];
     cluster.feed(S1, inputs);
     assert_eq!(cluster.snapshot_transfers.len(), 1);
     assert_eq!(cluster.snapshot_transfers[0].meta, meta);
@@ -442,37 +461,37 @@ fn a_snapshot_is_large_above_16_mib() {
     // S3 is receiving a snapshot that ends at index 3, and the three commands after it exceed what
     // the leader normally retains. Only if its new snapshot is above 16 MiB does the leader keep
     // them anyway. Otherwise it compacts up to index 6.
-    for (bytes, base) in [(16 << 20, 6), ((16 << 20) + 1, 3)] {
-        let mut cluster = sending_snapshot();
+    for (bytes, last_compacted) in [(16 << 20, 6), ((16 << 20) + 1, 3)] {
+        let mut cluster = sending_snapshot_to_s3();
         cluster.commit_all(S1, &["e", "f", "g"]);
-        cluster.snapshot_with_size(S1, bytes);
-        assert_eq!(cluster.view(S1).base().index, Index(base));
+        cluster.take_snapshot_with_size(S1, bytes);
+        assert_eq!(cluster.view(S1).base().index, Index(last_compacted));
     }
 }
 
 /// The leader keeps the entries after index 3 for S3, which is receiving a snapshot. Once S3 has
-/// been silent for an election timeout, the leader compacts them. `base` is the last compacted
-/// entry.
+/// been silent for an election timeout, the leader compacts them.
 #[test]
 fn nothing_is_retained_for_a_silent_peer() {
     // One microsecond before the peer counts as unreachable, its entries are still retained.
-    for (micros_early, base) in [(1, 3), (0, 4)] {
-        let mut cluster = sending_snapshot();
+    for (micros_early, last_compacted) in [(1, 3), (0, 4)] {
+        let mut cluster = sending_snapshot_to_s3();
         cluster.commit_all(S1, &["e"]);
-        cluster.now = cluster.now + config(1).timing.election_max - Span(micros_early);
-        cluster.snapshot(S1);
-        assert_eq!(cluster.view(S1).base().index, Index(base));
+        cluster.now = cluster.now + config(S1).timing.election_max - Span(micros_early);
+        cluster.take_snapshot(S1);
+        assert_eq!(cluster.view(S1).base().index, Index(last_compacted));
     }
 }
 
-/// Three commands exceed what the leader retains for S3, so it compacts its whole log. A later
-/// command would fit, but is useless to S3 without the earlier ones, so it is compacted too.
+/// While S3 receives a snapshot, the leader keeps at most two later commands for it. With three, it
+/// compacts its whole log. One more command would fit, but is useless to S3 without the earlier
+/// ones, so it is compacted too. `base` is the last compacted entry.
 #[test]
 fn retention_does_not_resume_after_compaction() {
-    let mut cluster = sending_snapshot();
+    let mut cluster = sending_snapshot_to_s3();
     for texts in [&["e", "f", "g"][..], &["h"]] {
         cluster.commit_all(S1, texts);
-        let snapshot = cluster.snapshot(S1);
+        let snapshot = cluster.take_snapshot(S1);
         assert_eq!(cluster.view(S1).base(), snapshot.last);
     }
 }
@@ -485,20 +504,20 @@ fn compaction_stops_at_the_snapshot_in_transfer() {
     cluster.elect(S1);
     cluster.partition(&[S4, S5], &[S1]);
     cluster.commit_all(S1, &["a", "b", "c", "d"]);
-    let sent = cluster.snapshot(S1).last;
+    let sent = cluster.take_snapshot(S1).last;
     cluster.blocked_links.clear();
     cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
     assert_eq!(cluster.snapshot_transfers.len(), 2);
     for texts in [&["e"][..], &["f", "g"]] {
         cluster.commit_all(S1, texts);
-        cluster.snapshot(S1);
+        cluster.take_snapshot(S1);
     }
     assert_eq!(cluster.view(S1).base(), sent);
     let trimmed = Kind::Trimmed {
         base: sent,
         removed: 1,
-        kept_for: Some(NodeId(4)),
+        kept_for: Some(NodeId(S4)),
     };
     assert!(cluster.has_event(S1, |kind| *kind == trimmed));
 }
@@ -509,13 +528,13 @@ fn compaction_does_not_affect_a_caught_up_peer() {
     assert_eq!(cluster.peer(S1, S2).pace, Pace::Replicate);
 }
 
-/// A peer that has the last compacted entry (index 6) can continue from the log.
+/// A peer that has the last compacted entry (the log's base, index 6) can continue from the log.
 #[test]
 fn peer_at_the_log_base_needs_no_snapshot() {
     // S3 rejects the request that follows entry 7. The leader knows that S3 has entry 6 either from
     // an earlier acknowledgement (first case) or from the hint in that rejection (second case). So
     // it probes from index 7 instead of sending the snapshot.
-    for (durable, hint) in [(Index(6), 3), (Index(3), 6)] {
+    for (durable, hinted_index) in [(Index(6), 3), (Index(3), 6)] {
         let (mut cluster, snapshot) = s3_behind_a_snapshot();
         let received = snapshot.last.index;
         let result = AppendResult::Accepted { durable, received };
@@ -529,7 +548,7 @@ fn peer_at_the_log_base_needs_no_snapshot() {
             append_reply(
                 Term(1),
                 Round(1),
-                refused(LogId::new(1, 7), LogId::new(1, hint)),
+                refused(Prev(LogId::new(1, 7)), Hint(LogId::new(1, hinted_index))),
             ),
         );
         let peer = cluster.peer(S1, S3);

@@ -11,11 +11,11 @@ fn config(id: u64) -> Config {
 }
 
 /// Snapshot metadata with the three bootstrap voters.
-fn meta(term: u64, index: u64) -> SnapshotMeta {
+fn snapshot_ending_at(term: u64, index: u64) -> SnapshotMeta {
     SnapshotMeta {
         last: LogId::new(term, index),
         membership: Membership {
-            id: LogId::new(0, 1),
+            id: BOOTSTRAP_ENTRY,
             members: Members::of_voters((1..=3).map(NodeId)),
         },
         bytes: 1,
@@ -38,7 +38,7 @@ fn disk(snapshot: SnapshotMeta, entries: Vec<Entry>) -> Durable {
 }
 
 fn boot(disk: Durable) -> Result<Raft, BootError> {
-    let mut raft = Raft::boot(config(1), disk, Time(0))?;
+    let mut raft = Raft::boot(config(S1), disk, Time(0))?;
     while raft.poll().is_some() {}
     raft.check().expect("invariants hold");
     Ok(raft)
@@ -48,7 +48,11 @@ fn boot(disk: Durable) -> Result<Raft, BootError> {
 /// (pitfall S4). `base` is the last compacted entry.
 #[test]
 fn s4_boot_from_snapshot_and_log() {
-    let raft = boot(disk(meta(2, 10), vec![noop(2, 11), noop(3, 12)])).expect("valid state");
+    let raft = boot(disk(
+        snapshot_ending_at(2, 10),
+        vec![noop(2, 11), noop(3, 12)],
+    ))
+    .expect("valid state");
     let view = raft.view();
     assert_eq!(
         (view.base(), view.last()),
@@ -56,8 +60,11 @@ fn s4_boot_from_snapshot_and_log() {
     );
     assert_eq!((view.commit(), view.applied()), (Index(10), Index(10)));
     assert_eq!(view.durable(), Index(12));
-    assert_eq!(view.membership(), Some(&meta(2, 10).membership));
-    assert_eq!(view.snapshot(), Some(&meta(2, 10)));
+    assert_eq!(
+        view.membership(),
+        Some(&snapshot_ending_at(2, 10).membership)
+    );
+    assert_eq!(view.snapshot(), Some(&snapshot_ending_at(2, 10)));
 }
 
 /// Boot fails if the log leaves a gap after the snapshot or contradicts it (pitfall S4). `noop`
@@ -75,10 +82,10 @@ fn s4_boot_rejects_a_gap_or_conflict() {
         vec![noop(2, 10), noop(2, 12)],
     ];
     for entries in cases {
-        let started = boot(disk(meta(2, 10), entries.clone()));
+        let started = boot(disk(snapshot_ending_at(2, 10), entries.clone()));
         assert!(matches!(started, Err(BootError::Log(_))), "{entries:?}");
     }
-    let mut old = disk(meta(2, 10), vec![]);
+    let mut old = disk(snapshot_ending_at(2, 10), vec![]);
     old.hard_state.term = Term(1);
     assert!(boot(old).is_err(), "the snapshot is newer than the term");
 }
@@ -87,9 +94,9 @@ fn s4_boot_rejects_a_gap_or_conflict() {
 /// leave a gap on disk (pitfall S4).
 #[test]
 fn s4_boot_deletes_a_log_that_ends_before_the_snapshot() {
-    let mut config = config(1);
+    let mut config = config(S1);
     config.switches.pre_vote = false;
-    let disk = disk(meta(2, 10), vec![noop(1, 7), noop(2, 8)]);
+    let disk = disk(snapshot_ending_at(2, 10), vec![noop(1, 7), noop(2, 8)]);
     let mut raft = Raft::boot(config, disk.clone(), Time(0)).expect("valid state");
     let mut disk = disk;
     while let Some(output) = raft.poll() {
@@ -111,7 +118,7 @@ fn s5_fully_compacted_log_keeps_its_last_term() {
     cluster.elect(S1);
     cluster.commit_all(S1, &["a", "b", "c"]);
     for id in [S1, S2, S3] {
-        let snapshot = cluster.snapshot(id);
+        let snapshot = cluster.take_snapshot(id);
         assert_eq!(cluster.view(id).base(), snapshot.last);
         assert_eq!(cluster.view(id).tail(usize::MAX), Vec::new());
         assert_eq!(cluster.view(id).last(), LogId::new(1, 5));
@@ -144,8 +151,9 @@ fn compaction_is_one_write_without_fsync() {
     cluster.elect(S1);
     cluster.commit_all(S1, &["a", "b", "c"]);
     cluster.auto_persist = false;
-    cluster.snapshot(S1);
+    cluster.take_snapshot(S1);
     let write = cluster.node(S1).writes.last().expect("a write").clone();
+    // The log ends at index 5, and two entries are retained, so entries 1 to 3 are removed.
     assert_eq!((write.trim_to, write.must_sync), (Some(Index(3)), false));
     let other_fields = (
         write.hard_state,
@@ -176,7 +184,7 @@ fn long_log_is_compacted_one_step_per_write() {
     cluster.elect(S1);
     cluster.commit_all(S1, &["x".repeat(500_000).as_str(); 40]);
     cluster.auto_persist = false;
-    cluster.snapshot(S1);
+    cluster.take_snapshot(S1);
     let last_trim_index = |cluster: &mut Cluster| {
         cluster
             .node(S1)
@@ -184,7 +192,8 @@ fn long_log_is_compacted_one_step_per_write() {
             .last()
             .and_then(|write| write.trim_to)
     };
-    // One write trims at most 16 MiB, which is 33 of these commands after the first two entries.
+    // The log has the bootstrap entry, the no-op and 40 commands. One write removes at most 16 MiB,
+    // which is the first two entries and 33 commands.
     assert_eq!(last_trim_index(&mut cluster), Some(Index(35)));
     cluster.complete_write(S1);
     assert_eq!(last_trim_index(&mut cluster), Some(Index(42)));
@@ -197,7 +206,7 @@ fn s4_retained_entries_survive_a_restart() {
     let mut cluster = Cluster::with(3, |config| config.limits.retained_entries = 3);
     cluster.elect(S1);
     cluster.commit_all(S1, &["a", "b", "c", "d"]);
-    let snapshot = cluster.snapshot(S1);
+    let snapshot = cluster.take_snapshot(S1);
     assert_eq!(cluster.view(S1).first(), Index(4));
     let applied = cluster.node(S1).applied.clone();
     cluster.restart(S1);
@@ -207,7 +216,8 @@ fn s4_retained_entries_survive_a_restart() {
         "the state machine comes from the snapshot"
     );
     assert_eq!(cluster.view(S1).snapshot(), Some(&snapshot));
-    // The first entry on disk becomes the log's base.
+    // Entries 4 to 6 are on disk. The term of entry 3 is unknown after the restart, so entry 4
+    // now serves as the entry before the log (its `base`).
     assert_eq!(cluster.view(S1).base(), LogId::new(1, 4));
     assert_eq!(cluster.view(S1).last(), snapshot.last);
     cluster.run_for(Span::millis(1_000));
@@ -221,8 +231,8 @@ fn an_older_snapshot_changes_nothing() {
     cluster.commit_all(S1, &["a"]);
     let meta = |cluster: &Cluster, at| cluster.node(S1).raft.snapshot_meta(Index(at));
     let old = meta(&cluster, 2).expect("the entry is in the log");
-    cluster.snapshot(S1);
-    cluster.feed(S1, [Input::Snapshotted(old)]);
+    cluster.take_snapshot(S1);
+    cluster.feed(S1, [Input::SnapshotStored(old)]);
     assert_eq!(cluster.view(S1).base(), LogId::new(1, 3));
     assert!(cluster.has_event(S1, |kind| matches!(kind, Kind::SnapshotIgnored { .. })));
     assert_eq!(meta(&cluster, 2), None, "that entry is gone");
@@ -241,12 +251,12 @@ fn s2_append_overlapping_the_snapshot_is_accepted() {
     let old = cluster
         .messages
         .iter()
-        .find(|message| message.to == NodeId(2))
+        .find(|message| message.to == NodeId(S2))
         .expect("an append")
         .clone();
     cluster.deliver_all();
     cluster.commit_all(S1, &["b"]);
-    let snapshot = cluster.snapshot(S2);
+    let snapshot = cluster.take_snapshot(S2);
     assert!(snapshot.last.index > before.index);
 
     // A delayed request holds only entries that S2 has compacted.
@@ -255,9 +265,9 @@ fn s2_append_overlapping_the_snapshot_is_accepted() {
     assert_eq!(cluster.view(S2).fenced(), None);
 
     // The next request holds entries 2 to 5. S2 has compacted 2 to 4, so only the last is new.
-    let prev = LogId::new(0, 1);
+    let prev = Prev(BOOTSTRAP_ENTRY);
     let entries = [2, 3, 4, 5].map(|index| LogId::new(1, index));
-    let commit = Index(5);
+    let commit = LeaderCommit(5);
     let request = crate::kit::append(Term(1), Round(9), prev, &entries, commit);
     cluster.inject(S1, S2, Term(1), request);
     assert_eq!(
@@ -274,13 +284,13 @@ fn s2_follower_acknowledges_its_compacted_prefix() {
     let mut cluster = Cluster::with(3, retain_no_entries);
     cluster.elect(S1);
     cluster.commit_all(S1, &["a"]);
-    let base = cluster.snapshot(S3).last.index;
+    let base = cluster.take_snapshot(S3).last.index;
     cluster.messages.clear();
     cluster.inject(
         S2,
         S3,
         Term(2),
-        crate::kit::heartbeat(Term(2), Round(1), LogId::new(0, 0), Index(0)),
+        crate::kit::heartbeat(Term(2), Round(1), Prev(LogId::new(0, 0)), LeaderCommit(0)),
     );
     let reply = |body: &Body| {
         matches!(body, Body::AppendReply { result, .. }
@@ -295,26 +305,26 @@ fn s2_follower_acknowledges_its_compacted_prefix() {
 fn r5_heartbeat_works_after_the_match_index_is_compacted() {
     let mut cluster = Cluster::with(3, retain_no_entries);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     // S3's disk is stalled, so its `matchIndex` falls behind the start of the leader's log.
     cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
     cluster.complete_write(S1);
-    cluster.deliver_if(|message| message.to != NodeId(3));
+    cluster.deliver_if(|message| message.to != NodeId(S3));
     cluster.complete_write(S2);
     cluster.deliver_all();
     cluster.messages.clear();
-    cluster.snapshot(S1);
+    cluster.take_snapshot(S1);
     cluster.complete_write(S1);
     let peer = |cluster: &Cluster| cluster.peer(S1, S3);
     assert!(peer(&cluster).matched < cluster.view(S1).base().index);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     let heartbeat_commit = |cluster: &Cluster| {
         let heartbeats = cluster
             .messages
             .iter()
-            .filter(|message| message.to == NodeId(3));
+            .filter(|message| message.to == NodeId(S3));
         let commit = |message: &Message| match message.body {
             Body::Append { commit, .. } => Some(commit),
             _ => None,
@@ -335,13 +345,13 @@ fn r5_heartbeat_works_after_the_match_index_is_compacted() {
     assert_eq!(cluster.view(S3).role(), Role::Follower);
 }
 
-/// A single voter whose log ends `below` entries before the maximum index.
-fn near_max_index(below: u64) -> Cluster {
+/// A single voter whose log has room for only this many more entries before the maximum index.
+fn with_indexes_left(indexes_left: u64) -> Cluster {
     let mut cluster = Cluster::new(1);
-    let mut snapshot = meta(2, Index::LAST.0 - below);
-    snapshot.membership.members = Members::of_voters([NodeId(1)]);
-    let files = Files::from([(snapshot.last, (snapshot.clone(), Vec::new()))]);
-    cluster.boot(config(1), disk(snapshot, vec![]), files);
+    let mut snapshot = snapshot_ending_at(2, Index::LAST.0 - indexes_left);
+    snapshot.membership.members = Members::of_voters([NodeId(S1)]);
+    let files = Files::from([(snapshot.last, SnapshotFile::new(&snapshot, Vec::new()))]);
+    cluster.boot(config(S1), disk(snapshot, vec![]), files);
     cluster
 }
 
@@ -349,8 +359,9 @@ fn near_max_index(below: u64) -> Cluster {
 /// E18).
 #[test]
 fn e18_index_overflow_halts_a_proposal() {
-    let mut cluster = near_max_index(2);
+    let mut cluster = with_indexes_left(2);
     cluster.elect(S1);
+    // The leader's no-op has taken one of the two indexes.
     assert_eq!(cluster.view(S1).last().index, Index(Index::LAST.0 - 1));
     cluster
         .propose(S1, Ticket(1), "the last")
@@ -366,7 +377,7 @@ fn e18_index_overflow_halts_a_proposal() {
 /// A node halts if there is no index left for its no-op entry (pitfall E18).
 #[test]
 fn e18_index_overflow_halts_a_new_leader() {
-    let mut cluster = near_max_index(0);
+    let mut cluster = with_indexes_left(0);
     cluster.fire_election_timer(S1);
     cluster.deliver_all();
     assert_eq!(cluster.node(S1).halted, Some(Fence::Overflow));
@@ -381,7 +392,7 @@ fn s6_snapshot_has_the_membership_at_its_last_entry() {
     cluster.commit_all(S1, &["a"]);
     let before = cluster.view(S1).membership().cloned();
     cluster.partition(&[S1], &[S2, S3]);
-    let two = Members::of_voters([1, 2].map(NodeId));
+    let two = Members::of_voters([S1, S2].map(NodeId));
     cluster.reconfigure(S1, Ticket(9), &two).expect("accepted");
     let newest = cluster.view(S1).membership().cloned();
     assert!(newest != before && cluster.view(S1).commit() < cluster.view(S1).last().index);
@@ -394,7 +405,7 @@ fn s6_snapshot_has_the_membership_at_its_last_entry() {
 
 #[test]
 fn boot_rejects_an_empty_snapshot() {
-    let mut empty = meta(0, 0);
+    let mut empty = snapshot_ending_at(0, 0);
     empty.membership.id = LogId::ORIGIN;
     let error = boot(disk(empty, Vec::new())).expect_err("refused");
     assert_eq!(
@@ -406,9 +417,9 @@ fn boot_rejects_an_empty_snapshot() {
 #[test]
 fn boot_keeps_a_log_that_ends_at_the_snapshot() {
     // The snapshot ends at index 5. A log that ends earlier is deleted by the first write.
-    for (index, is_deleted) in [(4, true), (5, false)] {
-        let disk = disk(meta(1, 5), vec![noop(1, index)]);
-        let mut raft = Raft::boot(config(1), disk, Time(0)).expect("boots");
+    for (log_end, is_deleted) in [(4, true), (5, false)] {
+        let disk = disk(snapshot_ending_at(1, 5), vec![noop(1, log_end)]);
+        let mut raft = Raft::boot(config(S1), disk, Time(0)).expect("boots");
         assert_eq!(matches!(raft.poll(), Some(Output::Write(_))), is_deleted);
     }
 }
@@ -420,7 +431,7 @@ fn conflict_with_the_snapshot_halts_the_node() {
     let mut cluster = Cluster::with(3, retain_no_entries);
     cluster.elect(S1);
     cluster.commit_all(S1, &["a"]);
-    assert_eq!(cluster.snapshot(S2).last, LogId::new(1, 3));
+    assert_eq!(cluster.take_snapshot(S2).last, LogId::new(1, 3));
     cluster.inject(
         S3,
         S2,
@@ -428,9 +439,9 @@ fn conflict_with_the_snapshot_halts_the_node() {
         append(
             Term(2),
             Round(1),
-            LogId::new(1, 2),
+            Prev(LogId::new(1, 2)),
             &[LogId::new(2, 3)],
-            Index(0),
+            LeaderCommit(0),
         ),
     );
     assert_eq!(cluster.node(S2).halted, Some(Fence::CommittedCut));

@@ -12,7 +12,7 @@ use crate::kit::*;
 use raftwerk_core::*;
 
 /// S1 leads term 1, and all have "a" at 3 and "b" at 4 on disk and know them to be committed.
-fn cluster_with_two_commits(size: u64) -> Cluster {
+fn cluster_with_b_at_index_4(size: u64) -> Cluster {
     let mut cluster = Cluster::new(size);
     cluster.elect(S1);
     cluster.commit_all(S1, &["a", "b"]);

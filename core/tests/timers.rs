@@ -11,7 +11,7 @@ fn idle_cluster(size: u64) -> Cluster {
         config.timing.election_max = Span::millis(2_000);
     });
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster
 }
@@ -47,22 +47,23 @@ fn t6_4_reads_retry_every_two_heartbeats() {
 fn t4_2_1_unreachable_new_voter_times_out() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     // Start between two heartbeats, so that the timeout does not coincide with a heartbeat.
     cluster.now = cluster.now + Span::millis(7);
     let began = cluster.now;
-    let config = config(1);
-    let members = Members::of_voters([1, 2, 3, 4].map(NodeId));
+    let config = config(S1);
+    let members = Members::of_voters([S1, S2, S3, S4].map(NodeId));
     cluster
         .reconfigure(S1, Ticket(1), &members)
         .expect("accepted");
-    let mut iterations = 0..10_000;
+    let mut steps = 0;
     while cluster.outcomes(S1).is_empty() {
-        iterations.next().expect("the change ends");
+        steps += 1;
+        assert!(steps <= 10_000, "the change ends");
         cluster.deliver_all();
         cluster.now = cluster.node(S1).raft.deadline();
-        cluster.feed(S1, [Input::Expire]);
+        cluster.feed(S1, [Input::ExpireTimers]);
     }
     let timeout = config.timing.election_max.0 * config.limits.catch_up_rounds;
     assert_eq!(cluster.now.since(began), Span(timeout));
@@ -72,15 +73,15 @@ fn t4_2_1_unreachable_new_voter_times_out() {
     assert_eq!(cause, Some(Cause::Timer(Timer::Member)));
 }
 
-/// A completed write aborts an overdue membership change (thesis 4.2.1). Such an input usually
-/// produces no outputs, but it may be the first one after the timeout.
+/// An overdue membership change is aborted even if the first input after its timeout is not the
+/// timer, but the report of a completed write (thesis 4.2.1).
 #[test]
 fn t4_2_1_a_disk_report_aborts_an_overdue_membership_change() {
     let mut cluster = idle_cluster(3);
-    // S4 is not running, so its promotion times out after `catch_up_rounds` election timeouts of 2
-    // s.
-    let due = cluster.now + Span::millis(2_000 * config(1).limits.catch_up_rounds);
-    let members = Members::of_voters([1, 2, 3, 4].map(NodeId));
+    // S4 is not running, so its promotion times out after `catch_up_rounds` election timeouts,
+    // each of 2 s.
+    let due = cluster.now + Span::millis(2_000 * config(S1).limits.catch_up_rounds);
+    let members = Members::of_voters([S1, S2, S3, S4].map(NodeId));
     cluster
         .reconfigure(S1, Ticket(1), &members)
         .expect("accepted");
@@ -88,7 +89,7 @@ fn t4_2_1_a_disk_report_aborts_an_overdue_membership_change() {
     // Fire every timer before that timeout.
     while cluster.node(S1).raft.deadline() < due {
         cluster.now = cluster.node(S1).raft.deadline();
-        cluster.feed(S1, [Input::Expire]);
+        cluster.feed(S1, [Input::ExpireTimers]);
         cluster.deliver_all();
     }
     cluster.slow_disks.insert(S1);
@@ -117,7 +118,7 @@ fn d8_disk_stalls_after_one_election_timeout() {
     cluster.run_for(Span::millis(295));
     assert_eq!(
         (cluster.count_events(S1, stalled), cluster.leaders()),
-        (0, vec![1])
+        (0, vec![S1])
     );
     cluster.run_for(Span::millis(5));
     assert_eq!(cluster.count_events(S1, stalled), 1);
@@ -138,11 +139,11 @@ fn t6_2_check_quorum_fires_after_one_election_timeout() {
 /// timeout (thesis 4.2.1).
 #[test]
 fn t4_2_1_last_catch_up_round_is_below_the_election_timeout() {
-    // In microseconds. A round that takes a full election timeout (1 s) needs another round.
+    // If the first round takes a full election timeout (1 s), a second round is needed.
     for (took, rounds) in [(999_999, 1), (1_000_000, 2)] {
         let mut cluster = idle_cluster(3);
         cluster.join(S4);
-        let members = Members::of_voters([1, 2, 3, 4].map(NodeId));
+        let members = Members::of_voters([S1, S2, S3, S4].map(NodeId));
         cluster
             .reconfigure(S1, Ticket(1), &members)
             .expect("accepted");
@@ -162,9 +163,9 @@ fn t4_2_1_last_catch_up_round_is_below_the_election_timeout() {
 #[test]
 fn t3_10_silent_voter_is_not_a_transfer_target() {
     // Microseconds since the last reply, on either side of the election timeout (1 s).
-    for (silent, result) in [(999_999, Ok(())), (1_000_000, Err(Refusal::NoTarget))] {
+    for (silent_micros, result) in [(999_999, Ok(())), (1_000_000, Err(Refusal::NoTarget))] {
         let mut cluster = idle_cluster(3);
-        cluster.now = cluster.now + Span(silent);
+        cluster.now = cluster.now + Span(silent_micros);
         assert_eq!(cluster.transfer(S1, Ticket(1), None), result);
     }
 }
@@ -175,9 +176,9 @@ fn t3_10_silent_voter_is_not_a_transfer_target() {
 fn t3_10_old_leader_awaits_its_successor_until_the_limit() {
     let mut cluster = idle_cluster(3);
     cluster.transfer(S1, Ticket(1), Some(S2)).expect("accepted");
-    cluster.deliver_if(|message| message.to == NodeId(2));
-    cluster.deliver_if(|message| message.to == NodeId(1));
-    cluster.advance_clock(Span(config(1).timing.transfer_limit.0 - 1));
+    cluster.deliver_if(|message| message.to == NodeId(S2));
+    cluster.deliver_if(|message| message.to == NodeId(S1));
+    cluster.advance_clock(Span(config(S1).timing.transfer_limit.0 - 1));
     assert_eq!(cluster.outcomes(S1), []);
     cluster.advance_clock(Span(1));
     assert_eq!(

@@ -29,8 +29,8 @@ fn without_pre_vote(size: u64) -> Cluster {
 fn p5_2_rejected_vote_is_not_counted() {
     let mut cluster = without_pre_vote(3);
     cluster.fire_election_timer(S1);
-    cluster.inject(S2, S1, Term(1), vote_reply(false));
-    cluster.inject(S3, S1, Term(1), vote_reply(true));
+    cluster.inject(S2, S1, Term(1), vote_reply(REJECTED));
+    cluster.inject(S3, S1, Term(1), vote_reply(GRANTED));
     let counted = traced(&cluster, S1, |kind| match kind {
         Kind::CountedVote { yes, need, .. } => Some((*yes, *need)),
         _ => None,
@@ -49,7 +49,7 @@ fn p5_4_2_withheld_commit_is_traced_once() {
     cluster.deliver_all();
     // The followers' slow disks lack the no-op, so only the bootstrap entry (term 0, index 1) is on
     // a majority.
-    let at = LogId::new(0, 1);
+    let at = BOOTSTRAP_ENTRY;
     let withheld =
         |kind: &Kind| matches!(kind, Kind::CommitWithheld { at: there, .. } if *there == at);
     assert_eq!(cluster.count_events(S1, withheld), 1);
@@ -124,7 +124,7 @@ fn p7_snapshot_due_counts_from_the_last_snapshot() {
     });
     cluster.elect(S1);
     cluster.commit_all(S1, &["a", "b"]);
-    cluster.snapshot(S1);
+    cluster.take_snapshot(S1);
     cluster.commit_all(S1, &["c", "d", "e", "f"]);
     let due = traced(&cluster, S1, |kind| match kind {
         Kind::SnapshotDue {
@@ -175,7 +175,8 @@ fn p5_3_commit_reports_each_match_index() {
         ),
         _ => None,
     });
-    assert_eq!(commits.last(), Some(&vec![(1, 3), (2, 3), (3, 2)]));
+    // "x" is at index 3, and the partitioned S3 has only the entries up to 2.
+    assert_eq!(commits.last(), Some(&vec![(S1, 3), (S2, 3), (S3, 2)]));
 }
 
 /// Heartbeats add no events (paper 5.3). Each peer changes its replication mode (`Pace`) once, from
@@ -191,7 +192,7 @@ fn p5_3_heartbeats_are_not_traced() {
         Kind::ChangedPace { peer, pace, .. } => Some((peer.0, *pace)),
         _ => None,
     });
-    assert_eq!(paces, [(2, Pace::Replicate), (3, Pace::Replicate)]);
+    assert_eq!(paces, [(S2, Pace::Replicate), (S3, Pace::Replicate)]);
 }
 
 /// The trace shows when a peer's replication mode (`Pace`) changes to sending a snapshot (paper 7).
@@ -201,7 +202,7 @@ fn p7_switch_to_snapshot_mode_is_traced() {
     cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
     let paces = traced(&cluster, S1, |kind| match kind {
-        Kind::ChangedPace { peer, pace, .. } if peer.0 == 3 => Some(*pace),
+        Kind::ChangedPace { peer, pace, .. } if peer.0 == S3 => Some(*pace),
         _ => None,
     });
     assert_eq!(paces.last(), Some(&Pace::Snapshot));
@@ -219,18 +220,21 @@ fn p5_2_vote_rejection_reports_its_reason() {
     // alive.
     cluster.inject(S1, S2, Term(2), transfer_vote(LogId::new(1, 9)));
     cluster.inject(S3, S2, Term(2), transfer_vote(LogId::new(1, 9)));
-    cluster.inject(S1, S2, Term(2), transfer_vote(LogId::new(0, 1)));
-    let refused = |id| {
+    cluster.inject(S1, S2, Term(2), transfer_vote(BOOTSTRAP_ENTRY));
+    let rejections_by = |id| {
         traced(&cluster, id, |kind| match kind {
             Kind::RefusedVote { reason, .. } => Some(*reason),
             _ => None,
         })
     };
-    assert_eq!(refused(1), [VoteRefusal::Leading]);
-    let theirs = LogId::new(0, 1);
+    assert_eq!(rejections_by(S1), [VoteRefusal::Leading]);
+    let theirs = BOOTSTRAP_ENTRY;
     let mine = LogId::new(1, 2);
     let behind = VoteRefusal::LogBehind { theirs, mine };
-    assert_eq!(refused(2), [VoteRefusal::VotedFor(NodeId(1)), behind]);
+    assert_eq!(
+        rejections_by(S2),
+        [VoteRefusal::VotedFor(NodeId(S1)), behind]
+    );
 }
 
 /// Only the first grant of a vote waits for the disk (thesis 3.8). A repeated request is granted
@@ -249,16 +253,16 @@ fn t3_8_a_vote_is_held_once() {
         )
     };
     assert_eq!(cluster.count_events(S1, held), 1);
-    let granted = |message: &&Message| message.body == vote_reply(true);
+    let granted = |message: &&Message| message.body == vote_reply(GRANTED);
     assert_eq!(cluster.messages.iter().filter(granted).count(), 2);
 }
 
 #[test]
 fn durable_vote_is_not_traced_as_held() {
     let mut cluster = Cluster::new(3);
-    let what = Held::Vote(NodeId(2));
+    let what = Held::Vote(NodeId(S2));
     for _ in 0..2 {
-        cluster.inject(S2, S1, Term(1), vote(LogId::new(0, 1)));
+        cluster.inject(S2, S1, Term(1), vote(BOOTSTRAP_ENTRY));
         assert_eq!(
             cluster.count_events(S1, |kind| *kind == Kind::HeldForDisk { what }),
             1
@@ -273,12 +277,12 @@ fn immediate_acknowledgement_is_not_traced_as_released() {
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(0)),
+        heartbeat(Term(1), Round(1), Prev(BOOTSTRAP_ENTRY), LeaderCommit(0)),
     );
     // A higher `generation` starts a new replication session. In a new session, the follower
     // acknowledges its log again even though it rejects this probe. That acknowledgement never
     // waited for the disk.
-    let mut probe = heartbeat(Term(1), Round(2), LogId::new(1, 5), Index(0));
+    let mut probe = heartbeat(Term(1), Round(2), Prev(LogId::new(1, 5)), LeaderCommit(0));
     if let Body::Append { lane, .. } = &mut probe {
         lane.generation += 1;
     }

@@ -8,7 +8,7 @@ use raftwerk_core::*;
 fn stable_cluster() -> Cluster {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster
 }
@@ -34,7 +34,7 @@ fn t3_10_target_becomes_leader() {
         term.next().expect("small"),
         "one election"
     );
-    assert_eq!(cluster.outcomes(S1), [(9, Outcome::HandedOver(NodeId(3)))]);
+    assert_eq!(cluster.outcomes(S1), [(9, Outcome::HandedOver(NodeId(S3)))]);
     let started_pre_vote = |kind: &Kind| matches!(kind, Kind::StartedPreVote { .. });
     assert!(!cluster.has_event(S3, started_pre_vote), "no pre-vote");
     assert!(cluster.has_event(S3, |kind| matches!(
@@ -59,7 +59,7 @@ fn e13_transfer_overrides_leader_stickiness() {
         "a live leader is not disturbed"
     );
     cluster.inject(S3, S2, Term(7), vote(true));
-    assert_eq!(cluster.view(S2).vote(), Some(NodeId(3)));
+    assert_eq!(cluster.view(S2).vote(), Some(NodeId(S3)));
 }
 
 /// The leader sends TimeoutNow only after the target has its whole log (pitfall E13).
@@ -77,7 +77,7 @@ fn e13_the_target_is_brought_up_to_date_first() {
         "S3 lacks an entry"
     );
     let view = cluster.view(S1).transfer().expect("in progress");
-    assert_eq!((view.to, view.sent), (NodeId(3), false));
+    assert_eq!((view.to, view.sent), (NodeId(S3), false));
     cluster.blocked_links.clear();
     for _ in 0..6 {
         cluster.advance_clock(Span::millis(10));
@@ -105,7 +105,7 @@ fn e13_proposals_are_rejected_during_a_transfer() {
     cluster.deliver_all();
     assert_eq!(
         cluster.outcomes(S1),
-        [(9, Outcome::HandedOver(NodeId(3)))],
+        [(9, Outcome::HandedOver(NodeId(S3)))],
         "once"
     );
 }
@@ -179,6 +179,7 @@ fn l7_stale_timeout_now_is_ignored() {
         .cloned();
     let late = late.expect("sent");
     cluster.messages.clear();
+    // 400 ms pass, so the transfer is aborted at its time limit of 300 ms.
     for _ in 0..20 {
         cluster.advance_clock(Span::millis(20));
         cluster.deliver_all();
@@ -202,7 +203,7 @@ fn l7_stale_timeout_now_is_ignored() {
         )
     };
     assert!(cluster.has_event(S3, stale));
-    // After an election, its term shows that it is stale.
+    // After another election, the TimeoutNow's old term is enough to reject it.
     cluster.partition(&[S1], &[S2, S3]);
     cluster.now = cluster.now + Span::millis(2_000);
     cluster.elect(S2);
@@ -215,7 +216,7 @@ fn l7_stale_timeout_now_is_ignored() {
     cluster.deliver_all();
     assert_eq!(
         (cluster.leaders(), cluster.view(S2).term()),
-        (vec![2], term)
+        (vec![S2], term)
     );
 }
 
@@ -266,8 +267,8 @@ fn e12_a_leader_ignores_timeout_now() {
 #[test]
 fn m11_target_must_be_a_voter() {
     let mut members = Members::of_voters((1..=3).map(NodeId));
-    members.learners = vec![NodeId(4)];
-    let mut cluster = Cluster::of(&members, |_| {});
+    members.learners = vec![NodeId(S4)];
+    let mut cluster = Cluster::with_members(&members, |_| {});
     cluster.elect(S1);
     cluster.deliver_all();
     assert_eq!(
@@ -280,7 +281,7 @@ fn m11_target_must_be_a_voter() {
     );
     assert!(cluster.node(S1).completed.is_empty());
     // A learner also ignores TimeoutNow.
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     let last = cluster.view(S1).last();
     let term = cluster.view(S1).term();
@@ -303,7 +304,7 @@ fn m11_target_must_be_a_voter() {
 fn default_target_is_the_most_up_to_date_live_voter() {
     let mut cluster = Cluster::new(5);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster.partition(&[S1], &[S2]);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
@@ -316,9 +317,12 @@ fn default_target_is_the_most_up_to_date_live_voter() {
     }
     // S4 and S5 are equally up to date, and the lower ID wins.
     cluster.transfer(S1, Ticket(9), None).expect("accepted");
-    assert_eq!(cluster.view(S1).transfer().map(|t| t.to), Some(NodeId(4)));
+    assert_eq!(cluster.view(S1).transfer().map(|t| t.to), Some(NodeId(S4)));
     cluster.deliver_all();
-    assert_eq!(cluster.outcomes(S1)[1], (9, Outcome::HandedOver(NodeId(4))));
+    assert_eq!(
+        cluster.outcomes(S1)[1],
+        (9, Outcome::HandedOver(NodeId(S4)))
+    );
 }
 
 #[test]
@@ -331,7 +335,7 @@ fn trivial_and_impossible_transfers() {
     cluster
         .transfer(S1, Ticket(2), Some(S1))
         .expect("it leads already");
-    assert_eq!(cluster.outcomes(S1), [(2, Outcome::HandedOver(NodeId(1)))]);
+    assert_eq!(cluster.outcomes(S1), [(2, Outcome::HandedOver(NodeId(S1)))]);
     let mut single = Cluster::new(1);
     single.elect(S1);
     assert_eq!(single.transfer(S1, Ticket(1), None), Err(Refusal::NoTarget));
@@ -353,7 +357,7 @@ fn r22_interrupted_transfer_settles_once() {
     let mut cluster = stable_cluster();
     cluster.transfer(S1, Ticket(9), Some(S3)).expect("accepted");
     cluster.deliver_if(is_timeout_now);
-    cluster.deliver_if(|message| message.to == NodeId(1));
+    cluster.deliver_if(|message| message.to == NodeId(S1));
     assert_eq!(cluster.view(S1).role(), Role::Follower);
     assert!(cluster.node(S1).completed.is_empty(), "not known yet");
     cluster.messages.clear();
@@ -368,7 +372,7 @@ fn r22_interrupted_transfer_settles_once() {
     let mut cluster = stable_cluster();
     cluster.transfer(S1, Ticket(9), Some(S3)).expect("accepted");
     cluster.deliver_if(is_timeout_now);
-    cluster.deliver_if(|message| message.to == NodeId(1));
+    cluster.deliver_if(|message| message.to == NodeId(S1));
     cluster.messages.clear();
     cluster.partition(&[S1], &[S2, S3]);
     cluster.run_for(Span::millis(1_000));
@@ -379,12 +383,12 @@ fn r22_interrupted_transfer_settles_once() {
 #[test]
 fn e13_late_heartbeat_does_not_stop_the_election() {
     let mut cluster = stable_cluster();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     let late = cluster.messages.clone();
     cluster.transfer(S1, Ticket(9), Some(S3)).expect("accepted");
     cluster.deliver_if(is_timeout_now);
     assert_eq!(cluster.view(S3).role(), Role::Candidate);
-    for message in late.into_iter().filter(|message| message.to == NodeId(3)) {
+    for message in late.into_iter().filter(|message| message.to == NodeId(S3)) {
         cluster
             .feed_one(S3, Input::Receive(message))
             .expect("accepted");
@@ -419,8 +423,8 @@ fn d8_stalled_leader_transfers_leadership() {
     assert!(!cluster.has_event(next, |kind| matches!(kind, Kind::StartedPreVote { .. })));
 }
 
-/// The leader completes pending proposals before it sends TimeoutNow (pitfall E13). The followers
-/// commit the write first, but the leader can respond only after its own write.
+/// The leader completes pending proposals before it sends TimeoutNow (pitfall E13). "a" commits
+/// once both followers have stored it, but the leader responds only after storing it too.
 #[test]
 fn e13_leader_responds_to_clients_before_transferring() {
     let mut cluster = stable_cluster();
@@ -444,7 +448,10 @@ fn e13_leader_responds_to_clients_before_transferring() {
         cluster.outcomes(S1)[0],
         (1, Outcome::Committed(_))
     ));
-    assert_eq!(cluster.outcomes(S1)[1], (9, Outcome::HandedOver(NodeId(3))));
+    assert_eq!(
+        cluster.outcomes(S1)[1],
+        (9, Outcome::HandedOver(NodeId(S3)))
+    );
 }
 
 /// A sole voter keeps leading when its disk stalls (pitfall D8). No other node could lead, so
@@ -464,12 +471,12 @@ fn d8_stalled_sole_voter_keeps_leading() {
     cluster.auto_persist = true;
     cluster.complete_writes(S1);
     cluster.deliver_all();
-    let done = |(_, outcome): &(u64, Outcome)| matches!(outcome, Outcome::Committed(_));
+    let is_committed = |(_, outcome): &(u64, Outcome)| matches!(outcome, Outcome::Committed(_));
     assert_eq!(
         cluster
             .outcomes(S1)
             .iter()
-            .filter(|result| done(result))
+            .filter(|result| is_committed(result))
             .count(),
         2
     );
@@ -486,7 +493,7 @@ fn d8_a_stalled_leader_whose_transfer_fails_steps_down() {
         cluster.messages.retain(|message| !is_timeout_now(message));
         for id in 1..=3 {
             if cluster.nodes[&id].raft.deadline() <= cluster.now {
-                cluster.feed_one(id, Input::Expire).expect("accepted");
+                cluster.feed_one(id, Input::ExpireTimers).expect("accepted");
             }
         }
         cluster.deliver_if(|message| !is_timeout_now(message));

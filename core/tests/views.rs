@@ -19,7 +19,7 @@ fn t3_8_view_shows_held_votes() {
         (vec![Held::OwnVote], vec![])
     );
     cluster.complete_writes(S1);
-    let own_vote = vec![(NodeId(1), true)];
+    let own_vote = vec![(NodeId(S1), true)];
     assert_eq!(
         (cluster.view(S1).held(), cluster.view(S1).votes()),
         (vec![], own_vote)
@@ -29,12 +29,12 @@ fn t3_8_view_shows_held_votes() {
         [cluster.now],
         "when RequestVote was sent"
     );
-    cluster.deliver_if(|message| message.to == NodeId(2));
-    assert_eq!(cluster.view(S2).held(), [Held::Vote(NodeId(1))]);
+    cluster.deliver_if(|message| message.to == NodeId(S2));
+    assert_eq!(cluster.view(S2).held(), [Held::Vote(NodeId(S1))]);
     cluster.complete_writes(S2);
     assert_eq!(cluster.view(S2).held(), []);
     cluster.deliver_all();
-    let both = vec![(NodeId(1), true), (NodeId(2), true)];
+    let both = vec![(NodeId(S1), true), (NodeId(S2), true)];
     assert_eq!(cluster.view(S1).votes(), both, "those that elected it");
 }
 
@@ -49,7 +49,7 @@ fn t10_2_1_view_shows_held_acknowledgements() {
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
     assert_eq!(cluster.view(S1).held(), [], "a leader acknowledges nothing");
-    let to = NodeId(1);
+    let to = NodeId(S1);
     let received = Index(3);
     let durable = Index(2);
     let held = Held::Acknowledgement {
@@ -88,7 +88,7 @@ fn only_a_leader_shows_leader_state() {
     // A lease relies on the voters' promises not to elect another leader for a while. `contacts`
     // says when each promise began, and `sent` when each heartbeat round started.
     let ids: Vec<NodeId> = leader.contacts().iter().map(|(node, _)| *node).collect();
-    assert_eq!(ids, [1, 2, 3].map(NodeId));
+    assert_eq!(ids, [S1, S2, S3].map(NodeId));
     assert!(
         leader
             .contacts()
@@ -113,14 +113,14 @@ fn only_a_leader_shows_leader_state() {
 fn t4_2_2_node_is_leaving_until_notified() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     assert!(!cluster.view(S1).sends_removal_notices() && !cluster.view(S3).is_leaving());
-    let members = Members::of_voters([1, 2].map(NodeId));
+    let members = Members::of_voters([S1, S2].map(NodeId));
     cluster
         .reconfigure(S1, Ticket(1), &members)
         .expect("accepted");
-    cluster.deliver_if(|message| message.to == NodeId(3));
+    cluster.deliver_if(|message| message.to == NodeId(S3));
     assert!(cluster.view(S1).sends_removal_notices() && !cluster.view(S2).sends_removal_notices());
     assert!(cluster.view(S3).is_leaving() && !cluster.view(S1).is_leaving());
     cluster.run_for(Span::millis(300));
@@ -145,39 +145,55 @@ fn tail_returns_entries_in_order() {
     );
 }
 
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct ReadGroup {
+    awaits_heartbeat: bool,
+    is_quorum_read: bool,
+    index: Option<Index>,
+    count: usize,
+}
+
 /// `View::reads` groups pending reads by what they wait for (thesis 6.4).
 #[test]
 fn t6_4_view_groups_pending_reads() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
-    // Each group as (waits for a heartbeat round, is a quorum read, read index, number of reads).
+
     let read_groups = |cluster: &Cluster, id| {
         let reads = cluster.view(id).reads().into_iter();
-        let read_groups =
-            reads.map(|read| (read.round.is_some(), read.marks, read.index, read.count));
+        let read_groups = reads.map(|group| ReadGroup {
+            awaits_heartbeat: group.round.is_some(),
+            is_quorum_read: group.marks,
+            index: group.index,
+            count: group.count,
+        });
         read_groups.collect::<Vec<_>>()
     };
     cluster
         .read(S1, Ticket(1), ReadPath::Leader)
         .expect("accepted");
-    assert_eq!(
-        read_groups(&cluster, S1),
-        [(true, false, Some(Index(2)), 1)]
-    );
+    let first_read = ReadGroup {
+        awaits_heartbeat: true,
+        is_quorum_read: false,
+        index: Some(Index(2)),
+        count: 1,
+    };
+    assert_eq!(read_groups(&cluster, S1), [first_read]);
     cluster
         .read(S1, Ticket(2), ReadPath::Leader)
         .expect("accepted");
     cluster
         .read(S1, Ticket(3), ReadPath::Leader)
         .expect("accepted");
-    // Two reads that wait for the next round, and so have no read index yet.
-    let two_queued = (false, false, None, 2);
-    assert_eq!(
-        read_groups(&cluster, S1),
-        [(true, false, Some(Index(2)), 1), two_queued]
-    );
+    // These two reads are queued until the next heartbeat round starts, so they have neither a
+    // round nor a read index yet.
+    let two_queued = ReadGroup {
+        count: 2,
+        ..ReadGroup::default()
+    };
+    assert_eq!(read_groups(&cluster, S1), [first_read, two_queued]);
     cluster
         .read(S2, Ticket(4), ReadPath::Follower)
         .expect("accepted");
@@ -194,7 +210,12 @@ fn t6_4_view_groups_pending_reads() {
     cluster
         .read(S3, Ticket(6), ReadPath::Quorum)
         .expect("accepted");
-    assert_eq!(read_groups(&cluster, S3), [(false, true, None, 1)]);
+    let quorum_read = ReadGroup {
+        is_quorum_read: true,
+        count: 1,
+        ..ReadGroup::default()
+    };
+    assert_eq!(read_groups(&cluster, S3), [quorum_read]);
     cluster.deliver_all();
     assert!((1..=3).all(|id| read_groups(&cluster, id).is_empty()));
 }
@@ -205,9 +226,9 @@ fn t6_4_view_groups_pending_reads() {
 fn r5_view_shows_peers_that_lost_data() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
-    // S2 has acknowledged entry 2, and now rejects it in a later heartbeat round.
+    cluster.fire_heartbeat_timer(S1);
     assert_eq!(cluster.view(S1).broken(), []);
+    // S2 has acknowledged entry 2, and now rejects it in a later heartbeat round.
     cluster.inject(
         S2,
         S1,
@@ -215,10 +236,10 @@ fn r5_view_shows_peers_that_lost_data() {
         append_reply(
             Term(1),
             Round(2),
-            refused(LogId::new(1, 2), LogId::new(0, 1)),
+            refused(Prev(LogId::new(1, 2)), Hint(BOOTSTRAP_ENTRY)),
         ),
     );
-    assert_eq!(cluster.view(S1).broken(), [NodeId(2)]);
+    assert_eq!(cluster.view(S1).broken(), [NodeId(S2)]);
     assert!(cluster.peer(S1, S2).suspect && !cluster.peer(S1, S3).suspect);
 }
 
@@ -230,7 +251,8 @@ fn p7_snapshot_meta_needs_an_applied_index() {
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     let raft = &cluster.node(S1).raft;
     let view = cluster.view(S1);
-    assert_eq!((view.id(), view.writing()), (NodeId(1), 0));
+    let pending_writes = view.writing();
+    assert_eq!((view.id(), pending_writes), (NodeId(S1), 0));
     assert_eq!((view.applied(), view.last()), (Index(2), LogId::new(1, 3)));
     // The log has the bootstrap entry, the no-op and "x". Only the first two are applied.
     let terms = [0, 1, 3, 4].map(|index| view.term_at(Index(index)));

@@ -13,7 +13,7 @@ fn setup_with_spares() -> Setup {
     setup
 }
 
-fn run(world: &mut World, micros: u64) {
+fn run_micros(world: &mut World, micros: u64) {
     let until = world.now() + micros;
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
@@ -29,11 +29,11 @@ fn voters(world: &World) -> Vec<u64> {
 fn failed_voters_are_replaced_while_there_are_spares() {
     for victim in 1..=3 {
         let mut world = World::new(&setup_with_spares());
-        run(&mut world, 4_000_000);
+        run_micros(&mut world, 4_000_000);
         assert_eq!(voters(&world), [1, 2, 3]);
         // Times are in microseconds. The autopilot demotes the dead voter and promotes a spare.
         world.act(&Action::Crash(victim)).unwrap();
-        run(&mut world, 12_000_000);
+        run_micros(&mut world, 12_000_000);
         let current = voters(&world);
         assert_eq!(current.len(), 3);
         assert!(!current.contains(&victim), "{current:?}");
@@ -41,7 +41,7 @@ fn failed_voters_are_replaced_while_there_are_spares() {
         // The next failed voter is replaced, too.
         let second = current.into_iter().find(|node| *node <= 3).unwrap();
         world.act(&Action::Crash(second)).unwrap();
-        run(&mut world, 12_000_000);
+        run_micros(&mut world, 12_000_000);
         let current = voters(&world);
         assert!(
             !current.contains(&second) && !current.contains(&victim),
@@ -50,7 +50,7 @@ fn failed_voters_are_replaced_while_there_are_spares() {
         // No spare is left: the next node that dies stays a voter.
         let third = current[0];
         world.act(&Action::Crash(third)).unwrap();
-        run(&mut world, 20_000_000);
+        run_micros(&mut world, 20_000_000);
         assert_eq!(voters(&world), current);
         heal(&mut world);
         assert_eq!(world.violation(), None);
@@ -64,14 +64,14 @@ fn spares_are_promoted_only_to_reach_target() {
             autopilot,
             ..setup_with_spares()
         });
-        run(&mut world, 20_000_000);
+        run_micros(&mut world, 20_000_000);
         assert_eq!(voters(&world), [1, 2, 3]);
     }
     let mut world = World::new(&Setup {
         autopilot: Some(Policy::demo(5)),
         ..setup_with_spares()
     });
-    run(&mut world, 20_000_000);
+    run_micros(&mut world, 20_000_000);
     assert_eq!(voters(&world), [1, 2, 3, 4, 5]);
 }
 
@@ -83,7 +83,7 @@ fn healing_detects_unreplaced_voter() {
     setup.faults.permanent_failure = 2;
     setup.faults.permanent_failure_at = 1_000_000;
     let mut world = World::new(&setup);
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     heal(&mut world);
     assert_eq!(world.violation(), None);
     assert!(!world.members().is_voter(NodeId(2)));
@@ -95,7 +95,7 @@ fn healing_detects_unreplaced_voter() {
     };
     setup.autopilot = Some(slow_policy);
     let mut world = World::new(&setup);
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     heal(&mut world);
     let detail = &world
         .violation()

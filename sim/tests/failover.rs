@@ -3,7 +3,7 @@
 use raftwerk_core::{Span, Term};
 use raftwerk_sim::{Action, Setup, World};
 
-fn run(world: &mut World, millis: u64) {
+fn run_millis(world: &mut World, millis: u64) {
     let until = world.now() + millis * 1_000;
     while world.next_time().is_some_and(|next| next <= until) && world.step() {}
     assert_eq!(world.violation(), None);
@@ -19,7 +19,7 @@ fn cluster(seed: u64, lease_reads: bool) -> (World, u64) {
     setup.network.delay_max = 2_000;
     setup.switches.lease_reads = lease_reads;
     let mut world = World::new(&setup);
-    run(&mut world, 4_000);
+    run_millis(&mut world, 4_000);
     let leader = world.newest_leader().expect("a leader was elected");
     (world, leader)
 }
@@ -37,7 +37,7 @@ fn failover_takes_under_100_ms_without_leases() {
         let crashed = world.now();
         let committed = world.committed();
         world.act(&Action::Crash(leader)).unwrap();
-        run(&mut world, 10);
+        run_millis(&mut world, 10);
         (1..=world.setup().nodes).for_each(|node| world.hint_stopped(node, leader));
         // Run until the new leader commits its first entry.
         while world.committed() == committed && world.now() < crashed + 5_000_000 && world.step() {}
@@ -52,7 +52,8 @@ fn failover_takes_under_100_ms_without_leases() {
 #[test]
 fn one_broken_link_does_not_depose_the_leader() {
     for seed in 0..20 {
-        let (mut world, leader) = cluster(seed, false);
+        let lease_reads = false;
+        let (mut world, leader) = cluster(seed, lease_reads);
         let follower = leader % 3 + 1;
         let before = term(&world, leader);
         // Cut one direction, then both, while the follower keeps suspecting its leader.
@@ -60,7 +61,7 @@ fn one_broken_link_does_not_depose_the_leader() {
             world.act(&Action::Cut { from, to }).unwrap();
             for _ in 0..30 {
                 world.hint_stopped(follower, leader);
-                run(&mut world, 70);
+                run_millis(&mut world, 70);
             }
         }
         assert_eq!(world.newest_leader(), Some(leader), "seed {seed}");

@@ -95,6 +95,9 @@ fn any_action() -> impl Strategy<Value = Action> {
     ]
 }
 
+/// Bounds the number of events that one call to `run_until` plays.
+const MAX_EVENTS: u64 = 10_000;
+
 fn any_step() -> impl Strategy<Value = UserStep> {
     prop_oneof![
         4 => (1..700u64).prop_map(UserStep::Play),
@@ -277,7 +280,8 @@ fn notable_events(history: &mut History) -> Vec<u64> {
 /// A history that contains only the path to one branch's end.
 fn linear_history(recording: &Recording, mut branch: usize) -> History {
     let end = recording.branches[branch].end;
-    let mut last = u64::MAX;
+    // All of the branch's own actions count.
+    let mut last_shared_event = u64::MAX;
     let mut actions = Vec::new();
     // Walk from the branch to the root. Each ancestor contributes its actions up to the event at
     // which its child forked.
@@ -287,13 +291,13 @@ fn linear_history(recording: &Recording, mut branch: usize) -> History {
             .actions
             .iter()
             .rev()
-            .filter(|action| action.event <= last);
+            .filter(|action| action.event <= last_shared_event);
         actions.extend(shared.cloned());
-        let Some((parent, event)) = recorded.from else {
+        let Some((parent, fork_event)) = recorded.from else {
             break;
         };
         branch = parent;
-        last = event;
+        last_shared_event = fork_event;
     }
     actions.reverse();
     let recorded = RecordedBranch {
@@ -332,7 +336,7 @@ fn events_are_the_same_after_seek_and_replay() {
 #[test]
 fn follower_commit_is_caused_by_leader() {
     let mut history = History::new(Setup::playground(3, 5));
-    history.run_until(2_000_000, 10_000);
+    history.run_until(2_000_000, MAX_EVENTS);
     let op = Op::Put {
         key: "x".into(),
         value: "1".into(),
@@ -348,7 +352,7 @@ fn follower_commit_is_caused_by_leader() {
             now,
         )
         .unwrap();
-    history.run_until(now + 300_000, 10_000);
+    history.run_until(now + 300_000, MAX_EVENTS);
     let leader = history.world().newest_leader().expect("there is a leader");
     let follower = history.recent_events(400).into_iter().rev().find(|event| {
         let commits = matches!(
@@ -369,7 +373,7 @@ fn follower_commit_is_caused_by_leader() {
 #[test]
 fn acting_in_the_past_keeps_the_old_branch() {
     let mut history = History::new(Setup::playground(3, 1));
-    history.run_until(1_000_000, 10_000);
+    history.run_until(1_000_000, MAX_EVENTS);
     let end = history.end();
     let hash = history.hash();
     history.seek(end / 2);
@@ -384,7 +388,8 @@ fn acting_in_the_past_keeps_the_old_branch() {
         (branches[1].fork_position, branches[1].fork_time),
         (fork, now)
     );
-    history.switch(0);
+    let original_branch = 0;
+    history.switch(original_branch);
     history.seek(end);
     assert_eq!(history.hash(), hash);
 }
@@ -471,7 +476,7 @@ fn boot_is_traced_once_per_incarnation() {
     assert!((1..=3).all(|node| booted(&first, node) == 1), "{first:#?}");
     let shown = history.view(0).nodes[0].last_event.clone();
     assert_eq!(shown.map(|event| event.event.node.0), Some(1));
-    history.run_until(1_000_000, 10_000);
+    history.run_until(1_000_000, MAX_EVENTS);
     let now = history.now();
     history.act(Action::Crash(2), now).unwrap();
     history.act(Action::Restart(2), now).unwrap();
@@ -500,8 +505,8 @@ fn recent_faults_end_at_current_position() {
     assert_eq!(last.action, Some(Action::Clog { from, to }));
 }
 
-/// A history that forks at position 600 with a crash, and is at the end of that new branch. Also
-/// returns a cache of all the branch's messages, which was filled in several passes.
+/// Plays a run, goes back to event 600, and starts a new branch there with a crash. Returns the
+/// history at the end of that branch, and a cache of all the branch's messages.
 fn branch_with_messages() -> (History, MessageCache) {
     let mut history = History::new(faulty_setup(5));
     play(&mut history, 1_500);
@@ -514,7 +519,7 @@ fn branch_with_messages() -> (History, MessageCache) {
     assert!(has_crashed && history.branch() == 1);
     play(&mut history, 700);
     let mut messages = MessageCache::new(&history);
-    // Read overlapping intervals out of order, ten events at a time.
+    // Fill the cache from overlapping ranges of positions, out of order and ten events at a time.
     for (from, to) in [(900, 1_000), (300, 700), (0, u64::MAX)] {
         while history.read_messages(&mut messages, from, to, 10) > 0 {}
     }
@@ -581,7 +586,7 @@ fn branch_has_only_its_own_messages_and_notable_events() {
     // for those after position 700 gives the end of the list.
     assert_eq!(
         history.notable_events(700),
-        notable_events[notable_events.partition_point(|mark| mark.0 <= 700)..]
+        notable_events[notable_events.partition_point(|(position, _)| *position <= 700)..]
     );
     // Stepping forward visits the same (position, time) pairs as the list.
     let mut found = Vec::new();
@@ -603,12 +608,13 @@ fn branch_has_only_its_own_messages_and_notable_events() {
 #[test]
 fn idle_history_stays_within_memory_budget() {
     let mut history = History::new(Setup::playground(5, 1).with_paper_rules());
-    history.run_until(u64::MAX, 1_000);
-    let world = history.world().memory_estimate();
+    let no_time_limit = u64::MAX;
+    history.run_until(no_time_limit, 1_000);
+    let initial_world_bytes = history.world().memory_estimate();
     for _ in 0..25 {
-        assert_eq!(history.run_until(u64::MAX, 10_000), 10_000);
-        assert!(history.world().memory_estimate() < 2 * world);
-        // 32 MiB of snapshots, 1 MiB of slack, and four bytes per event.
+        assert_eq!(history.run_until(no_time_limit, MAX_EVENTS), MAX_EVENTS);
+        assert!(history.world().memory_estimate() < 2 * initial_world_bytes);
+        // 32 MiB of world copies, 1 MiB of slack, and four bytes per event.
         let allowed = (33 << 20) + 4 * history.position();
         assert!(history.memory_estimate() < allowed, "{allowed}");
     }

@@ -184,7 +184,8 @@ fn next_caption_comes_within_ten_seconds() {
         let (mut lesson, mut history) = Lesson::begin(file(&id)).unwrap();
         let mut playhead = history.now();
         let mut frames = 0;
-        // Play frame by frame, and count the frames between two captions.
+        // Play frame by frame, and count the frames between two captions. `Stop` means that a
+        // caption or a task appears, and `Uncontrolled` that the lesson is over.
         let mut advance = Advance::Played;
         while advance != Advance::Uncontrolled {
             // Advance the playhead by one frame, at the lesson's own speed if it sets one here.
@@ -220,14 +221,15 @@ fn lessons_show_every_caption_in_order() {
             let view = lesson.view(&history, "en");
             // `caption_number` is (current, total). Each stop shows the next caption, unless the
             // lesson has stopped to wait for the reader's action.
-            let new = view.caption_number.0 - last.caption_number.0;
+            let new_captions = view.caption_number.0 - last.caption_number.0;
             assert!(
-                new == 1 || new == 0 && view.task.is_some(),
+                new_captions == 1 || new_captions == 0 && view.task.is_some(),
                 "{id}: {view:?}"
             );
             last = view;
         }
-        assert_eq!(last.caption_number.0, last.caption_number.1, "{id}");
+        let (current_caption, total_captions) = last.caption_number;
+        assert_eq!(current_caption, total_captions, "{id}");
         assert_eq!(last.status, LessonStatus::Finished, "{id}");
         assert!(last.text.contains("Remember: "), "{id}: {}", last.text);
     }
@@ -299,7 +301,8 @@ fn alternative_branch_starts_at_its_fork() {
     play_to_end(&mut lesson, &mut history);
     let main_branch = history.branch();
     let forks = lesson.view(&history, "en").forks;
-    assert_eq!(forks[0].1, "What if S1 first commits an entry of term 4?");
+    let (_name, label) = &forks[0];
+    assert_eq!(*label, "What if S1 first commits an entry of term 4?");
     lesson.take_fork(&mut history, "way").unwrap();
     assert_ne!(history.branch(), main_branch);
     // The quiz question is still shown on this branch. The reader picks option 1, but here option 0
@@ -476,6 +479,7 @@ fn earlier_editions_still_play() {
     for name in ids_in("scenarios/earlier") {
         let path = directory("scenarios/earlier").join(format!("{name}.json"));
         let file = ScenarioFile::parse_trusted(&fs::read_to_string(path).unwrap()).unwrap();
+        // These lessons need a deliberate bug (a mutant), which only that feature compiles in.
         let has_mutant = file.mutant.is_some() || file.id.ends_with("-bug");
         if has_mutant && !cfg!(feature = "mutants") {
             continue;

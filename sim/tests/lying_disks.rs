@@ -9,7 +9,7 @@ fn power_cut(nodes: u64, volatile_syncs: u32) -> World {
     let mut setup = Setup::playground(nodes, 11);
     setup.disk.volatile_syncs = volatile_syncs;
     let mut world = World::new(&setup);
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     let node = world.newest_leader().expect("an election has been won");
     let op = Op::Put {
         key: "x".into(),
@@ -36,11 +36,11 @@ fn power_cut(nodes: u64, volatile_syncs: u32) -> World {
             .act(&Action::Restart(node))
             .expect("the node has crashed");
     }
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     world
 }
 
-fn run(world: &mut World, micros: u64) {
+fn run_micros(world: &mut World, micros: u64) {
     let until = world.now() + micros;
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
@@ -64,6 +64,8 @@ fn correct_disks_survive_power_cut() {
     }
 }
 
+/// These disks report a sync while the data is still in a volatile cache. A power cut loses their
+/// last `volatile_syncs` syncs.
 #[test]
 fn volatile_cache_loses_acknowledged_write() {
     for nodes in [1, 3, 5] {
@@ -87,6 +89,8 @@ fn deep_volatile_cache_is_detected() {
 
 #[test]
 fn volatile_cache_is_deterministic() {
-    assert_eq!(power_cut(3, 2).hash(), power_cut(3, 2).hash());
-    assert_ne!(power_cut(3, 2).hash(), power_cut(3, 0).hash());
+    let nodes = 3;
+    let hash_with_volatile_syncs = |count| power_cut(nodes, count).hash();
+    assert_eq!(hash_with_volatile_syncs(2), hash_with_volatile_syncs(2));
+    assert_ne!(hash_with_volatile_syncs(2), hash_with_volatile_syncs(0));
 }

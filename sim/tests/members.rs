@@ -5,14 +5,14 @@ use raftwerk_sim::{Action, Churn, Op, Setup, World, heal};
 
 fn stable_cluster(nodes: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(nodes, 11));
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     let leader = world
         .newest_leader()
         .expect("a leader is elected within 2 s");
     (world, leader)
 }
 
-fn run(world: &mut World, micros: u64) {
+fn run_micros(world: &mut World, micros: u64) {
     run_until(world, world.now() + micros);
 }
 
@@ -47,7 +47,7 @@ fn leader_transfers_leadership_on_request() {
     }
     assert_eq!(world.hash(), hash, "a rejected action must change nothing");
     world.act(&transfer(leader, Some(to))).unwrap();
-    run(&mut world, 500_000);
+    run_micros(&mut world, 500_000);
     assert_eq!(world.newest_leader(), Some(to));
     assert!(
         world.has_no_pending_requests(),
@@ -75,12 +75,12 @@ fn members_are_removed_demoted_and_readmitted() {
         .unwrap_err()
         .to_string();
     assert!(message.contains("in progress"), "{message}");
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     assert_eq!(voters(&world).len(), 3);
     assert_eq!(world.members().learners, [NodeId(followers[2])]);
     // The leader itself is removed: the others continue without it.
     world.act(&reconfigure(leader, &three[1..], &[])).unwrap();
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     assert_eq!(voters(&world).len(), 2);
     let next = world.newest_leader().unwrap();
     assert!(three[1..].contains(&next));
@@ -90,7 +90,7 @@ fn members_are_removed_demoted_and_readmitted() {
     let node = leader;
     let op = Op::Put { key, value };
     world.act(&Action::Request { client, node, op }).unwrap();
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     assert_eq!(world.counts().answered, 1);
     heal(&mut world);
     assert_eq!(world.violation(), None);
@@ -136,7 +136,7 @@ fn majority_makes_progress_after_lost_promotion() {
         learners: 1,
         ..Setup::playground(4, 11)
     });
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     let first = world.newest_leader().unwrap();
     world.act(&Action::Isolate(first)).unwrap();
     world.act(&reconfigure(first, &[1, 2, 3, 4], &[])).unwrap();
@@ -149,7 +149,7 @@ fn majority_makes_progress_after_lost_promotion() {
     // The remaining voter. Isolating it lets the second leader replicate only to the learner, S4.
     let third = (1..=3).find(|id| ![first, second].contains(id)).unwrap();
     world.act(&Action::Isolate(third)).unwrap();
-    run(&mut world, 1_000_000);
+    run_micros(&mut world, 1_000_000);
     world.act(&Action::Crash(second)).unwrap();
     let last = |id: u64| world.raft(id).unwrap().view().last();
     // The learner S4 now has the newest log of the running nodes.

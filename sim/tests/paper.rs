@@ -7,7 +7,7 @@ use raftwerk_wire::view::{EntryView, OperationView};
 
 /// Performs scenario commands, and then runs for this many milliseconds. `ask 1 at 2: ...` sends a
 /// request from client 1 to S2, and `beat 1` fires S1's heartbeat timer.
-fn run(world: &mut World, commands: &[&str], millis: u64) {
+fn act_and_run_millis(world: &mut World, commands: &[&str], millis: u64) {
     for command in commands {
         let action = Action::parse(command).expect("the command parses");
         world.act(&action).expect("the action is valid");
@@ -22,9 +22,7 @@ fn run(world: &mut World, commands: &[&str], millis: u64) {
 /// Three nodes, led by S1.
 fn cluster() -> World {
     let mut world = World::new(&Setup::playground(3, 1).with_paper_rules());
-    // `run` executes scenario commands and then lets this many milliseconds pass. The command `ask
-    // 1 at 2: ...` sends a request from client 1 to S2.
-    run(&mut world, &["time-out 1"], 140);
+    act_and_run_millis(&mut world, &["time-out 1"], 140);
     world
 }
 
@@ -47,7 +45,7 @@ fn last_operation(world: &World) -> OperationView {
 #[test]
 fn first_write_is_entry_2_and_takes_one_round_trip() {
     let mut world = cluster();
-    run(&mut world, &["ask 1 at 1: put x=1"], 200);
+    act_and_run_millis(&mut world, &["ask 1 at 1: put x=1"], 200);
     assert_eq!(texts(&world, 3), ["no-op", "put x=1"]);
     let write = last_operation(&world);
     assert_eq!(write.outcome.as_deref(), Some("ok"));
@@ -58,8 +56,8 @@ fn first_write_is_entry_2_and_takes_one_round_trip() {
 #[test]
 fn follower_commits_entries_as_it_catches_up() {
     let mut world = cluster();
-    run(&mut world, &["isolate 3", "ask 1 at 1: put x=1"], 90);
-    run(&mut world, &["heal", "beat 1"], 0);
+    act_and_run_millis(&mut world, &["isolate 3", "ask 1 at 1: put x=1"], 90);
+    act_and_run_millis(&mut world, &["heal", "beat 1"], 0);
     while logs(&world)[2].len() < 2 {
         world.step();
         assert!(world.now() < 2_000_000, "S3 never caught up");
@@ -68,13 +66,14 @@ fn follower_commits_entries_as_it_catches_up() {
     assert_eq!(follower.commit, 2);
 }
 
-/// The leader crashes just after it receives a write. Without sessions, a retry could execute it
-/// twice.
+/// The leader crashes just after it receives a write. The paper's rules have no client sessions, so
+/// a retry could execute the write twice. `ask 1 at 1` sends a request from client 1 to S1.
 #[test]
 fn unanswered_write_is_unknown_and_not_retried() {
     let mut world = cluster();
-    run(&mut world, &["ask 1 at 1: put x=1"], 21);
-    run(&mut world, &["crash 1"], 6_000);
+    // The request takes at most 20 ms to arrive.
+    act_and_run_millis(&mut world, &["ask 1 at 1: put x=1"], 21);
+    act_and_run_millis(&mut world, &["crash 1"], 6_000);
     assert_eq!(last_operation(&world).outcome.as_deref(), Some("unknown"));
     // It was applied nevertheless, and only once.
     assert_eq!(texts(&world, 2), ["no-op", "put x=1", "no-op"]);
@@ -85,11 +84,11 @@ fn unanswered_write_is_unknown_and_not_retried() {
 #[test]
 fn write_follows_redirect_but_not_leader_change() {
     let mut world = cluster();
-    run(&mut world, &["ask 1 at 2: put x=1"], 200);
+    act_and_run_millis(&mut world, &["ask 1 at 2: put x=1"], 200);
     assert_eq!(last_operation(&world).outcome.as_deref(), Some("ok"));
     let commands = ["isolate 1", "ask 1 at 1: put x=2", "time-out 2"];
-    run(&mut world, &commands, 150);
-    run(&mut world, &["heal"], 6_000);
+    act_and_run_millis(&mut world, &commands, 150);
+    act_and_run_millis(&mut world, &["heal"], 6_000);
     assert_eq!(last_operation(&world).outcome.as_deref(), Some("unknown"));
     assert_eq!(texts(&world, 1), ["no-op", "put x=1", "no-op"]);
 }
@@ -122,7 +121,7 @@ fn a_released_link_with_the_paper_rules_keeps_its_hash() {
     assert_eq!(history.hash(), 0x7261_ad3a_f42e_894b);
 }
 
-/// Plays up to a caption, and returns each log's terms.
+/// Plays a lesson until it shows the caption with this key, and returns each log's terms.
 fn terms_at(lesson: &mut Lesson, history: &mut History, caption: &str) -> Vec<String> {
     while lesson
         .caption(history)

@@ -6,6 +6,23 @@ use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Action, Counts, History, Run, Setup};
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, ReconfigureStep};
 use std::hash::{Hash, Hasher};
+use std::ops::Range;
+
+// The Raft group of the routing table (the map), and those of the first two ranges.
+const MAIN_GROUP: u32 = 0;
+const GROUP_OF_R: u32 = 1;
+const GROUP_OF_S: u32 = 2;
+
+const NO_ZONES: u64 = 0;
+
+fn create_range(name: &str, keys: Range<&str>) -> Event {
+    Event::add(name, keys.start, keys.end)
+}
+
+/// Sets the rate of random writes.
+fn writes_per_million_ticks(writes: u32) -> Event {
+    Event::Load(writes)
+}
 
 fn act(cluster: &mut Cluster, event: Event) {
     assert_eq!(cluster.act(event), Ok(()));
@@ -31,12 +48,14 @@ fn loaded_cluster() -> Cluster {
     let with_seed = |seed| {
         let mut setup = Setup::playground(5, seed);
         setup.snapshots.chunk_bytes = 16;
-        let mut cluster = Cluster::new(setup, 0);
-        // `Load` is the chance per million that a write starts in a tick. Write on every tick until
-        // the range has enough data, and then stop.
-        cluster.act_when_idle(vec![Event::add("r", "a", "g"), Event::Load(1_000_000)]);
+        let mut cluster = Cluster::new(setup, NO_ZONES);
+        // Write on every tick until the range has enough data, and then stop.
+        cluster.act_when_idle(vec![
+            create_range("r", "a".."g"),
+            writes_per_million_ticks(1_000_000),
+        ]);
         run_until(&mut cluster, |cluster| cluster.totals().written > 200);
-        cluster.act_when_idle(vec![Event::Load(0)]);
+        cluster.act_when_idle(vec![writes_per_million_ticks(0)]);
         ticks(&mut cluster, 10);
         cluster
     };
@@ -81,13 +100,13 @@ fn messages_to_uncreated_replica_are_harmless() {
     cluster.act_when_idle(vec![move_to_4(), Event::Freeze(4)]);
     run_until(&mut cluster, |cluster| {
         cluster
-            .group(1)
+            .group(GROUP_OF_R)
             .to_world()
             .peer_messages()
             .iter()
             .any(|message| message.to == 4)
     });
-    assert!(cluster.group(1).raft(4).is_none());
+    assert!(cluster.group(GROUP_OF_R).raft(4).is_none());
     cluster.finish().unwrap();
     assert_eq!(replica_nodes(&cluster), [1, 2, 4]);
 }
@@ -102,14 +121,14 @@ fn hard_state_survives_power_cut_during_range_change() {
     let mut dangerous_runs = 0;
     for delay_ticks in 0..30 {
         let mut cluster = loaded_cluster();
-        cluster.act_when_idle(vec![Event::add("s", "g", "m"), move_to_4()]);
+        cluster.act_when_idle(vec![create_range("s", "g".."m"), move_to_4()]);
         run_until(&mut cluster, |cluster| cluster.map().ranges.len() == 2);
         ticks(&mut cluster, delay_ticks);
-        // The durable term and vote of each replica of the new range, Raft group 2.
+        // The durable term and vote of each replica of the new range.
         let hard_states = |cluster: &Cluster| {
             [1, 2, 3].map(|id| {
                 cluster
-                    .group(2)
+                    .group(GROUP_OF_S)
                     .raft(id)
                     .map(|raft| raft.view().hard_state_on_disk())
             })
@@ -147,13 +166,13 @@ fn replica_is_destroyed_during_snapshot_transfer() {
     let mut cluster = loaded_cluster();
     cluster.act_when_idle(vec![move_to_4()]);
     run_until(&mut cluster, |cluster| {
-        !cluster.group(1).to_world().chunks().is_empty()
+        !cluster.group(GROUP_OF_R).to_world().chunks().is_empty()
     });
     ticks(&mut cluster, 3);
     // Freeze node 4 while chunks are in flight. The move to the unresponsive node is cancelled,
     // which retires its replica. The queued chunks arrive when node 4 resumes.
     run_until(&mut cluster, |cluster| {
-        !cluster.group(1).to_world().chunks().is_empty()
+        !cluster.group(GROUP_OF_R).to_world().chunks().is_empty()
     });
     act(&mut cluster, Event::Freeze(4));
     run_until(&mut cluster, |cluster| {
@@ -161,7 +180,7 @@ fn replica_is_destroyed_during_snapshot_transfer() {
     });
     act(&mut cluster, Event::Start(4));
     run_until(&mut cluster, |cluster| {
-        let store = cluster.group(1).store(4);
+        let store = cluster.group(GROUP_OF_R).store(4);
         assert!(
             store.is_none_or(|store| store.keys() == 0),
             "the snapshot must not be installed"
@@ -169,7 +188,7 @@ fn replica_is_destroyed_during_snapshot_transfer() {
         store.is_none()
     });
     cluster.finish().unwrap();
-    assert!(cluster.group(1).raft(4).is_none());
+    assert!(cluster.group(GROUP_OF_R).raft(4).is_none());
     assert_eq!(replica_nodes(&cluster), [1, 2, 3]);
 }
 
@@ -179,7 +198,7 @@ fn replica_is_destroyed_during_snapshot_transfer() {
 fn write_routed_by_stale_map_reaches_its_range() {
     let mut cluster = loaded_cluster();
     // Node 4 is cut off, so its map does not get the new range.
-    cluster.act_when_idle(vec![Event::CutOff(vec![4]), Event::add("s", "g", "m")]);
+    cluster.act_when_idle(vec![Event::CutOff(vec![4]), create_range("s", "g".."m")]);
     run_until(&mut cluster, |cluster| cluster.map().ranges.len() == 2);
     let before = cluster.totals().misrouted;
     act(
@@ -192,32 +211,41 @@ fn write_routed_by_stale_map_reaches_its_range() {
     cluster.finish().unwrap();
     assert_eq!(cluster.totals().misrouted, before + 1);
     let max_keys = 9;
-    assert!(cluster.group(2).keys(max_keys).contains(&"hat".to_string()));
+    assert!(
+        cluster
+            .group(GROUP_OF_S)
+            .keys(max_keys)
+            .contains(&"hat".to_string())
+    );
 }
 
 /// A node with a stale routing table sends a write to a replica that has been removed from its
 /// range.
 #[test]
 fn write_routed_to_retired_leader_reaches_new_leader() {
-    let mut cluster = Cluster::playground(5, 1);
+    let nodes = 5;
+    let ranges = 1;
+    let mut cluster = Cluster::playground(nodes, ranges);
     let range = cluster.map().ranges[0].clone();
-    // The ID of the replica that leads the range, Raft group 1.
-    let old = cluster.view().report(1).unwrap().replica;
+    let old_leader = cluster.view().report(GROUP_OF_R).unwrap().replica;
     let name = range.name.clone();
-    let from = range.node_of(old).unwrap();
+    let from = range.node_of(old_leader).unwrap();
     // Move the leader's replica to node 4 while its old node is cut off, so that the old node keeps
-    // an outdated map. `Load(0)` stops the random writes.
+    // an outdated map.
     cluster.act_when_idle(vec![
         Event::CutOff(vec![from]),
         Event::Change(RangeChange::Move { name, from, to: 4 }),
-        Event::Load(0),
+        writes_per_million_ticks(0),
     ]);
     run_until(&mut cluster, |cluster| {
-        cluster.map().ranges[0].has_retired(old)
+        cluster.map().ranges[0].has_retired(old_leader)
     });
     // The cut-off node still runs the removed replica, and its map still lists that replica.
-    assert_eq!(cluster.view_of(from).map.ranges[0].replicas[0].id, old);
-    assert!(cluster.group(1).raft(old).is_some());
+    assert_eq!(
+        cluster.view_of(from).map.ranges[0].replicas[0].id,
+        old_leader
+    );
+    assert!(cluster.group(GROUP_OF_R).raft(old_leader).is_some());
     let key = "cat".to_string();
     act(&mut cluster, Event::Write { node: from, key });
     run_until(&mut cluster, |cluster| cluster.acked_write("cat").is_some());
@@ -230,8 +258,11 @@ fn write_routed_to_retired_leader_reaches_new_leader() {
 fn range_uses_up_to_31_replica_ids() {
     let mut setup = Setup::playground(4, 1);
     setup.has_more_ids = true;
-    let mut cluster = Cluster::new(setup, 0);
-    cluster.act_when_idle(vec![Event::add("r", "a", "g"), Event::Load(200_000)]);
+    let mut cluster = Cluster::new(setup, NO_ZONES);
+    cluster.act_when_idle(vec![
+        create_range("r", "a".."g"),
+        writes_per_million_ticks(200_000),
+    ]);
     // Rotate the three replicas through four nodes: 1 to 4, 2 to 1, 3 to 2, 4 to 3, and so on. Each
     // of the 28 moves uses a new ID, from 4 to 31.
     for to in (0..28).map(|round| (round + 3) % 4 + 1) {
@@ -240,6 +271,7 @@ fn range_uses_up_to_31_replica_ids() {
         cluster.act_when_idle(vec![Event::Change(RangeChange::Move { name, from, to })]);
     }
     cluster.finish().unwrap();
+    // The range now has the last three IDs, so another move must fail.
     assert_eq!(cluster.map().ranges[0].target_voters(), [29, 30, 31]);
     cluster.act_when_idle(vec![Event::Change(RangeChange::Move {
         name: "r".into(),
@@ -261,7 +293,7 @@ fn new_range_does_not_hide_concurrent_write() {
             node,
             key: "hat".into(),
         },
-        Event::add("s", "g", "m"),
+        create_range("s", "g".."m"),
     ]);
     cluster.finish().unwrap();
     assert!(cluster.take_rejection().unwrap().contains("keys exist"));
@@ -273,18 +305,18 @@ fn new_range_does_not_hide_concurrent_write() {
 fn members_change_during_a_move() {
     for leaving_node in 1..=5 {
         let mut cluster = loaded_cluster();
-        // `Load` is the chance per million that a write starts in a tick.
-        cluster.act_when_idle(vec![move_to_4(), Event::Load(200_000)]);
+        cluster.act_when_idle(vec![move_to_4(), writes_per_million_ticks(200_000)]);
         run_until(&mut cluster, |cluster| {
-            !cluster.group(1).members().learners.is_empty()
+            !cluster.group(GROUP_OF_R).members().learners.is_empty()
         });
         act(&mut cluster, Event::Stop(leaving_node));
         act(&mut cluster, Event::Join);
         run_until(&mut cluster, |cluster| {
-            // Wait until the membership has changed and a replica of the range is being moved.
-            // `finish` then heals the cluster, waits until it is idle, and runs all checks.
-            cluster.totals().membership_changes > 0 && cluster.map().ranges[0].moving > 0
+            // `moving` is 0 unless one of the range's replicas is being moved.
+            let is_moving = cluster.map().ranges[0].moving > 0;
+            cluster.totals().membership_changes > 0 && is_moving
         });
+        // `finish` heals the cluster, waits until it is idle, and runs all checks.
         cluster.finish().unwrap();
         assert!(
             cluster
@@ -313,15 +345,15 @@ fn range_without_quorum_is_not_moved() {
 /// replicas running, even though that Raft group has not started yet.
 #[test]
 fn majority_healing_keeps_quorum_of_unstarted_range() {
-    let mut cluster = Cluster::new(Setup::playground(7, 1), 0);
-    cluster.act_when_idle(vec![Event::add("r", "a", "g")]);
+    let mut cluster = Cluster::new(Setup::playground(7, 1), NO_ZONES);
+    cluster.act_when_idle(vec![create_range("r", "a".."g")]);
     run_until(&mut cluster, |cluster| !cluster.map().ranges.is_empty());
     let replica_nodes = replica_nodes(&cluster);
     for node in &replica_nodes {
         act(&mut cluster, Event::Crash(*node));
     }
     // The group itself knows no membership yet, so it would accept any loss.
-    assert!(cluster.group(1).has_quorum_without(&[1, 2, 3]));
+    assert!(cluster.group(GROUP_OF_R).has_quorum_without(&[1, 2, 3]));
     let down = cluster.heal_majority();
     assert_eq!(
         replica_nodes
@@ -330,7 +362,9 @@ fn majority_healing_keeps_quorum_of_unstarted_range() {
             .count(),
         1
     );
-    run_until(&mut cluster, |cluster| cluster.group(1).committed() > 0);
+    run_until(&mut cluster, |cluster| {
+        cluster.group(GROUP_OF_R).committed() > 0
+    });
 }
 
 /// Replica placement transfers leadership to a range's preferred replica, and tries again if the
@@ -340,7 +374,7 @@ fn failed_transfer_is_retried_after_target_responds() {
     let cluster = loaded_cluster();
     // Replay the range's Raft group on its own. Replica 1 leads, and replica 2 is made the
     // preferred leader. Start a transfer to replica 2, and drop its TimeoutNow.
-    let mut world = History::of_run(&cluster.run_of(1)).world().clone();
+    let mut world = History::of_run(&cluster.run_of(GROUP_OF_R)).world().clone();
     let mut view = cluster.view().clone();
     view.map.ranges[0].preferred = 2;
     world
@@ -360,9 +394,13 @@ fn failed_transfer_is_retried_after_target_responds() {
         let raft = world
             .raft(1)
             .filter(|raft| raft.view().transfer().is_none())?;
-        let group = 1;
         let generation = 1;
-        view.next_step(&LeaderReport::of(group, generation, raft, world.store(1)?)?)
+        view.next_step(&LeaderReport::of(
+            GROUP_OF_R,
+            generation,
+            raft,
+            world.store(1)?,
+        )?)
     };
     // Placement must ask for the transfer again, and the second attempt must succeed.
     assert!(
@@ -380,16 +418,21 @@ fn failed_transfer_is_retried_after_target_responds() {
 #[test]
 fn split_survives_power_cut_at_any_time() {
     let mut start = loaded_cluster();
-    start.act_when_idle(vec![split(), Event::Load(500_000)]);
+    start.act_when_idle(vec![split(), writes_per_million_ticks(500_000)]);
     run_until(&mut start, |cluster| cluster.map().migration.is_some());
     // Every three ticks of the migration, cut the power in a copy of the cluster.
     while start.map().migration.is_some() {
         let mut cluster = start.clone();
         (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
         cluster.finish().unwrap();
-        // The new range, Raft group 2, must have received a key from the upper half.
+        // The new range must have received a key from the upper half.
         let max_keys = 99;
-        assert!(cluster.group(2).keys(max_keys).contains(&"a7".to_string()));
+        assert!(
+            cluster
+                .group(GROUP_OF_S)
+                .keys(max_keys)
+                .contains(&"a7".to_string())
+        );
         ticks(&mut start, 3);
     }
 }
@@ -401,7 +444,7 @@ fn each_group_replays_as_its_own_run() {
     let mut cluster = loaded_cluster();
     cluster.act_when_idle(vec![split(), move_to_4(), Event::Join, Event::Crash(1)]);
     cluster.finish().unwrap();
-    for group in [0, 1, 2] {
+    for group in [MAIN_GROUP, GROUP_OF_R, GROUP_OF_S] {
         assert_replays(&cluster.run_of(group), &cluster, group);
     }
 }
@@ -411,14 +454,16 @@ fn each_group_replays_as_its_own_run() {
 /// changes.
 #[test]
 fn main_run_fits_in_link_after_many_map_changes() {
-    let mut cluster = Cluster::playground(3, 4);
-    cluster.act_when_idle(vec![Event::Load(0), Event::Join, Event::Join]);
+    let nodes = 3;
+    let ranges = 4;
+    let mut cluster = Cluster::playground(nodes, ranges);
+    cluster.act_when_idle(vec![writes_per_million_ticks(0), Event::Join, Event::Join]);
     cluster.act_when_idle(vec![Event::Change(RangeChange::Drain { node: 1 })]);
     cluster.act_when_idle(vec![Event::Crash(2)]);
     cluster.finish().unwrap();
-    // The main group stores the routing table, whose generation counts its changes.
-    let main_group = 0;
-    let run = cluster.run_of(main_group);
+
+    let run = cluster.run_of(MAIN_GROUP);
+    // The routing table's generation counts its changes.
     let maps = cluster.map().generation;
     let token = run.to_token();
     assert!(
@@ -428,7 +473,7 @@ fn main_run_fits_in_link_after_many_map_changes() {
     );
     let read = Run::from_token(&token).unwrap();
     assert_eq!(History::of_run(&read).hash(), History::of_run(&run).hash());
-    assert_replays(&read, &cluster, main_group);
+    assert_replays(&read, &cluster, MAIN_GROUP);
 }
 
 /// Asserts that replaying `run` alone reproduces the state of Raft group `group` in `cluster`.
@@ -491,7 +536,9 @@ fn machine_faults_affect_all_its_groups() {
         .map(|(from, to)| Action::Cut { from, to })
         .to_vec();
     for faults in [stalls, cuts] {
-        let mut cluster = Cluster::playground(3, 2);
+        let nodes = 3;
+        let ranges = 2;
+        let mut cluster = Cluster::playground(nodes, ranges);
         for fault in faults {
             act(&mut cluster, Event::Machine(fault));
         }

@@ -14,7 +14,7 @@ fn setup(seed: u64) -> Setup {
     setup
 }
 
-fn run(world: &mut World, micros: u64) {
+fn run_micros(world: &mut World, micros: u64) {
     let until = world.now() + micros;
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
@@ -31,7 +31,7 @@ fn write(world: &mut World, node: u64, count: u64) {
         world
             .act(&Action::Request { client, node, op })
             .expect("the action is valid");
-        run(world, 200_000);
+        run_micros(world, 200_000);
         // Client 1 has finished the write, and got a response.
         assert!(world.is_idle(1) && !world.last_had_no_response(1));
     }
@@ -48,7 +48,7 @@ fn node(view: &ClusterView, id: u64) -> &NodeView {
 /// of the leader and that follower.
 fn cluster_with_lagging_follower(seed: u64) -> (World, u64, u64) {
     let mut world = World::new(&setup(seed));
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     let leader = world.newest_leader().expect("a leader is elected");
     let follower = leader % 3 + 1;
     world
@@ -90,7 +90,7 @@ fn lagging_follower_catches_up_from_snapshot() {
     world
         .act(&Action::Reconnect(follower))
         .expect("the action is valid");
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     let view = world.view(world.now());
     let leader_view = node(&view, leader);
     let follower_view = node(&view, follower);
@@ -108,15 +108,15 @@ fn lagging_follower_catches_up_from_snapshot() {
     world
         .act(&Action::Restart(follower))
         .expect("the action is valid");
-    run(&mut world, 1_000_000);
+    run_micros(&mut world, 1_000_000);
     world
         .act(&Action::Isolate(leader))
         .expect("the action is valid");
-    run(&mut world, 1_000_000);
+    run_micros(&mut world, 1_000_000);
     world
         .act(&Action::Reconnect(leader))
         .expect("the action is valid");
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     let new_leader = world.newest_leader().expect("a leader is elected");
     write(&mut world, new_leader, 3);
     world.check_everything();
@@ -168,6 +168,7 @@ fn interrupted_stream_resumes() {
         .act(&Action::Reconnect(follower))
         .expect("the action is valid");
     let mut seen = Vec::new();
+    let mut has_interrupted = false;
     while world.counts().installs == 0 {
         assert!(world.step());
         let new: Vec<u64> = chunks(&world)
@@ -175,15 +176,14 @@ fn interrupted_stream_resumes() {
             .filter(|id| !seen.contains(id))
             .collect();
         seen.extend(new);
-        if seen.len() == 6 {
-            // Interrupt the transfer after six chunks. Adding a dummy ID makes the count seven, so
-            // that this happens only once.
-            seen.push(0);
+        // Interrupt the transfer once, after six chunks.
+        if seen.len() == 6 && !has_interrupted {
+            has_interrupted = true;
             world
                 .act(&Action::Isolate(follower))
                 .expect("the action is valid");
             // Long enough for the sender to give up.
-            run(&mut world, 2_000_000);
+            run_micros(&mut world, 2_000_000);
             assert!(chunks(&world).is_empty());
             world
                 .act(&Action::Reconnect(follower))
@@ -201,10 +201,10 @@ fn random_runs_take_send_and_install_snapshots() {
         .collect();
     let taken: u64 = counts.iter().map(|counts| counts.snapshots).sum();
     let installed: u64 = counts.iter().map(|counts| counts.installs).sum();
-    let without = counts.iter().filter(|counts| counts.snapshots == 0);
+    let runs_without_snapshots = counts.iter().filter(|counts| counts.snapshots == 0);
     assert!(
         taken > 300 && installed > 20,
         "{taken} taken, {installed} installed"
     );
-    assert!((3..25).contains(&without.count()));
+    assert!((3..25).contains(&runs_without_snapshots.count()));
 }

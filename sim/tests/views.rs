@@ -71,6 +71,7 @@ fn requests_and_responses_are_visible_in_flight() {
             )
         })
         .collect();
+    // Each message as (kind, node, whether a reply accepts the request). Requests have `None`.
     let expected = [
         ("OpenSession", follower, None),
         ("Answer", follower, Some(false)),
@@ -86,10 +87,10 @@ fn requests_and_responses_are_visible_in_flight() {
         let due = message.due.expect("the simulator knows when it arrives");
         assert!((10_000..=20_000).contains(&(due - message.sent)), "{due}");
     }
-    // Each of these pairs is a message and the one that its arrival triggers at once. Replies 3 and
-    // 5 are not among the triggered ones, because they wait for a commit.
-    for pair in [[0, 1], [1, 2], [3, 4]] {
-        assert_eq!(messages[pair[0]].due, Some(messages[pair[1]].sent));
+    // Messages 1, 2 and 4 are sent as soon as the previous message arrives. The leader's replies, 3
+    // and 5, wait for a commit.
+    for (trigger, next) in [(0, 1), (1, 2), (3, 4)] {
+        assert_eq!(messages[trigger].due, Some(messages[next].sent));
     }
     assert_eq!(field(&messages[4], "request"), Some("put x=1"));
     let hint = format!("S{leader}");

@@ -15,7 +15,7 @@ fn stable_cluster(nodes: u64) -> (World, u64) {
     (world, leader)
 }
 
-fn run(world: &mut World, micros: u64) {
+fn run_micros(world: &mut World, micros: u64) {
     let until = world.now() + micros;
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
@@ -73,7 +73,8 @@ fn same_seed_gives_same_run() {
 /// built from commit e3c4c09.
 #[test]
 fn random_runs_keep_their_hashes_from_e3c4c09() {
-    let all = (0..20).fold(0, |all, seed| all ^ state_hashes_digest(seed, 5_000));
+    let events = 5_000;
+    let all = (0..20).fold(0, |all, seed| all ^ state_hashes_digest(seed, events));
     assert_eq!(all, 0x1572_6acc_b903_f0e4);
 }
 
@@ -184,7 +185,7 @@ fn write_outcome_is_unknown_without_quorum() {
     for node in &others {
         world.act(&Action::Restart(*node)).unwrap();
     }
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     assert_eq!(
         send_request(&mut world, 1, put("x", "2"))
             .outcome
@@ -199,7 +200,7 @@ fn crash_loses_only_unsynced_writes() {
     setup.disk.sync_min = 50_000;
     setup.disk.sync_max = 50_000;
     let mut world = World::new(&setup);
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     let action = Action::Request {
         client: 1,
         node: 1,
@@ -221,7 +222,7 @@ fn crash_loses_only_unsynced_writes() {
         "the unsynced entry is lost"
     );
     world.act(&Action::Restart(1)).unwrap();
-    run(&mut world, 10_000_000);
+    run_micros(&mut world, 10_000_000);
     let done = view(&world).clients[0].done.clone();
     assert_eq!(
         done.last().unwrap().outcome.as_deref(),
@@ -234,11 +235,11 @@ fn crash_loses_only_unsynced_writes() {
 fn frozen_leader_is_replaced_then_follows() {
     let (mut world, leader) = stable_cluster(5);
     world.act(&Action::Freeze(leader)).unwrap();
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     let next = world.newest_leader().unwrap();
     assert_ne!(next, leader);
     world.act(&Action::Thaw(leader)).unwrap();
-    run(&mut world, 1_000_000);
+    run_micros(&mut world, 1_000_000);
     let thawed = view(&world).nodes[leader as usize - 1]
         .view
         .clone()
@@ -255,12 +256,13 @@ fn only_majority_side_of_partition_makes_progress() {
         .unwrap();
     let groups = view(&world).groups;
     assert_eq!(groups.len(), 2);
+    // The first group holds the three nodes that the action did not list.
     assert!(groups[0].quorum && !groups[1].quorum);
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     assert!(![leader, other].contains(&world.newest_leader().unwrap()));
     world.act(&Action::Heal).unwrap();
     assert!(view(&world).groups.is_empty());
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     assert_eq!(
         send_request(&mut world, leader, put("x", "1"))
             .outcome

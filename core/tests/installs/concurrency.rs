@@ -15,7 +15,7 @@ fn s9_an_install_waits_for_the_running_apply() {
         cluster.propose(S1, Ticket(ticket), text).expect("accepted");
     }
     cluster.deliver_all();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     assert!(
         cluster.view(S3).applying() > cluster.view(S3).applied(),
@@ -26,7 +26,7 @@ fn s9_an_install_waits_for_the_running_apply() {
     cluster.auto_apply = true;
     cluster.commit_all(S1, &["d", "e"]);
     cluster.finish_apply(S1);
-    let snapshot = cluster.snapshot(S1);
+    let snapshot = cluster.take_snapshot(S1);
     let state = cluster.node(S1).applied.clone();
     cluster.auto_apply = false;
     let applying = cluster.view(S3).applying();
@@ -49,9 +49,9 @@ fn s9_an_install_waits_for_the_running_apply() {
         append(
             Term(1),
             Round(99),
-            LogId::new(1, last_entry.index.0),
+            Prev(LogId::new(1, last_entry.index.0)),
             &[next],
-            Index(next.index.0),
+            LeaderCommit(next.index.0),
         ),
     );
     assert_eq!(cluster.view(S3).commit().0, next.index.0);
@@ -60,7 +60,10 @@ fn s9_an_install_waits_for_the_running_apply() {
     // The state machine first reports its pending entries as applied, which lets the install start.
     // Its second report says that the snapshot is loaded.
     cluster.finish_apply(S3);
-    assert_eq!(cluster.node(S3).installed, std::slice::from_ref(&snapshot));
+    assert_eq!(
+        cluster.node(S3).installed_snapshots,
+        std::slice::from_ref(&snapshot)
+    );
     assert_eq!(cluster.view(S3).applied(), applying, "loading takes time");
     cluster.finish_apply(S3);
     assert_eq!(cluster.view(S3).applied(), snapshot.last.index);
@@ -75,19 +78,19 @@ fn r22_requests_survive_an_install() {
     cluster.elect(S1);
     cluster.commit_all(S1, &["a"]);
     cluster.partition(&[S1], &[S2, S3]);
-    let settled = cluster.node(S1).completed.len();
+    let completed_before = cluster.node(S1).completed.len();
     cluster.propose(S1, Ticket(77), "lost?").expect("accepted");
     cluster.deliver_all();
     // Much later, S2 is elected and compacts the entries that S1 lacks.
     cluster.now = MUCH_LATER;
     cluster.elect(S2);
     cluster.commit_all(S2, &["b", "c"]);
-    cluster.snapshot(S2);
+    cluster.take_snapshot(S2);
     cluster.blocked_links.clear();
     cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S2);
     assert_eq!(
-        cluster.node(S1).completed[settled..],
+        cluster.node(S1).completed[completed_before..],
         [(Ticket(77), Outcome::Unknown)]
     );
     // S1 starts a read while it still waits for the snapshot.
@@ -103,23 +106,27 @@ fn r22_requests_survive_an_install() {
         cluster
             .messages
             .iter()
-            .any(|message| message.to == NodeId(1) && offered(message))
+            .any(|message| message.to == NodeId(S1) && offered(message))
     );
     // S3's replies are lost, so S1's reply to that offer is what confirms S2's leadership for the
     // read.
     cluster.blocked_links.insert((S3, S2));
     cluster.deliver_all();
     assert_eq!(
-        cluster.node(S1).reads,
+        cluster.node(S1).read_results,
         [],
         "its read index is not applied here"
     );
     cluster.deliver_snapshot();
-    assert_eq!(cluster.node(S1).reads, []);
+    assert_eq!(cluster.node(S1).read_results, []);
     cluster.complete_write(S1);
-    assert_eq!(cluster.node(S1).reads, [(Ticket(5), Ok(Index(6)))]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(5), Ok(Index(6)))]);
     assert_eq!(cluster.applied_commands(S1), ["a", "b", "c"]);
-    assert_eq!(cluster.node(S1).completed.len(), settled + 1, "once");
+    assert_eq!(
+        cluster.node(S1).completed.len(),
+        completed_before + 1,
+        "once"
+    );
 }
 
 /// A snapshot offer, which is InstallSnapshot without the data, resets the election timer (pitfall
@@ -207,7 +214,7 @@ fn e16_no_campaign_during_an_install() {
     assert_eq!(cluster.view(S3).role(), Role::PreCandidate);
     cluster.receive_snapshot(S3, Term(1), &snapshot, &state);
     assert_eq!(cluster.view(S3).role(), Role::Follower);
-    assert_eq!(cluster.node(S3).installed, [snapshot]);
+    assert_eq!(cluster.node(S3).installed_snapshots, [snapshot]);
 }
 
 #[test]
@@ -216,7 +223,7 @@ fn leader_discards_a_snapshot_ahead_of_its_log() {
     ahead.last.index = Index(20);
     cluster.receive_snapshot(S1, Term(1), &ahead, &[]);
     assert_eq!(cluster.leaders(), [S1]);
-    assert_eq!(cluster.node(S1).discarded, [ahead]);
+    assert_eq!(cluster.node(S1).discarded_snapshots, [ahead]);
 }
 
 #[test]

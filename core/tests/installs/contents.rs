@@ -20,7 +20,7 @@ fn s1_conflicting_log_is_replaced() {
     cluster.now = MUCH_LATER;
     cluster.elect(S2);
     cluster.commit_all(S2, &["b", "c"]);
-    let snapshot = cluster.snapshot(S2);
+    let snapshot = cluster.take_snapshot(S2);
     assert_eq!(
         snapshot.last,
         LogId::new(2, 6),
@@ -52,18 +52,19 @@ fn s2_already_committed_snapshot_is_discarded() {
     let mut cluster = Cluster::with(3, retain_no_entries);
     cluster.elect(S1);
     cluster.commit_all(S1, &["a", "b"]);
-    let old = cluster.snapshot(S1);
+    let old = cluster.take_snapshot(S1);
     let state = cluster.node(S1).applied.clone();
     cluster.commit_all(S1, &["c"]);
-    // A snapshot that conflicts at the commit index is impossible, and is ignored too.
-    let mut other = old.clone();
-    other.last = LogId::new(0, cluster.view(S3).commit().0);
+    // This one ends at the commit index, but with a wrong term. That is impossible, and is
+    // ignored too.
+    let mut conflicting = old.clone();
+    conflicting.last = LogId::new(0, cluster.view(S3).commit().0);
     let before = (
         cluster.view(S3).last(),
         cluster.view(S3).commit(),
         cluster.view(S3).base(),
     );
-    for meta in [old, other] {
+    for meta in [old, conflicting] {
         cluster.receive_snapshot(S3, Term(1), &meta, &state);
         assert_eq!(
             (
@@ -73,14 +74,14 @@ fn s2_already_committed_snapshot_is_discarded() {
             ),
             before
         );
-        assert_eq!(cluster.node(S3).discarded.last(), Some(&meta));
+        assert_eq!(cluster.node(S3).discarded_snapshots.last(), Some(&meta));
     }
     let is_ignored = |kind: &Kind| {
         let why = SnapshotUseless::Committed { commit: Index(5) };
         matches!(kind, Kind::SnapshotIgnored { why: w, .. } if *w == why)
     };
     assert!(cluster.has_event(S3, is_ignored));
-    assert!(cluster.node(S3).installed.is_empty());
+    assert!(cluster.node(S3).installed_snapshots.is_empty());
 }
 
 /// If the log contains the snapshot's last entry, the snapshot only advances the commit index
@@ -99,17 +100,17 @@ fn s2_matching_snapshot_only_advances_the_commit_index() {
         |message| matches!(&message.body, Body::Append { entries, .. } if !entries.is_empty()),
     );
     // Only S2's replies reach the leader, which commits both entries.
-    cluster.deliver_if(|message| message.from == NodeId(2));
-    cluster.deliver_if(|message| message.to == NodeId(2));
-    cluster.deliver_if(|message| message.from == NodeId(2));
+    cluster.deliver_if(|message| message.from == NodeId(S2));
+    cluster.deliver_if(|message| message.to == NodeId(S2));
+    cluster.deliver_if(|message| message.from == NodeId(S2));
     assert!(cluster.view(S1).commit() > cluster.view(S3).commit());
     // The snapshot ends at an entry that S3 already has.
-    let meta = cluster.snapshot(S1);
+    let meta = cluster.take_snapshot(S1);
     let state = cluster.node(S1).applied.clone();
     cluster.receive_snapshot(S3, Term(1), &meta, &state);
     assert_eq!(cluster.view(S3).commit(), meta.last.index);
     assert_eq!(cluster.view(S3).base(), LogId::ORIGIN, "its own log stays");
-    assert_eq!(cluster.node(S3).discarded, [meta]);
+    assert_eq!(cluster.node(S3).discarded_snapshots, [meta]);
     assert_eq!(cluster.node(S3).applied, state, "applied entry by entry");
     let in_log = |kind: &Kind| {
         matches!(
@@ -143,7 +144,8 @@ fn s2_offer_reply_reports_the_matching_index() {
         [Index(3)],
         "S3 reports its own shorter log"
     );
-    // Nothing has been matched with the new leader yet, but it has all committed entries.
+    // S3 now leads term 2. S2 has not matched any entry against S3 yet, but still reports its
+    // committed entries, because every leader has those.
     cluster.messages.clear();
     let newer = Body::SnapshotOffer {
         lane: first_session(2),
@@ -159,13 +161,12 @@ fn s2_offer_reply_reports_the_matching_index() {
 fn s6_snapshot_membership_replaces_the_logs() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     cluster.auto_deliver_snapshots = false;
-    // A membership entry at (term, index) whose voters are the nodes 1 to `voters`.
-    let membership_entry = |term, index, voters| Entry {
-        id: LogId::new(term, index),
-        body: EntryBody::Membership(Members::of_voters((1..=voters).map(NodeId)).into()),
+    let membership_entry = |id: LogId, voters: &[u64]| Entry {
+        id,
+        body: EntryBody::Membership(Members::of_voters(voters.iter().copied().map(NodeId)).into()),
     };
-    let append = |term, prev, entries, round: Round| Body::Append {
-        lane: first_session(term),
+    let append_after = |term: Term, prev, entries, round: Round| Body::Append {
+        lane: first_session(term.0),
         round,
         prev,
         entries,
@@ -173,10 +174,10 @@ fn s6_snapshot_membership_replaces_the_logs() {
         standing: Standing::default(),
     };
     // A short-lived leader appends a membership that never commits.
-    let uncommitted = append(
-        2,
+    let uncommitted = append_after(
+        Term(2),
         LogId::new(1, 3),
-        [membership_entry(2, 4, 5)].into(),
+        [membership_entry(LogId::new(2, 4), &[S1, S2, S3, S4, S5])].into(),
         Round(1),
     );
     cluster.inject(S2, S3, Term(2), uncommitted);
@@ -198,7 +199,12 @@ fn s6_snapshot_membership_replaces_the_logs() {
         S2,
         S3,
         Term(2),
-        append(2, after, [membership_entry(2, index, 4)].into(), Round(2)),
+        append_after(
+            Term(2),
+            after,
+            [membership_entry(LogId::new(2, index), &[S1, S2, S3, S4])].into(),
+            Round(2),
+        ),
     );
     assert_eq!(
         cluster.view(S3).membership().map(Membership::index),
@@ -209,7 +215,12 @@ fn s6_snapshot_membership_replaces_the_logs() {
         id: LogId::new(3, index),
         body: EntryBody::Noop,
     };
-    cluster.inject(S1, S3, Term(3), append(3, after, [entry].into(), Round(1)));
+    cluster.inject(
+        S1,
+        S3,
+        Term(3),
+        append_after(Term(3), after, [entry].into(), Round(1)),
+    );
     assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
     cluster.restart(S3);
     assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
@@ -223,7 +234,7 @@ fn leader_discards_a_snapshot() {
     cluster.now = Time(60_000_000);
     cluster.elect(S2);
     cluster.receive_snapshot(S2, Term(1), &snapshot, &state);
-    assert_eq!(cluster.node(S2).discarded, [snapshot]);
+    assert_eq!(cluster.node(S2).discarded_snapshots, [snapshot]);
     assert_eq!(cluster.view(S2).role(), Role::Leader);
 }
 
@@ -232,8 +243,8 @@ fn snapshot_newer_than_its_senders_term_is_discarded() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     let state = cluster.node(S1).applied.clone();
     cluster.receive_snapshot(S3, Term(0), &snapshot, &state);
-    assert_eq!(cluster.node(S3).installed, []);
-    assert_eq!(cluster.node(S3).discarded, [snapshot]);
+    assert_eq!(cluster.node(S3).installed_snapshots, []);
+    assert_eq!(cluster.node(S3).discarded_snapshots, [snapshot]);
 }
 
 #[test]
@@ -241,7 +252,7 @@ fn install_does_not_count_compacted_entries() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
 
     // S3 compacts its whole log and appends one entry, so the install removes only that entry.
-    cluster.snapshot(S3);
+    cluster.take_snapshot(S3);
     cluster.inject(
         S1,
         S3,
@@ -249,9 +260,9 @@ fn install_does_not_count_compacted_entries() {
         append(
             Term(1),
             Round(1),
-            LogId::new(1, 3),
+            Prev(LogId::new(1, 3)),
             &[LogId::new(1, 4)],
-            Index(3),
+            LeaderCommit(3),
         ),
     );
     let state = cluster.node(S1).applied.clone();

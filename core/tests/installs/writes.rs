@@ -17,7 +17,7 @@ fn s3_acknowledgement_and_load_wait_for_the_install() {
         "the snapshot is not loaded yet"
     );
     cluster.messages.clear();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
 
     // Until the write completes, the leader keeps S3's replication mode (`pace`) at `Snapshot`.
@@ -47,7 +47,11 @@ fn s3_crash_before_the_write_keeps_the_old_log() {
     cluster.auto_persist = true;
     cluster.auto_deliver_snapshots = true;
     cluster.run_for(Span::millis(1_500));
-    assert_eq!(cluster.node(S3).installed, [snapshot], "it is sent again");
+    assert_eq!(
+        cluster.node(S3).installed_snapshots,
+        [snapshot],
+        "it is sent again"
+    );
     assert_eq!(cluster.node(S3).applied, cluster.node(S1).applied);
 }
 
@@ -145,16 +149,16 @@ fn s3_consecutive_snapshots_install_in_order() {
     assert_eq!(cluster.view(S3).snapshot(), Some(&second));
     assert_eq!(cluster.node(S3).disk.snapshot, Some(first));
     assert_eq!(
-        cluster.node(S3).installed,
+        cluster.node(S3).installed_snapshots,
         [],
         "the first is not worth loading any more"
     );
     // The disk must be bootable between the two installs.
     let mut crashed = cluster.node(S3).disk.clone();
     crashed.condition = Condition::Clean;
-    assert!(Raft::boot(crate::kit::config(3), crashed, Time(0)).is_ok());
+    assert!(Raft::boot(crate::kit::config(S3), crashed, Time(0)).is_ok());
     cluster.complete_write(S3);
-    assert_eq!(cluster.node(S3).installed, [second]);
+    assert_eq!(cluster.node(S3).installed_snapshots, [second]);
     assert_eq!(cluster.node(S3).applied, state);
 }
 
@@ -165,18 +169,18 @@ fn newer_staged_snapshot_replaces_the_older() {
     let state = cluster.node(S1).applied.clone();
     cluster.partition(&[S3], &[S1, S2]);
     cluster.commit_all(S1, &["e"]);
-    let second = cluster.snapshot(S1);
+    let second = cluster.take_snapshot(S1);
     let newer = cluster.node(S1).applied.clone();
     // Both snapshots come from term 7, which S3 has not seen. They cannot be installed until S3
     // learns of that term, so they stay staged.
     cluster.receive_snapshot(S3, Term(7), &first, &state);
     cluster.receive_snapshot(S3, Term(7), &first, &state);
-    assert_eq!(cluster.node(S3).discarded, []);
+    assert_eq!(cluster.node(S3).discarded_snapshots, []);
     cluster.receive_snapshot(S3, Term(7), &second, &newer);
-    assert_eq!(cluster.node(S3).discarded, [first]);
+    assert_eq!(cluster.node(S3).discarded_snapshots, [first]);
     assert_eq!(cluster.view(S3).staged(), Some(&second));
     cluster.announce_term(S2, S3, Term(7));
-    assert_eq!(cluster.node(S3).installed, [second]);
+    assert_eq!(cluster.node(S3).installed_snapshots, [second]);
     assert_eq!(cluster.node(S3).applied, newer);
 }
 
@@ -188,17 +192,18 @@ fn snapshot_staged_again_before_a_drain_is_not_discarded() {
     let state = cluster.node(S1).applied.clone();
     cluster.partition(&[S3], &[S1, S2]);
     cluster.commit_all(S1, &["e"]);
-    let second = cluster.snapshot(S1);
+    let second = cluster.take_snapshot(S1);
+    // S3 has not seen term 7, so it cannot install these snapshots yet, and only keeps the latest.
     cluster.receive_snapshot(S3, Term(7), &first, &state);
     let lane = Lane {
         term: Term(7),
         ..Lane::default()
     };
-    let inputs = [&second, &first].map(|meta| Input::Staged(lane, meta.clone()));
+    let inputs = [&second, &first].map(|meta| Input::SnapshotReceived(lane, meta.clone()));
     cluster.feed(S3, inputs);
-    assert_eq!(cluster.node(S3).discarded, [second]);
+    assert_eq!(cluster.node(S3).discarded_snapshots, [second]);
     cluster.announce_term(S2, S3, Term(7));
-    assert_eq!(cluster.node(S3).installed, [first]);
+    assert_eq!(cluster.node(S3).installed_snapshots, [first]);
 }
 
 #[test]
@@ -213,9 +218,9 @@ fn earlier_write_does_not_acknowledge_the_snapshot() {
         append(
             Term(1),
             Round(1),
-            LogId::new(1, 3),
+            Prev(LogId::new(1, 3)),
             &[LogId::new(1, 4)],
-            Index(3),
+            LeaderCommit(3),
         ),
     );
     let state = cluster.node(S1).applied.clone();

@@ -52,7 +52,7 @@ impl Cluster {
     pub fn expire_due(&mut self) {
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
             if self.nodes[&id].raft.deadline() <= self.now {
-                self.feed(id, [Input::Expire]);
+                self.feed(id, [Input::ExpireTimers]);
             }
         }
     }
@@ -61,7 +61,7 @@ impl Cluster {
     pub fn advance_clock(&mut self, span: Span) {
         self.now = self.now + span;
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
-            self.feed_one(id, Input::Expire)
+            self.feed_one(id, Input::ExpireTimers)
                 .expect("this input cannot fail");
         }
     }
@@ -87,7 +87,7 @@ impl Cluster {
         self.feed(id, [Input::Fire(Timer::Election)]);
     }
 
-    pub fn heartbeat(&mut self, id: u64) {
+    pub fn fire_heartbeat_timer(&mut self, id: u64) {
         self.feed(id, [Input::Fire(Timer::Heartbeat)]);
     }
 
@@ -109,7 +109,7 @@ impl Cluster {
         self.feed_one(id, Input::Reconfigure(ticket, to.clone()))
     }
 
-    /// Cancels the promotion of `node`. `by` identifies the caller in the trace.
+    /// Tells leader `id` to cancel the promotion of `node`. `by` only labels the trace event.
     pub fn call_off(&mut self, id: u64, by: Ticket, node: u64) {
         self.feed(id, [Input::CallOff(by, NodeId(node))]);
     }
@@ -117,7 +117,7 @@ impl Cluster {
     /// Delivers a handcrafted message.
     pub fn inject(&mut self, from: u64, to: u64, term: Term, body: Body) {
         let message = Message {
-            cluster: ClusterId(7),
+            cluster: CLUSTER_ID,
             from: NodeId(from),
             to: NodeId(to),
             term,
@@ -126,7 +126,7 @@ impl Cluster {
         self.feed(to, [Input::Receive(message)]);
     }
 
-    /// Makes `to` learn of a newer term, with a rejected vote that has no other effect.
+    /// Makes `to` learn of a newer term, by sending it a vote rejection that has no other effect.
     pub fn announce_term(&mut self, from: u64, to: u64, term: Term) {
         self.inject(from, to, term, Body::VoteReply { granted: false });
     }
@@ -232,7 +232,7 @@ impl Cluster {
     }
 
     /// The number of elections won by the nodes since they last started.
-    pub fn elections(&self) -> usize {
+    pub fn elections_won(&self) -> usize {
         let events = self.nodes.values().flat_map(|node| &node.events);
         let won = events.filter(|event| matches!(event.kind, Kind::BecameLeader { .. }));
         won.count()

@@ -40,11 +40,11 @@ impl Node {
                     "the read index is applied first"
                 );
                 self.complete_ticket(ticket);
-                self.reads.push((ticket, Ok(index)));
+                self.read_results.push((ticket, Ok(index)));
             }
             Output::ReadFailed { ticket, why } => {
                 self.complete_ticket(ticket);
-                self.reads.push((ticket, Err(why)));
+                self.read_results.push((ticket, Err(why)));
             }
 
             // The node has halted.
@@ -62,7 +62,7 @@ impl Node {
             Output::TakeSnapshot { at_least } => self.snapshot_requests.push(at_least),
             Output::Discard { meta } => {
                 self.staged.remove(&meta.last);
-                self.discarded.push(*meta);
+                self.discarded_snapshots.push(*meta);
             }
             Output::Send(_) | Output::Stream { .. } => unreachable!("taken by the cluster"),
             Output::Leader { .. } | Output::Members { .. } => {}

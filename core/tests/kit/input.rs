@@ -7,7 +7,9 @@ use raftwerk_core::*;
 #[derive(Clone, Debug)]
 pub enum Input {
     Receive(Message),
-    Expire,
+    /// Fires the timers that are due.
+    ExpireTimers,
+    /// Fires this timer, even if it is not due.
     Fire(Timer),
     Propose(Ticket, Payload),
     Read(Ticket, ReadPath),
@@ -29,18 +31,18 @@ pub enum Input {
     /// Cancels the pending promotion of the given node to a voter.
     CallOff(Ticket, NodeId),
     /// The host has stored a snapshot of its own state machine.
-    Snapshotted(SnapshotMeta),
+    SnapshotStored(SnapshotMeta),
     /// A snapshot has arrived in this replication session (lane).
-    Staged(Lane, SnapshotMeta),
+    SnapshotReceived(Lane, SnapshotMeta),
     /// A snapshot transfer to this peer has ended.
-    Streamed(NodeId, Lane, Streamed),
+    SnapshotTransferEnded(NodeId, Lane, Streamed),
 }
 
 impl Input {
     pub fn feed(self, raft: &mut Raft, now: Time) -> Result<(), Refusal> {
         match self {
             Input::Receive(message) => raft.receive(now, message),
-            Input::Expire => raft.expire(now),
+            Input::ExpireTimers => raft.expire(now),
             Input::Fire(timer) => raft.fire(now, timer),
             Input::Propose(ticket, command) => return raft.propose(now, ticket, command),
             Input::Read(ticket, path) => return raft.read(now, ticket, path),
@@ -56,9 +58,11 @@ impl Input {
             Input::Applied(index) => raft.applied(now, index),
             Input::Link(peer, up) => raft.link(now, peer, up),
             Input::PeerStopped(peer) => raft.peer_stopped(now, peer),
-            Input::Snapshotted(meta) => raft.snapshotted(now, meta),
-            Input::Staged(lane, meta) => raft.staged(now, lane, meta),
-            Input::Streamed(to, lane, outcome) => raft.streamed(now, to, lane, outcome),
+            Input::SnapshotStored(meta) => raft.snapshotted(now, meta),
+            Input::SnapshotReceived(lane, meta) => raft.staged(now, lane, meta),
+            Input::SnapshotTransferEnded(to, lane, outcome) => {
+                raft.streamed(now, to, lane, outcome)
+            }
             Input::Transfer(ticket, to) => return raft.transfer(now, ticket, to),
         }
         Ok(())
@@ -76,8 +80,8 @@ impl Input {
     }
 }
 
-/// One drain, which polls a node until it has no output left: the inputs before it, its outputs,
-/// and the digest of the node's state after it.
+/// To drain a node is to poll it until it has no output left. This holds the inputs before one
+/// drain, its outputs, and the digest of the node's state afterward.
 #[derive(Clone, Debug, Default)]
 pub struct RecordedDrain {
     pub inputs: Vec<(Time, Input)>,
@@ -93,7 +97,7 @@ pub struct Recording {
     pub started_at: Time,
     pub drains: Vec<RecordedDrain>,
     /// The inputs since the last drain.
-    fed: Vec<(Time, Input)>,
+    undrained_inputs: Vec<(Time, Input)>,
 }
 
 impl Recording {
@@ -103,16 +107,17 @@ impl Recording {
             disk,
             started_at,
             drains: Vec::new(),
-            fed: Vec::new(),
+            undrained_inputs: Vec::new(),
         }
     }
 
-    pub fn fed(&mut self, now: Time, input: Input) {
-        self.fed.push((now, input));
+    pub fn record_input(&mut self, now: Time, input: Input) {
+        self.undrained_inputs.push((now, input));
     }
 
-    pub fn drained(&mut self, outputs: Vec<Output>, digest: u64) {
-        let inputs = std::mem::take(&mut self.fed);
+    /// Records that the node was polled until it had no output left (a drain).
+    pub fn record_drain(&mut self, outputs: Vec<Output>, digest: u64) {
+        let inputs = std::mem::take(&mut self.undrained_inputs);
         self.drains.push(RecordedDrain {
             inputs,
             outputs,
@@ -120,14 +125,14 @@ impl Recording {
         });
     }
 
-    /// Replays the inputs on a new node, and asserts the same outputs and digests. `listening`
+    /// Replays the inputs on a new node, and asserts the same outputs and digests. `is_traced`
     /// takes the number of a drain, and returns whether tracing is on for it.
-    pub fn replay(&self, mut listening: impl FnMut(usize) -> bool) -> Raft {
+    pub fn replay(&self, mut is_traced: impl FnMut(usize) -> bool) -> Raft {
         let config = self.config.clone();
         let disk = self.disk.clone();
         let mut raft = Raft::boot(config, disk, self.started_at).expect("boots again");
         for (at, drain) in self.drains.iter().enumerate() {
-            raft.listen(listening(at));
+            raft.listen(is_traced(at));
             for (now, input) in drain.inputs.clone() {
                 // An immediate error has no effect, so it needs no comparison.
                 let _ = input.feed(&mut raft, now);

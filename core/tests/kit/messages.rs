@@ -2,6 +2,25 @@
 
 use raftwerk_core::*;
 
+/// The first entry of every log. It holds the initial membership.
+pub const BOOTSTRAP_ENTRY: LogId = LogId {
+    term: Term(0),
+    index: Index(1),
+};
+
+// The results of a vote or pre-vote.
+pub const GRANTED: bool = true;
+pub const REJECTED: bool = false;
+
+/// The `prevLogTerm` and `prevLogIndex` of an AppendEntries request.
+pub struct Prev(pub LogId);
+
+/// The `leaderCommit` of an AppendEntries request.
+pub struct LeaderCommit(pub u64);
+
+/// Where a follower that rejects AppendEntries suggests that the logs may still match.
+pub struct Hint(pub LogId);
+
 /// The first replication session of this term's leader, under the bootstrap membership.
 pub fn first_session(term: u64) -> Lane {
     Lane {
@@ -38,22 +57,28 @@ pub fn pre_vote_reply(proposed: Term, granted: bool) -> Body {
 }
 
 /// AppendEntries with no-op entries, from the leader of `term`. `round` numbers the leader's
-/// heartbeats, `prev` is the entry before `entries`, and `commit` is `leaderCommit`.
-pub fn append(term: Term, round: Round, prev: LogId, entries: &[LogId], commit: Index) -> Body {
+/// heartbeats.
+pub fn append(
+    term: Term,
+    round: Round,
+    prev: Prev,
+    entries: &[LogId],
+    commit: LeaderCommit,
+) -> Body {
     Body::Append {
         lane: first_session(term.0),
         round,
-        prev,
+        prev: prev.0,
         entries: entries
             .iter()
             .map(|id| noop(id.term.0, id.index.0))
             .collect(),
-        commit,
+        commit: Index(commit.0),
         standing: Standing::default(),
     }
 }
 
-pub fn heartbeat(term: Term, round: Round, prev: LogId, commit: Index) -> Body {
+pub fn heartbeat(term: Term, round: Round, prev: Prev, commit: LeaderCommit) -> Body {
     append(term, round, prev, &[], commit)
 }
 
@@ -74,25 +99,28 @@ pub fn accepted(upto: Index) -> AppendResult {
     }
 }
 
-/// A rejection of the request whose `prev` was `probe`. `hint` is where the logs may still match.
-pub fn refused(probe: LogId, hint: LogId) -> AppendResult {
-    AppendResult::Refused { probe, hint }
+/// A rejection of the request that had this `prev`.
+pub fn refused(prev: Prev, hint: Hint) -> AppendResult {
+    AppendResult::Refused {
+        probe: prev.0,
+        hint: hint.0,
+    }
 }
 
-/// One message of every kind, as sent in `term`.
+/// One message of every kind, as sent in `term`. The indexes, rounds and request IDs are arbitrary.
 pub fn every_body(term: u64) -> Vec<Body> {
     let lane = first_session(term);
     let bodies = vec![
         pre_vote(Term(term + 1), LogId::new(term, 9)),
-        pre_vote_reply(Term(term + 1), true),
+        pre_vote_reply(Term(term + 1), GRANTED),
         vote(LogId::new(term, 9)),
-        vote_reply(true),
+        vote_reply(GRANTED),
         append(
             Term(term),
             Round(9),
-            LogId::new(0, 1),
+            Prev(BOOTSTRAP_ENTRY),
             &[LogId::new(term, 2)],
-            Index(1),
+            LeaderCommit(1),
         ),
         append_reply(Term(term), Round(9), accepted(Index(2))),
         Body::ReadIndex { request: 5 },
@@ -114,14 +142,15 @@ pub fn every_body(term: u64) -> Vec<Body> {
             last: LogId::new(term, 2),
             lane,
         },
+        // A quorum read asks each voter for its last log index (its mark).
         Body::ReadMark { request: 5 },
         Body::ReadMarkReply {
             request: 5,
             last: Index(2),
-            membership: LogId::new(0, 1),
+            membership: BOOTSTRAP_ENTRY,
         },
     ];
-    // A new kind of message does not compile here until it is in the list above.
+    // A new kind of message breaks this match, as a reminder to add it to the list above.
     let number = |body: &Body| match body {
         Body::PreVote { .. } => 0,
         Body::PreVoteReply { .. } => 1,

@@ -29,6 +29,8 @@ pub const S5: u64 = 5;
 pub const S6: u64 = 6;
 pub const S9: u64 = 9;
 
+pub const CLUSTER_ID: ClusterId = ClusterId(7);
+
 /// A time at which every timeout from a test's setup has expired.
 pub const MUCH_LATER: Time = Time(10_000_000);
 
@@ -45,25 +47,26 @@ pub struct Node {
     /// The state machine: all applied entries, in order.
     pub applied: Vec<Entry>,
     pub last_applied: Index,
-    /// Accepted requests that have no result yet.
+    /// The IDs (tickets) of accepted requests that have no result yet.
     pub pending_tickets: BTreeSet<Ticket>,
     /// Current and earlier snapshots on disk.
     pub files: Files,
     /// Received snapshots that are not installed yet.
     pub staged: Files,
-    /// The `at_least` index of each `TakeSnapshot`.
+    /// For each snapshot that the core has asked for, the index that it must cover at least.
     pub snapshot_requests: Vec<Index>,
-    pub installed: Vec<SnapshotMeta>,
-    pub discarded: Vec<SnapshotMeta>,
-    /// The outcome of each completed request, by its ticket (request ID).
+    pub installed_snapshots: Vec<SnapshotMeta>,
+    pub discarded_snapshots: Vec<SnapshotMeta>,
+    /// The outcome of each finished proposal, transfer or membership change.
     pub completed: Vec<(Ticket, Outcome)>,
-    pub reads: Vec<(Ticket, Result<Index, Refusal>)>,
-    /// Reads served from a lease, with its end.
+    /// The result of each finished read: the index at which it was served, or why it failed.
+    pub read_results: Vec<(Ticket, Result<Index, Refusal>)>,
+    /// Each read that was served from a lease, and when that lease ends.
     pub lease_reads_served: Vec<(Ticket, Time)>,
     pub events: Vec<Event>,
     /// Why the node has halted, if it has.
     pub halted: Option<Fence>,
-    /// How often it reported its removal.
+    /// How often the core has told the host that this node was removed from the cluster.
     pub removal_reports: usize,
     pub recording: Recording,
 }
@@ -94,11 +97,13 @@ pub struct Cluster {
     pub past_recordings: Vec<Recording>,
 }
 
-/// The default configuration for tests. With the `mutants` feature, `RAFTWERK_SABOTAGE` selects a
-/// mutant, to check that some test catches it.
+/// The default configuration for tests: a 50 ms heartbeat and an election timeout of 150 to 300 ms.
+/// With the `mutants` feature, `RAFTWERK_SABOTAGE` names a deliberate bug (a mutant) to enable, to
+/// check that some test catches it.
 pub fn config(id: u64) -> Config {
+    let seed = id * 1_000;
     #[allow(unused_mut)]
-    let mut config = Config::demo(NodeId(id), ClusterId(7), id * 1_000);
+    let mut config = Config::demo(NodeId(id), CLUSTER_ID, seed);
     #[cfg(feature = "mutants")]
     if let Ok(name) = std::env::var("RAFTWERK_SABOTAGE") {
         let rule = Rule::named(&name);
@@ -108,50 +113,26 @@ pub fn config(id: u64) -> Config {
     config
 }
 
-impl Node {
-    /// Tells the core how far the state machine has applied. Returns false if the core already
-    /// knew.
-    fn report_applied(&mut self, now: Time) -> bool {
-        let applied = self.applied.last().map_or(Index(0), |entry| entry.id.index);
-        let is_new = applied > self.raft.view().applied();
-        if is_new {
-            self.raft.applied(now, applied);
-        }
-        is_new
-    }
-
-    /// Completes the oldest pending write.
-    fn complete_write(&mut self, now: Time) {
-        let write = self.writes.remove(0);
-        if let Some(meta) = &write.install {
-            let staged = self.staged.remove(&meta.last).expect("it is staged");
-            assert_eq!(staged.0, **meta);
-            self.files.insert(meta.last, staged);
-        }
-        self.disk.perform(&write);
-        self.raft.persisted(now, write.seq);
-    }
-}
-
 impl Cluster {
+    /// `size` voters, with no leader yet. Each log holds only [`BOOTSTRAP_ENTRY`]. So the
+    /// first leader's no-op gets index 2, and its first command index 3.
     pub fn new(size: u64) -> Cluster {
         Cluster::with(size, |_| {})
     }
 
     /// A cluster whose nodes' configurations are adjusted by `change`.
     pub fn with(size: u64, change: impl Fn(&mut Config)) -> Cluster {
-        Cluster::of(&Members::of_voters((1..=size).map(NodeId)), change)
+        Cluster::with_members(&Members::of_voters((1..=size).map(NodeId)), change)
     }
 
-    /// A cluster of these members.
-    pub fn of(members: &Members, change: impl Fn(&mut Config)) -> Cluster {
+    pub fn with_members(members: &Members, change: impl Fn(&mut Config)) -> Cluster {
         let disk = Durable::bootstrap(members);
         let all = members.all().into_iter();
-        Cluster::on(all.map(|node| (node.0, disk.clone())), change)
+        Cluster::with_disks(all.map(|node| (node.0, disk.clone())), change)
     }
 
-    /// A cluster that starts from these disks.
-    pub fn on(
+    /// A cluster with one node for each `(node ID, disk)` pair.
+    pub fn with_disks(
         disks: impl IntoIterator<Item = (u64, Durable)>,
         change: impl Fn(&mut Config),
     ) -> Cluster {
@@ -182,7 +163,7 @@ impl Cluster {
         let id = config.id.0;
         let recording = Recording::new(config.clone(), disk.clone(), self.now);
         let snapshot = disk.snapshot.as_ref();
-        let state = snapshot.map(|meta| files[&meta.last].1.clone());
+        let state = snapshot.map(|meta| files[&meta.last].state.clone());
         let last_applied = snapshot.map_or(Index(0), |meta| meta.last.index);
         let mut raft = Raft::boot(config, disk.clone(), self.now).expect("boots");
         raft.listen(true);
@@ -196,10 +177,10 @@ impl Cluster {
             files,
             staged: Files::new(),
             snapshot_requests: Vec::new(),
-            installed: Vec::new(),
-            discarded: Vec::new(),
+            installed_snapshots: Vec::new(),
+            discarded_snapshots: Vec::new(),
             completed: Vec::new(),
-            reads: Vec::new(),
+            read_results: Vec::new(),
             lease_reads_served: Vec::new(),
             events: Vec::new(),
             halted: None,
@@ -258,7 +239,7 @@ impl Cluster {
         let node = self.nodes.get_mut(&id).expect("known node");
         let ticket = input.ticket();
         if self.is_recording {
-            node.recording.fed(self.now, input.clone());
+            node.recording.record_input(self.now, input.clone());
         }
         let result = input.feed(&mut node.raft, self.now);
         if let (Some(ticket), Ok(())) = (ticket, &result) {
@@ -282,8 +263,8 @@ impl Cluster {
                     .expect("reports cannot fail");
                 has_progress = true;
             }
-            let fast = self.auto_persist && !self.slow_disks.contains(&id);
-            if fast && !self.nodes[&id].writes.is_empty() {
+            let writes_complete_at_once = self.auto_persist && !self.slow_disks.contains(&id);
+            if writes_complete_at_once && !self.nodes[&id].writes.is_empty() {
                 let seq = self.store_oldest_write(id);
                 self.input(id, Input::Persisted(seq))
                     .expect("reports cannot fail");
@@ -304,7 +285,8 @@ impl Cluster {
         assert_output_order(&outputs);
         node.raft.check().expect("invariants hold");
         if self.is_recording {
-            node.recording.drained(outputs.clone(), node.raft.digest());
+            node.recording
+                .record_drain(outputs.clone(), node.raft.digest());
         }
         while let Some(event) = node.raft.poll_event() {
             assert_reports_a_change(&event);
@@ -316,7 +298,9 @@ impl Cluster {
                     assert_eq!(message.from, NodeId(id), "wrong sender");
                     self.messages.push(message);
                 }
-                Output::Stream { to, meta, lane } => self.stream(id, to, lane, *meta),
+                Output::Stream { to, meta, lane } => {
+                    self.start_snapshot_transfer(id, to, lane, *meta)
+                }
                 other => self
                     .nodes
                     .get_mut(&id)

@@ -8,8 +8,21 @@ use raftwerk_core::*;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
-/// Snapshots on a disk, by the last entry inside.
-pub type Files = BTreeMap<LogId, (SnapshotMeta, Vec<Entry>)>;
+/// A snapshot on a disk.
+pub struct SnapshotFile {
+    pub meta: SnapshotMeta,
+    pub state: Vec<Entry>,
+}
+
+impl SnapshotFile {
+    pub fn new(meta: &SnapshotMeta, state: Vec<Entry>) -> SnapshotFile {
+        let meta = meta.clone();
+        SnapshotFile { meta, state }
+    }
+}
+
+/// Snapshots on a disk, by the last entry that each covers.
+pub type Files = BTreeMap<LogId, SnapshotFile>;
 
 /// Snapshot bytes in flight.
 pub struct Transfer {
@@ -22,28 +35,35 @@ pub struct Transfer {
 
 impl Cluster {
     /// Stores a snapshot of everything that a node has applied, and reports it to the core.
-    pub fn snapshot(&mut self, id: u64) -> SnapshotMeta {
+    pub fn take_snapshot(&mut self, id: u64) -> SnapshotMeta {
         let bytes = self.node(id).applied.iter().map(Entry::size).sum();
-        self.snapshot_with_size(id, bytes)
+        self.take_snapshot_with_size(id, bytes)
     }
 
-    /// Like [`Cluster::snapshot`], with the given reported size.
-    pub fn snapshot_with_size(&mut self, id: u64, bytes: u64) -> SnapshotMeta {
+    /// Like [`Cluster::take_snapshot`], with the given reported size.
+    pub fn take_snapshot_with_size(&mut self, id: u64, bytes: u64) -> SnapshotMeta {
         let node = self.nodes.get_mut(&id).expect("known node");
         let at = node.raft.view().applied();
         let mut meta = node.raft.snapshot_meta(at).expect("something was applied");
         let state = node.applied.clone();
         meta.hash = hash(&state);
         meta.bytes = bytes;
-        node.files.insert(meta.last, (meta.clone(), state));
+        node.files
+            .insert(meta.last, SnapshotFile::new(&meta, state));
         node.disk.snapshot = Some(meta.clone());
-        self.feed(id, [Input::Snapshotted(meta.clone())]);
+        self.feed(id, [Input::SnapshotStored(meta.clone())]);
         meta
     }
 
-    /// Starts sending a snapshot. It stays in `snapshot_transfers` until the transfer is ended.
-    pub(super) fn stream(&mut self, from: u64, to: NodeId, lane: Lane, meta: SnapshotMeta) {
-        let state = self.node(from).files[&meta.last].1.clone();
+    /// Starts sending a snapshot. `lane` identifies the leader's replication session with `to`.
+    pub(super) fn start_snapshot_transfer(
+        &mut self,
+        from: u64,
+        to: NodeId,
+        lane: Lane,
+        meta: SnapshotMeta,
+    ) {
+        let state = self.node(from).files[&meta.last].state.clone();
         let to = to.0;
         self.snapshot_transfers.push(Transfer {
             from,
@@ -56,22 +76,26 @@ impl Cluster {
 
     /// Completes the oldest snapshot transfer, successfully if `arrives` is set and the link is up.
     pub fn end_snapshot_transfer(&mut self, arrives: bool) {
-        let stream = self.snapshot_transfers.remove(0);
-        let from = stream.from;
-        let to = stream.to;
-        let lane = stream.lane;
+        let transfer = self.snapshot_transfers.remove(0);
+        let from = transfer.from;
+        let to = transfer.to;
+        let lane = transfer.lane;
         let arrives = arrives && !self.blocked_links.contains(&(from, to));
         let outcome = match self.nodes.get_mut(&to).filter(|_| arrives) {
             Some(node) => {
-                let meta = stream.meta;
-                node.staged.insert(meta.last, (meta.clone(), stream.state));
-                self.feed(to, [Input::Staged(lane, meta)]);
+                let meta = transfer.meta;
+                node.staged
+                    .insert(meta.last, SnapshotFile::new(&meta, transfer.state));
+                self.feed(to, [Input::SnapshotReceived(lane, meta)]);
                 Streamed::Delivered
             }
             None => Streamed::Failed,
         };
         if self.nodes.contains_key(&from) {
-            self.feed(from, [Input::Streamed(NodeId(to), lane, outcome)]);
+            self.feed(
+                from,
+                [Input::SnapshotTransferEnded(NodeId(to), lane, outcome)],
+            );
         }
     }
 
@@ -88,13 +112,13 @@ impl Cluster {
     /// Gives a node a snapshot to install, as if the leader of `term` had sent it.
     pub fn receive_snapshot(&mut self, id: u64, term: Term, meta: &SnapshotMeta, state: &[Entry]) {
         let node = self.nodes.get_mut(&id).expect("known node");
-        let file = (meta.clone(), state.to_vec());
+        let file = SnapshotFile::new(meta, state.to_vec());
         node.staged.insert(meta.last, file);
         let lane = Lane {
             term,
             ..Lane::default()
         };
-        self.feed(id, [Input::Staged(lane, meta.clone())]);
+        self.feed(id, [Input::SnapshotReceived(lane, meta.clone())]);
     }
 
     /// Commits the commands one at a time, and tells all followers.
@@ -107,7 +131,7 @@ impl Cluster {
                 .expect("accepted");
             self.deliver_all();
         }
-        self.heartbeat(leader);
+        self.fire_heartbeat_timer(leader);
         self.deliver_all();
     }
 
@@ -115,7 +139,7 @@ impl Cluster {
     pub fn run_heartbeats(&mut self, leader: u64) {
         for _ in 0..3 {
             self.now = self.now + Span::millis(60);
-            self.heartbeat(leader);
+            self.fire_heartbeat_timer(leader);
             self.deliver_all();
         }
     }
@@ -145,7 +169,7 @@ pub fn s3_behind_a_snapshot() -> (Cluster, SnapshotMeta) {
     cluster.commit_all(S1, &["a"]);
     cluster.partition(&[S3], &[S1, S2]);
     cluster.commit_all(S1, &["b", "c", "d"]);
-    let snapshot = cluster.snapshot(S1);
+    let snapshot = cluster.take_snapshot(S1);
     cluster.messages.clear();
     cluster.blocked_links.clear();
     (cluster, snapshot)
@@ -163,10 +187,10 @@ pub fn installing_on_s3() -> (Cluster, SnapshotMeta) {
 }
 
 impl Node {
-    /// Moves a received snapshot among the node's own snapshot files, as part of a write.
+    /// Moves a received snapshot from `staged` to `files`, as part of a write.
     pub(super) fn install(&mut self, meta: &SnapshotMeta) {
         let staged = self.staged.remove(&meta.last).expect("it is staged");
-        assert_eq!(&staged.0, meta);
+        assert_eq!(&staged.meta, meta);
         self.files.insert(meta.last, staged);
     }
 
@@ -182,11 +206,10 @@ impl Node {
             meta.last.index > self.last_applied,
             "the state machine never goes back"
         );
-        let (_, state) = &self.files[&meta.last];
-        self.applied = state.clone();
+        self.applied = self.files[&meta.last].state.clone();
         assert_eq!(hash(&self.applied), meta.hash);
         self.last_applied = meta.last.index;
-        self.installed.push(meta);
+        self.installed_snapshots.push(meta);
     }
 }
 

@@ -49,7 +49,7 @@ fn p6_changing_two_voters_uses_joint_consensus() {
         [Step::Learners, Step::Joint, Step::Leave]
     );
     assert!(
-        [1, 2, 4]
+        [S1, S2, S4]
             .iter()
             .all(|id| cluster.members(*id) == voters(&[S1, S2, S4]))
     );
@@ -62,7 +62,7 @@ fn p6_changing_two_voters_uses_joint_consensus() {
             if *members == joint)
     };
     assert!(
-        [1, 2, 4]
+        [S1, S2, S4]
             .iter()
             .all(|id| cluster.has_event(*id, took_effect))
     );
@@ -78,12 +78,12 @@ fn t4_3_demoted_voter_votes_until_joint_consensus_ends() {
         .reconfigure(S1, Ticket(1), &target)
         .expect("accepted");
     let joint = cluster.members(S1);
-    assert!(joint.is_joint() && joint.is_voter(NodeId(3)));
+    assert!(joint.is_joint() && joint.is_voter(NodeId(S3)));
     // S3 is not a learner yet. `demote_later` records that it becomes one when joint consensus
     // ends.
     assert_eq!(
         (joint.demote_later, joint.learners),
-        (vec![NodeId(3)], vec![NodeId(5)])
+        (vec![NodeId(S3)], vec![NodeId(S5)])
     );
     cluster.run_for(Span::millis(200));
     assert!(committed(&cluster, S1, Ticket(1)));
@@ -102,16 +102,16 @@ fn t4_3_demoted_voter_votes_until_joint_consensus_ends() {
 fn busy_with_a_slow_s4(cluster: &mut Cluster) {
     for step in 0..40 {
         cluster.advance_clock(Span::millis(10));
-        cluster.deliver_if(|message| message.to != NodeId(4) && message.from != NodeId(4));
+        cluster.deliver_if(|message| message.to != NodeId(S4) && message.from != NodeId(S4));
         if step % 10 == 0 {
-            let ticket = 100 + cluster.now.0;
+            let unused_ticket = 100 + cluster.now.0;
             cluster
-                .propose(S1, Ticket(ticket), "busy")
+                .propose(S1, Ticket(unused_ticket), "busy")
                 .expect("accepted");
         }
     }
     cluster.deliver_if(addressed_to(&[S4]));
-    cluster.deliver_if(|message| message.from == NodeId(4));
+    cluster.deliver_if(|message| message.from == NodeId(S4));
     assert_eq!(cluster.leaders(), [S1]);
 }
 
@@ -128,7 +128,7 @@ fn t4_2_1_promotion_waits_for_a_fast_round() {
         busy_with_a_slow_s4(&mut cluster);
     }
     let (node, round, _goal_index) = cluster.view(S1).change().expect("in progress").rounds[0];
-    assert_eq!(node, NodeId(4));
+    assert_eq!(node, NodeId(S4));
     assert!(round > 1, "round {round}: the first took too long");
     assert_eq!(
         cluster.members(S1),
@@ -141,8 +141,8 @@ fn t4_2_1_promotion_waits_for_a_fast_round() {
     assert!(committed(&cluster, S1, Ticket(1)));
     assert!(cluster.has_event(S1, |kind| matches!(
         kind,
-        Kind::LearnerCaughtUp { peer: NodeId(4), round, took }
-            if *round > 1 && took.0 < crate::kit::config(1).timing.election_min.0
+        Kind::LearnerCaughtUp { peer: NodeId(S4), round, took }
+            if *round > 1 && took.0 < crate::kit::config(S1).timing.election_min.0
     )));
 }
 
@@ -168,7 +168,7 @@ fn call_off_cancels_a_pending_promotion() {
         "canceling S2 does not affect S4"
     );
     cluster.call_off(S1, Ticket(3), S4);
-    let called_off = Outcome::Aborted(Abort::CalledOff(NodeId(4)));
+    let called_off = Outcome::Aborted(Abort::CalledOff(NodeId(S4)));
     assert_eq!(cluster.outcomes(S1), [(1, called_off)]);
     cluster
         .reconfigure(S1, Ticket(3), &voters(&[S1, S2, S3]))
@@ -192,13 +192,13 @@ fn t4_2_1_slow_new_voter_aborts_the_change() {
     for _ in 0..7 {
         busy_with_a_slow_s4(&mut cluster);
     }
-    let aborted = Outcome::Aborted(Abort::NotCaughtUp(NodeId(4)));
+    let aborted = Outcome::Aborted(Abort::NotCaughtUp(NodeId(S4)));
     assert!(cluster.outcomes(S1).contains(&(1, aborted)));
     let s4_made_progress = |kind: &Kind| {
         matches!(
             kind,
             Kind::Matched {
-                peer: NodeId(4),
+                peer: NodeId(S4),
                 ..
             }
         )
@@ -227,7 +227,7 @@ fn unchanged_target_commits_without_an_entry() {
     let mut cluster = stable_cluster(3);
     let before = cluster.view(S1).last();
     let with_duplicates = Members {
-        voters: vec![NodeId(3), NodeId(1), NodeId(2), NodeId(3)],
+        voters: vec![NodeId(S3), NodeId(S1), NodeId(S2), NodeId(S3)],
         ..Members::default()
     };
     cluster
@@ -236,7 +236,7 @@ fn unchanged_target_commits_without_an_entry() {
     // The request completes with the existing bootstrap membership (term 0, index 1).
     assert_eq!(
         cluster.outcomes(S1),
-        [(1, Outcome::Committed(LogId::new(0, 1)))]
+        [(1, Outcome::Committed(BOOTSTRAP_ENTRY))]
     );
     assert_eq!(cluster.view(S1).last(), before);
 }
@@ -247,12 +247,12 @@ fn invalid_or_untimely_changes_are_rejected() {
     let no_voters = with_learners(&[], &[S1]);
     let two_roles = with_learners(&[S1, S2, S3], &[S3]);
     let joint = Members {
-        outgoing: vec![NodeId(1)],
+        outgoing: vec![NodeId(S1)],
         ..voters(&[S2])
     };
     for (target, expected_error) in [
         (no_voters, BadMembers::NoVoters),
-        (two_roles, BadMembers::TwoRoles(NodeId(3))),
+        (two_roles, BadMembers::TwoRoles(NodeId(S3))),
         (joint, BadMembers::Joint),
     ] {
         assert_eq!(
@@ -333,7 +333,7 @@ fn m8_unreachable_new_voter_does_not_block_commits() {
         "S1 and S2 are two of three voters"
     );
     cluster.run_for(Span::millis(4_000));
-    let aborted = Outcome::Aborted(Abort::NotCaughtUp(NodeId(4)));
+    let aborted = Outcome::Aborted(Abort::NotCaughtUp(NodeId(S4)));
     assert!(cluster.outcomes(S1).contains(&(1, aborted)));
 }
 
@@ -396,7 +396,7 @@ fn e17_learner_votes_but_does_not_campaign() {
             transfer: false,
         },
     );
-    assert_eq!(cluster.view(S4).vote(), Some(NodeId(2)));
+    assert_eq!(cluster.view(S4).vote(), Some(NodeId(S2)));
 }
 
 /// A candidate that reaches only learners cannot win (pitfall E3).
@@ -435,7 +435,7 @@ fn deposed_leader_traces_only_certain_aborts() {
             S2,
             S1,
             Term(2),
-            heartbeat(Term(2), Round(1), LogId::new(1, 2), Index(2)),
+            heartbeat(Term(2), Round(1), Prev(LogId::new(1, 2)), LeaderCommit(2)),
         );
         let traced = cluster.has_event(S1, |kind| matches!(kind, Kind::ChangeAborted { .. }));
         assert_eq!(traced, aborted);

@@ -107,7 +107,10 @@ fn r14_removed_leader_does_not_count_itself() {
         cluster.view(S1).commit() < entry,
         "S2 alone commits nothing"
     );
-    assert!(cluster.node(S1).reads.is_empty(), "and confirms no read");
+    assert!(
+        cluster.node(S1).read_results.is_empty(),
+        "and confirms no read"
+    );
     cluster.run_for(Span::millis(400));
     assert!(cluster.has_event(S1, |kind| matches!(
         kind,
@@ -131,7 +134,7 @@ fn r14_removed_leader_does_not_count_itself() {
     cluster.fire_election_timer(S1);
     cluster.deliver_all();
     let won = |kind: &Kind| match kind {
-        Kind::BecameLeader { votes } => *votes == [NodeId(2), NodeId(3)],
+        Kind::BecameLeader { votes } => *votes == [NodeId(S2), NodeId(S3)],
         _ => false,
     };
     assert!(cluster.has_event(S1, won), "S1 wins with S3's vote too");
@@ -180,7 +183,7 @@ fn m7_removed_node_is_notified_and_stops_campaigning() {
         kind,
         // The leader stopped replicating to S4, after S4 learned of its removal.
         Kind::Parted {
-            peer: NodeId(4),
+            peer: NodeId(S4),
             told: true
         }
     )));
@@ -189,13 +192,13 @@ fn m7_removed_node_is_notified_and_stops_campaigning() {
             .view(S1)
             .peers()
             .iter()
-            .all(|peer| peer.id != NodeId(4))
+            .all(|peer| peer.id != NodeId(S4))
     );
     let term = cluster.view(S4).term();
     cluster.run_for(Span::millis(3_000));
     assert_eq!(
         (cluster.view(S4).term(), cluster.leaders()),
-        (term, vec![1])
+        (term, vec![S1])
     );
     let started_pre_vote = |kind: &Kind| matches!(kind, Kind::StartedPreVote { .. });
     assert!(!cluster.has_event(S4, started_pre_vote));
@@ -214,14 +217,16 @@ fn m7_snapshot_offer_does_not_notify_of_removal() {
         .expect("accepted");
     // S4 receives its removal entry, but its acknowledgement is lost.
     cluster.deliver_if(addressed_to(&[S4]));
-    cluster.messages.retain(|message| message.from != NodeId(4));
+    cluster
+        .messages
+        .retain(|message| message.from != NodeId(S4));
     let removal = cluster.view(S1).last().index;
     // S4 misses the next entries, which are then compacted.
     cluster.blocked_links.insert((S1, S4));
     cluster.commit_all(S1, &["b", "c"]);
-    cluster.snapshot(S1);
+    cluster.take_snapshot(S1);
     // The report of a broken link makes the leader probe S4, which shows that S4 needs a snapshot.
-    cluster.feed(S1, [Input::Link(NodeId(4), LINK_DOWN)]);
+    cluster.feed(S1, [Input::Link(NodeId(S4), LINK_DOWN)]);
     cluster.blocked_links.clear();
     cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
@@ -246,7 +251,7 @@ fn m7_snapshot_offer_does_not_notify_of_removal() {
     cluster.run_for(Span::millis(300));
     assert_eq!(cluster.node(S4).removal_reports, 1);
     assert!(cluster.has_event(S1, |kind| {
-        let peer = NodeId(4);
+        let peer = NodeId(S4);
         *kind == Kind::Parted { peer, told: true }
     }));
 }
@@ -333,7 +338,7 @@ fn m12_outgoing_voter_counts_until_the_change_commits() {
             transfer: false,
         },
     );
-    assert_eq!(cluster.view(S2).vote(), Some(NodeId(4)));
+    assert_eq!(cluster.view(S2).vote(), Some(NodeId(S4)));
 }
 
 /// A node that is removed and added again gets a new replication session (pitfall R4). A reply from
@@ -346,7 +351,7 @@ fn r4_readded_node_starts_a_new_session() {
     let late: Vec<Message> = cluster
         .messages
         .iter()
-        .filter(|message| message.from == NodeId(3))
+        .filter(|message| message.from == NodeId(S3))
         .cloned()
         .collect();
     assert!(!late.is_empty());
@@ -365,7 +370,7 @@ fn r4_readded_node_starts_a_new_session() {
         let peers = cluster.view(S1).peers();
         peers
             .iter()
-            .find(|peer| peer.id == NodeId(3))
+            .find(|peer| peer.id == NodeId(S3))
             .map(|peer| peer.matched)
     };
     assert_eq!(matched(&cluster), Some(Index(0)));
@@ -410,7 +415,7 @@ fn removal_is_confirmed_by_a_later_round() {
         .reconfigure(S1, Ticket(1), &voters(&[S1, S2, S3]))
         .expect("accepted");
     cluster.deliver_all();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     assert!(committed(&cluster, S1, Ticket(1)) && cluster.view(S1).sends_removal_notices());
     cluster.deliver_all();
     assert!(!cluster.view(S1).sends_removal_notices());

@@ -8,11 +8,11 @@ use crate::kit::*;
 /// Now S2 lacks the vote of S1, whose log is newer. S1 lacks the vote of S4, whose log is newer
 /// still. S4 considers itself a learner.
 fn blocked_election(target: &Members, configure: impl Fn(&mut Config)) -> Cluster {
-    let mut cluster = Cluster::of(&with_learners(&[S1, S2, S3], &[S4, S5]), configure);
+    let mut cluster = Cluster::with_members(&with_learners(&[S1, S2, S3], &[S4, S5]), configure);
     let timeout = cluster.view(S1).config().timing.election_max;
     cluster.now = cluster.now + timeout;
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster.partition(&[S1], &[S2, S3, S4, S5]);
     cluster
@@ -25,7 +25,7 @@ fn blocked_election(target: &Members, configure: impl Fn(&mut Config)) -> Cluste
     cluster.deliver_all();
     cluster.blocked_links.clear();
     cluster.partition(&[S3], &[S1, S2, S4, S5]);
-    assert!(cluster.members(S1).is_voter(NodeId(4)) && !cluster.members(S4).is_voter(NodeId(4)));
+    assert!(cluster.members(S1).is_voter(NodeId(S4)) && !cluster.members(S4).is_voter(NodeId(S4)));
     assert!(
         cluster.view(S2).last() < cluster.view(S1).last()
             && cluster.view(S1).last() < cluster.view(S4).last()
@@ -41,16 +41,19 @@ fn campaigns(cluster: &Cluster, id: u64) -> usize {
 /// campaign itself, and then transfer leadership to a voter.
 #[test]
 fn blocking_learner_wins_and_transfers_leadership() {
-    let single = with_learners(&[S1, S2, S3, S4], &[S5]);
-    let joint = voters(&[S1, S4, S5]);
-    for target in [single, joint] {
+    let single_promotion = with_learners(&[S1, S2, S3, S4], &[S5]);
+    let joint_change = voters(&[S1, S4, S5]);
+    for target in [single_promotion, joint_change] {
         for (pre_vote, leases) in [(true, true), (true, false), (false, true), (false, false)] {
             let mut cluster = blocked_election(&target, |config| {
                 config.switches.pre_vote = pre_vote;
                 config.switches.lease_reads = leases;
             });
             cluster.run_for(Span::millis(10_000));
-            let leader = cluster.leaders().into_iter().find(|id| [1, 2].contains(id));
+            let leader = cluster
+                .leaders()
+                .into_iter()
+                .find(|id| [S1, S2].contains(id));
             let leader = leader.expect("a connected voter leads");
             assert_eq!(
                 cluster.members(leader),
@@ -86,13 +89,14 @@ fn contact_with_a_leader_cancels_the_campaign() {
     // S4 rejects this pre-vote because its own log is newer, and so learns that it blocks S1.
     cluster.inject(S1, S4, Term(2), pre_vote(Term(3), LogId::new(1, 3)));
     cluster.blocked_links.clear();
-    cluster.heartbeat(S3);
+    cluster.fire_heartbeat_timer(S3);
     cluster.deliver_all();
     cluster.fire_election_timer(S4);
     assert_eq!(campaigns(&cluster, S4), 0);
 }
 
-/// A candidate that has not seen the learner's demotion does not make the learner campaign.
+/// A learner normally campaigns after its newer log has blocked a candidate. It does not if the
+/// candidate asked for its vote only because it has not seen the learner's demotion.
 #[test]
 fn stale_candidate_does_not_trigger_a_learner_campaign() {
     let mut cluster = stable_cluster(4);
@@ -122,7 +126,7 @@ fn a_failover_hint_does_not_make_the_learner_campaign_repeatedly() {
     let mut cluster = blocked_election(&voters(&[S1, S2, S3, S4]), |_| {});
     // S4 gets a hint that its leader S3 has stopped, which makes a voter retry its pre-vote
     // quickly. S4 then learns that it blocks S1, and is cut off.
-    cluster.feed(S4, [crate::kit::Input::PeerStopped(NodeId(3))]);
+    cluster.feed(S4, [crate::kit::Input::PeerStopped(NodeId(S3))]);
     cluster.inject(S1, S4, Term(2), pre_vote(Term(3), LogId::new(1, 3)));
     cluster.partition(&[S4], &[S1, S2]);
     cluster.run_for(Span::millis(2_000));

@@ -40,7 +40,7 @@ fn assert_s4_is_notified(mut cluster: Cluster) -> Cluster {
     );
     assert_eq!(cluster.members(S4), voters(&[S1, S2, S3]));
     let notified = |kind: &Kind| {
-        let peer = NodeId(4);
+        let peer = NodeId(S4);
         *kind == Kind::Parted { peer, told: true }
     };
     assert!(cluster.has_event(leaders[0], notified));
@@ -68,6 +68,7 @@ fn assert_s4_is_notified(mut cluster: Cluster) -> Cluster {
 #[test]
 fn m7_node_is_notified_after_a_long_outage() {
     let mut cluster = remove_s4_unnoticed(stable_cluster(4));
+    // S4 stays cut off for about a minute.
     cluster.run_for(Span::millis(58_000));
     cluster.restart(S4);
     let cluster = assert_s4_is_notified(cluster);
@@ -82,7 +83,7 @@ fn e14_returning_node_does_not_disrupt_the_leader() {
         matches!(
             kind,
             Kind::RefusedVote {
-                to: NodeId(4),
+                to: NodeId(S4),
                 reason: VoteRefusal::LeaderAlive { .. },
                 ..
             }
@@ -98,17 +99,17 @@ fn m7_later_leader_notifies_with_a_snapshot() {
     let mut cluster = remove_s4_unnoticed({
         let mut cluster = Cluster::with(4, retain_no_entries);
         cluster.elect(S1);
-        cluster.heartbeat(S1);
+        cluster.fire_heartbeat_timer(S1);
         cluster.deliver_all();
         cluster
     });
     cluster.now = cluster.now + Span::millis(1_000);
     cluster.elect(S2);
     cluster.commit_all(S2, &["a", "b", "c"]);
-    cluster.snapshot(S2);
+    cluster.take_snapshot(S2);
     assert!(cluster.view(S2).first() > Index(2), "the log starts later");
     let cluster = assert_s4_is_notified(cluster);
-    assert_eq!(cluster.node(S4).installed.len(), 1);
+    assert_eq!(cluster.node(S4).installed_snapshots.len(), 1);
     assert_eq!(cluster.applied_commands(S4), ["a", "b", "c"]);
 }
 
@@ -128,6 +129,7 @@ fn m7_responsive_outsider_does_not_time_out() {
         (0, 1),
         "one session"
     );
+    // S4 reports its removal only once the entry is on its disk. Until then it is `leaving`.
     assert!(cluster.view(S1).peers().iter().any(|peer| peer.leaving));
     cluster.complete_writes(S4);
     cluster.run_for(Span::millis(200));
@@ -161,11 +163,11 @@ fn m7_no_notification_while_the_membership_is_uncommitted() {
         .reconfigure(S1, Ticket(1), &voters(&[S1, S2, S3]))
         .expect("accepted");
     cluster.messages.clear();
-    cluster.inject(S5, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+    cluster.inject(S5, S1, Term(1), pre_vote(Term(2), BOOTSTRAP_ENTRY));
     assert_eq!(outsider_sessions(&cluster, S1), 0);
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(200));
-    cluster.inject(S5, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+    cluster.inject(S5, S1, Term(1), pre_vote(Term(2), BOOTSTRAP_ENTRY));
     assert_eq!(
         outsider_sessions(&cluster, S1),
         1,
@@ -183,14 +185,14 @@ fn e14_outsider_with_a_newer_term_is_not_contacted() {
         S4,
         S1,
         Term(term + 1),
-        pre_vote(Term(term + 2), LogId::new(0, 1)),
+        pre_vote(Term(term + 2), BOOTSTRAP_ENTRY),
     );
     assert_eq!(outsider_sessions(&cluster, S1), 0);
     cluster.inject(
         S4,
         S1,
         Term(term),
-        pre_vote(Term(term + 1), LogId::new(0, 1)),
+        pre_vote(Term(term + 1), BOOTSTRAP_ENTRY),
     );
     assert_eq!(outsider_sessions(&cluster, S1), 1);
 }
@@ -203,7 +205,7 @@ fn m7_outsider_sessions_are_limited() {
     // Nodes 2 to 39 each request a pre-vote twice. Only S2 and S3 are members.
     for _ in 0..2 {
         for id in 2..40 {
-            cluster.inject(id, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+            cluster.inject(id, S1, Term(1), pre_vote(Term(2), BOOTSTRAP_ENTRY));
         }
     }
     // The limit is `MAX_REMOVED_PEERS`.
@@ -215,20 +217,21 @@ fn m7_outsider_sessions_are_limited() {
     assert_eq!(cluster.leaders(), [S1]);
 }
 
-/// Each attempt to notify a removed node uses a new replication session, so replies from an earlier
-/// attempt do not count (pitfall R4).
+/// When a removed node requests votes, the leader replicates to it, to tell it of its removal. Each
+/// such attempt is a new replication session, so replies from an earlier one do not count
+/// (pitfall R4).
 #[test]
 fn r4_each_outsider_session_has_a_new_lane() {
     let mut cluster = remove_s4_unnoticed(stable_cluster(4));
     // A lane identifies a replication session. Start two sessions, and let each time out.
     let mut lanes = Vec::new();
     for _ in 0..2 {
-        cluster.inject(S4, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+        cluster.inject(S4, S1, Term(1), pre_vote(Term(2), BOOTSTRAP_ENTRY));
         let lane = cluster
             .messages
             .iter()
             .find_map(|message| match message.body {
-                Body::Append { lane, .. } if message.to == NodeId(4) => Some(lane),
+                Body::Append { lane, .. } if message.to == NodeId(S4) => Some(lane),
                 _ => None,
             });
         lanes.push(lane.expect("the leader replicates to S4"));
@@ -237,7 +240,7 @@ fn r4_each_outsider_session_has_a_new_lane() {
         assert!(cluster.view(S1).peers().iter().all(|peer| !peer.leaving));
     }
     assert!(lanes[0] < lanes[1], "{lanes:?}");
-    cluster.inject(S4, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+    cluster.inject(S4, S1, Term(1), pre_vote(Term(2), BOOTSTRAP_ENTRY));
     let last = cluster.view(S1).last().index;
     // In a third session, an acknowledgement for the second must be ignored.
     let lane = lanes[1];
@@ -265,7 +268,7 @@ fn r4_each_outsider_session_has_a_new_lane() {
 #[test]
 fn r4_readded_outsider_starts_a_new_session() {
     let mut cluster = remove_s4_unnoticed(stable_cluster(4));
-    cluster.inject(S4, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+    cluster.inject(S4, S1, Term(1), pre_vote(Term(2), BOOTSTRAP_ENTRY));
     // The pre-vote made the leader replicate to S4 again, only to tell it of its removal
     // (`leaving`).
     assert!(cluster.peer(S1, S4).leaving);
@@ -288,7 +291,7 @@ fn m7_mutant_campaigns_forever() {
     let mutant = |config: &mut Config| config.sabotage.0 = Some(Rule::M7Untold);
     let mut cluster = Cluster::with(4, mutant);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     isolate_s4(&mut cluster);
     cluster
@@ -306,13 +309,13 @@ fn a_node_that_was_never_a_member_is_not_removed() {
     let disk = Durable::bootstrap(&voters(&[S1, S2, S3]));
     // S4 starts with a log whose only membership does not include it, and learns that this entry is
     // committed.
-    let mut cluster = Cluster::on([(4, disk)], |_| {});
+    let mut cluster = Cluster::with_disks([(S4, disk)], |_| {});
     assert!(!cluster.view(S4).is_leaving());
     cluster.inject(
         S1,
         S4,
         Term(1),
-        heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(1)),
+        heartbeat(Term(1), Round(1), Prev(BOOTSTRAP_ENTRY), LeaderCommit(1)),
     );
     assert_eq!(
         (cluster.view(S4).commit(), cluster.node(S4).removal_reports),
@@ -320,11 +323,13 @@ fn a_node_that_was_never_a_member_is_not_removed() {
     );
 }
 
+/// A non-member's pre-vote makes the leader replicate to it, to show it that it is not a member. A
+/// repeated pre-vote starts no second replication session.
 #[test]
 fn repeated_request_starts_one_session() {
     let mut cluster = stable_cluster(3);
     for _ in 0..2 {
-        cluster.inject(S4, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+        cluster.inject(S4, S1, Term(1), pre_vote(Term(2), BOOTSTRAP_ENTRY));
         assert_eq!(outsider_sessions(&cluster, S1), 1);
     }
 }

@@ -10,7 +10,7 @@ use crate::kit::*;
 fn overlapping_changes(change: impl Fn(&mut Config)) -> (Cluster, Result<(), Refusal>) {
     let mut cluster = Cluster::with(4, change);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster.join(S5);
     cluster
@@ -41,7 +41,7 @@ fn overlapping_changes(change: impl Fn(&mut Config)) -> (Cluster, Result<(), Ref
     // S2 reaches S3 only.
     cluster.partition(&[S2, S3], &[S4]);
     for _ in 0..4 {
-        cluster.heartbeat(S2);
+        cluster.fire_heartbeat_timer(S2);
         cluster.deliver_all();
     }
     // S1 restarts and campaigns with S4 and S5, which are a majority of its five voters.
@@ -106,11 +106,11 @@ fn m2_membership_takes_effect_when_appended() {
     cluster
         .reconfigure(S1, Ticket(1), &with_learners(&[S1, S2, S3, S4], &[S5]))
         .expect("accepted");
-    assert!(cluster.members(S1).is_voter(NodeId(4)));
+    assert!(cluster.members(S1).is_voter(NodeId(S4)));
     let entry = cluster.view(S1).last().index;
     cluster.deliver_if(addressed_to(&[S2]));
     assert!(
-        cluster.members(S2).is_voter(NodeId(4)),
+        cluster.members(S2).is_voter(NodeId(S4)),
         "at the follower too"
     );
     cluster.deliver_if(addressed_to(&[S1]));
@@ -176,8 +176,9 @@ fn m3_uncommitted_change_survives_restart_until_truncated() {
 /// M4).
 #[test]
 fn m4_commits_need_both_halves() {
-    // With S1, `half` is a majority of one voter set, and `other` completes the other set's.
-    for (half, other) in [(&[4, 5], &[2]), (&[2, 3], &[4])] {
+    // The old voters are S1, S2 and S3, and the new ones S1, S4 and S5. First all voters of one
+    // set acknowledge, and then one more node completes the majority of the other set.
+    for (half, other) in [(&[S4, S5], &[S2]), (&[S2, S3], &[S4])] {
         let (mut cluster, entry) = joint_cluster();
         cluster.deliver_if(addressed_to(half));
         cluster.deliver_if(addressed_to(&[S1]));
@@ -221,13 +222,13 @@ fn m4_reads_need_both_halves() {
     cluster.deliver_if(addressed_to(&[S4, S5]));
     cluster.deliver_if(addressed_to(&[S1]));
     assert!(
-        cluster.node(S1).reads.is_empty(),
+        cluster.node(S1).read_results.is_empty(),
         "the old half may have another leader"
     );
     cluster.deliver_if(addressed_to(&[S2, S3]));
     cluster.deliver_if(addressed_to(&[S1]));
     cluster.deliver_all();
-    assert_eq!(cluster.node(S1).reads.len(), 1);
+    assert_eq!(cluster.node(S1).read_results.len(), 1);
 }
 
 /// A leader that reaches only the new voters cannot claim that its state is fresh (pitfall M4).
@@ -269,6 +270,7 @@ fn m4_leader_stickiness_needs_both_halves() {
     let (mut cluster, _) = joint_cluster();
     cluster.messages.clear();
     cluster.partition(&[S2, S3], &[S1, S4, S5]);
+    // Wait just beyond the minimum election timeout of 150 ms.
     cluster.run_for(Span::millis(160));
     assert_eq!(
         cluster.view(S1).role(),
@@ -333,7 +335,7 @@ fn m13_single_new_voter_needs_the_old_majority() {
         .read(S1, Ticket(2), ReadPath::Leader)
         .expect("accepted");
     assert!(cluster.view(S1).commit() < entry);
-    assert!(cluster.node(S1).reads.is_empty());
+    assert!(cluster.node(S1).read_results.is_empty());
     cluster.deliver_all();
     assert!(committed(&cluster, S1, Ticket(1)));
     assert_eq!(cluster.members(S1), voters(&[S1]));
@@ -353,13 +355,13 @@ fn new_leader_finishes_a_joint_change_before_the_next() {
         outgoing: voters(&[S1, S2, S4, S5]).voters,
         ..voters(&[S1, S2, S3])
     };
-    let mut cluster = Cluster::of(&joint, |_| {});
+    let mut cluster = Cluster::with_members(&joint, |_| {});
     // S1 learns that the joint membership at index 1 is committed, and is then elected.
     cluster.inject(
         S2,
         S1,
         Term(1),
-        heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(1)),
+        heartbeat(Term(1), Round(1), Prev(BOOTSTRAP_ENTRY), LeaderCommit(1)),
     );
     cluster.elect_without_replicating(S1);
     assert_eq!(

@@ -39,7 +39,7 @@ fn p5_2_election_needs_a_majority() {
     cluster.blocked_links.clear();
     cluster.elect(S1);
     assert_eq!(cluster.leaders(), [S1]);
-    assert!((2..=5).all(|id| cluster.view(id).leader() == Some(NodeId(1))));
+    assert!((2..=5).all(|id| cluster.view(id).leader() == Some(NodeId(S1))));
 }
 
 /// After a split vote, the randomized timeouts produce a leader (paper 5.2).
@@ -49,9 +49,8 @@ fn p5_2_split_vote_ends_by_timeout() {
     cluster.fire_election_timer(S1);
     cluster.fire_election_timer(S2);
     // S3 votes for S1 and S4 for S2, so neither gets three of four votes.
-    let vote = |message: &Message, to: u64, from: u64| message.to.0 == to && message.from.0 == from;
-    cluster.deliver_if(|message| vote(message, S3, S1));
-    cluster.deliver_if(|message| vote(message, S4, S2));
+    cluster.deliver_if(|message| message.from == NodeId(S1) && message.to == NodeId(S3));
+    cluster.deliver_if(|message| message.from == NodeId(S2) && message.to == NodeId(S4));
     cluster.deliver_all();
     assert!(cluster.leaders().is_empty());
     cluster.run_for(Span::millis(2_000));
@@ -64,8 +63,8 @@ fn p5_2_a_candidate_follows_a_leader_of_its_own_term() {
     let mut cluster = Cluster::with(3, |config| config.switches.pre_vote = false);
     cluster.fire_election_timer(S1);
     cluster.fire_election_timer(S2);
-    cluster.deliver_if(|message| (message.from, message.to) == (NodeId(1), NodeId(3)));
-    cluster.deliver_if(|message| message.from == NodeId(3));
+    cluster.deliver_if(|message| (message.from, message.to) == (NodeId(S1), NodeId(S3)));
+    cluster.deliver_if(|message| message.from == NodeId(S3));
     assert_eq!(
         (cluster.view(S1).role(), cluster.view(S2).role()),
         (Role::Leader, Role::Candidate)
@@ -77,7 +76,7 @@ fn p5_2_a_candidate_follows_a_leader_of_its_own_term() {
             cluster.view(S2).leader(),
             cluster.view(S2).term()
         ),
-        (Role::Follower, Some(NodeId(1)), Term(1))
+        (Role::Follower, Some(NodeId(S1)), Term(1))
     );
     // A pre-candidate does the same, without ever changing its term.
     let mut cluster = Cluster::new(3);
@@ -85,7 +84,7 @@ fn p5_2_a_candidate_follows_a_leader_of_its_own_term() {
     cluster.fire_election_timer(S3);
     cluster.messages.clear();
     assert_eq!(cluster.view(S3).role(), Role::PreCandidate);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     assert_eq!(
         (
@@ -93,7 +92,7 @@ fn p5_2_a_candidate_follows_a_leader_of_its_own_term() {
             cluster.view(S3).leader(),
             cluster.view(S3).term()
         ),
-        (Role::Follower, Some(NodeId(1)), Term(1))
+        (Role::Follower, Some(NodeId(S1)), Term(1))
     );
 }
 
@@ -113,7 +112,7 @@ fn p5_4_1_a_log_that_lacks_a_committed_entry_cannot_win() {
     assert!(cluster.has_event(S2, |kind| matches!(
         kind,
         Kind::RefusedVote {
-            to: NodeId(3),
+            to: NodeId(S3),
             reason: VoteRefusal::LogBehind { .. },
             ..
         }
@@ -174,6 +173,6 @@ fn t9_6_a_returning_node_does_not_depose_a_healthy_leader() {
     cluster.run_for(Span::millis(1_000));
     assert_eq!(
         (cluster.leaders(), cluster.view(S1).term()),
-        (vec![1], Term(1))
+        (vec![S1], Term(1))
     );
 }

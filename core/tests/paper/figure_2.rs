@@ -26,7 +26,7 @@ fn figure_2_candidate_increments_term_and_requests_votes() {
     cluster.fire_election_timer(S3);
     let view = cluster.view(S3);
     let state = (view.role(), view.term(), view.vote());
-    assert_eq!(state, (Role::Candidate, Term(1), Some(NodeId(3))));
+    assert_eq!(state, (Role::Candidate, Term(1), Some(NodeId(S3))));
     assert_eq!(view.election().map(|timer| timer.set), Some(Time(77_000)));
     let receivers: Vec<u64> = cluster
         .messages
@@ -38,7 +38,7 @@ fn figure_2_candidate_increments_term_and_requests_votes() {
         cluster
             .messages
             .iter()
-            .all(|message| message.body == vote(LogId::new(0, 1)) && message.term == Term(1))
+            .all(|message| message.body == vote(BOOTSTRAP_ENTRY) && message.term == Term(1))
     );
 }
 
@@ -50,7 +50,7 @@ fn figure_2_candidate_retries_after_a_timeout() {
     cluster.fire_election_timer(S1);
     cluster.deliver_all();
     cluster.now = cluster.now + Span::millis(300);
-    cluster.feed(S1, [Input::Expire]);
+    cluster.feed(S1, [Input::ExpireTimers]);
     let state = (cluster.view(S1).role(), cluster.view(S1).term());
     assert_eq!(state, (Role::Candidate, Term(2)));
 }
@@ -63,10 +63,10 @@ fn figure_2_follower_campaigns_exactly_at_the_timeout() {
     let due = cluster.view(S1).election().expect("a follower has one").due;
     assert_eq!(cluster.node(S1).raft.deadline(), due);
     cluster.now = Time(due.0 - 1);
-    cluster.feed(S1, [Input::Expire]);
+    cluster.feed(S1, [Input::ExpireTimers]);
     assert_eq!(cluster.view(S1).role(), Role::Follower);
     cluster.now = due;
-    cluster.feed(S1, [Input::Expire]);
+    cluster.feed(S1, [Input::ExpireTimers]);
     assert_eq!(cluster.view(S1).role(), Role::PreCandidate);
 }
 
@@ -76,7 +76,7 @@ fn figure_2_leader_sends_initial_and_idle_heartbeats() {
     let mut cluster = Cluster::new(3);
     cluster.elect_without_replicating(S1);
     // Each peer gets an AppendEntries with one entry.
-    let initial_appends = [(NodeId(2), 1), (NodeId(3), 1)];
+    let initial_appends = [(NodeId(S2), 1), (NodeId(S3), 1)];
     assert_eq!(
         appends(&cluster, S1),
         initial_appends,
@@ -86,12 +86,12 @@ fn figure_2_leader_sends_initial_and_idle_heartbeats() {
     for _ in 0..3 {
         assert_eq!(appends(&cluster, S1), []);
         cluster.now = cluster.node(S1).raft.deadline();
-        cluster.feed(S1, [Input::Expire]);
+        cluster.feed(S1, [Input::ExpireTimers]);
         // Each peer gets an AppendEntries with no entries, which is a heartbeat.
-        assert_eq!(appends(&cluster, S1), [(NodeId(2), 0), (NodeId(3), 0)]);
+        assert_eq!(appends(&cluster, S1), [(NodeId(S2), 0), (NodeId(S3), 0)]);
         cluster.deliver_all();
     }
-    let heartbeat = config(1).timing.heartbeat;
+    let heartbeat = config(S1).timing.heartbeat;
     assert_eq!(cluster.now, Time(3 * heartbeat.0));
 }
 
@@ -124,6 +124,7 @@ fn figure_2_leader_initializes_next_and_match_index() {
     cluster.deliver_all();
     cluster.now = MUCH_LATER;
     cluster.elect_without_replicating(S2);
+    // S2's log ended with "x" at index 3 when it was elected.
     for peer in cluster.view(S2).peers() {
         assert_eq!((peer.next, peer.matched), (Index(4), Index(0)));
     }

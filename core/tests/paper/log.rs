@@ -57,7 +57,7 @@ fn p5_3_figure_7_all_logs_converge() {
 
     // S4 (a longer log of the same term) and S5 (last term 7) had rejected S1's vote request.
     let behind = |reason: &VoteRefusal| matches!(reason, VoteRefusal::LogBehind { .. });
-    let refused = |id: u64| {
+    let rejected_vote = |id: u64| {
         cluster.has_event(id, |kind| {
             let Kind::RefusedVote { reason, .. } = kind else {
                 return false;
@@ -65,8 +65,8 @@ fn p5_3_figure_7_all_logs_converge() {
             behind(reason)
         })
     };
-    let refusers: Vec<u64> = (2..=7).filter(|id| refused(*id)).collect();
-    assert_eq!(refusers, [4, 5]);
+    let refusers: Vec<u64> = (2..=7).filter(|id| rejected_vote(*id)).collect();
+    assert_eq!(refusers, [S4, S5]);
 }
 
 /// After a rejection, the leader skips a whole conflicting term instead of one entry (paper 5.3).
@@ -77,7 +77,8 @@ fn p5_3_backtracking_takes_one_probe_per_term() {
     let mut follower = vec![1; 3];
     follower.extend([2; 20]);
     follower.extend([3; 20]);
-    let mut cluster = with_logs(&[&leader, &leader, &follower], 4);
+    let current_term = 4;
+    let mut cluster = with_logs(&[&leader, &leader, &follower], current_term);
     cluster.elect(S1);
     cluster.run_for(Span::millis(100));
     assert_eq!(cluster.log_terms(S3), cluster.log_terms(S1));
@@ -98,11 +99,14 @@ fn p5_3_backtracking_takes_one_probe_per_term() {
 fn p5_4_2_figure_8_an_old_entry_on_a_majority_is_not_committed() {
     // S1 led term 2 and reached S2; S5 led term 3 alone. S1 leads term 4 and copies the old
     // entry to S3: three of five have it, and still it is not committed.
-    let mut cluster = with_logs(&[&[1, 2], &[1, 2], &[1], &[1], &[1, 3]], 3);
+    // Each list holds the terms of one node's entries from index 2 on, after the bootstrap entry.
+    let logs: [&[u64]; 5] = [&[1, 2], &[1, 2], &[1], &[1], &[1, 3]];
+    let current_term = 3;
+    let mut cluster = with_logs(&logs, current_term);
     cluster.partition(&[S5], &[S1, S2, S3, S4]);
     cluster.elect_without_replicating(S1);
     assert_eq!(cluster.view(S1).term(), Term(4));
-    // S2 and S3 acknowledge the old entry, but not the no-op of term 4.
+    // S2 and S3 acknowledge the entry of term 2 at index 3, but not the no-op of term 4.
     for from in [S2, S3] {
         cluster.inject(
             from,

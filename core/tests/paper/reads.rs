@@ -16,13 +16,13 @@ fn t6_4_read_waits_for_a_heartbeat_quorum() {
         .expect("accepted");
     cluster.deliver_all();
     assert!(
-        cluster.node(S1).reads.is_empty(),
+        cluster.node(S1).read_results.is_empty(),
         "no node has confirmed that S1 still leads"
     );
     cluster.blocked_links.clear();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
-    assert_eq!(cluster.node(S1).reads, [(Ticket(9), Ok(Index(3)))]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(9), Ok(Index(3)))]);
 }
 
 /// A follower gets the read index from the leader, and serves the read once it has applied that
@@ -40,7 +40,7 @@ fn t6_4_a_follower_serves_a_read_at_the_leaders_index() {
         .read(S2, Ticket(6), ReadPath::Follower)
         .expect("accepted");
     cluster.deliver_all();
-    let mut reads = cluster.node(S2).reads.clone();
+    let mut reads = cluster.node(S2).read_results.clone();
     reads.sort_by_key(|read| read.0);
     assert_eq!(
         reads,

@@ -23,14 +23,17 @@ pub enum Stimulus {
     ReportApplied,
     /// Evicts applied entries from memory, unless a snapshot is being written.
     Evict,
-    /// Sends the paper's `leaderCommit` until the next restart, so clusters mix both settings.
+    /// Stops capping `leaderCommit` at the peer's `matchIndex`, until this node restarts.
     UncapLeaderCommit,
     /// Reports the link to this peer as up or down.
     Link(u64, bool),
     /// Transfers leadership to this node, or to the best candidate.
     Transfer(Option<u64>),
-    /// Changes the membership to these bit sets of voters and learners.
-    Reconfigure(u8, u8),
+    /// Changes the membership. In each bit set, bit `n` stands for node `n + 1`.
+    Reconfigure {
+        voter_bits: u8,
+        learner_bits: u8,
+    },
 }
 
 /// One step of a schedule.
@@ -38,12 +41,17 @@ pub enum Stimulus {
 pub enum Action {
     /// Feeds a node several inputs before one drain.
     Feed(u64, Vec<Stimulus>),
-    /// Feeds a leader. There can be several, because a deposed one may still be running: `true`
-    /// selects the one with the highest ID, and `false` the lowest.
-    FeedLeader(bool, Vec<Stimulus>),
-    /// Delivers a message, selected modulo the number in flight. With `true`, a duplicate stays in
-    /// flight.
-    Deliver(usize, bool),
+    /// Feeds a leader. If a deposed leader is still running, there are several, and this picks the
+    /// one with the highest or the lowest ID.
+    FeedLeader {
+        picks_highest_id: bool,
+        stimuli: Vec<Stimulus>,
+    },
+    /// Delivers message number `pick`, modulo the number in flight.
+    Deliver {
+        pick: usize,
+        leaves_duplicate: bool,
+    },
     /// Partitions this node from all others. `None` selects the leader.
     Isolate(Option<u64>),
     /// Delivers all messages in flight, and completes all writes and applies.
@@ -62,11 +70,16 @@ pub enum Action {
     Corrupt(u64, usize),
     /// Fails a node's next write, if a healthy majority remains.
     FailDisk(u64),
-    /// Finishes the node's snapshot, or starts one that the core requested. With `true`, it starts
-    /// one only if a peer needs it.
-    Snapshot(u64, bool),
-    /// Ends a snapshot transfer, selected modulo their number. With `true`, the snapshot arrives.
-    EndStream(usize, bool),
+    /// Finishes the node's snapshot, or starts one that the core requested.
+    Snapshot {
+        id: u64,
+        only_if_peer_needs_it: bool,
+    },
+    /// Ends snapshot transfer number `pick`, modulo the number in flight.
+    EndSnapshotTransfer {
+        pick: usize,
+        arrives: bool,
+    },
 }
 
 /// The cluster's size and configuration.
@@ -79,12 +92,11 @@ pub struct Setup {
     pub check_quorum: bool,
     pub stickiness: bool,
     pub small_limits: bool,
-    /// Enables membership changes. Disk faults are then off, so that every quorum is available at
-    /// the end.
-    pub changes: bool,
-    /// Nodes that start with an empty disk.
+    /// With membership changes, disk faults are off, so that every quorum is available at the end.
+    pub changes_membership: bool,
+    /// The number of extra nodes, which start with an empty disk and may be added later.
     pub joiners: u64,
-    /// Overrides the default limit.
+    /// How many rounds a new voter may take to catch up. `None` keeps the default.
     pub catch_up_rounds: Option<u64>,
     pub snapshots: Option<Snapshots>,
 }
@@ -110,7 +122,7 @@ pub fn setup() -> impl Strategy<Value = Setup> {
             check_quorum,
             stickiness,
             small_limits,
-            changes,
+            changes_membership,
         ] = flags;
         Setup {
             size,
@@ -120,12 +132,16 @@ pub fn setup() -> impl Strategy<Value = Setup> {
             check_quorum,
             // Without pre-vote or stickiness, a node that missed its removal disrupts elections
             // forever.
-            stickiness: stickiness || (changes && !pre_vote),
+            stickiness: stickiness || (changes_membership && !pre_vote),
             small_limits,
-            changes,
+            changes_membership,
             catch_up_rounds: None,
             snapshots: None,
-            joiners: if changes { joiners.min(5 - size) } else { 0 },
+            joiners: if changes_membership {
+                joiners.min(5 - size)
+            } else {
+                0
+            },
         }
     })
 }
@@ -163,17 +179,24 @@ fn request() -> impl Strategy<Value = Stimulus> {
         10 => (0usize..400).prop_map(Stimulus::Propose),
         2 => Just(Stimulus::Read(ReadPath::Leader)),
         1 => prop::option::of(1..=5u64).prop_map(Stimulus::Transfer),
-        3 => members.prop_map(|(voters, learners)| Stimulus::Reconfigure(voters, learners)),
+        3 => members.prop_map(|(voter_bits, learner_bits)| Stimulus::Reconfigure {
+            voter_bits,
+            learner_bits,
+        }),
     ]
 }
 
 /// One random action. The weights favor inputs and message delivery over faults.
 pub fn action() -> impl Strategy<Value = Action> {
-    const HIGHEST_ID: bool = true;
+    let requests = prop::collection::vec(request(), 1..5);
+    let feed_leader = |stimuli| Action::FeedLeader {
+        picks_highest_id: true,
+        stimuli,
+    };
     let stimuli = prop::collection::vec(stimulus(), 1..6);
     prop_oneof![
         30 => (1..=5u64, stimuli).prop_map(|(node, stimuli)| Action::Feed(node, stimuli)),
-        7 => prop::collection::vec(request(), 1..5).prop_map(|requests| Action::FeedLeader(HIGHEST_ID, requests)),
+        7 => requests.prop_map(feed_leader),
         12 => Just(Action::Flush),
         8 => (1..120u64).prop_map(Action::AdvanceTime),
         1 => (1..1_000u64).prop_map(Action::AdvanceTimeOnly),

@@ -21,16 +21,14 @@ pub fn setup() -> impl Strategy<Value = Setup> {
         check_quorum: true,
         stickiness: true,
         small_limits: false,
-        changes: true,
+        changes_membership: true,
         joiners: NODES - size,
         catch_up_rounds: Some(3),
         snapshots: None,
     })
 }
 
-/// Random actions with weights that favor membership changes. `Reconfigure` takes the voters and
-/// the learners as bit sets of the six nodes. `FeedLeader` takes whether to pick the highest or the
-/// lowest ID if several nodes consider themselves leader.
+/// Random actions with weights that favor membership changes.
 pub fn schedule() -> impl Strategy<Value = Vec<Action>> {
     let node = || 1..=NODES;
     let feed = |input| node().prop_map(move |id| Action::Feed(id, vec![input]));
@@ -40,17 +38,26 @@ pub fn schedule() -> impl Strategy<Value = Vec<Action>> {
         8 => Just(Stimulus::Propose(0)),
         2 => Just(Stimulus::Read(ReadPath::Leader)),
         3 => prop::option::of(node()).prop_map(Stimulus::Transfer),
-        10 => (1..64u8, 0..64u8).prop_map(|(voters, learners)| Stimulus::Reconfigure(voters, learners)),
+        10 => (1..64u8, 0..64u8).prop_map(|(voter_bits, learner_bits)| Stimulus::Reconfigure {
+            voter_bits,
+            learner_bits,
+        }),
     ];
     let action = prop_oneof![
-        30 => message.prop_map(|(at, duplicates)| Action::Deliver(at, duplicates)),
+        30 => message.prop_map(|(pick, leaves_duplicate)| Action::Deliver {
+            pick,
+            leaves_duplicate,
+        }),
         2 => any::<usize>().prop_map(Action::Lose),
         20 => Just(Action::Flush),
         8 => (1..120u64).prop_map(Action::AdvanceTime),
         3 => feed(Stimulus::Fire(Timer::Election)),
         8 => feed(Stimulus::CompleteWrite),
         2 => feed(Stimulus::UncapLeaderCommit),
-        23 => (any::<bool>(), request).prop_map(|(highest, item)| Action::FeedLeader(highest, vec![item])),
+        23 => (any::<bool>(), request).prop_map(|(picks_highest_id, stimulus)| Action::FeedLeader {
+            picks_highest_id,
+            stimuli: vec![stimulus],
+        }),
         2 => node().prop_map(Action::Restart),
         1 => (node(), node()).prop_map(|(from, to)| Action::Cut(from, to)),
         3 => prop::option::of(node()).prop_map(Action::Isolate),
@@ -61,7 +68,7 @@ pub fn schedule() -> impl Strategy<Value = Vec<Action>> {
 
 impl World {
     /// Requests a membership change on a healed cluster, and returns whether it committed.
-    fn change(&mut self, target: &Members) -> bool {
+    fn try_reconfigure(&mut self, target: &Members) -> bool {
         let leaders = self.cluster.leaders();
         assert_eq!(leaders.len(), 1, "exactly one leader");
         let ticket = self.ticket();
@@ -97,8 +104,9 @@ proptest! {
         prop_assert!(world.cluster.nodes.values().all(|node| node.pending_tickets.is_empty()));
         let mut target = Members::of_voters([2, 4, 6].map(NodeId));
         target.learners = vec![NodeId(1), NodeId(3)];
-        // Each node that returns with a higher term can depose the leader once.
-        prop_assert!((0..NODES).any(|_| world.change(&target)));
+        // Each node that returns with a higher term can depose the leader once, which fails the
+        // change. So allow one attempt per node.
+        prop_assert!((0..NODES).any(|_| world.try_reconfigure(&target)));
         prop_assert!(matches!(world.cluster.leaders()[..], [2 | 4 | 6]));
         world.check_end();
         for id in target.all() {

@@ -6,8 +6,8 @@
 use raftwerk_core::quorum::{Tally, agreed, majority, reached, tally};
 use raftwerk_core::{Members, NodeId};
 
-/// One more than the largest set.
-const ALL: u32 = 1 << 7;
+/// The number of subsets of seven nodes, and so one more than the largest bit mask.
+const SUBSET_COUNT: u32 = 1 << 7;
 
 fn nodes(set: u32) -> Vec<NodeId> {
     let bits = (0..7).filter(|bit| set & (1 << bit) != 0);
@@ -31,7 +31,7 @@ fn more_than_half(half: u32, yes: u32) -> bool {
 /// Every membership of at most seven nodes that has a voter, as bit masks of the new voters and of
 /// the old (outgoing) voters. The second is empty outside joint consensus.
 fn memberships() -> impl Iterator<Item = (u32, u32)> {
-    (1..ALL).flat_map(|voters| (0..ALL).map(move |outgoing| (voters, outgoing)))
+    (1..SUBSET_COUNT).flat_map(|voters| (0..SUBSET_COUNT).map(move |outgoing| (voters, outgoing)))
 }
 
 /// `majority` is exact for both even and odd sizes (pitfall R14).
@@ -50,8 +50,8 @@ fn r14_tally_matches_brute_force() {
     for (voters, outgoing) in memberships() {
         let members = joint(voters, outgoing);
         let all_voters = voters | outgoing;
-        // Enumerate each subset that votes yes, and each subset of the rest that votes no. `(set -
-        // 1) & mask` steps to the next smaller subset of `mask`.
+        // Enumerate each subset that votes yes, and each subset of the rest that votes no.
+        // `(set - 1) & mask` is the next smaller subset of `mask`.
         let mut yes = all_voters;
         loop {
             let rest = all_voters & !yes;
@@ -99,7 +99,8 @@ fn r14_agreed_matches_brute_force() {
     for (voters, outgoing) in memberships() {
         let members = joint(voters, outgoing);
         let all_voters = voters | outgoing;
-        // Enumerate the voters whose value is at least 10, and among them those whose value is 20.
+        // Each voter's value is 0, 10 or 20. Enumerate every set of voters with at least 10, and
+        // every subset of it with 20. `(set - 1) & mask` is the next smaller subset of `mask`.
         let mut at_least_10 = all_voters;
         loop {
             let mut at_least_20 = at_least_10;
@@ -135,13 +136,17 @@ fn r14_agreed_matches_brute_force() {
 fn m4_any_two_quorums_overlap() {
     for (voters, outgoing) in memberships() {
         let mut members = joint(voters, outgoing);
-        members.learners = nodes((ALL - 1) & !(voters | outgoing));
-        for yes in 0..ALL {
+        let all_nodes = SUBSET_COUNT - 1;
+        members.learners = nodes(all_nodes & !(voters | outgoing));
+        for yes in 0..SUBSET_COUNT {
             let is_yes = |node: NodeId| yes & (1 << node.0) != 0;
             let both = reached(&members, is_yes) && reached(&members, |node| !is_yes(node));
             assert!(!both, "{members:?} {yes:b}");
-            let without = joint(voters, outgoing);
-            assert_eq!(reached(&members, is_yes), reached(&without, is_yes));
+            let without_learners = joint(voters, outgoing);
+            assert_eq!(
+                reached(&members, is_yes),
+                reached(&without_learners, is_yes)
+            );
         }
     }
 }

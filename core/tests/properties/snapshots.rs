@@ -21,7 +21,7 @@ fn setup(rng: &mut Rng, evicts: bool) -> Setup {
         check_quorum: true,
         stickiness: true,
         small_limits: false,
-        changes: true,
+        changes_membership: true,
         joiners: 0,
         catch_up_rounds: None,
         snapshots: Some(Snapshots {
@@ -39,23 +39,29 @@ fn action(rng: &mut Rng, world: &World, node: u64, evicts: bool) -> Action {
     match rng.below(1_000) {
         0..520 => {
             let leaves_duplicate = rng.below(20) == 0;
-            Action::Deliver(pick, leaves_duplicate)
+            Action::Deliver {
+                pick,
+                leaves_duplicate,
+            }
         }
         520..540 => Action::Lose(pick),
         540..740 => Action::Feed(node, vec![Stimulus::CompleteWrite]),
         740..840 => Action::Feed(node, vec![Stimulus::ReportApplied]),
         840..870 => Action::AdvanceTime(rng.below(30)),
         870..940 => {
-            let highest_id = rng.below(2) == 0;
-            Action::FeedLeader(highest_id, vec![Stimulus::Propose(0)])
+            let padding = 0;
+            Action::FeedLeader {
+                picks_highest_id: rng.below(2) == 0,
+                stimuli: vec![Stimulus::Propose(padding)],
+            }
         }
-        940..970 => {
-            let postpones = evicts && rng.below(10) > 0;
-            Action::Snapshot(node, postpones)
-        }
+        940..970 => Action::Snapshot {
+            id: node,
+            only_if_peer_needs_it: evicts && rng.below(10) > 0,
+        },
         970..990 => {
             let arrives = rng.below(4) > 0;
-            Action::EndStream(pick, arrives)
+            Action::EndSnapshotTransfer { pick, arrives }
         }
         990..993 => Action::Restart(node),
         993..996 if rng.below(2) == 0 => Action::Isolate(Some(node)),
@@ -65,8 +71,14 @@ fn action(rng: &mut Rng, world: &World, node: u64, evicts: bool) -> Action {
             // every other node a learner.
             let voters = world.cluster.members(node).voters;
             let voters: u8 = voters.iter().map(|id| 1 << (id.0 - 1)).sum();
-            let change = Stimulus::Reconfigure(voters ^ (1 << (node - 1)), u8::MAX);
-            Action::FeedLeader(rng.below(2) == 0, vec![change])
+            let change = Stimulus::Reconfigure {
+                voter_bits: voters ^ (1 << (node - 1)),
+                learner_bits: u8::MAX,
+            };
+            Action::FeedLeader {
+                picks_highest_id: rng.below(2) == 0,
+                stimuli: vec![change],
+            }
         }
         _ => Action::Heal,
     }
@@ -104,7 +116,9 @@ fn committed_state_survives_snapshots_and_crashes_in_any_order() {
             let node = 1 + rng.below(setup.size);
             let action = action(&mut rng, &world, node, evicts);
             world.perform(&action);
-            if matches!(action, Action::Snapshot(..)) && world.cluster.view(node).needs_snapshot() {
+            if matches!(action, Action::Snapshot { .. })
+                && world.cluster.view(node).needs_snapshot()
+            {
                 count("needed by a peer");
             }
             if evicts {

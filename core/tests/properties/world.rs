@@ -15,11 +15,12 @@ pub struct World {
     commands: BTreeSet<Ticket>,
     /// The longest sequence of entries that any node has applied. All others must be prefixes of
     /// it.
-    agreed: Vec<Entry>,
-    /// How many applied entries of each node were compared with `agreed` since it started.
-    compared: BTreeMap<u64, usize>,
-    /// For each agreed entry, a term by which it was committed.
-    committed_by: Vec<Term>,
+    agreed_log: Vec<Entry>,
+    /// How many applied entries of each node were compared with `agreed_log` since it started.
+    compared_entries: BTreeMap<u64, usize>,
+    /// For each entry of `agreed_log`, the term of the first node to apply it. The entry was
+    /// committed in that term or earlier.
+    committed_by_term: Vec<Term>,
     leaders: BTreeMap<Term, u64>,
     /// The snapshot that each node is writing. A crash discards it.
     unfinished_snapshots: BTreeMap<u64, (SnapshotMeta, Vec<Entry>)>,
@@ -35,7 +36,7 @@ impl World {
                 (id, Durable::default())
             }
         });
-        let mut cluster = Cluster::on(disks, |config| {
+        let mut cluster = Cluster::with_disks(disks, |config| {
             config.switches.pre_vote = setup.pre_vote;
             config.switches.check_quorum = setup.check_quorum;
             config.switches.stickiness = setup.stickiness;
@@ -68,9 +69,9 @@ impl World {
             setup,
             tickets: 0,
             commands: BTreeSet::new(),
-            agreed: Vec::new(),
-            compared: BTreeMap::new(),
-            committed_by: Vec::new(),
+            agreed_log: Vec::new(),
+            compared_entries: BTreeMap::new(),
+            committed_by_term: Vec::new(),
             leaders: BTreeMap::new(),
             unfinished_snapshots: BTreeMap::new(),
         }
@@ -90,9 +91,12 @@ impl World {
                     .collect();
                 self.cluster.feed(id, inputs);
             }
-            Action::Deliver(pick, duplicates) => {
+            Action::Deliver {
+                pick,
+                leaves_duplicate,
+            } => {
                 if let Some(at) = pick.checked_rem(self.cluster.messages.len()) {
-                    let message = match duplicates {
+                    let message = match leaves_duplicate {
                         true => self.cluster.messages[at].clone(),
                         false => self.cluster.messages.remove(at),
                     };
@@ -105,9 +109,12 @@ impl World {
                 let others: Vec<u64> = (1..=size).filter(|other| *other != id).collect();
                 self.cluster.partition(&[id], &others);
             }
-            Action::FeedLeader(highest, stimuli) => {
+            Action::FeedLeader {
+                picks_highest_id,
+                stimuli,
+            } => {
                 let leaders = self.cluster.leaders();
-                let leader = if *highest {
+                let leader = if *picks_highest_id {
                     leaders.last()
                 } else {
                     leaders.first()
@@ -117,11 +124,10 @@ impl World {
                 }
             }
 
-            // Deliver every message, and complete every pending write and apply.
             Action::Flush => {
                 self.cluster.deliver_if(|_| true);
                 for id in 1..=size {
-                    self.finish(id);
+                    self.finish_writes_and_applies(id);
                 }
             }
             Action::AdvanceTime(millis) => {
@@ -146,10 +152,13 @@ impl World {
             }
             Action::FailDisk(id) => self.fail_disk(node(*id)),
             Action::Corrupt(id, from) => self.restart_corrupted(node(*id), *from),
-            Action::Snapshot(id, postpones) => self.snapshot(node(*id), *postpones),
-            // End a random snapshot transfer, by moving it to the front of the queue.
-            Action::EndStream(pick, arrives) => {
+            Action::Snapshot {
+                id,
+                only_if_peer_needs_it,
+            } => self.start_or_finish_snapshot(node(*id), *only_if_peer_needs_it),
+            Action::EndSnapshotTransfer { pick, arrives } => {
                 if let Some(at) = pick.checked_rem(self.cluster.snapshot_transfers.len()) {
+                    // The cluster always ends the first transfer in its queue.
                     self.cluster.snapshot_transfers.swap(0, at);
                     self.cluster.end_snapshot_transfer(*arrives);
                 }
@@ -179,11 +188,11 @@ impl World {
             }
             Stimulus::Propose(length) => Some(self.proposal(length)),
             Stimulus::Read(path) => Some(Input::Read(self.ticket(), path)),
-            Stimulus::Expire => Some(Input::Expire),
+            Stimulus::Expire => Some(Input::ExpireTimers),
             Stimulus::Fire(timer) => Some(Input::Fire(timer)),
             Stimulus::CompleteWrite => {
-                let waits = !self.cluster.node(id).writes.is_empty();
-                waits.then(|| Input::Persisted(self.cluster.store_oldest_write(id)))
+                let has_write = !self.cluster.node(id).writes.is_empty();
+                has_write.then(|| Input::Persisted(self.cluster.store_oldest_write(id)))
             }
             Stimulus::ReportApplied => {
                 let delivered = self.cluster.node(id).applied.len() as u64;
@@ -196,16 +205,19 @@ impl World {
             Stimulus::Link(peer, up) => Some(Input::Link(NodeId(peer), up)),
             Stimulus::Transfer(to) => Some(Input::Transfer(self.ticket(), to.map(NodeId))),
             // Bit `n` of each set stands for node `n + 1`.
-            Stimulus::Reconfigure(voters, learners) => {
+            Stimulus::Reconfigure {
+                voter_bits,
+                learner_bits,
+            } => {
                 let all = self.cluster.nodes.len() as u64;
                 let chosen = |bits: u8| (0..all).filter(move |bit| bits & (1 << bit) != 0);
-                let mut members = Members::of_voters(chosen(voters).map(|bit| NodeId(bit + 1)));
-                members.learners = chosen(learners & !voters)
+                let mut members = Members::of_voters(chosen(voter_bits).map(|bit| NodeId(bit + 1)));
+                members.learners = chosen(learner_bits & !voter_bits)
                     .map(|bit| NodeId(bit + 1))
                     .collect();
                 let ticket = self.ticket();
                 self.setup
-                    .changes
+                    .changes_membership
                     .then_some(Input::Reconfigure(ticket, members))
             }
         }
@@ -222,25 +234,36 @@ impl World {
         Ticket(self.tickets)
     }
 
-    /// Takes one of the messages in flight to this node. With `copy`, a duplicate stays in flight.
-    fn take_message_for(&mut self, id: u64, pick: usize, copy: bool) -> Option<Message> {
+    /// Drops the messages on blocked links. Then takes message number `pick`, modulo the number in
+    /// flight to this node.
+    fn take_message_for(
+        &mut self,
+        id: u64,
+        pick: usize,
+        leaves_duplicate: bool,
+    ) -> Option<Message> {
         let cluster = &mut self.cluster;
         let blocked = &cluster.blocked_links;
         cluster
             .messages
             .retain(|message| !blocked.contains(&(message.from.0, message.to.0)));
-        let to = |(at, message): (usize, &Message)| (message.to == NodeId(id)).then_some(at);
-        let waiting: Vec<usize> = cluster.messages.iter().enumerate().filter_map(to).collect();
+        let position_if_for_node =
+            |(at, message): (usize, &Message)| (message.to == NodeId(id)).then_some(at);
+        let waiting: Vec<usize> = cluster
+            .messages
+            .iter()
+            .enumerate()
+            .filter_map(position_if_for_node)
+            .collect();
         let at = waiting[pick.checked_rem(waiting.len())?];
-        if copy {
+        if leaves_duplicate {
             Some(cluster.messages[at].clone())
         } else {
             Some(cluster.messages.remove(at))
         }
     }
 
-    /// Completes all of a node's pending writes and applies.
-    fn finish(&mut self, id: u64) {
+    fn finish_writes_and_applies(&mut self, id: u64) {
         self.cluster.complete_writes(id);
         let delivered = self.cluster.node(id).applied.len() as u64;
         if Index(delivered) > self.cluster.view(id).applied() {
@@ -255,7 +278,7 @@ impl World {
             **other != id && node.halted.is_none() && node.raft.view().suspect().is_none()
         };
         let left = self.cluster.nodes.iter().filter(is_healthy).count();
-        !self.setup.changes && left >= quorum::majority(self.cluster.nodes.len())
+        !self.setup.changes_membership && left >= quorum::majority(self.cluster.nodes.len())
     }
 
     fn fail_disk(&mut self, id: u64) {
@@ -281,29 +304,29 @@ impl World {
 
     /// Drops the state that a restart loses.
     fn drop_volatile_state(&mut self, id: u64) {
-        self.compared.remove(&id);
+        self.compared_entries.remove(&id);
         self.unfinished_snapshots.remove(&id);
     }
 
-    /// Finishes the node's snapshot in progress, or starts one. With `postpones`, the host ignores
-    /// the core's routine requests, and starts a snapshot only if a peer needs one.
-    fn snapshot(&mut self, id: u64, postpones: bool) {
+    fn start_or_finish_snapshot(&mut self, id: u64, only_if_peer_needs_it: bool) {
         let node = self.cluster.nodes.get_mut(&id).expect("known node");
         if let Some((meta, state)) = self.unfinished_snapshots.remove(&id) {
-            node.files.insert(meta.last, (meta.clone(), state));
+            node.files
+                .insert(meta.last, SnapshotFile::new(&meta, state));
+            // The node may have installed a newer snapshot from the leader in the meantime.
             let newest = node.disk.snapshot.as_ref().map(|meta| meta.last.index);
             if newest < Some(meta.last.index) {
                 node.disk.snapshot = Some(meta.clone());
             }
-            self.cluster.feed(id, [Input::Snapshotted(meta)]);
+            self.cluster.feed(id, [Input::SnapshotStored(meta)]);
             return;
         }
 
-        // Start a snapshot if a peer needs one, or if the core asked and the host does not postpone
-        // it.
+        // `needs_snapshot` means that a peer needs one. `snapshot_requests` are the core's routine
+        // requests, made when the log has grown.
         let view = node.raft.view();
         let starts = view.needs_snapshot()
-            || (!postpones && !std::mem::take(&mut node.snapshot_requests).is_empty());
+            || (!only_if_peer_needs_it && !std::mem::take(&mut node.snapshot_requests).is_empty());
         // There is no metadata while a received snapshot is being installed.
         if starts && let Some(mut meta) = node.raft.snapshot_meta(view.applied()) {
             let state = node.applied[..view.applied().0 as usize].to_vec();
@@ -318,14 +341,17 @@ impl World {
         for (id, node) in &self.cluster.nodes {
             // State machine safety: each newly applied entry extends or matches the agreed
             // sequence.
-            let compared = self.compared.insert(*id, node.applied.len()).unwrap_or(0);
-            for (at, entry) in node.applied.iter().enumerate().skip(compared) {
-                if at == self.agreed.len() {
-                    assert_legal_membership_step(&self.agreed, entry);
-                    self.agreed.push(entry.clone());
-                    self.committed_by.push(node.raft.view().term());
+            let already_compared = self
+                .compared_entries
+                .insert(*id, node.applied.len())
+                .unwrap_or(0);
+            for (at, entry) in node.applied.iter().enumerate().skip(already_compared) {
+                if at == self.agreed_log.len() {
+                    assert_legal_membership_step(&self.agreed_log, entry);
+                    self.agreed_log.push(entry.clone());
+                    self.committed_by_term.push(node.raft.view().term());
                 }
-                assert_eq!(&self.agreed[at], entry, "S{id} applies something else");
+                assert_eq!(&self.agreed_log[at], entry, "S{id} applies something else");
             }
         }
         for (id, node) in &self.cluster.nodes {
@@ -337,7 +363,7 @@ impl World {
             let leader = *self.leaders.entry(view.term()).or_insert(*id);
             assert_eq!(leader, *id, "two leaders in term {}", view.term());
             // A deposed leader may lack entries that were committed in later terms.
-            let committed = self.agreed.iter().zip(&self.committed_by);
+            let committed = self.agreed_log.iter().zip(&self.committed_by_term);
             // The leader no longer knows the terms of the entries before its last compacted one
             // (`base`).
             let committed = committed.skip(view.base().index.0.saturating_sub(1) as usize);
@@ -360,18 +386,18 @@ impl World {
         self.cluster.auto_apply = true;
         for id in self.cluster.nodes.keys().copied().collect::<Vec<_>>() {
             if self.cluster.node(id).halted.is_none() {
-                self.finish(id);
+                self.finish_writes_and_applies(id);
             }
         }
         // Run long enough for the promotion of an unreachable node to time out.
-        let rounds = config(1).limits.catch_up_rounds;
-        let promotion_timeout = rounds * config(1).timing.election_max.0;
+        let rounds = config(S1).limits.catch_up_rounds;
+        let promotion_timeout = rounds * config(S1).timing.election_max.0;
         let duration_micros = (2 * promotion_timeout).max(Span::millis(5_000).0);
         for _ in 0..duration_micros.div_ceil(Span::millis(100).0) {
             self.cluster.run_for(Span::millis(100));
             for id in self.cluster.leaders() {
                 if self.cluster.view(id).needs_snapshot() {
-                    self.cluster.snapshot(id);
+                    self.cluster.take_snapshot(id);
                 }
             }
             self.check();
@@ -389,7 +415,7 @@ impl World {
         assert_eq!(results, [Ok(())]);
         self.cluster.run_for(Span::millis(300));
         self.check();
-        let last = self.agreed.last().map(|entry| entry.body.clone());
+        let last = self.agreed_log.last().map(|entry| entry.body.clone());
         assert_eq!(last, Some(EntryBody::Command(command(ticket, 0))));
         let members = self.cluster.view(leaders[0]).membership().cloned();
         let members = members.expect("a leader has a membership").members;
@@ -401,7 +427,10 @@ impl World {
                 node.pending_tickets
             );
             if node.halted.is_none() && members.contains(NodeId(*id)) {
-                assert_eq!(node.applied, self.agreed, "S{id} has applied every entry");
+                assert_eq!(
+                    node.applied, self.agreed_log,
+                    "S{id} has applied every entry"
+                );
             }
             for (ticket, outcome) in &node.completed {
                 self.check_outcome(*ticket, *outcome);
@@ -420,7 +449,7 @@ impl World {
             );
             return;
         };
-        let entry = &self.agreed[at.index.0 as usize - 1];
+        let entry = &self.agreed_log[at.index.0 as usize - 1];
         assert_eq!(entry.id, at, "{ticket}");
         match &entry.body {
             EntryBody::Command(bytes) => {
@@ -455,7 +484,7 @@ fn assert_legal_membership_step(before: &[Entry], entry: &Entry) {
         return;
     };
     // The number of voters in `left` that are not in `right`.
-    let differ = |left: &Members, right: &Members| {
+    let voters_only_in_left = |left: &Members, right: &Members| {
         left.voters
             .iter()
             .filter(|node| !right.voters.contains(node))
@@ -464,7 +493,9 @@ fn assert_legal_membership_step(before: &[Entry], entry: &Entry) {
     // Without joint consensus, at most one voter changes. A joint membership keeps the previous
     // voters as `outgoing`, and is followed by a membership of only its new voters.
     let legal = match (last.is_joint(), next.is_joint()) {
-        (false, false) => differ(&last, &next) + differ(&next, &last) <= 1,
+        (false, false) => {
+            voters_only_in_left(&last, &next) + voters_only_in_left(&next, &last) <= 1
+        }
         (false, true) => next.outgoing == last.voters,
         (true, false) => next.voters == last.voters,
         (true, true) => false,

@@ -7,7 +7,7 @@ use raftwerk_core::trace::{IgnoreReason, Kind, Pace};
 /// reply starts a new session, which resets `matchIndex` but not `commitIndex`.
 #[test]
 fn r5_suspect_peer_gets_its_lost_entries_again() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.partition(&[S3], &[S1, S2]);
     cluster.commit_all(S1, &["c"]);
     assert_eq!(
@@ -18,7 +18,7 @@ fn r5_suspect_peer_gets_its_lost_entries_again() {
     // S2 restarts with its log corrupt from index 3 on, which makes it suspect.
     cluster.restart_corrupted(S2, Index(3));
     cluster.messages.clear();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     let peer = cluster.peer(S1, S2);
     assert!(peer.suspect);
@@ -30,7 +30,7 @@ fn r5_suspect_peer_gets_its_lost_entries_again() {
         "the entry stays committed although S2 has lost it"
     );
     let promised = Index(5);
-    let peer = NodeId(2);
+    let peer = NodeId(S2);
     let expected = Kind::PeerSuspect { peer, promised };
     assert!(cluster.has_event(S1, |kind| *kind == expected));
     cluster.slow_disks.clear();
@@ -45,12 +45,12 @@ fn r5_suspect_peer_gets_its_lost_entries_again() {
 /// counted, it would commit an entry that only S1 has.
 #[test]
 fn r4_acknowledgement_from_the_old_session_is_ignored() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.partition(&[S3], &[S1, S2]);
     cluster.propose(S1, Ticket(1), "c").expect("accepted");
-    cluster.deliver_if(|message| message.to == NodeId(2));
+    cluster.deliver_if(|message| message.to == NodeId(S2));
     let acks = |message: &Message| {
-        message.from == NodeId(2) && matches!(message.body, Body::AppendReply { .. })
+        message.from == NodeId(S2) && matches!(message.body, Body::AppendReply { .. })
     };
     let late: Vec<Message> = cluster
         .messages
@@ -62,7 +62,7 @@ fn r4_acknowledgement_from_the_old_session_is_ignored() {
     cluster.messages.clear();
     cluster.slow_disks = [S2].into();
     cluster.restart_corrupted(S2, Index(4));
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
 
     // `suspect` means that the leader knows of S2's corrupt log.
@@ -86,12 +86,12 @@ fn r4_acknowledgement_from_the_old_session_is_ignored() {
 /// entry.
 #[test]
 fn d3_acknowledgement_before_the_new_session_may_commit() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.partition(&[S3], &[S1, S2]);
     cluster.propose(S1, Ticket(1), "c").expect("accepted");
-    cluster.deliver_if(|message| message.to == NodeId(2));
+    cluster.deliver_if(|message| message.to == NodeId(S2));
     cluster.restart_corrupted(S2, Index(4));
-    cluster.deliver_if(|message| message.from == NodeId(2));
+    cluster.deliver_if(|message| message.from == NodeId(S2));
     assert_eq!(cluster.view(S1).commit(), Index(5));
     cluster.messages.clear();
     // S1, the only node that still has "c", is cut off. S3's log is at least as long as S2's
@@ -109,7 +109,7 @@ fn d3_acknowledgement_before_the_new_session_may_commit() {
 /// resends the lost entries (pitfall D3).
 #[test]
 fn d3_further_corruption_starts_another_session() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.restart_with_unknown_loss(S2, Index(4));
     cluster.commit_all(S1, &["c"]);
     cluster.run_heartbeats(S1);
@@ -129,7 +129,7 @@ fn d3_further_corruption_starts_another_session() {
 /// counted (pitfall R5). The leader marks it as `suspect`.
 #[test]
 fn r5_peer_that_silently_lost_entries_is_not_trusted() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.partition(&[S3], &[S1, S2]);
     let disk = &mut cluster.nodes.get_mut(&S2).expect("known node").disk;
     disk.entries.truncate(3);
@@ -142,7 +142,7 @@ fn r5_peer_that_silently_lost_entries_is_not_trusted() {
     assert_eq!((peer.matched, peer.suspect), (Index(4), true));
     assert_eq!(peer.pace, Pace::Replicate);
     assert_eq!(cluster.view(S2).last().index, Index(3));
-    let from = NodeId(2);
+    let from = NodeId(S2);
     let reason = IgnoreReason::BrokenPromise;
     let reports_data_loss = |kind: &Kind| *kind == Kind::Ignored { from, reason };
     assert!(cluster.has_event(S1, reports_data_loss));
@@ -177,15 +177,15 @@ fn r5_peer_that_silently_lost_entries_is_not_trusted() {
 /// does not prove data loss (pitfall R5).
 #[test]
 fn r5_reordered_rejection_is_not_data_loss() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.propose(S1, Ticket(7), "c").expect("accepted");
     cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
-    let result = cluster
+    let s2_reply = cluster
         .messages
         .iter()
-        .find(|message| message.from == NodeId(2))
+        .find(|message| message.from == NodeId(S2))
         .cloned();
-    let mut late = result.expect("in flight").body;
+    let mut late = s2_reply.expect("in flight").body;
     cluster.deliver_all();
     assert_eq!(cluster.peer(S1, S2).matched, Index(5));
     // Turn S2's earlier reply into a rejection from the same round, and deliver it late.
@@ -202,7 +202,7 @@ fn r5_reordered_rejection_is_not_data_loss() {
 /// peer) (pitfall E16).
 #[test]
 fn e16_no_transfer_to_a_suspect_peer() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.restart_with_unknown_loss(S2, Index(4));
     cluster.run_heartbeats(S1);
     assert!(cluster.peer(S1, S2).suspect);
@@ -217,7 +217,7 @@ fn e16_no_transfer_to_a_suspect_peer() {
     assert_eq!(cluster.leaders(), [S3]);
 
     // Corruption that is reported during a transfer aborts it.
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.partition(&[S2], &[S1, S3]);
     cluster.commit_all(S1, &["c"]);
     cluster.transfer(S1, Ticket(5), Some(S2)).expect("accepted");
@@ -236,14 +236,15 @@ fn e16_no_transfer_to_a_suspect_peer() {
 /// E16).
 #[test]
 fn e16_transfer_fails_if_only_a_suspect_peer_is_reachable() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.restart_with_unknown_loss(S2, Index(4));
+    // S3 stays silent for longer than an election timeout, so it no longer counts as reachable.
     cluster.partition(&[S3], &[S1, S2]);
     cluster.now = cluster.now + Span::millis(300);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     cluster.now = cluster.now + Span::millis(300);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     assert_eq!(
         cluster.transfer(S1, Ticket(5), None),
@@ -253,7 +254,7 @@ fn e16_transfer_fails_if_only_a_suspect_peer_is_reachable() {
 
 #[test]
 fn repeated_acknowledgement_does_not_hide_data_loss() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.run_heartbeats(S1);
     // S2 has repeated its acknowledgement of index 4 in each heartbeat round, most recently in
     // `round`. Now it rejects entry 4 in that same round.
@@ -265,11 +266,12 @@ fn repeated_acknowledgement_does_not_hide_data_loss() {
         append_reply(
             Term(1),
             Round(round),
-            refused(LogId::new(1, 4), LogId::new(1, 2)),
+            refused(Prev(LogId::new(1, 4)), Hint(LogId::new(1, 2))),
         ),
     );
     // S2 rejected an entry that it had acknowledged, so the leader marks it as having lost data.
-    assert_eq!(cluster.view(S1).broken(), [NodeId(2)]);
+    let peers_that_lost_data = cluster.view(S1).broken();
+    assert_eq!(peers_that_lost_data, [NodeId(S2)]);
 }
 
 /// A peer with a corrupt log rejects AppendEntries with `Lacking`. For check-quorum, the leader
@@ -277,7 +279,7 @@ fn repeated_acknowledgement_does_not_hide_data_loss() {
 /// (`echoed`).
 #[test]
 fn suspect_peer_still_counts_as_contact() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     let round = cluster.peer(S1, S2).echoed;
     let probe = LogId::new(1, 4);
     let hint = LogId::new(1, 2);

@@ -17,7 +17,7 @@ fn refused_as_suspect(cluster: &Cluster, id: u64) -> usize {
 /// entry that S2 acknowledged.
 #[test]
 fn e16_suspect_node_grants_no_votes() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.restart_corrupted(S2, Index(4));
     cluster.now = cluster.now + Span::millis(1_000);
     let granted = request_vote(
@@ -61,7 +61,7 @@ fn e16_suspect_node_grants_no_votes() {
 /// TimeoutNow (pitfall E16).
 #[test]
 fn e16_suspect_node_never_campaigns() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.restart_corrupted(S2, Index(4));
     cluster.messages.clear();
     cluster.fire_election_timer(S2);
@@ -75,7 +75,7 @@ fn e16_suspect_node_never_campaigns() {
     // It does not campaign when its timer expires either.
     for _ in 0..5 {
         cluster.now = cluster.now + Span::millis(400);
-        cluster.feed(S2, [Input::Expire]);
+        cluster.feed(S2, [Input::ExpireTimers]);
     }
     assert!(cluster.messages.is_empty());
     // It also ignores a TimeoutNow that matches its truncated log.
@@ -83,7 +83,7 @@ fn e16_suspect_node_never_campaigns() {
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(9), LogId::new(1, 3), Index(0)),
+        heartbeat(Term(1), Round(9), Prev(LogId::new(1, 3)), LeaderCommit(0)),
     );
     cluster.messages.clear();
     let timeout_now = Body::TimeoutNow {
@@ -111,7 +111,7 @@ fn e16_suspect_node_never_campaigns() {
 /// acknowledged "b" but lost it, so that index would be too low.
 #[test]
 fn l13_suspect_node_ignores_quorum_reads() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.restart_corrupted(S2, Index(4));
     cluster.messages.clear();
     cluster.partition(&[S1], &[S2, S3]);
@@ -120,7 +120,7 @@ fn l13_suspect_node_ignores_quorum_reads() {
         .expect("accepted");
     cluster.deliver_all();
     assert!(
-        cluster.node(S3).reads.is_empty(),
+        cluster.node(S3).read_results.is_empty(),
         "one of three is not a majority"
     );
     assert_eq!(
@@ -136,14 +136,14 @@ fn l13_suspect_node_ignores_quorum_reads() {
 /// (pitfall L13).
 #[test]
 fn l13_suspect_reader_does_not_count_itself() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.restart_corrupted(S2, Index(4));
     // S2 learns the commit index, which a quorum read needs, but not the lost entry.
     cluster.inject(
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(9), LogId::new(1, 3), Index(3)),
+        heartbeat(Term(1), Round(9), Prev(LogId::new(1, 3)), LeaderCommit(3)),
     );
     cluster.messages.clear();
     assert!(cluster.is_suspect(S2) && cluster.view(S2).commit() == Index(3));
@@ -158,7 +158,7 @@ fn l13_suspect_reader_does_not_count_itself() {
         Some(1)
     );
     assert!(
-        cluster.node(S2).reads.is_empty(),
+        cluster.node(S2).read_results.is_empty(),
         "S3 alone is not a majority"
     );
 }
@@ -167,7 +167,7 @@ fn l13_suspect_reader_does_not_count_itself() {
 /// S1 and the recovering S2 form the quorum.
 #[test]
 fn d3_suspect_node_still_replicates_and_serves_reads() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.partition(&[S3], &[S1, S2]);
     cluster.restart_with_unknown_loss(S2, Index(3));
     cluster.run_heartbeats(S1);
@@ -185,13 +185,13 @@ fn d3_suspect_node_still_replicates_and_serves_reads() {
         .read(S2, Ticket(9), ReadPath::Follower)
         .expect("accepted");
     cluster.run_for(Span::millis(100));
-    assert_eq!(cluster.node(S1).reads, [(Ticket(8), Ok(Index(5)))]);
-    assert_eq!(cluster.node(S2).reads, [(Ticket(9), Ok(Index(5)))]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(8), Ok(Index(5)))]);
+    assert_eq!(cluster.node(S2).read_results, [(Ticket(9), Ok(Index(5)))]);
     assert_eq!(cluster.applied_commands(S2), ["a", "b", "c"]);
     cluster.run_for(Span::millis(2_000));
     assert_eq!(
         cluster.leaders(),
-        [1],
+        [S1],
         "S2's heartbeat replies satisfy check-quorum"
     );
 }
@@ -201,7 +201,7 @@ fn d3_suspect_node_still_replicates_and_serves_reads() {
 /// D3).
 #[test]
 fn d3_suspicion_is_reported() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.restart_corrupted(S2, Index(4));
     let suspicion = cluster.view(S2).suspect().expect("S2 is suspect");
     assert_eq!((suspicion.from, suspicion.to), (Index(4), Some(Index(4))));
@@ -215,7 +215,7 @@ fn d3_suspicion_is_reported() {
     );
 
     // A sole voter also reports that it is `alone`: no other node can restore its log.
-    let mut cluster = cluster_with_two_commits(1);
+    let mut cluster = cluster_with_b_at_index_4(1);
     cluster.restart_corrupted(S1, Index(3));
     assert!(cluster.view(S1).suspect_alone());
     assert!(cluster.has_event(S1, |kind| matches!(
@@ -230,21 +230,23 @@ fn d3_suspicion_is_reported() {
 /// term `since` (pitfall D3).
 #[test]
 fn d3_boot_rejects_an_invalid_suspicion() {
-    let members = Members::of_voters([1, 2, 3].map(NodeId));
-    let boot = |from: u64, to: Option<u64>, since: u64| {
+    let members = Members::of_voters([S1, S2, S3].map(NodeId));
+    let boot = |from: Index, to: Option<Index>, since: Term| {
         let mut disk = Durable::bootstrap(&members);
         disk.hard_state.term = Term(4);
-        disk.condition = Condition::Suspect(Suspicion {
-            from: Index(from),
-            to: to.map(Index),
-            since: Term(since),
-        });
-        Raft::boot(config(1), disk, Time(0))
+        disk.condition = Condition::Suspect(Suspicion { from, to, since });
+        Raft::boot(config(S1), disk, Time(0))
     };
-    assert!(boot(2, Some(2), 4).is_ok() && boot(2, None, 1).is_ok());
+    assert!(boot(Index(2), Some(Index(2)), Term(4)).is_ok());
+    // `None` means that the end of the lost range is unknown.
+    assert!(boot(Index(2), None, Term(1)).is_ok());
 
     // Invalid: the range is reversed, it starts at index 0, or the term is in the future.
-    for result in [boot(2, Some(1), 4), boot(0, None, 4), boot(2, None, 5)] {
+    for result in [
+        boot(Index(2), Some(Index(1)), Term(4)),
+        boot(Index(0), None, Term(4)),
+        boot(Index(2), None, Term(5)),
+    ] {
         assert!(matches!(result, Err(BootError::Log(_))));
     }
 }

@@ -4,7 +4,7 @@ use super::*;
 use raftwerk_core::trace::{Kind, Role, TrustReason};
 
 /// Why the node considered its corrupt log recovered, if it has.
-fn reason(cluster: &Cluster, id: u64) -> Option<TrustReason> {
+fn why_log_is_trusted_again(cluster: &Cluster, id: u64) -> Option<TrustReason> {
     cluster
         .node(id)
         .events
@@ -19,7 +19,7 @@ fn reason(cluster: &Cluster, id: u64) -> Option<TrustReason> {
 /// durable again (pitfall D3).
 #[test]
 fn d3_trusted_once_the_lost_entries_are_durable() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.slow_disks = [S2].into();
     cluster.restart_corrupted(S2, Index(3));
     cluster.messages.clear();
@@ -35,7 +35,7 @@ fn d3_trusted_once_the_lost_entries_are_durable() {
     assert!(!cluster.is_suspect(S2));
     // S2 trusts its log again, because its disk has all the lost entries, up to index 4.
     assert_eq!(
-        reason(&cluster, S2),
+        why_log_is_trusted_again(&cluster, S2),
         Some(TrustReason::Covered { to: Index(4) })
     );
     assert_eq!(
@@ -74,7 +74,7 @@ fn d3_matching_prefix_is_not_enough() {
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(9), LogId::new(1, 3), Index(3)),
+        heartbeat(Term(1), Round(9), Prev(LogId::new(1, 3)), LeaderCommit(3)),
     );
     cluster.messages.clear();
     assert!(
@@ -112,7 +112,7 @@ fn d3_committed_entry_survives_corruption() {
     cluster.partition(&[S1, S2], &[S3, S4, S5]);
     cluster.run_for(Span::millis(5_000));
     let leads = |id: u64| cluster.view(id).role() == Role::Leader;
-    assert!(![3, 4, 5].into_iter().any(leads));
+    assert!(![S3, S4, S5].into_iter().any(leads));
     cluster.blocked_links.clear();
     cluster.partition(&[S2], &[S1, S3, S4, S5]);
     cluster.run_for(Span::millis(5_000));
@@ -124,7 +124,7 @@ fn d3_committed_entry_survives_corruption() {
 /// recovery (pitfall D3). Until then the node is suspect.
 #[test]
 fn d3_trusted_after_an_entry_from_a_newer_term() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.restart_with_unknown_loss(S2, Index(3));
     cluster.run_heartbeats(S1);
     cluster.commit_all(S1, &["c"]);
@@ -139,7 +139,10 @@ fn d3_trusted_after_an_entry_from_a_newer_term() {
     let since = Term(1);
     // S2 trusts its log again, because it has stored an entry newer than the term of the
     // corruption.
-    assert_eq!(reason(&cluster, S2), Some(TrustReason::NewerTerm { since }));
+    assert_eq!(
+        why_log_is_trusted_again(&cluster, S2),
+        Some(TrustReason::NewerTerm { since })
+    );
     cluster.deliver_all();
     assert!(!cluster.peer(S3, S2).suspect);
 }
@@ -148,7 +151,7 @@ fn d3_trusted_after_an_entry_from_a_newer_term() {
 /// D3).
 #[test]
 fn d3_suspicion_survives_restarts() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.restart_with_unknown_loss(S2, Index(3));
     cluster.run_heartbeats(S1);
     for _ in 0..2 {
@@ -186,7 +189,7 @@ fn d3_trusted_after_installing_a_snapshot() {
     let mut cluster = Cluster::with(3, retain_no_entries);
     cluster.elect(S1);
     cluster.commit_all(S1, &["a", "b"]);
-    cluster.snapshot(S1);
+    cluster.take_snapshot(S1);
     cluster.slow_disks = [S2].into();
     cluster.restart_corrupted(S2, Index(2));
     cluster.messages.clear();
@@ -195,7 +198,7 @@ fn d3_trusted_after_installing_a_snapshot() {
     cluster.complete_writes(S2);
     cluster.deliver_all();
     assert_eq!(
-        reason(&cluster, S2),
+        why_log_is_trusted_again(&cluster, S2),
         Some(TrustReason::Covered { to: Index(4) })
     );
     assert_eq!(cluster.applied_commands(S2), ["a", "b"]);
@@ -205,7 +208,7 @@ fn d3_trusted_after_installing_a_snapshot() {
 /// A node recovers even if its whole log, including the membership, is corrupt (pitfall D3).
 #[test]
 fn d3_node_recovers_its_whole_log() {
-    let mut cluster = cluster_with_two_commits(3);
+    let mut cluster = cluster_with_b_at_index_4(3);
     cluster.restart_corrupted(S2, Index(1));
     assert!(cluster.view(S2).membership().is_none());
     cluster.run_for(Span::millis(500));
@@ -216,8 +219,8 @@ fn d3_node_recovers_its_whole_log() {
 /// Corrupting every node in turn loses nothing if each has time to recover (pitfall D3).
 #[test]
 fn d3_sequential_corruption_of_all_nodes_loses_nothing() {
-    let mut cluster = cluster_with_two_commits(3);
-    for (round, id) in [2, 3, 1, 2].into_iter().enumerate() {
+    let mut cluster = cluster_with_b_at_index_4(3);
+    for (round, id) in [S2, S3, S1, S2].into_iter().enumerate() {
         cluster.restart_corrupted(id, Index(2));
         cluster.run_for(Span::millis(2_000));
         assert!(!cluster.is_suspect(id), "S{id}");

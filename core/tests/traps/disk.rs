@@ -12,7 +12,7 @@ fn d1_an_acknowledgement_waits_for_the_disk() {
     cluster.elect(S1);
     cluster.slow_disks = [S2].into();
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
-    cluster.deliver_if(|message| message.to == NodeId(2));
+    cluster.deliver_if(|message| message.to == NodeId(S2));
     let acknowledges = |cluster: &Cluster| {
         cluster.is_in_flight(S2, S1, |body| match body {
             Body::AppendReply {
@@ -27,7 +27,7 @@ fn d1_an_acknowledgement_waits_for_the_disk() {
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(9), LogId::new(1, 3), Index(0)),
+        heartbeat(Term(1), Round(9), Prev(LogId::new(1, 3)), LeaderCommit(0)),
     );
     assert!(
         !acknowledges(&cluster),
@@ -56,7 +56,7 @@ fn d2_failed_write_halts_the_node() {
     assert!(cluster.node(S1).pending_tickets.is_empty());
     cluster.now = Time(60_000_000);
     let writes = cluster.node(S1).writes.len();
-    cluster.feed(S1, [Input::Persisted(seq), Input::Expire]);
+    cluster.feed(S1, [Input::Persisted(seq), Input::ExpireTimers]);
     cluster.inject(S2, S1, Term(9), vote(LogId::new(8, 8)));
     assert!(cluster.messages.is_empty(), "it sends no messages");
     assert_eq!(cluster.node(S1).writes.len(), writes, "and writes nothing");
@@ -67,9 +67,9 @@ fn d2_failed_write_halts_the_node() {
 /// (pitfall D3). A torn write was never acknowledged, but corrupt entries may have been.
 #[test]
 fn d3_torn_tail_is_not_corruption() {
-    let mut disk = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
+    let mut disk = Durable::bootstrap(&Members::of_voters([S1, S2, S3].map(NodeId)));
     disk.condition = Condition::TornTail { cut_at: Index(2) };
-    let torn = Raft::boot(config(1), disk.clone(), Time(0)).expect("starts");
+    let torn = Raft::boot(config(S1), disk.clone(), Time(0)).expect("starts");
     assert_eq!(torn.view().suspect(), None);
     let suspicion = Suspicion {
         from: Index(2),
@@ -77,7 +77,7 @@ fn d3_torn_tail_is_not_corruption() {
         since: Term(0),
     };
     disk.condition = Condition::Suspect(suspicion);
-    let corrupt = Raft::boot(config(1), disk, Time(0)).expect("starts");
+    let corrupt = Raft::boot(config(S1), disk, Time(0)).expect("starts");
     assert_eq!(corrupt.view().suspect(), Some(suspicion));
 }
 
@@ -114,7 +114,7 @@ fn d8_a_node_with_a_stalled_disk_does_not_campaign() {
     cluster.partition(&[S1], &[S2, S3]);
     for _ in 0..5 {
         cluster.now = cluster.now + Span::millis(300);
-        cluster.feed(S2, [Input::Expire]);
+        cluster.feed(S2, [Input::ExpireTimers]);
         assert_eq!(
             (cluster.view(S2).role(), cluster.view(S2).leader()),
             (Role::Follower, None)
@@ -123,7 +123,7 @@ fn d8_a_node_with_a_stalled_disk_does_not_campaign() {
     }
     cluster.complete_write(S2);
     cluster.now = cluster.now + Span::millis(300);
-    cluster.feed(S2, [Input::Expire]);
+    cluster.feed(S2, [Input::ExpireTimers]);
     assert_eq!(cluster.view(S2).role(), Role::PreCandidate);
 }
 
@@ -156,7 +156,7 @@ fn d5_restart_reapplies_the_log() {
 fn failed_write_drops_undrained_messages() {
     let mut cluster = Cluster::new(3);
     cluster.auto_persist = false;
-    cluster.inject(S2, S1, Term(1), vote(LogId::new(0, 1)));
+    cluster.inject(S2, S1, Term(1), vote(BOOTSTRAP_ENTRY));
     let seq = cluster.node(S1).writes[0].seq;
     cluster.feed(
         S1,

@@ -10,13 +10,14 @@ use std::collections::BTreeSet;
 /// Each case is `(sender, term, message, description)`, delivered to follower S1.
 #[test]
 fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
-    let mismatched = heartbeat(Term(5), Round(9), LogId::new(1, 99), Index(0));
+    let heartbeat_with_unknown_prev =
+        heartbeat(Term(5), Round(9), Prev(LogId::new(1, 99)), LeaderCommit(0));
     let keeps_timer = [
         (S3, 0, vote(LogId::new(9, 9)), "a request of an older term"),
         (
             S3,
             0,
-            heartbeat(Term(0), Round(9), LogId::new(0, 1), Index(0)),
+            heartbeat(Term(0), Round(9), Prev(BOOTSTRAP_ENTRY), LeaderCommit(0)),
             "a leader of an older term",
         ),
         (
@@ -52,31 +53,33 @@ fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
         (S3, 5, Body::ReadIndex { request: 1 }, "a ReadIndex request"),
     ];
 
-    // These two messages must reset the timer.
+    // These must reset S1's election timer. Each is (sender, term, message, description).
     let resets = [
         (
             S2,
             5,
-            mismatched,
+            heartbeat_with_unknown_prev,
             "the leader's append, even when it is rejected",
         ),
         (S3, 6, vote(LogId::new(9, 9)), "a granted vote"),
     ];
     let mut cluster = Cluster::new(3);
     cluster.elect(S2);
-    // The vote in term 6 comes after a longer wait, so that leader stickiness has expired.
-    let steps = keeps_timer.into_iter().map(|step| (step, false));
-    for ((from, term, body, case), reset) in steps.chain(resets.map(|step| (step, true))) {
+    let first_reset = keeps_timer.len();
+    let steps = keeps_timer.into_iter().chain(resets);
+    for (number, (from, term, body, case)) in steps.enumerate() {
+        let must_reset = number >= first_reset;
+        // The vote in term 6 comes after a longer wait, so that leader stickiness has expired.
         cluster.now = cluster.now + Span::millis(if term == 6 { 200 } else { 40 });
         let before = cluster.view(S1).election();
         cluster.inject(from, S1, Term(term), body);
-        assert_eq!(cluster.view(S1).election() != before, reset, "{case}");
+        assert_eq!(cluster.view(S1).election() != before, must_reset, "{case}");
     }
-    assert_eq!(cluster.view(S1).vote(), Some(NodeId(3)));
+    assert_eq!(cluster.view(S1).vote(), Some(NodeId(S3)));
     cluster.now = cluster.now + Span::millis(40);
     cluster.fire_election_timer(S1);
-    let set = cluster.view(S1).election().map(|timer| timer.set);
-    assert_eq!(set, Some(cluster.now), "starting to campaign");
+    let reset_at = cluster.view(S1).election().map(|timer| timer.set);
+    assert_eq!(reset_at, Some(cluster.now), "starting to campaign");
 }
 
 /// A slow follower disk delays acknowledgements but not heartbeat replies, so it causes no election
@@ -99,20 +102,20 @@ fn e8_slow_follower_disk_causes_no_election() {
     }
     assert_eq!(
         (cluster.leaders(), cluster.view(S1).term()),
-        (vec![1], Term(1))
+        (vec![S1], Term(1))
     );
 }
 
 /// Every reset of the election timer draws a new timeout from the configured range (pitfall E9).
 #[test]
 fn e9_each_timeout_is_random() {
-    let timing = config(1).timing;
+    let timing = config(S1).timing;
     let range = timing.election_min.0..timing.election_max.0;
     let mut cluster = Cluster::new(3);
     cluster.elect(S2);
     let campaign: fn(&mut Cluster) = |cluster| cluster.fire_election_timer(S1);
     let contact: fn(&mut Cluster) = |cluster| {
-        cluster.heartbeat(S2);
+        cluster.fire_heartbeat_timer(S2);
         cluster.deliver_all();
     };
     for reset in [contact, campaign] {
@@ -139,7 +142,7 @@ fn e11_stale_leader_learns_the_newer_term() {
     cluster.partition(&[S3], &[S1, S2]);
     cluster.announce_term(S2, S3, Term(7));
     cluster.blocked_links.clear();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     let state = (cluster.view(S1).role(), cluster.view(S1).term());
     assert_eq!(state, (Role::Follower, Term(7)));
@@ -173,7 +176,7 @@ fn e13_transfer_vote_is_granted_despite_a_live_leader() {
         let mut cluster = Cluster::new(3);
         cluster.elect(S1);
         cluster.inject(S3, S2, Term(2), Body::Vote { last, transfer });
-        let granted = cluster.is_in_flight(S2, S3, |body| *body == vote_reply(true));
+        let granted = cluster.is_in_flight(S2, S3, |body| *body == vote_reply(GRANTED));
         assert_eq!(granted, transfer);
         assert_eq!(cluster.view(S2).term(), Term(if transfer { 2 } else { 1 }));
     }
@@ -194,7 +197,7 @@ fn e14_a_returning_server_does_not_disturb() {
         // Without pre-vote its term has climbed, and the leader must learn of it.
         assert_eq!(cluster.view(S1).term() == Term(1), pre_vote);
         assert_eq!(
-            cluster.leaders() == [1] && cluster.elections() == 1,
+            cluster.leaders() == [S1] && cluster.elections_won() == 1,
             pre_vote
         );
     }
@@ -204,16 +207,20 @@ fn e14_a_returning_server_does_not_disturb() {
 /// E14). S3 was removed and does not know it: it hears no leader, and campaigns forever.
 #[test]
 fn e14_a_removed_server_does_not_disturb() {
-    let old = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
-    let mut new = old.clone();
-    new.hard_state.term = Term(1);
-    new.entries.push(Entry {
+    let disk_before_removal = Durable::bootstrap(&Members::of_voters([S1, S2, S3].map(NodeId)));
+    let mut disk_after_removal = disk_before_removal.clone();
+    disk_after_removal.hard_state.term = Term(1);
+    disk_after_removal.entries.push(Entry {
         id: LogId::new(1, 2),
-        body: EntryBody::Membership(Members::of_voters([1, 2].map(NodeId)).into()),
+        body: EntryBody::Membership(Members::of_voters([S1, S2].map(NodeId)).into()),
     });
     for (pre_vote, stickiness) in [(true, true), (true, false), (false, true), (false, false)] {
-        let disks = [(1, new.clone()), (2, new.clone()), (3, old.clone())];
-        let mut cluster = Cluster::on(disks, |config| {
+        let disks = [
+            (S1, disk_after_removal.clone()),
+            (S2, disk_after_removal.clone()),
+            (S3, disk_before_removal.clone()),
+        ];
+        let mut cluster = Cluster::with_disks(disks, |config| {
             config.switches.pre_vote = pre_vote;
             config.switches.stickiness = stickiness;
         });
@@ -224,7 +231,7 @@ fn e14_a_removed_server_does_not_disturb() {
         cluster.run_for(Span::millis(5_000));
         assert!(cluster.has_event(S3, |kind| matches!(kind, Kind::ElectionTimedOut { .. })));
         // Either rule alone protects the others here; with neither, the leader is deposed.
-        let undisturbed = cluster.view(S1).term() == term && cluster.elections() == 1;
+        let undisturbed = cluster.view(S1).term() == term && cluster.elections_won() == 1;
         assert_eq!(
             undisturbed,
             pre_vote || stickiness,
@@ -237,16 +244,16 @@ fn e14_a_removed_server_does_not_disturb() {
 /// `(node, disk, campaigns, description)`.
 #[test]
 fn e16_only_a_voter_of_the_newest_membership_campaigns() {
-    let mut members = Members::of_voters([1, 2].map(NodeId));
-    members.learners = vec![NodeId(3)];
+    let mut members = Members::of_voters([S1, S2].map(NodeId));
+    members.learners = vec![NodeId(S3)];
     let table = [
-        (1, Durable::bootstrap(&members), true, "a voter"),
-        (3, Durable::bootstrap(&members), false, "a learner"),
-        (9, Durable::bootstrap(&members), false, "a non-member"),
-        (1, Durable::default(), false, "no known membership"),
+        (S1, Durable::bootstrap(&members), true, "a voter"),
+        (S3, Durable::bootstrap(&members), false, "a learner"),
+        (S9, Durable::bootstrap(&members), false, "a non-member"),
+        (S1, Durable::default(), false, "no known membership"),
     ];
     for (id, disk, campaigns, case) in table {
-        let mut cluster = Cluster::on([(id, disk)], |_| {});
+        let mut cluster = Cluster::with_disks([(id, disk)], |_| {});
         cluster.fire_election_timer(id);
         assert_eq!(
             cluster.view(id).role() == Role::PreCandidate,
@@ -274,27 +281,27 @@ fn e16_a_fenced_node_does_not_campaign() {
 /// (pitfall E17).
 #[test]
 fn e17_learner_responds_to_vote_requests() {
-    let mut members = Members::of_voters([1, 2].map(NodeId));
-    members.learners = vec![NodeId(3)];
-    let mut cluster = Cluster::of(&members, |_| {});
-    cluster.inject(S1, S3, Term(0), pre_vote(Term(1), LogId::new(0, 1)));
-    assert!(cluster.is_in_flight(S3, S1, |body| *body == pre_vote_reply(Term(1), true)));
-    cluster.inject(S1, S3, Term(1), vote(LogId::new(0, 1)));
-    assert!(cluster.is_in_flight(S3, S1, |body| *body == vote_reply(true)));
-    cluster.inject(S2, S3, Term(1), vote(LogId::new(0, 1)));
+    let mut members = Members::of_voters([S1, S2].map(NodeId));
+    members.learners = vec![NodeId(S3)];
+    let mut cluster = Cluster::with_members(&members, |_| {});
+    cluster.inject(S1, S3, Term(0), pre_vote(Term(1), BOOTSTRAP_ENTRY));
+    assert!(cluster.is_in_flight(S3, S1, |body| *body == pre_vote_reply(Term(1), GRANTED)));
+    cluster.inject(S1, S3, Term(1), vote(BOOTSTRAP_ENTRY));
+    assert!(cluster.is_in_flight(S3, S1, |body| *body == vote_reply(GRANTED)));
+    cluster.inject(S2, S3, Term(1), vote(BOOTSTRAP_ENTRY));
     assert!(
-        cluster.is_in_flight(S3, S2, |body| *body == vote_reply(false)),
+        cluster.is_in_flight(S3, S2, |body| *body == vote_reply(REJECTED)),
         "once a term"
     );
-    assert_eq!(cluster.node(S3).disk.hard_state.vote, Some(NodeId(1)));
+    assert_eq!(cluster.node(S3).disk.hard_state.vote, Some(NodeId(S1)));
 }
 
 /// A message whose term is further ahead than `Limits::term_jump` is ignored (pitfall E18).
 #[test]
 fn e18_term_jump_is_limited() {
     let mut cluster = Cluster::new(3);
-    let bound = config(1).limits.term_jump;
-    let jumped = |cluster: &Cluster| {
+    let bound = config(S1).limits.term_jump;
+    let ignored_a_jump = |cluster: &Cluster| {
         cluster.has_event(S1, |kind| {
             let Kind::Ignored { reason, .. } = kind else {
                 return false;
@@ -303,10 +310,10 @@ fn e18_term_jump_is_limited() {
         })
     };
     cluster.inject(S2, S1, Term(bound), vote(LogId::new(0, 0)));
-    assert!(!jumped(&cluster));
+    assert!(!ignored_a_jump(&cluster));
     assert_eq!(cluster.view(S1).term(), Term(bound), "a term may jump");
     cluster.inject(S2, S1, Term(2 * bound + 1), vote(LogId::new(1, 1)));
-    assert!(jumped(&cluster));
+    assert!(ignored_a_jump(&cluster));
     assert_eq!(
         cluster.view(S1).term(),
         Term(bound),
@@ -318,9 +325,10 @@ fn e18_term_jump_is_limited() {
 #[test]
 fn e18_maximum_term_halts_instead_of_wrapping() {
     for pre_vote in [true, false] {
-        let mut disk = Durable::bootstrap(&Members::of_voters([1, 2].map(NodeId)));
+        let mut disk = Durable::bootstrap(&Members::of_voters([S1, S2].map(NodeId)));
         disk.hard_state.term = Term(u64::MAX);
-        let mut cluster = Cluster::on([(1, disk)], |config| config.switches.pre_vote = pre_vote);
+        let mut cluster =
+            Cluster::with_disks([(S1, disk)], |config| config.switches.pre_vote = pre_vote);
         cluster.fire_election_timer(S1);
         assert_eq!(cluster.node(S1).halted, Some(Fence::Overflow));
         assert_eq!(cluster.view(S1).term(), Term(u64::MAX));
@@ -331,36 +339,41 @@ fn e18_maximum_term_halts_instead_of_wrapping() {
 /// working (pitfall E18).
 #[test]
 fn e18_absurd_indexes_are_harmless() {
-    let last = u64::MAX;
+    let max = u64::MAX;
     let bodies = [
         append(
             Term(1),
             Round(9),
-            LogId::new(0, last),
+            Prev(LogId::new(0, max)),
             &[LogId::new(1, 1)],
-            Index(last),
+            LeaderCommit(max),
         ),
         append(
             Term(1),
             Round(9),
-            LogId::new(1, last),
-            &[LogId::new(1, last)],
-            Index(last),
+            Prev(LogId::new(1, max)),
+            &[LogId::new(1, max)],
+            LeaderCommit(max),
         ),
-        heartbeat(Term(1), Round(9), LogId::new(1, last), Index(last)),
-        vote(LogId::new(1, last)),
-        pre_vote(Term(last), LogId::new(1, last)),
+        heartbeat(
+            Term(1),
+            Round(9),
+            Prev(LogId::new(1, max)),
+            LeaderCommit(max),
+        ),
+        vote(LogId::new(1, max)),
+        pre_vote(Term(max), LogId::new(1, max)),
         append_reply(
             Term(1),
             Round(9),
-            refused(LogId::new(1, last), LogId::new(1, last)),
+            refused(Prev(LogId::new(1, max)), Hint(LogId::new(1, max))),
         ),
         append_reply(
             Term(1),
             Round(9),
-            refused(LogId::new(0, 0), LogId::new(0, 0)),
+            refused(Prev(LogId::new(0, 0)), Hint(LogId::new(0, 0))),
         ),
-        append_reply(Term(1), Round(9), accepted(Index(last))),
+        append_reply(Term(1), Round(9), accepted(Index(max))),
     ];
     for body in bodies {
         let mut cluster = Cluster::new(3);
@@ -393,9 +406,9 @@ fn e19_two_leaders_in_one_term_fence_the_node() {
             append(
                 Term(1),
                 Round(1),
-                LogId::new(0, 1),
+                Prev(BOOTSTRAP_ENTRY),
                 &[LogId::new(1, 2)],
-                Index(2),
+                LeaderCommit(2),
             ),
         );
         assert_eq!(
@@ -408,7 +421,10 @@ fn e19_two_leaders_in_one_term_fence_the_node() {
             Err(Refusal::Fenced)
         );
         cluster.now = Time(60_000_000);
-        cluster.feed(receiver, [Input::Expire, Input::Fire(Timer::Heartbeat)]);
+        cluster.feed(
+            receiver,
+            [Input::ExpireTimers, Input::Fire(Timer::Heartbeat)],
+        );
         assert!(
             !cluster
                 .messages

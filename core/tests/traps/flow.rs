@@ -46,7 +46,8 @@ fn r8_oversized_entry_is_still_sent() {
 fn c5_uncommitted_bytes_limit_is_exact() {
     let mut cluster = Cluster::with(3, |config| config.limits.uncommitted_bytes = 4_096);
     cluster.elect(S1);
-    // Each entry has 32 bytes of overhead.
+    // Each entry has 32 bytes of overhead. So the first takes 4,032 bytes, and the remaining 64
+    // fit a command of 32 bytes.
     cluster
         .propose(S1, Ticket(1), &"x".repeat(4_000))
         .expect("accepted");
@@ -83,9 +84,9 @@ fn r8_conflict_is_repaired_with_one_entry_per_request() {
         append(
             Term(2),
             Round(1),
-            LogId::new(1, 2),
+            Prev(LogId::new(1, 2)),
             &[LogId::new(2, 3), LogId::new(2, 4), LogId::new(2, 5)],
-            Index(0),
+            LeaderCommit(0),
         ),
     );
     cluster.blocked_links.clear();
@@ -100,7 +101,7 @@ fn r10_one_probe_is_in_flight() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
     // The report of a broken link makes the leader go back to probing S2.
-    cluster.feed(S1, [Input::Link(NodeId(2), LINK_DOWN)]);
+    cluster.feed(S1, [Input::Link(NodeId(S2), LINK_DOWN)]);
     for ticket in 1..=5 {
         cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
     }
@@ -117,12 +118,16 @@ fn r10_pipelined_rejections_cause_one_probe() {
     assert_eq!(batch_sizes(&cluster, S2), [1, 1]);
     cluster.messages.clear();
     // S2 rejects four requests, each identified by its previous entry.
-    for probe in [3, 4, 4, 3].map(|index| LogId::new(1, index)) {
+    for prev in [3, 4, 4, 3].map(|index| LogId::new(1, index)) {
         cluster.inject(
             S2,
             S1,
             Term(1),
-            append_reply(Term(1), Round(1), refused(probe, LogId::new(0, 1))),
+            append_reply(
+                Term(1),
+                Round(1),
+                refused(Prev(prev), Hint(BOOTSTRAP_ENTRY)),
+            ),
         );
     }
     assert_eq!(batch_sizes(&cluster, S2).len(), 1);
@@ -138,9 +143,9 @@ fn r11_lost_window_is_resent() {
         cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
         cluster.messages.clear();
     }
-    let full = |peer: &Peer| peer.full && peer.pace == Pace::Replicate;
-    assert!(cluster.view(S1).peers().iter().all(full));
-    cluster.heartbeat(S1);
+    let has_full_window = |peer: &Peer| peer.full && peer.pace == Pace::Replicate;
+    assert!(cluster.view(S1).peers().iter().all(has_full_window));
+    cluster.fire_heartbeat_timer(S1);
     assert_eq!(
         (batch_sizes(&cluster, S2).len(), cluster.messages.len()),
         (0, 2),
@@ -149,8 +154,11 @@ fn r11_lost_window_is_resent() {
     cluster.run_for(Span::millis(400));
     assert_eq!(cluster.leaders(), [S1]);
     assert!((1..=3).all(|id| cluster.applied_commands(id).len() == 6));
-    let empty = |peer: &Peer| peer.in_flight == 0 && !peer.full;
-    assert!(cluster.view(S1).peers().iter().all(empty), "nothing leaked");
+    let has_empty_window = |peer: &Peer| peer.in_flight == 0 && !peer.full;
+    assert!(
+        cluster.view(S1).peers().iter().all(has_empty_window),
+        "nothing leaked"
+    );
 }
 
 /// A lost probe is resent (pitfall R11). There are no further writes, so a heartbeat reply must
@@ -176,7 +184,7 @@ fn r11_entries_lost_in_a_crash_are_resent() {
     cluster.slow_disks.insert(S2);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     assert_eq!(cluster.peer(S1, S2).in_flight, 0, "all of it was received");
     cluster.slow_disks.remove(&S2);
@@ -195,7 +203,7 @@ fn r11_entries_lost_in_a_crash_are_resent() {
 fn r12_a_small_window_makes_large_batches() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    let window = config(1).limits.window_messages;
+    let window = config(S1).limits.window_messages;
     for ticket in 1..=50 {
         cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
     }
@@ -206,7 +214,7 @@ fn r12_a_small_window_makes_large_batches() {
     );
     assert_eq!(cluster.peer(S1, S2).in_flight, window);
     cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
-    cluster.deliver_if(|message| message.from == NodeId(2));
+    cluster.deliver_if(|message| message.from == NodeId(S2));
     assert_eq!(batch_sizes(&cluster, S2), [50 - window], "the rest in one");
     cluster.deliver_all();
     assert_eq!(cluster.node(S1).completed.len(), 50);
@@ -248,7 +256,7 @@ fn rejections_report_their_cause() {
     assert_eq!(cluster.propose(S2, Ticket(1), "x"), Err(no_leader));
     cluster.elect(S1);
     let hint = Refusal::NotLeader {
-        hint: Some(NodeId(1)),
+        hint: Some(NodeId(S1)),
         term: Term(1),
     };
     assert_eq!(cluster.propose(S2, Ticket(1), "x"), Err(hint));
@@ -258,21 +266,21 @@ fn rejections_report_their_cause() {
     );
 
     // Fill the limit on uncommitted bytes. Each entry has 32 bytes of overhead.
-    let full = &"x".repeat(90);
+    let command = &"x".repeat(90);
     let accepted_proposals =
-        (10..1_000).take_while(|ticket| cluster.propose(S1, Ticket(*ticket), full).is_ok());
+        (10..1_000).take_while(|ticket| cluster.propose(S1, Ticket(*ticket), command).is_ok());
     assert_eq!(
         accepted_proposals.count(),
-        4_096 / 122,
+        4_096 / (90 + 32),
         "each entry counts as 90 + 32 bytes"
     );
     assert_eq!(
-        cluster.propose(S1, Ticket(5_000), full),
+        cluster.propose(S1, Ticket(5_000), command),
         Err(Refusal::Overloaded)
     );
     cluster.deliver_all();
     assert_eq!(
-        cluster.propose(S1, Ticket(5_001), full),
+        cluster.propose(S1, Ticket(5_001), command),
         Ok(()),
         "room again"
     );
@@ -308,25 +316,25 @@ fn commit_notification_needs_no_reply() {
     cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
     cluster.deliver_if(|message| matches!(message.body, Body::AppendReply { .. }));
     let commit = cluster.view(S1).commit();
-    cluster.messages.retain(|message| message.to != NodeId(3));
+    cluster.messages.retain(|message| message.to != NodeId(S3));
     assert_eq!(cluster.messages.len(), 1, "the notice to 3 is lost");
-    cluster.deliver_if(|message| message.to == NodeId(2));
+    cluster.deliver_if(|message| message.to == NodeId(S2));
     assert_eq!(
         (cluster.view(S2).commit(), cluster.messages.len()),
         (commit, 0)
     );
     assert!(cluster.view(S3).commit() < commit);
-    cluster.heartbeat(S1);
-    assert_eq!(cluster.deliver_if(|message| message.from == NodeId(1)), 2);
+    cluster.fire_heartbeat_timer(S1);
+    assert_eq!(cluster.deliver_if(|message| message.from == NodeId(S1)), 2);
     assert_eq!(
         (cluster.view(S3).commit(), cluster.messages.len()),
         (commit, 2)
     );
 }
 
-/// A follower with a slow disk does not reply to an entry until it is durable. It still replies at
-/// once to a request without entries, if that request names an index that it has not acknowledged,
-/// or starts a new heartbeat round.
+/// A follower with a slow disk acknowledges an entry only once it is durable. But it replies at
+/// once to an empty request in two cases: it has not acknowledged the request's previous entry, or
+/// the request starts a new heartbeat round.
 #[test]
 fn empty_probe_gets_a_reply_despite_a_slow_disk() {
     let mut cluster = Cluster::new(3);
@@ -339,16 +347,16 @@ fn empty_probe_gets_a_reply_despite_a_slow_disk() {
         cluster
             .messages
             .iter()
-            .filter(|message| message.from == NodeId(2))
+            .filter(|message| message.from == NodeId(S2))
             .count()
     };
     // S2 receives one more entry, which its disk does not store yet.
     let more = append(
         Term(1),
         Round(round),
-        LogId::new(1, last),
+        Prev(LogId::new(1, last)),
         &[LogId::new(1, last + 1)],
-        Index(0),
+        LeaderCommit(0),
     );
     cluster.inject(S1, S2, Term(1), more);
     assert_eq!(replies(&cluster), 0, "it is not on disk yet");
@@ -356,27 +364,42 @@ fn empty_probe_gets_a_reply_despite_a_slow_disk() {
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(round), LogId::new(1, last + 1), Index(0)),
+        heartbeat(
+            Term(1),
+            Round(round),
+            Prev(LogId::new(1, last + 1)),
+            LeaderCommit(0),
+        ),
     );
     assert_eq!(replies(&cluster), 1, "an unacknowledged index gets a reply");
     cluster.inject(
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(round), LogId::new(1, last), Index(0)),
+        heartbeat(
+            Term(1),
+            Round(round),
+            Prev(LogId::new(1, last)),
+            LeaderCommit(0),
+        ),
     );
     assert_eq!(replies(&cluster), 1, "an acknowledged index needs no reply");
     cluster.inject(
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(round + 99), LogId::new(1, last), Index(0)),
+        heartbeat(
+            Term(1),
+            Round(round + 99),
+            Prev(LogId::new(1, last)),
+            LeaderCommit(0),
+        ),
     );
     assert_eq!(replies(&cluster), 2, "a new round gets a reply");
 }
 
 /// S1 leads, and all have acknowledged index 2 in round 1.
-fn replicating() -> Cluster {
+fn cluster_acknowledged_to_index_2() -> Cluster {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
     cluster
@@ -384,7 +407,7 @@ fn replicating() -> Cluster {
 
 #[test]
 fn a_repeated_append_is_acknowledged_again() {
-    let mut cluster = replicating();
+    let mut cluster = cluster_acknowledged_to_index_2();
     // The leader repeats entry 2, which S2 has already acknowledged.
     cluster.inject(
         S1,
@@ -393,21 +416,21 @@ fn a_repeated_append_is_acknowledged_again() {
         append(
             Term(1),
             Round(1),
-            LogId::new(0, 1),
+            Prev(BOOTSTRAP_ENTRY),
             &[LogId::new(1, 2)],
-            Index(0),
+            LeaderCommit(0),
         ),
     );
     let acknowledges = |body: &Body| matches!(body, Body::AppendReply { result, .. } if *result == accepted(Index(2)));
     assert!(cluster.is_in_flight(S2, S1, acknowledges));
 }
 
-/// The leader ignores a reply that has more entries on disk than in memory, or more than the
-/// leader's log.
+/// The leader's log ends at index 3. It ignores a reply that claims more entries on disk
+/// (`durable`) than were received, or more received entries than exist.
 #[test]
 fn impossible_acknowledgement_is_ignored() {
     for (durable, received) in [(Index(3), Index(2)), (Index(3), Index(4))] {
-        let mut cluster = replicating();
+        let mut cluster = cluster_acknowledged_to_index_2();
         cluster.propose(S1, Ticket(1), "x").expect("accepted");
         let result = AppendResult::Accepted { durable, received };
         cluster.inject(S2, S1, Term(1), append_reply(Term(1), Round(1), result));
@@ -421,10 +444,10 @@ fn reordered_request_is_lost_only_after_a_heartbeat() {
     // just have been overtaken. So the leader considers it lost, and goes back to probing, only
     // once it is more than one heartbeat interval old.
     for (micros_late, pace) in [(0, Pace::Replicate), (1, Pace::Probe)] {
-        let mut cluster = replicating();
+        let mut cluster = cluster_acknowledged_to_index_2();
         cluster.propose(S1, Ticket(1), "x").expect("accepted");
-        cluster.heartbeat(S1);
-        cluster.now = cluster.now + config(1).timing.heartbeat + Span(micros_late);
+        cluster.fire_heartbeat_timer(S1);
+        cluster.now = cluster.now + config(S1).timing.heartbeat + Span(micros_late);
         cluster.inject(
             S2,
             S1,
@@ -435,9 +458,11 @@ fn reordered_request_is_lost_only_after_a_heartbeat() {
     }
 }
 
+/// S2 rejects the request that follows entry 2, but has since acknowledged entry 2 in the same
+/// heartbeat round. The leader's state for S2 must not change.
 #[test]
 fn stale_rejection_is_ignored() {
-    let mut cluster = replicating();
+    let mut cluster = cluster_acknowledged_to_index_2();
     let before = cluster.peer(S1, S2);
     cluster.inject(
         S2,
@@ -446,7 +471,7 @@ fn stale_rejection_is_ignored() {
         append_reply(
             Term(1),
             Round(1),
-            refused(LogId::new(1, 2), LogId::new(0, 1)),
+            refused(Prev(LogId::new(1, 2)), Hint(BOOTSTRAP_ENTRY)),
         ),
     );
     assert_eq!(cluster.peer(S1, S2), before);

@@ -8,13 +8,13 @@ use raftwerk_core::*;
 const TRANSFER: bool = true;
 const NO_TRANSFER: bool = false;
 
-pub fn leases(config: &mut Config) {
+pub fn enable_leases(config: &mut Config) {
     config.switches.lease_reads = true;
 }
 
 /// S1 leads at 10 s, and all know that "x" is committed at 3.
-pub fn cluster_with_commit(size: u64) -> Cluster {
-    let mut cluster = Cluster::with(size, leases);
+pub fn cluster_with_x_at_index_3(size: u64) -> Cluster {
+    let mut cluster = Cluster::with(size, enable_leases);
     cluster.now = MUCH_LATER;
     cluster.elect(S1);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
@@ -23,7 +23,7 @@ pub fn cluster_with_commit(size: u64) -> Cluster {
 }
 
 pub fn timing() -> Timing {
-    config(1).timing
+    config(S1).timing
 }
 
 pub fn has_lease(cluster: &Cluster, id: u64) -> bool {
@@ -50,6 +50,7 @@ fn request_vote(cluster: &mut Cluster, from: u64, to: u64, term: Term, transfer:
     // rejection.
     let last = LogId::new(term.0 - 1, 90);
     cluster.inject(from, to, term, Body::Vote { last, transfer });
+    // Drop the reply.
     let before = cluster.messages.len();
     cluster
         .messages
@@ -61,7 +62,7 @@ fn request_vote(cluster: &mut Cluster, from: u64, to: u64, term: Term, transfer:
 /// A sole voter is its own quorum, so its lease always extends from the current time (pitfall L6).
 #[test]
 fn l6_sole_voter_always_has_a_lease() {
-    let mut cluster = cluster_with_commit(1);
+    let mut cluster = cluster_with_x_at_index_3(1);
     cluster.run_for(Span::millis(2_000));
     assert_eq!(
         cluster.view(S1).lease(),
@@ -73,10 +74,10 @@ fn l6_sole_voter_always_has_a_lease() {
 /// within it needs no messages.
 #[test]
 fn l6_lease_starts_when_the_heartbeat_is_sent() {
-    let mut cluster = cluster_with_commit(3);
-    cluster.heartbeat(S1);
+    let mut cluster = cluster_with_x_at_index_3(3);
+    cluster.fire_heartbeat_timer(S1);
     let sent = cluster.now;
-    cluster.deliver_if(|message| message.to != NodeId(1));
+    cluster.deliver_if(|message| message.to != NodeId(S1));
     cluster.now = sent + Span::millis(40);
     cluster.deliver_all();
     assert_eq!(cluster.view(S1).lease(), Some(sent + timing().lease()));
@@ -85,7 +86,7 @@ fn l6_lease_starts_when_the_heartbeat_is_sent() {
         .read(S1, Ticket(2), ReadPath::Lease)
         .expect("accepted");
     assert_eq!(
-        cluster.node(S1).reads,
+        cluster.node(S1).read_results,
         [(Ticket(2), Ok(Index(3)))],
         "at once"
     );
@@ -100,15 +101,16 @@ fn l6_lease_starts_when_the_heartbeat_is_sent() {
 /// (pitfall L6).
 #[test]
 fn l6_oldest_contact_in_the_quorum_counts() {
-    let mut cluster = cluster_with_commit(5);
+    let mut cluster = cluster_with_x_at_index_3(5);
     cluster.partition(&[S1], &[S4, S5]);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     let first = cluster.now;
     cluster.deliver_all();
     cluster.now = first + Span::millis(20);
     cluster.partition(&[S1], &[S3]);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
+    // S2 has answered both heartbeats, but S3 only the first.
     assert_eq!(cluster.view(S1).lease(), Some(first + timing().lease()));
 }
 
@@ -116,7 +118,7 @@ fn l6_oldest_contact_in_the_quorum_counts() {
 /// (pitfall L6).
 #[test]
 fn l6_expired_lease_falls_back_to_read_index() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.partition(&[S1], &[S2, S3]);
     cluster.now = cluster.now + timing().lease();
     assert!(!has_lease(&cluster, S1));
@@ -124,7 +126,7 @@ fn l6_expired_lease_falls_back_to_read_index() {
     cluster
         .read(S1, Ticket(2), ReadPath::Lease)
         .expect("accepted");
-    assert!(cluster.node(S1).reads.is_empty());
+    assert!(cluster.node(S1).read_results.is_empty());
     assert!(cluster.has_event(S1, |kind| matches!(
         kind,
         Kind::ReadFellBack {
@@ -134,9 +136,9 @@ fn l6_expired_lease_falls_back_to_read_index() {
     )));
     cluster.blocked_links.clear();
     cluster.deliver_all();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
-    assert_eq!(cluster.node(S1).reads, [(Ticket(2), Ok(Index(3)))]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(2), Ok(Index(3)))]);
     assert!(cluster.node(S1).lease_reads_served.is_empty());
 }
 
@@ -144,13 +146,13 @@ fn l6_expired_lease_falls_back_to_read_index() {
 /// (pitfall L1).
 #[test]
 fn l1_lease_read_waits_for_the_noop() {
-    let mut cluster = Cluster::with(3, leases);
+    let mut cluster = Cluster::with(3, enable_leases);
     cluster.now = MUCH_LATER;
     cluster.elect_without_replicating(S1);
     cluster.slow_disks = [S1, S2, S3].into();
     // The followers answer the first AppendEntries, but no disk completes the write of the no-op.
-    cluster.deliver_if(|message| message.to != NodeId(1));
-    cluster.deliver_if(|message| message.to == NodeId(1));
+    cluster.deliver_if(|message| message.to != NodeId(S1));
+    cluster.deliver_if(|message| message.to == NodeId(S1));
     assert!(has_lease(&cluster, S1));
     cluster
         .read(S1, Ticket(1), ReadPath::Lease)
@@ -163,13 +165,13 @@ fn l1_lease_read_waits_for_the_noop() {
             ..
         }
     )));
-    assert!(cluster.node(S1).reads.is_empty());
+    assert!(cluster.node(S1).read_results.is_empty());
     cluster.slow_disks.clear();
     for id in 1..=3 {
         cluster.complete_writes(id);
     }
     cluster.deliver_all();
-    assert_eq!(cluster.node(S1).reads, [(Ticket(1), Ok(Index(2)))]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(1), Ok(Index(2)))]);
 }
 
 /// Without `lease_reads`, the leader has no lease and lease reads are rejected (pitfall L6).
@@ -191,7 +193,7 @@ fn l6_leases_are_off_by_default() {
 
     // Even with leases enabled, only the leader accepts a lease read.
     assert!(matches!(
-        cluster_with_commit(3).read(S2, Ticket(1), ReadPath::Lease),
+        cluster_with_x_at_index_3(3).read(S2, Ticket(1), ReadPath::Lease),
         Err(Refusal::NotLeader { .. })
     ));
 }
@@ -200,7 +202,7 @@ fn l6_leases_are_off_by_default() {
 /// starts (pitfall L6).
 #[test]
 fn l6_two_leaders_never_have_leases_at_once() {
-    let mut cluster = cluster_with_commit(5);
+    let mut cluster = cluster_with_x_at_index_3(5);
     let mut steps_without_lease = 0;
     let mut led_by_others = false;
     cluster.partition(&[S1, S2], &[S3, S4, S5]);
@@ -218,7 +220,7 @@ fn l6_two_leaders_never_have_leases_at_once() {
 /// (pitfall L7).
 #[test]
 fn l7_lease_ends_before_timeout_now() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     assert!(has_lease(&cluster, S1));
     cluster.transfer(S1, Ticket(9), Some(S3)).expect("accepted");
     assert!(cluster.is_in_flight(S1, S3, |body| matches!(body, Body::TimeoutNow { .. })));
@@ -228,36 +230,40 @@ fn l7_lease_ends_before_timeout_now() {
         .read(S1, Ticket(2), ReadPath::Lease)
         .expect("accepted");
     assert!(
-        cluster.node(S1).reads.is_empty(),
+        cluster.node(S1).read_results.is_empty(),
         "without a lease, the read waits for a heartbeat round"
     );
     cluster.deliver_all();
     assert_eq!(cluster.leaders(), [S3]);
     assert_eq!(
-        cluster.node(S1).reads,
+        cluster.node(S1).read_results,
         [(Ticket(2), Err(Refusal::LeaderLost))]
     );
 }
 
 /// A transfer to S3 times out while its TimeoutNow is delayed. That message could still make S3 win
-/// at once, so the leader takes no lease (pitfall L7). S3 may know that the message is stale, but
-/// would forget that in a crash. The message is harmless only once S3 has a newer entry than the
-/// one it names.
+/// at once, so the leader takes no lease (pitfall L7). S3 may learn that the transfer was aborted,
+/// but would forget that in a crash. A TimeoutNow names the leader's last entry, and becomes
+/// harmless only once S3's log has grown beyond that entry.
 #[test]
 fn l7_no_lease_while_timeout_now_may_arrive() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.transfer(S1, Ticket(9), Some(S3)).expect("accepted");
-    let late = |message: &Message| matches!(message.body, Body::TimeoutNow { .. });
-    let position = cluster.messages.iter().position(late).expect("it was sent");
+    let is_timeout_now = |message: &Message| matches!(message.body, Body::TimeoutNow { .. });
+    let position = cluster
+        .messages
+        .iter()
+        .position(is_timeout_now)
+        .expect("it was sent");
     let late = cluster.messages.remove(position);
     cluster.run_for(Span::millis(400));
     // The transfer (ticket 9) has ended, and S1 still leads.
     assert_eq!(
         (
             cluster.leaders(),
-            cluster.outcomes(S1).last().map(|end| end.0)
+            cluster.outcomes(S1).last().map(|(ticket, _)| *ticket)
         ),
-        (vec![1], Some(9))
+        (vec![S1], Some(9))
     );
     assert!(
         !has_lease(&cluster, S1),
@@ -267,7 +273,7 @@ fn l7_no_lease_while_timeout_now_may_arrive() {
         .read(S1, Ticket(2), ReadPath::Lease)
         .expect("accepted");
     cluster.deliver_all();
-    assert_eq!(cluster.node(S1).reads, [(Ticket(2), Ok(Index(3)))]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(2), Ok(Index(3)))]);
     assert!(
         cluster.node(S1).lease_reads_served.is_empty(),
         "the read used ReadIndex"
@@ -275,7 +281,7 @@ fn l7_no_lease_while_timeout_now_may_arrive() {
     // A new entry makes the delayed TimeoutNow stale, which restores the lease.
     cluster.propose(S1, Ticket(3), "y").expect("accepted");
     cluster.deliver_all();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     assert!(has_lease(&cluster, S1));
     cluster.restart(S3);
@@ -293,21 +299,21 @@ fn l7_no_lease_while_timeout_now_may_arrive() {
 /// is either a command or the removal of S4.
 #[test]
 fn l7_later_commit_makes_timeout_now_harmless() {
-    for removed in [false, true] {
+    for removes_s4 in [false, true] {
         // The short transfer limit keeps the test within S4's election timeout.
         let mut cluster = Cluster::with(4, |config| {
-            leases(config);
+            enable_leases(config);
             config.timing.transfer_limit = Span::millis(10);
         });
         cluster.now = MUCH_LATER;
         cluster.elect(S1);
         cluster.run_for(Span::millis(100));
         cluster.transfer(S1, Ticket(9), Some(S4)).expect("accepted");
-        let is_late = |message: &Message| matches!(message.body, Body::TimeoutNow { .. });
+        let is_timeout_now = |message: &Message| matches!(message.body, Body::TimeoutNow { .. });
         let position = cluster
             .messages
             .iter()
-            .position(is_late)
+            .position(is_timeout_now)
             .expect("it was sent");
         let late = cluster.messages.remove(position);
         cluster.partition(&[S4], &[S1, S2, S3]);
@@ -316,11 +322,11 @@ fn l7_later_commit_makes_timeout_now_harmless() {
             cluster.view(S1).transfer().is_none(),
             "the transfer was aborted"
         );
-        cluster.heartbeat(S1);
+        cluster.fire_heartbeat_timer(S1);
         cluster.deliver_all();
         assert!(!has_lease(&cluster, S1), "heartbeat replies are not enough");
-        let result = if removed {
-            cluster.reconfigure(S1, Ticket(3), &Members::of_voters([1, 2, 3].map(NodeId)))
+        let result = if removes_s4 {
+            cluster.reconfigure(S1, Ticket(3), &Members::of_voters([S1, S2, S3].map(NodeId)))
         } else {
             cluster.propose(S1, Ticket(3), "y")
         };
@@ -357,10 +363,10 @@ fn l7_later_commit_makes_timeout_now_harmless() {
 /// still arrive (pitfall L7).
 #[test]
 fn l7_no_lease_during_the_next_transfer() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.transfer(S1, Ticket(9), Some(S3)).expect("accepted");
-    let late = |message: &Message| matches!(message.body, Body::TimeoutNow { .. });
-    cluster.messages.retain(|message| !late(message));
+    let is_timeout_now = |message: &Message| matches!(message.body, Body::TimeoutNow { .. });
+    cluster.messages.retain(|message| !is_timeout_now(message));
     cluster.run_for(Span::millis(400));
     assert_eq!(cluster.leaders(), [S1]);
     cluster.propose(S1, Ticket(3), "y").expect("accepted");
@@ -368,7 +374,7 @@ fn l7_no_lease_during_the_next_transfer() {
         .transfer(S1, Ticket(10), Some(S3))
         .expect("accepted");
     assert!(
-        !cluster.messages.iter().any(late),
+        !cluster.messages.iter().any(is_timeout_now),
         "S3 lacks the last entry"
     );
     assert!(!has_lease(&cluster, S1));
@@ -377,7 +383,7 @@ fn l7_no_lease_during_the_next_transfer() {
 /// With leases, a restarted node rejects votes for one minimum election timeout (pitfall L8).
 #[test]
 fn l8_restarted_node_waits_before_voting() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.restart(S2);
     // S2 may have promised not to vote before the crash, so it rejects votes until `quiet()`.
     let started = cluster.now;
@@ -393,7 +399,7 @@ fn l8_restarted_node_waits_before_voting() {
     );
     assert!(rejected_by_promise(&cluster, S2, Silence::Started));
     cluster.inject(S3, S2, Term(1), pre_vote(Term(2), LogId::new(9, 9)));
-    assert!(cluster.is_in_flight(S2, S3, |body| *body == pre_vote_reply(Term(2), false)));
+    assert!(cluster.is_in_flight(S2, S3, |body| *body == pre_vote_reply(Term(2), REJECTED)));
     // Learning the newer term from another message does not end the promise.
     cluster.announce_term(S3, S2, Term(7));
     assert_eq!(cluster.view(S2).term(), Term(7));
@@ -406,7 +412,7 @@ fn l8_restarted_node_waits_before_voting() {
 /// timeout (pitfall L9).
 #[test]
 fn l9_voter_rejects_other_candidates() {
-    let mut cluster = Cluster::with(3, leases);
+    let mut cluster = Cluster::with(3, enable_leases);
     cluster.now = MUCH_LATER;
     assert!(request_vote(&mut cluster, S3, S2, Term(5), NO_TRANSFER));
     let voted = cluster.now;
@@ -424,8 +430,8 @@ fn l9_voter_rejects_other_candidates() {
 /// (pitfall L9). Only a leadership transfer is exempt.
 #[test]
 fn l9_promise_survives_a_term_change() {
-    let mut cluster = cluster_with_commit(3);
-    cluster.heartbeat(S1);
+    let mut cluster = cluster_with_x_at_index_3(3);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     let heard = cluster.now;
     cluster.announce_term(S3, S2, Term(7));
@@ -444,8 +450,8 @@ fn l9_promise_survives_a_term_change() {
 /// A follower that has promised not to vote postpones its own election too (pitfall L9).
 #[test]
 fn l9_promise_prevents_campaigning() {
-    let mut cluster = cluster_with_commit(3);
-    cluster.heartbeat(S1);
+    let mut cluster = cluster_with_x_at_index_3(3);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     let heard = cluster.now;
     cluster.fire_election_timer(S2);
@@ -470,7 +476,7 @@ fn l9_promise_prevents_campaigning() {
 /// could still be elected while the other node relies on its vote for a lease.
 #[test]
 fn l9_voting_ends_the_own_pre_vote() {
-    let mut cluster = Cluster::with(3, leases);
+    let mut cluster = Cluster::with(3, enable_leases);
     cluster.now = MUCH_LATER;
     cluster.fire_election_timer(S1);
     assert_eq!(cluster.view(S1).role(), Role::PreCandidate);
@@ -481,14 +487,14 @@ fn l9_voting_ends_the_own_pre_vote() {
         transfer: false,
     };
     cluster.inject(S2, S1, pre_vote_term, vote_request);
-    assert!(cluster.is_in_flight(S1, S2, |body| *body == vote_reply(true)));
+    assert!(cluster.is_in_flight(S1, S2, |body| *body == vote_reply(GRANTED)));
     assert_eq!(cluster.view(S1).role(), Role::Follower);
     // S3's grant would have completed the pre-vote, but now starts no election.
     cluster.inject(
         S3,
         S1,
         pre_vote_term,
-        pre_vote_reply(Term(pre_vote_term.0 + 1), true),
+        pre_vote_reply(Term(pre_vote_term.0 + 1), GRANTED),
     );
     assert_eq!(
         (cluster.view(S1).role(), cluster.view(S1).term()),
@@ -500,23 +506,23 @@ fn l9_voting_ends_the_own_pre_vote() {
 #[test]
 fn m4_a_lease_needs_both_halves() {
     let joint = Members {
-        voters: [1, 4, 5].map(NodeId).to_vec(),
-        outgoing: [1, 2, 3].map(NodeId).to_vec(),
+        voters: [S1, S4, S5].map(NodeId).to_vec(),
+        outgoing: [S1, S2, S3].map(NodeId).to_vec(),
         ..Members::default()
     };
-    let mut cluster = Cluster::of(&joint, leases);
+    let mut cluster = Cluster::with_members(&joint, enable_leases);
     cluster.now = MUCH_LATER;
     cluster.elect_without_replicating(S1);
     cluster.partition(&[S2, S3], &[S1, S4, S5]);
     // Let the lease from the election expire, but stay below the election timeout (150 ms).
     cluster.now = cluster.now + Span::millis(145);
     cluster.deliver_all();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     assert_eq!(cluster.view(S1).role(), Role::Leader);
     assert!(!has_lease(&cluster, S1), "only the new voters have replied");
     cluster.blocked_links.clear();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     assert!(has_lease(&cluster, S1));
 }
@@ -524,11 +530,11 @@ fn m4_a_lease_needs_both_halves() {
 /// A voter that has promised not to vote for others still repeats its vote for the same candidate.
 #[test]
 fn repeated_vote_is_granted_during_the_promise() {
-    let mut cluster = Cluster::with(3, leases);
+    let mut cluster = Cluster::with(3, enable_leases);
     cluster.now = MUCH_LATER;
     for _ in 0..2 {
         cluster.messages.clear();
-        cluster.inject(S2, S1, Term(1), vote(LogId::new(0, 1)));
-        assert!(cluster.is_in_flight(S1, S2, |body| *body == vote_reply(true)));
+        cluster.inject(S2, S1, Term(1), vote(BOOTSTRAP_ENTRY));
+        assert!(cluster.is_in_flight(S1, S2, |body| *body == vote_reply(GRANTED)));
     }
 }

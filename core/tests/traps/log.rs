@@ -25,7 +25,7 @@ fn r1_delayed_append_does_not_truncate() {
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(9), LogId::new(0, 1), Index(0)),
+        heartbeat(Term(1), Round(9), Prev(BOOTSTRAP_ENTRY), LeaderCommit(0)),
     );
     cluster.inject(
         S1,
@@ -34,9 +34,9 @@ fn r1_delayed_append_does_not_truncate() {
         append(
             Term(1),
             Round(9),
-            LogId::new(0, 1),
+            Prev(BOOTSTRAP_ENTRY),
             &[LogId::new(1, 2)],
-            Index(0),
+            LeaderCommit(0),
         ),
     );
     assert_eq!(cluster.view(S2).last(), LogId::new(1, 4));
@@ -60,9 +60,9 @@ fn r1_conflict_truncates_from_the_first_difference() {
         append(
             Term(2),
             Round(1),
-            LogId::new(1, 2),
+            Prev(LogId::new(1, 2)),
             &[LogId::new(1, 3), LogId::new(2, 4)],
-            Index(2),
+            LeaderCommit(2),
         ),
     );
     assert_eq!(cluster.log_terms(S1), [0, 1, 1, 2]);
@@ -101,9 +101,9 @@ fn r1_committed_entry_is_never_truncated() {
         append(
             Term(2),
             Round(1),
-            LogId::new(0, 1),
+            Prev(BOOTSTRAP_ENTRY),
             &[LogId::new(1, 2), LogId::new(2, 3)],
-            Index(3),
+            LeaderCommit(3),
         ),
     );
     // The request conflicts with committed entry 3, so the node halts instead of truncating.
@@ -128,7 +128,7 @@ fn r2_follower_acknowledges_only_the_matched_prefix() {
         S2,
         S1,
         Term(2),
-        heartbeat(Term(2), Round(1), LogId::new(1, 2), Index(99)),
+        heartbeat(Term(2), Round(1), Prev(LogId::new(1, 2)), LeaderCommit(99)),
     );
     let expected = accepted(Index(2));
     assert!(cluster.is_in_flight(S1, S2, |body| {
@@ -154,17 +154,15 @@ fn r3_stale_replies_never_lower_match_index() {
         .propose(S1, Ticket(4), "in flight")
         .expect("accepted");
     // S2 has acknowledged index 5, and entry 6 is in flight. Stale and reordered results follow.
-    // `refused` takes the rejected request's previous entry, and the follower's hint of where the
-    // logs may match. Each is a (term, index) pair.
     let results = [
         accepted(Index(3)),
-        refused(LogId::new(1, 2), LogId::new(0, 1)),
-        refused(LogId::new(1, 5), LogId::new(0, 1)),
-        refused(LogId::new(0, 0), LogId::new(0, 0)),
-        refused(LogId::new(1, 6), LogId::new(0, 1)),
-        refused(LogId::new(1, 5), LogId::new(0, 1)),
+        refused(Prev(LogId::new(1, 2)), Hint(BOOTSTRAP_ENTRY)),
+        refused(Prev(LogId::new(1, 5)), Hint(BOOTSTRAP_ENTRY)),
+        refused(Prev(LogId::new(0, 0)), Hint(LogId::new(0, 0))),
+        refused(Prev(LogId::new(1, 6)), Hint(BOOTSTRAP_ENTRY)),
+        refused(Prev(LogId::new(1, 5)), Hint(BOOTSTRAP_ENTRY)),
         accepted(Index(4)),
-        refused(LogId::new(1, 9), LogId::new(0, 0)),
+        refused(Prev(LogId::new(1, 9)), Hint(LogId::new(0, 0))),
     ];
     for result in results {
         cluster.inject(S2, S1, Term(1), append_reply(Term(1), Round(1), result));
@@ -208,6 +206,7 @@ fn r4_reply_from_another_session_is_ignored() {
         cluster.inject(S2, S1, Term(1), body);
         assert_eq!(cluster.view(S1).commit(), Index(2));
         assert_eq!(cluster.peer(S1, S2).matched, Index(2));
+        // `echoed` is the latest heartbeat round that the peer has answered.
         assert!(cluster.peer(S1, S2).echoed < Round(99));
         assert!(cluster.has_event(S1, |kind| matches!(
             kind,
@@ -233,9 +232,9 @@ fn r2_match_with_an_old_leader_is_not_acknowledged() {
         append(
             Term(1),
             Round(9),
-            LogId::new(1, 2),
+            Prev(LogId::new(1, 2)),
             &[LogId::new(1, 3), LogId::new(1, 4)],
-            Index(0),
+            LeaderCommit(0),
         ),
     );
     assert_eq!(cluster.view(S3).durable(), Index(4));
@@ -271,9 +270,9 @@ fn r5_leader_commit_is_capped_at_match_index() {
         cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
     }
     cluster.deliver_all();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     // The `leaderCommit` and `prevLogIndex` of the heartbeat to a peer.
-    let sent = |cluster: &Cluster, to: u64| {
+    let commit_and_prev_sent_to = |cluster: &Cluster, to: u64| {
         let mut messages = cluster
             .messages
             .iter()
@@ -284,12 +283,15 @@ fn r5_leader_commit_is_capped_at_match_index() {
         })
     };
     // S2 has the whole log. S3 was cut off when its log ended at index 2.
-    let all = Index(7);
-    let before = Index(2);
-    assert_eq!(sent(&cluster, S2), Some((all, all)));
+    let s2_match = Index(7);
+    let s3_match = Index(2);
     assert_eq!(
-        sent(&cluster, S3),
-        Some((before, before)),
+        commit_and_prev_sent_to(&cluster, S2),
+        Some((s2_match, s2_match))
+    );
+    assert_eq!(
+        commit_and_prev_sent_to(&cluster, S3),
+        Some((s3_match, s3_match)),
         "where S3 is known to agree"
     );
 }
@@ -303,9 +305,10 @@ fn r5_follower_that_lost_its_log_does_not_halt() {
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.run_for(Span::millis(200));
     assert_eq!(cluster.peer(S1, S2).matched, Index(3));
+    // S2 loses everything but the bootstrap entry.
     cluster
         .nodes
-        .get_mut(&2)
+        .get_mut(&S2)
         .expect("known node")
         .disk
         .entries
@@ -316,7 +319,7 @@ fn r5_follower_that_lost_its_log_does_not_halt() {
     cluster.run_for(Span::millis(2_000));
     assert_eq!(
         (cluster.leaders(), cluster.view(S1).term()),
-        (vec![1], Term(1))
+        (vec![S1], Term(1))
     );
     assert_eq!(cluster.applied_commands(S1), ["x", "y"]);
     assert_eq!(
@@ -347,7 +350,13 @@ fn r7_malformed_entries_are_ignored() {
             S1,
             S2,
             Term(1),
-            append(Term(1), Round(3), LogId::new(1, 2), entries, Index(0)),
+            append(
+                Term(1),
+                Round(3),
+                Prev(LogId::new(1, 2)),
+                entries,
+                LeaderCommit(0),
+            ),
         );
         assert_eq!(cluster.view(S2).last(), LogId::new(1, 2), "{entries:?}");
     }
@@ -369,9 +378,9 @@ fn r7_malformed_entries_are_ignored() {
         append(
             Term(1),
             Round(3),
-            LogId::new(1, 2),
+            Prev(LogId::new(1, 2)),
             &[LogId::new(1, 3)],
-            Index(0),
+            LeaderCommit(0),
         ),
     );
     assert_eq!(
@@ -429,13 +438,13 @@ fn r17_commit_index_never_decreases() {
         S3,
         S2,
         Term(2),
-        heartbeat(Term(2), Round(1), LogId::new(1, 2), Index(2)),
+        heartbeat(Term(2), Round(1), Prev(LogId::new(1, 2)), LeaderCommit(2)),
     );
     cluster.inject(
         S3,
         S2,
         Term(2),
-        heartbeat(Term(2), Round(2), LogId::new(1, 5), Index(2)),
+        heartbeat(Term(2), Round(2), Prev(LogId::new(1, 5)), LeaderCommit(2)),
     );
     cluster.inject(
         S3,
@@ -444,9 +453,9 @@ fn r17_commit_index_never_decreases() {
         append(
             Term(3),
             Round(1),
-            LogId::new(1, 5),
+            Prev(LogId::new(1, 5)),
             &[LogId::new(3, 6)],
-            Index(0),
+            LeaderCommit(0),
         ),
     );
     assert_eq!(
@@ -482,9 +491,9 @@ fn r18_write_of_replaced_entries_acknowledges_nothing() {
         append(
             Term(1),
             Round(1),
-            LogId::new(0, 1),
+            Prev(BOOTSTRAP_ENTRY),
             &[LogId::new(1, 2), LogId::new(1, 3)],
-            Index(0),
+            LeaderCommit(0),
         ),
     );
     cluster.inject(
@@ -494,9 +503,9 @@ fn r18_write_of_replaced_entries_acknowledges_nothing() {
         append(
             Term(2),
             Round(1),
-            LogId::new(0, 1),
+            Prev(BOOTSTRAP_ENTRY),
             &[LogId::new(2, 2)],
-            Index(0),
+            LeaderCommit(0),
         ),
     );
     assert_eq!(cluster.node(S1).writes.len(), 2);
@@ -527,7 +536,7 @@ fn r20_commit_before_the_write_is_remembered() {
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(99), LogId::new(1, 3), Index(3)),
+        heartbeat(Term(1), Round(99), Prev(LogId::new(1, 3)), LeaderCommit(3)),
     );
     assert!(cluster.applied_commands(S2).is_empty());
     cluster.complete_write(S2);
@@ -547,7 +556,7 @@ fn r20_commit_before_the_entries_is_remembered() {
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(3)),
+        heartbeat(Term(1), Round(1), Prev(BOOTSTRAP_ENTRY), LeaderCommit(3)),
     );
     assert_eq!(cluster.view(S2).commit(), Index(1));
     // Entries 2 and 3 then arrive in a request whose `leaderCommit` is 0.
@@ -558,9 +567,9 @@ fn r20_commit_before_the_entries_is_remembered() {
         append(
             Term(1),
             Round(1),
-            LogId::new(0, 1),
+            Prev(BOOTSTRAP_ENTRY),
             &[LogId::new(1, 2), LogId::new(1, 3)],
-            Index(0),
+            LeaderCommit(0),
         ),
     );
     assert_eq!(cluster.view(S2).commit(), Index(3));
@@ -631,7 +640,7 @@ fn r22_unknown_proposal_is_not_settled_again() {
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
     cluster.now = cluster.now + Span::millis(1_000);
-    cluster.feed(S1, [Input::Expire]);
+    cluster.feed(S1, [Input::ExpireTimers]);
     assert_eq!(cluster.node(S1).completed, [(Ticket(1), Outcome::Unknown)]);
     cluster.blocked_links.clear();
     cluster.elect(S1);

@@ -34,9 +34,9 @@ fn in_every_role() -> Vec<(Role, Cluster)> {
 
 fn message(term: Term, body: Body) -> Message {
     Message {
-        cluster: ClusterId(7),
-        from: NodeId(2),
-        to: NodeId(1),
+        cluster: CLUSTER_ID,
+        from: NodeId(S2),
+        to: NodeId(S1),
         term,
         body,
     }
@@ -50,8 +50,8 @@ fn receive(raft: &mut Raft, now: Time, message: Message) -> (Vec<Output>, Vec<Ki
     (outputs, events.map(|event| event.kind).collect())
 }
 
-/// A node remembers the kind of its last input for tracing. This gives it an input that does
-/// nothing else, so that two nodes can be compared.
+/// A node remembers the kind of its last input for tracing, which would make otherwise equal nodes
+/// differ. This overwrites it with an input that has no other effect.
 fn normalized(mut raft: Raft, now: Time) -> Raft {
     raft.expire(now);
     assert_eq!(raft.poll(), None, "nothing is due");
@@ -108,12 +108,12 @@ fn e20_wrong_address_is_ignored() {
     assert_always_ignored(|message| message.to = NodeId(99), is_wrong_address);
     assert_always_ignored(
         |message| {
-            message.to = NodeId(3);
+            message.to = NodeId(S3);
             message.term = Term(message.term.0 + 1);
         },
         is_wrong_address,
     );
-    assert_always_ignored(|message| message.from = NodeId(1), is_wrong_address);
+    assert_always_ignored(|message| message.from = NodeId(S1), is_wrong_address);
 }
 
 /// A message with an impossibly high term is ignored (pitfall E20).
@@ -150,13 +150,13 @@ fn e20_stale_term_has_no_effect() {
                     round: *round,
                     matched: Index(0),
                 }),
-                Body::Vote { .. } => Some(vote_reply(false)),
+                Body::Vote { .. } => Some(vote_reply(REJECTED)),
                 Body::ReadIndex { request } => Some(Body::ReadIndexReply {
                     request: *request,
                     index: None,
                 }),
                 // A pre-vote carries its own proposed term, which is too old here.
-                Body::PreVote { .. } => Some(pre_vote_reply(Term(1), false)),
+                Body::PreVote { .. } => Some(pre_vote_reply(Term(1), REJECTED)),
                 // A quorum read asks each voter for its last log index (`ReadMark`). The voter
                 // answers whatever the sender's term is.
                 Body::ReadMark { request } => Some(Body::ReadMarkReply {
@@ -178,9 +178,9 @@ fn e20_stale_term_has_no_effect() {
             let (outputs, traced) = receive(&mut after, cluster.now, message(Term(0), body));
             let reply = reply.map(|body| {
                 Output::Send(Message {
-                    cluster: ClusterId(7),
-                    from: NodeId(1),
-                    to: NodeId(2),
+                    cluster: CLUSTER_ID,
+                    from: NodeId(S1),
+                    to: NodeId(S2),
                     term: mine,
                     body,
                 })
@@ -207,10 +207,10 @@ fn e20_stale_term_has_no_effect() {
 fn e20_pre_vote_grant_from_an_older_term_counts() {
     for (role, cluster) in in_every_role() {
         let mut raft = cluster.node(S1).raft.clone();
-        let grant = pre_vote_reply(Term(cluster.view(S1).term().0 + 1), true);
+        let grant = pre_vote_reply(Term(cluster.view(S1).term().0 + 1), GRANTED);
         receive(&mut raft, cluster.now, message(Term(0), grant));
-        let moved = raft.view().role() != role;
-        assert_eq!(moved, role == Role::PreCandidate, "{role:?}");
+        let changed_role = raft.view().role() != role;
+        assert_eq!(changed_role, role == Role::PreCandidate, "{role:?}");
     }
 }
 
@@ -224,15 +224,15 @@ fn e20_newer_term_is_adopted() {
         let has_live_leader = matches!(role, Role::Follower | Role::Leader);
         for body in every_body(newer.0) {
             let case = format!("{} to a {role:?}", body.name());
-            let raises = match body {
+            let adopts_term = match body {
                 Body::PreVote { .. } | Body::ReadMark { .. } | Body::ReadMarkReply { .. } => false,
                 Body::Vote { .. } => !has_live_leader,
                 _ => true,
             };
             let mut raft = cluster.node(S1).raft.clone();
             receive(&mut raft, cluster.now, message(newer, body));
-            assert_eq!(raft.view().term() == newer, raises, "{case}");
-            let expected_role = if raises { Role::Follower } else { role };
+            assert_eq!(raft.view().term() == newer, adopts_term, "{case}");
+            let expected_role = if adopts_term { Role::Follower } else { role };
             assert_eq!(raft.view().role(), expected_role, "{case}");
             raft.check().expect("invariants hold");
         }
@@ -260,7 +260,7 @@ fn e20_halted_node_ignores_all_messages() {
 #[test]
 #[should_panic(expected = "drain every output before the next input")]
 fn input_during_a_drain_panics() {
-    let mut raft = Cluster::new(3).node(1).raft.clone();
+    let mut raft = Cluster::new(3).node(S1).raft.clone();
     let now = raft.deadline();
     raft.expire(now);
     raft.poll().expect("the first of two pre-votes");

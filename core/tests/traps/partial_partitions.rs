@@ -8,13 +8,13 @@ use raftwerk_core::trace::{Kind, VoteRefusal};
 use raftwerk_core::*;
 
 /// The best-connected node in each test.
-const HUB: NodeId = NodeId(3);
+const HUB: NodeId = NodeId(S3);
 const TEN_SECONDS: Span = Span::millis(10_000);
 
 #[derive(Clone, Copy, PartialEq)]
 enum Rules {
     /// Raft as in the paper.
-    Plain,
+    PlainRaft,
     /// Pre-vote and stickiness, without check-quorum.
     NoCheckQuorum,
     /// Pre-vote, stickiness and check-quorum.
@@ -23,8 +23,8 @@ enum Rules {
 
 fn new_cluster(size: u64, rules: Rules) -> Cluster {
     let mut cluster = Cluster::with(size, |config| {
-        config.switches.pre_vote = rules != Rules::Plain;
-        config.switches.stickiness = rules != Rules::Plain;
+        config.switches.pre_vote = rules != Rules::PlainRaft;
+        config.switches.stickiness = rules != Rules::PlainRaft;
         config.switches.check_quorum = rules == Rules::All;
         if config.id == HUB {
             // It times out last, so that a lucky election cannot resolve the partition.
@@ -38,18 +38,19 @@ fn new_cluster(size: u64, rules: Rules) -> Cluster {
 }
 
 /// Runs for ten seconds, and returns the number of elections won.
-fn elections(cluster: &mut Cluster) -> usize {
-    let before = cluster.elections();
+fn elections_in_next_10_s(cluster: &mut Cluster) -> usize {
+    let before = cluster.elections_won();
     cluster.run_for(TEN_SECONDS);
-    cluster.elections() - before
+    cluster.elections_won() - before
 }
 
-/// Whether a command that is proposed to the leader now is committed soon.
-fn commits(cluster: &mut Cluster, text: &str) -> bool {
+/// Proposes a command to every node that considers itself the leader. Returns whether any node
+/// applies it within 300 ms.
+fn can_commit(cluster: &mut Cluster, text: &str) -> bool {
     for leader in cluster.leaders() {
-        let ticket = 1_000 + cluster.now.0;
+        let unused_ticket = 1_000 + cluster.now.0;
         cluster
-            .propose(leader, Ticket(ticket), text)
+            .propose(leader, Ticket(unused_ticket), text)
             .expect("the node is the leader");
     }
     cluster.run_for(Span::millis(300));
@@ -63,15 +64,15 @@ fn commits(cluster: &mut Cluster, text: &str) -> bool {
 /// S1 and S2 is down, and S3 reaches both.
 #[test]
 fn e15_one_broken_link_keeps_the_leader() {
-    for rules in [Rules::Plain, Rules::All] {
+    for rules in [Rules::PlainRaft, Rules::All] {
         let mut cluster = new_cluster(3, rules);
         cluster.partition(&[S1], &[S2]);
-        let elections = elections(&mut cluster);
-        if rules == Rules::Plain {
+        let elections = elections_in_next_10_s(&mut cluster);
+        if rules == Rules::PlainRaft {
             assert!(elections > 10, "{elections}: leadership keeps alternating");
         } else {
-            assert_eq!((elections, cluster.leaders()), (0, vec![1]));
-            assert!(commits(&mut cluster, "x"));
+            assert_eq!((elections, cluster.leaders()), (0, vec![S1]));
+            assert!(can_commit(&mut cluster, "x"));
         }
     }
 }
@@ -89,11 +90,14 @@ fn e15_hub_of_a_star_becomes_leader() {
         if rules == Rules::NoCheckQuorum {
             // S3 still follows S1 and rejects all candidates, so nothing commits.
             assert_eq!(cluster.leaders(), [S1]);
-            assert!(!commits(&mut cluster, "x"));
+            assert!(!can_commit(&mut cluster, "x"));
         } else {
             assert_eq!(cluster.leaders(), [S3]);
-            assert!(commits(&mut cluster, "x"));
-            assert_eq!((elections(&mut cluster), cluster.leaders()), (0, vec![3]));
+            assert!(can_commit(&mut cluster, "x"));
+            assert_eq!(
+                (elections_in_next_10_s(&mut cluster), cluster.leaders()),
+                (0, vec![S3])
+            );
         }
     }
 }
@@ -107,12 +111,12 @@ fn e15_leader_that_cannot_receive_steps_down() {
         cluster.run_for(Span::millis(2_000));
         if rules == Rules::NoCheckQuorum {
             assert_eq!(cluster.leaders(), [S1], "its heartbeats prevent elections");
-            assert!(!commits(&mut cluster, "x"));
+            assert!(!can_commit(&mut cluster, "x"));
         } else {
             assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
-            assert!(commits(&mut cluster, "x"));
+            assert!(can_commit(&mut cluster, "x"));
             // S1 keeps sending pre-votes, which have no effect.
-            assert_eq!(elections(&mut cluster), 0);
+            assert_eq!(elections_in_next_10_s(&mut cluster), 0);
         }
     }
 }
@@ -121,20 +125,20 @@ fn e15_leader_that_cannot_receive_steps_down() {
 /// (pitfall E15).
 #[test]
 fn e15_follower_that_cannot_receive_is_harmless() {
-    for rules in [Rules::Plain, Rules::All] {
+    for rules in [Rules::PlainRaft, Rules::All] {
         let mut cluster = new_cluster(5, rules);
         cluster
             .blocked_links
-            .extend([(1, 5), (2, 5), (3, 5), (4, 5)]);
-        let elections = elections(&mut cluster);
-        if rules == Rules::Plain {
+            .extend([(S1, S5), (S2, S5), (S3, S5), (S4, S5)]);
+        let elections = elections_in_next_10_s(&mut cluster);
+        if rules == Rules::PlainRaft {
             assert!(
                 elections > 10,
                 "{elections}: each RequestVote deposes the leader"
             );
         } else {
-            assert_eq!((elections, cluster.leaders()), (0, vec![1]));
-            assert!(commits(&mut cluster, "x"));
+            assert_eq!((elections, cluster.leaders()), (0, vec![S1]));
+            assert!(can_commit(&mut cluster, "x"));
         }
     }
 }
@@ -160,7 +164,7 @@ fn e15_inner_node_of_a_chain_leads() {
         "{:?}",
         cluster.leaders()
     );
-    assert!(commits(&mut cluster, "x"));
+    assert!(can_commit(&mut cluster, "x"));
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(2_000));
     assert_eq!(cluster.leaders().len(), 1);
@@ -173,7 +177,7 @@ fn e15_inner_node_of_a_chain_leads() {
 fn e15_hub_with_a_stale_log_cannot_lead() {
     let mut cluster = new_cluster(5, Rules::All);
     cluster.partition(&[S3], &[S1, S2, S4, S5]);
-    assert!(commits(&mut cluster, "kept"));
+    assert!(can_commit(&mut cluster, "kept"));
 
     // S1 is isolated, and S2, S4 and S5 reach only S3, which lacks "kept".
     cluster.partition(&[S1], &[S2, S4, S5]);
@@ -183,16 +187,16 @@ fn e15_hub_with_a_stale_log_cannot_lead() {
     for (a, b) in [(S2, S4), (S2, S5), (S4, S5)] {
         cluster.partition(&[a], &[b]);
     }
-    let won = cluster.elections();
+    let won = cluster.elections_won();
     cluster.run_for(Span::millis(3_000));
-    assert_eq!(cluster.elections(), won, "no node can win");
+    assert_eq!(cluster.elections_won(), won, "no node can win");
     let behind = VoteRefusal::LogBehind {
         theirs: LogId::new(1, 2),
         mine: LogId::new(1, 3),
     };
     assert!(cluster.has_event(S2, |kind| matches!(
         kind,
-        Kind::RefusedVote { to: NodeId(3), reason, .. } if *reason == behind
+        Kind::RefusedVote { to: NodeId(S3), reason, .. } if *reason == behind
     )));
 
     // With this link, S2 or S4 reaches a majority.

@@ -65,13 +65,13 @@ fn e10b_mixed_pre_vote_settings_elect_a_leader() {
 fn e10c_pre_candidate_forgets_its_leader() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    assert_eq!(cluster.view(S2).leader(), Some(NodeId(1)));
+    assert_eq!(cluster.view(S2).leader(), Some(NodeId(S1)));
     cluster.fire_election_timer(S2);
     let state = (cluster.view(S2).role(), cluster.view(S2).leader());
     assert_eq!(state, (Role::PreCandidate, None));
     cluster.messages.clear();
     cluster.inject(S3, S2, Term(1), pre_vote(Term(2), LogId::new(1, 2)));
-    let grant = pre_vote_reply(Term(2), true);
+    let grant = pre_vote_reply(Term(2), GRANTED);
     assert!(
         cluster.is_in_flight(S2, S3, |body| *body == grant),
         "the old leader is no reason to reject"
@@ -88,7 +88,7 @@ fn e10d_deposed_leader_grants_pre_votes() {
     assert_ne!(cluster.view(S1).role(), Role::Leader);
     assert_eq!(cluster.view(S1).leader(), None);
     cluster.inject(S2, S1, Term(1), pre_vote(Term(90), LogId::new(80, 9)));
-    let grant = pre_vote_reply(Term(90), true);
+    let grant = pre_vote_reply(Term(90), GRANTED);
     assert!(cluster.is_in_flight(S1, S2, |body| *body == grant));
 }
 
@@ -107,7 +107,7 @@ fn e10d_deposed_leader_can_be_reelected() {
     assert!(
         [2, 3]
             .iter()
-            .all(|id| cluster.view(*id).leader() == Some(NodeId(1)))
+            .all(|id| cluster.view(*id).leader() == Some(NodeId(S1)))
     );
     while cluster.view(S1).role() != Role::Leader && cluster.now.since(deposed) <= election_min() {
         cluster.now = cluster.now + Span::millis(10);
@@ -118,7 +118,7 @@ fn e10d_deposed_leader_can_be_reelected() {
 }
 
 fn election_min() -> Span {
-    config(1).timing.election_min
+    config(S1).timing.election_min
 }
 
 /// Rejected vote requests neither extend leader stickiness nor reset the receiver's election timer
@@ -128,7 +128,7 @@ fn e10e_vote_requests_do_not_extend_stickiness() {
     for pre_vote in [true, false] {
         let mut cluster = Cluster::with(3, |config| config.switches.pre_vote = pre_vote);
         cluster.elect(S1);
-        cluster.heartbeat(S1);
+        cluster.fire_heartbeat_timer(S1);
         cluster.deliver_all();
         cluster.partition(&[S1], &[S2, S3]);
         let heard = cluster.now;
@@ -172,7 +172,7 @@ fn e10e_simultaneous_pre_candidates_grant_each_other() {
 #[test]
 fn pre_vote_predicts_the_real_vote() {
     let mut cluster = Cluster::new(3);
-    cluster.inject(S2, S1, Term(5), vote(LogId::new(0, 1)));
+    cluster.inject(S2, S1, Term(5), vote(BOOTSTRAP_ENTRY));
     // S1 has voted for S2 in term 5. Each pre-vote gets the result that a real vote would.
     for (from, proposed, granted) in [(S2, 4, false), (S2, 5, true), (S3, 5, false), (S3, 6, true)]
     {
@@ -181,7 +181,7 @@ fn pre_vote_predicts_the_real_vote() {
             from,
             S1,
             Term(proposed - 1),
-            pre_vote(Term(proposed), LogId::new(0, 1)),
+            pre_vote(Term(proposed), BOOTSTRAP_ENTRY),
         );
         let reply = pre_vote_reply(Term(proposed), granted);
         assert!(

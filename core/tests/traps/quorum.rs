@@ -7,7 +7,7 @@ use raftwerk_core::*;
 const OK_AT_INDEX_3: Result<Index, Refusal> = Ok(Index(3));
 
 /// S1 leads, and all know that "x" is committed at 3.
-pub fn cluster_with_commit(size: u64) -> Cluster {
+pub fn cluster_with_x_at_index_3(size: u64) -> Cluster {
     let mut cluster = Cluster::new(size);
     cluster.elect(S1);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
@@ -37,21 +37,21 @@ pub fn fell_back(cluster: &Cluster, id: u64) -> bool {
 /// (marks), and reads at the highest.
 #[test]
 fn l13_a_quorum_read_needs_no_leader() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.partition(&[S1], &[S2, S3]);
     cluster.fire_election_timer(S2);
     cluster.messages.clear();
     assert_eq!(cluster.view(S2).leader(), None);
     quorum_read(&mut cluster, S2, Ticket(1));
     assert_eq!(last_index_requests(&cluster, S2), 2, "all other voters");
-    assert!(cluster.node(S2).reads.is_empty());
+    assert!(cluster.node(S2).read_results.is_empty());
     cluster.deliver_all();
-    assert_eq!(cluster.node(S2).reads, [(Ticket(1), OK_AT_INDEX_3)]);
+    assert_eq!(cluster.node(S2).read_results, [(Ticket(1), OK_AT_INDEX_3)]);
     let confirmed_by_s2_and_s3 = cluster.has_event(S2, |kind| match kind {
         Kind::ReadConfirmed {
             proof: ReadProof::Marks { marks, .. },
             ..
-        } => marks[..] == [(NodeId(2), Index(3)), (NodeId(3), Index(3))],
+        } => marks[..] == [(NodeId(S2), Index(3)), (NodeId(S3), Index(3))],
         _ => false,
     });
     assert!(confirmed_by_s2_and_s3);
@@ -74,7 +74,7 @@ fn l13_read_waits_for_the_highest_mark() {
     cluster.partition(&[S1, S2], &[S3, S4, S5]);
     quorum_read(&mut cluster, S5, Ticket(2));
     cluster.deliver_if(|message| matches!(message.body, Body::ReadMark { .. }));
-    cluster.deliver_if(|message| message.from == NodeId(4));
+    cluster.deliver_if(|message| message.from == NodeId(S4));
     assert_eq!(
         // Two of five voters have reported their last index (mark), which is not a quorum yet.
         cluster.view(S5).marking().map(|round| round.marks.len()),
@@ -82,13 +82,13 @@ fn l13_read_waits_for_the_highest_mark() {
     );
     cluster.deliver_all();
     assert!(
-        cluster.node(S5).reads.is_empty(),
+        cluster.node(S5).read_results.is_empty(),
         "S3 has the write, S5 has not"
     );
     assert_eq!(cluster.view(S5).reads()[0].index, Some(Index(3)));
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(200));
-    assert_eq!(cluster.node(S5).reads, [(Ticket(2), OK_AT_INDEX_3)]);
+    assert_eq!(cluster.node(S5).read_results, [(Ticket(2), OK_AT_INDEX_3)]);
     assert_eq!(cluster.applied_commands(S5), ["x"]);
 }
 
@@ -105,20 +105,20 @@ fn l13_reads_share_rounds_and_are_bounded() {
     assert_eq!(last_index_requests(&cluster, S2), 2);
     // Ten more reads wait for the next round, and the 61st exceeds the limit.
     let results = cluster.feed(S2, (51..=61).map(read));
-    let refused = results
+    let overloaded = results
         .iter()
         .filter(|result| **result == Err(Refusal::Overloaded));
     assert_eq!(
-        (refused.count(), last_index_requests(&cluster, S2)),
+        (overloaded.count(), last_index_requests(&cluster, S2)),
         (1, 2),
         "one round at a time"
     );
-    cluster.deliver_if(|message| message.from == NodeId(2));
-    cluster.deliver_if(|message| message.from == NodeId(3));
-    assert_eq!(cluster.node(S2).reads.len(), 50);
+    cluster.deliver_if(|message| message.from == NodeId(S2));
+    cluster.deliver_if(|message| message.from == NodeId(S3));
+    assert_eq!(cluster.node(S2).read_results.len(), 50);
     assert_eq!(last_index_requests(&cluster, S2), 2, "the next round");
     cluster.deliver_all();
-    assert_eq!(cluster.node(S2).reads.len(), 60);
+    assert_eq!(cluster.node(S2).read_results.len(), 60);
     let rounds = cluster.node(S2).events.iter();
     let rounds = rounds.filter(|event| matches!(event.kind, Kind::AskedMarks { .. }));
     assert_eq!(rounds.count(), 2);
@@ -128,10 +128,10 @@ fn l13_reads_share_rounds_and_are_bounded() {
 /// "y" is committed. The first round's late reply would miss "y".
 #[test]
 fn l13_replies_to_an_earlier_round_are_ignored() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.partition(&[S1, S3], &[S2]);
     quorum_read(&mut cluster, S2, Ticket(1));
-    let first = cluster
+    let first_request = cluster
         .messages
         .iter()
         .find_map(|message| match message.body {
@@ -140,7 +140,7 @@ fn l13_replies_to_an_earlier_round_are_ignored() {
         });
     cluster.run_for(Span::millis(1_000));
     assert_eq!(
-        cluster.node(S2).reads,
+        cluster.node(S2).read_results,
         [(Ticket(1), Err(Refusal::TimedOut))]
     );
     cluster.propose(S1, Ticket(2), "y").expect("accepted");
@@ -148,47 +148,48 @@ fn l13_replies_to_an_earlier_round_are_ignored() {
     quorum_read(&mut cluster, S2, Ticket(3));
     // S3's reply to the first read arrives now. It reports index 3, which is before "y".
     let late = Body::ReadMarkReply {
-        request: first.expect("a request was sent"),
+        request: first_request.expect("a request was sent"),
         last: Index(3),
-        membership: LogId::new(0, 1),
+        membership: BOOTSTRAP_ENTRY,
     };
     cluster.inject(S3, S2, Term(1), late);
     assert_eq!(
-        cluster.node(S2).reads.len(),
+        cluster.node(S2).read_results.len(),
         1,
         "\"y\" completed before this read"
     );
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(500));
-    assert_eq!(cluster.node(S2).reads[1].0, Ticket(3));
+    assert_eq!(cluster.node(S2).read_results[1].0, Ticket(3));
     assert_eq!(cluster.applied_commands(S2), ["x", "y"]);
 }
 
-/// A quorum read resends its request to the voters that have not reported their last index (mark)
-/// (pitfall L13).
+/// A quorum read asks each voter for its last index (`ReadMark`), and repeats the request to those
+/// that have not replied (pitfall L13).
 #[test]
 fn l13_lost_requests_are_resent() {
-    let mut cluster = cluster_with_commit(5);
+    let mut cluster = cluster_with_x_at_index_3(5);
     quorum_read(&mut cluster, S4, Ticket(1));
-    cluster.deliver_if(|message| message.to == NodeId(5));
-    cluster.deliver_if(|message| message.from == NodeId(5));
+    cluster.deliver_if(|message| message.to == NodeId(S5));
+    cluster.deliver_if(|message| message.from == NodeId(S5));
     cluster.messages.clear();
     let request_id = |cluster: &Cluster| {
         let mut requests = cluster
             .messages
             .iter()
-            .filter(|message| message.from == NodeId(4));
+            .filter(|message| message.from == NodeId(S4));
         requests.find_map(|message| match message.body {
             Body::ReadMark { request } => Some(request),
             _ => None,
         })
     };
     assert_eq!(request_id(&cluster), None);
+    // S4 resends its request after two heartbeat intervals (100 ms).
     cluster.advance_clock(Span::millis(101));
     assert_eq!(last_index_requests(&cluster, S4), 3, "S1, S2, S3");
     assert!(request_id(&cluster).is_some());
     cluster.deliver_all();
-    assert_eq!(cluster.node(S4).reads, [(Ticket(1), OK_AT_INDEX_3)]);
+    assert_eq!(cluster.node(S4).read_results, [(Ticket(1), OK_AT_INDEX_3)]);
 }
 
 /// A quorum read does not wait forever for an index that cannot commit (pitfall L13). A deposed
@@ -196,7 +197,7 @@ fn l13_lost_requests_are_resent() {
 /// leader, and uses the lower index.
 #[test]
 fn l13_uncommittable_mark_falls_back_to_read_index() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.partition(&[S1], &[S2, S3]);
     for ticket in 2..=5 {
         cluster
@@ -210,17 +211,17 @@ fn l13_uncommittable_mark_falls_back_to_read_index() {
     cluster.blocked_links.clear();
     cluster.partition(&[S1], &[S2]);
     quorum_read(&mut cluster, S3, Ticket(1));
-    cluster.deliver_if(|message| message.to == NodeId(1));
+    cluster.deliver_if(|message| message.to == NodeId(S1));
     cluster.deliver_if(|message| {
-        message.from == NodeId(1) && matches!(message.body, Body::ReadMarkReply { .. })
+        message.from == NodeId(S1) && matches!(message.body, Body::ReadMarkReply { .. })
     });
     // The read index is the deposed leader's last index, which will never commit.
     assert_eq!(cluster.view(S3).reads()[0].index, Some(Index(7)));
     cluster.blocked_links.clear();
     cluster.partition(&[S1], &[S2, S3]);
     cluster.run_for(Span::millis(200));
-    let [(Ticket(1), Ok(index))] = cluster.node(S3).reads[..] else {
-        panic!("{:?}", cluster.node(S3).reads);
+    let [(Ticket(1), Ok(index))] = cluster.node(S3).read_results[..] else {
+        panic!("{:?}", cluster.node(S3).read_results);
     };
     // The read used the new leader's read index instead, which includes that leader's no-op at
     // index 4.
@@ -231,7 +232,7 @@ fn l13_uncommittable_mark_falls_back_to_read_index() {
 /// (pitfall L13).
 #[test]
 fn l13_leader_falls_back_to_its_own_read_index() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.partition(&[S1], &[S2, S3]);
     for ticket in 2..=5 {
         cluster
@@ -252,8 +253,8 @@ fn l13_leader_falls_back_to_its_own_read_index() {
     cluster.blocked_links.clear();
     cluster.partition(&[S1], &[S2, S3]);
     cluster.run_for(Span::millis(200));
-    let [(Ticket(1), Ok(index))] = cluster.node(S2).reads[..] else {
-        panic!("{:?}", cluster.node(S2).reads);
+    let [(Ticket(1), Ok(index))] = cluster.node(S2).read_results[..] else {
+        panic!("{:?}", cluster.node(S2).read_results);
     };
     assert!(index < Index(7) && index >= Index(4), "{index}");
 }
@@ -261,14 +262,14 @@ fn l13_leader_falls_back_to_its_own_read_index() {
 /// A quorum read on an isolated node fails after two election timeouts (pitfall L13).
 #[test]
 fn l13_read_without_a_quorum_times_out() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.partition(&[S2], &[S1, S3]);
     quorum_read(&mut cluster, S2, Ticket(1));
     cluster.run_for(Span::millis(400));
-    assert!(cluster.node(S2).reads.is_empty());
+    assert!(cluster.node(S2).read_results.is_empty());
     cluster.run_for(Span::millis(300));
     assert_eq!(
-        cluster.node(S2).reads,
+        cluster.node(S2).read_results,
         [(Ticket(1), Err(Refusal::TimedOut))]
     );
     assert!(cluster.node(S2).pending_tickets.is_empty());
@@ -277,10 +278,10 @@ fn l13_read_without_a_quorum_times_out() {
 }
 
 /// A quorum read's request (`ReadMark`) and reply are valid in any term, and do not change the
-/// receiver's (pitfall L13).
+/// receiver's term (pitfall L13).
 #[test]
 fn l13_quorum_reads_do_not_change_terms() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.inject(S2, S3, Term(9), Body::ReadMark { request: 5 });
     assert_eq!(cluster.view(S3).term(), Term(1));
     let reply = |body: &Body| {
@@ -288,7 +289,7 @@ fn l13_quorum_reads_do_not_change_terms() {
             == Body::ReadMarkReply {
                 request: 5,
                 last: Index(3),
-                membership: LogId::new(0, 1),
+                membership: BOOTSTRAP_ENTRY,
             }
     };
     assert!(cluster.is_in_flight(S3, S2, reply));
@@ -306,10 +307,10 @@ fn l13_quorum_reads_do_not_change_terms() {
     let result = Body::ReadMarkReply {
         request: request.expect("a request was sent"),
         last: Index(3),
-        membership: LogId::new(0, 1),
+        membership: BOOTSTRAP_ENTRY,
     };
     cluster.inject(S2, S1, Term(9), result);
-    assert_eq!(cluster.node(S1).reads, [(Ticket(1), OK_AT_INDEX_3)]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(1), OK_AT_INDEX_3)]);
     assert_eq!(
         (cluster.view(S1).role(), cluster.view(S1).term()),
         (Role::Leader, Term(1))
@@ -320,12 +321,12 @@ fn l13_quorum_reads_do_not_change_terms() {
 /// be committed yet, so the node does not know which voters to ask.
 #[test]
 fn l11_quorum_read_after_boot_waits_for_the_commit_index() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.restart(S2);
     quorum_read(&mut cluster, S2, Ticket(1));
     assert!(cluster.messages.is_empty() && fell_back(&cluster, S2));
     cluster.run_for(Span::millis(200));
-    assert_eq!(cluster.node(S2).reads, [(Ticket(1), OK_AT_INDEX_3)]);
+    assert_eq!(cluster.node(S2).read_results, [(Ticket(1), OK_AT_INDEX_3)]);
     assert_eq!(cluster.applied_commands(S2), ["x"]);
 }
 
@@ -333,15 +334,18 @@ fn l11_quorum_read_after_boot_waits_for_the_commit_index() {
 /// others (pitfall D2).
 #[test]
 fn d2_halted_node_takes_no_part_in_quorum_reads() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.slow_disks = [S3].into();
     quorum_read(&mut cluster, S3, Ticket(1));
     cluster.messages.clear();
     cluster.propose(S1, Ticket(2), "y").expect("accepted");
-    cluster.deliver_if(|message| message.to == NodeId(3));
+    cluster.deliver_if(|message| message.to == NodeId(S3));
     let seq = cluster.node(S3).writes[0].seq;
     cluster.feed(S3, [Input::PersistFailed(seq)]);
-    assert_eq!(cluster.node(S3).reads, [(Ticket(1), Err(Refusal::Fenced))]);
+    assert_eq!(
+        cluster.node(S3).read_results,
+        [(Ticket(1), Err(Refusal::Fenced))]
+    );
     cluster.messages.clear();
     cluster.inject(S2, S3, Term(1), Body::ReadMark { request: 5 });
     assert!(cluster.messages.is_empty());
@@ -378,7 +382,7 @@ fn waiting_read_counts_toward_the_limit() {
 #[test]
 fn waiting_read_asks_the_leader_after_a_heartbeat() {
     let mut cluster = read_waiting_for_index_4();
-    let heartbeat = config(2).timing.heartbeat;
+    let heartbeat = config(S2).timing.heartbeat;
     assert_eq!(cluster.node(S2).raft.deadline(), cluster.now + heartbeat);
     cluster.advance_clock(heartbeat);
     assert!(cluster.is_in_flight(S2, S1, is_read_index));
@@ -388,13 +392,13 @@ fn waiting_read_asks_the_leader_after_a_heartbeat() {
 #[test]
 fn waiting_read_asks_the_next_leader() {
     let mut cluster = read_waiting_for_index_4();
-    cluster.advance_clock(config(2).timing.heartbeat);
+    cluster.advance_clock(config(S2).timing.heartbeat);
     // S3 announces itself as the leader of term 2, so S2 asks S3 for a read index.
     cluster.inject(
         S3,
         S2,
         Term(2),
-        heartbeat(Term(2), Round(1), LogId::new(1, 3), Index(3)),
+        heartbeat(Term(2), Round(1), Prev(LogId::new(1, 3)), LeaderCommit(3)),
     );
     assert!(cluster.is_in_flight(S2, S3, is_read_index));
 }
@@ -403,11 +407,11 @@ fn waiting_read_asks_the_next_leader() {
 #[test]
 fn waiting_read_times_out() {
     let mut cluster = read_waiting_for_index_4();
-    cluster.advance_clock(Span(2 * config(2).timing.election_max.0 - 1));
-    assert_eq!(cluster.node(S2).reads, []);
+    cluster.advance_clock(Span(2 * config(S2).timing.election_max.0 - 1));
+    assert_eq!(cluster.node(S2).read_results, []);
     cluster.advance_clock(Span(1));
     assert_eq!(
-        cluster.node(S2).reads,
+        cluster.node(S2).read_results,
         [(Ticket(1), Err(Refusal::TimedOut))]
     );
 }
@@ -426,13 +430,13 @@ fn committed_read_waits_only_for_the_disk() {
         append(
             Term(1),
             Round(1),
-            LogId::new(1, 3),
+            Prev(LogId::new(1, 3)),
             &[LogId::new(1, 4)],
-            Index(4),
+            LeaderCommit(4),
         ),
     );
-    cluster.advance_clock(config(2).timing.heartbeat);
+    cluster.advance_clock(config(S2).timing.heartbeat);
     assert!(!cluster.is_in_flight(S2, S1, is_read_index));
     cluster.complete_writes(S2);
-    assert_eq!(cluster.node(S2).reads, [(Ticket(1), Ok(Index(4)))]);
+    assert_eq!(cluster.node(S2).read_results, [(Ticket(1), Ok(Index(4)))]);
 }

@@ -1,6 +1,6 @@
 //! Quorum reads during membership changes.
 
-use super::quorum::{cluster_with_commit, fell_back, last_index_requests, quorum_read};
+use super::quorum::{cluster_with_x_at_index_3, fell_back, last_index_requests, quorum_read};
 use crate::kit::*;
 use raftwerk_core::trace::{FallBack, Kind};
 use raftwerk_core::*;
@@ -11,10 +11,10 @@ use raftwerk_core::*;
 #[test]
 fn l13_uncommitted_membership_is_not_used() {
     let members = Members {
-        learners: vec![NodeId(5), NodeId(6)],
-        ..Members::of_voters([1, 2, 3, 4].map(NodeId))
+        learners: vec![NodeId(S5), NodeId(S6)],
+        ..Members::of_voters([S1, S2, S3, S4].map(NodeId))
     };
-    let mut cluster = Cluster::of(&members, |_| {});
+    let mut cluster = Cluster::with_members(&members, |_| {});
     cluster.elect(S1);
     cluster.run_for(Span::millis(100));
     // The membership in which one learner is promoted and the other stays a learner.
@@ -66,15 +66,15 @@ fn l13_uncommitted_membership_is_not_used() {
         append(
             Term(2),
             Round(1),
-            LogId::new(1, 2),
+            Prev(LogId::new(1, 2)),
             &[LogId::new(2, 3)],
-            Index(3),
+            LeaderCommit(3),
         ),
     );
     assert!(
         !cluster
             .node(S1)
-            .reads
+            .read_results
             .iter()
             .any(|(_, result)| result.is_ok())
     );
@@ -84,15 +84,15 @@ fn l13_uncommitted_membership_is_not_used() {
     cluster.run_for(Span::millis(1_000));
     quorum_read(&mut cluster, S1, Ticket(2));
     cluster.run_for(Span::millis(500));
-    let served = cluster
+    let (ticket, result) = cluster
         .node(S1)
-        .reads
+        .read_results
         .last()
         .copied()
         .expect("the request completed");
     assert!(
-        served.0 == Ticket(2) && served.1.is_ok_and(|at| at >= Index(5)),
-        "{served:?}"
+        ticket == Ticket(2) && result.is_ok_and(|at| at >= Index(5)),
+        "{ticket:?}: {result:?}"
     );
 }
 
@@ -100,11 +100,11 @@ fn l13_uncommitted_membership_is_not_used() {
 /// know (pitfall L13).
 #[test]
 fn l13_newer_membership_in_a_reply_forces_a_fallback() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.join(S4);
     let with_learner_s4 = Members {
-        learners: vec![NodeId(4)],
-        ..Members::of_voters([1, 2, 3].map(NodeId))
+        learners: vec![NodeId(S4)],
+        ..Members::of_voters([S1, S2, S3].map(NodeId))
     };
     cluster.partition(&[S2], &[S1, S3]);
     cluster
@@ -117,29 +117,29 @@ fn l13_newer_membership_in_a_reply_forces_a_fallback() {
     );
     cluster.blocked_links.clear();
     quorum_read(&mut cluster, S2, Ticket(1));
-    cluster.deliver_if(|message| message.from == NodeId(2) && message.to == NodeId(3));
-    cluster.deliver_if(|message| message.from == NodeId(3));
-    assert!(cluster.node(S2).reads.is_empty());
+    cluster.deliver_if(|message| message.from == NodeId(S2) && message.to == NodeId(S3));
+    cluster.deliver_if(|message| message.from == NodeId(S3));
+    assert!(cluster.node(S2).read_results.is_empty());
     assert!(cluster.has_event(S2, |kind| matches!(
         kind,
         Kind::ReadFellBack {
             why: FallBack::NewerMembership {
-                named_by: NodeId(3),
+                named_by: NodeId(S3),
                 ..
             },
             ..
         }
     )));
     cluster.run_for(Span::millis(200));
-    assert_eq!(cluster.node(S2).reads, [(Ticket(1), Ok(Index(4)))]);
-    // The change is committed and known: the fast path is open again.
+    assert_eq!(cluster.node(S2).read_results, [(Ticket(1), Ok(Index(4)))]);
+    // S2 now knows the committed membership, so quorum reads work without the leader again.
     cluster.partition(&[S1], &[S2, S3, S4]);
     quorum_read(&mut cluster, S2, Ticket(2));
     quorum_read(&mut cluster, S4, Ticket(3));
     cluster.deliver_all();
-    assert_eq!(cluster.node(S2).reads[1], (Ticket(2), Ok(Index(4))));
+    assert_eq!(cluster.node(S2).read_results[1], (Ticket(2), Ok(Index(4))));
     assert_eq!(
-        cluster.node(S4).reads,
+        cluster.node(S4).read_results,
         [(Ticket(3), Ok(Index(4)))],
         "a learner reads too"
     );
@@ -150,11 +150,11 @@ fn l13_newer_membership_in_a_reply_forces_a_fallback() {
 /// committed one.
 #[test]
 fn l13_memberships_are_compared_by_term_first() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.join(S4);
     let with_learner_s4 = Members {
-        learners: vec![NodeId(4)],
-        ..Members::of_voters([1, 2, 3].map(NodeId))
+        learners: vec![NodeId(S4)],
+        ..Members::of_voters([S1, S2, S3].map(NodeId))
     };
     // S3 gets two uncommitted entries of term 1. The second is a membership.
     cluster.partition(&[S1, S3], &[S2]);
@@ -174,7 +174,7 @@ fn l13_memberships_are_compared_by_term_first() {
     // S2 receives a committed membership of term 2 at index 4. It is newer than S3's, although its
     // index is lower.
     let mut entry = noop(2, 4);
-    entry.body = EntryBody::Membership(Box::new(Members::of_voters([1, 2, 3].map(NodeId))));
+    entry.body = EntryBody::Membership(Box::new(Members::of_voters([S1, S2, S3].map(NodeId))));
     cluster.inject(
         S1,
         S2,
@@ -206,11 +206,11 @@ fn l13_memberships_are_compared_by_term_first() {
 /// node cannot start one (pitfall M10).
 #[test]
 fn m10_non_members_take_no_part_in_quorum_reads() {
-    let mut cluster = cluster_with_commit(3);
+    let mut cluster = cluster_with_x_at_index_3(3);
     cluster.join(S4);
     cluster.inject(S2, S4, Term(1), Body::ReadMark { request: 5 });
     assert!(cluster.messages.is_empty());
-    let two = Members::of_voters([1, 2].map(NodeId));
+    let two = Members::of_voters([S1, S2].map(NodeId));
     cluster.reconfigure(S1, Ticket(90), &two).expect("accepted");
     cluster.run_for(Span::millis(200));
     let refused = cluster.read(S3, Ticket(1), ReadPath::Quorum);
@@ -222,53 +222,58 @@ fn m10_non_members_take_no_part_in_quorum_reads() {
 #[test]
 fn m4_quorum_reads_need_both_halves() {
     let joint = Members {
-        voters: [1, 4, 5].map(NodeId).to_vec(),
-        outgoing: [1, 2, 3].map(NodeId).to_vec(),
+        voters: [S1, S4, S5].map(NodeId).to_vec(),
+        outgoing: [S1, S2, S3].map(NodeId).to_vec(),
         ..Members::default()
     };
-    let mut cluster = Cluster::of(&joint, |_| {});
+    let mut cluster = Cluster::with_members(&joint, |_| {});
     // A follower that knows entry 1, the joint membership, to be committed.
     cluster.inject(
         S2,
         S4,
         Term(1),
-        heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(1)),
+        heartbeat(Term(1), Round(1), Prev(BOOTSTRAP_ENTRY), LeaderCommit(1)),
     );
     cluster.messages.clear();
     assert_eq!(cluster.view(S4).commit(), Index(1));
     quorum_read(&mut cluster, S4, Ticket(1));
     assert_eq!(last_index_requests(&cluster, S4), 4);
-    cluster.deliver_if(|message| message.to == NodeId(5));
-    cluster.deliver_if(|message| message.from == NodeId(5));
+    cluster.deliver_if(|message| message.to == NodeId(S5));
+    cluster.deliver_if(|message| message.from == NodeId(S5));
     assert!(
-        cluster.node(S4).reads.is_empty(),
+        cluster.node(S4).read_results.is_empty(),
         "S4 and S5 are the new half alone"
     );
-    cluster.deliver_if(|message| message.to == NodeId(2));
-    cluster.deliver_if(|message| message.from == NodeId(2));
+    cluster.deliver_if(|message| message.to == NodeId(S2));
+    cluster.deliver_if(|message| message.from == NodeId(S2));
     assert!(
-        cluster.node(S4).reads.is_empty(),
+        cluster.node(S4).read_results.is_empty(),
         "S2 is not a majority of the old half"
     );
     cluster.deliver_all();
-    assert_eq!(cluster.node(S4).reads, [(Ticket(1), Ok(Index(1)))]);
+    assert_eq!(cluster.node(S4).read_results, [(Ticket(1), Ok(Index(1)))]);
     quorum_read(&mut cluster, S4, Ticket(2));
-    cluster.deliver_if(|message| [2, 3].map(NodeId).contains(&message.to));
-    cluster.deliver_if(|message| [2, 3].map(NodeId).contains(&message.from));
+    cluster.deliver_if(|message| [S2, S3].map(NodeId).contains(&message.to));
+    cluster.deliver_if(|message| [S2, S3].map(NodeId).contains(&message.from));
     assert_eq!(
-        cluster.node(S4).reads.len(),
+        cluster.node(S4).read_results.len(),
         1,
         "S2 and S3 are the old half alone"
     );
     cluster.deliver_all();
-    assert_eq!(cluster.node(S4).reads[1..], [(Ticket(2), Ok(Index(1)))]);
+    assert_eq!(
+        cluster.node(S4).read_results[1..],
+        [(Ticket(2), Ok(Index(1)))]
+    );
 }
 
+/// S2 knows no committed membership, so its quorum read falls back to asking the leader. There is
+/// no leader yet either, so S2 tries again after two heartbeat intervals.
 #[test]
 fn read_pauses_without_a_membership_or_leader() {
     let mut cluster = Cluster::new(3);
     quorum_read(&mut cluster, S2, Ticket(1));
     assert!(fell_back(&cluster, S2));
-    let pause = Span(2 * config(2).timing.heartbeat.0);
+    let pause = Span(2 * config(S2).timing.heartbeat.0);
     assert_eq!(cluster.node(S2).raft.deadline(), cluster.now + pause);
 }

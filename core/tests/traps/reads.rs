@@ -5,7 +5,7 @@ use raftwerk_core::trace::{IgnoreReason, Kind};
 use raftwerk_core::*;
 
 /// S1 leads and "x" is committed at 3.
-fn cluster_with_commit() -> Cluster {
+fn cluster_with_x_at_index_3() -> Cluster {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
@@ -20,8 +20,8 @@ fn l1_new_leader_reads_at_its_noop() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
-    cluster.deliver_if(|message| message.to != NodeId(1));
-    cluster.deliver_if(|message| message.to == NodeId(1));
+    cluster.deliver_if(|message| message.to != NodeId(S1));
+    cluster.deliver_if(|message| message.to == NodeId(S1));
     cluster.messages.clear();
     let done = Outcome::Committed(LogId::new(1, 3));
     assert_eq!(
@@ -41,7 +41,11 @@ fn l1_new_leader_reads_at_its_noop() {
         .expect("accepted");
     cluster.deliver_all();
     let expect = [(Ticket(1), Ok(Index(4)))];
-    assert_eq!(cluster.node(S2).reads, expect, "the no-op entry is at 4");
+    assert_eq!(
+        cluster.node(S2).read_results,
+        expect,
+        "the no-op entry is at 4"
+    );
     assert_eq!(cluster.applied_commands(S2), ["x"]);
 }
 
@@ -62,8 +66,11 @@ fn l2_reads_before_the_first_commit_are_queued() {
         Err(Refusal::Overloaded)
     );
     cluster.run_for(Span::millis(200));
-    let at = Ok(Index(2));
-    assert_eq!(cluster.node(S1).reads, [(Ticket(1), at), (Ticket(2), at)]);
+    let at_noop = Ok(Index(2));
+    assert_eq!(
+        cluster.node(S1).read_results,
+        [(Ticket(1), at_noop), (Ticket(2), at_noop)]
+    );
 
     // A follower has the same limit.
     for ticket in 4..=5 {
@@ -76,7 +83,10 @@ fn l2_reads_before_the_first_commit_are_queued() {
         Err(Refusal::Overloaded)
     );
     cluster.run_for(Span::millis(200));
-    assert_eq!(cluster.node(S3).reads, [(Ticket(4), at), (Ticket(5), at)]);
+    assert_eq!(
+        cluster.node(S3).read_results,
+        [(Ticket(4), at_noop), (Ticket(5), at_noop)]
+    );
 }
 
 /// Replies to a heartbeat that was sent before a read do not confirm that read (pitfall L3).
@@ -84,7 +94,7 @@ fn l2_reads_before_the_first_commit_are_queued() {
 fn l3_earlier_round_does_not_confirm_a_read() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     let early = std::mem::take(&mut cluster.messages);
     cluster
         .read(S1, Ticket(1), ReadPath::Leader)
@@ -93,25 +103,25 @@ fn l3_earlier_round_does_not_confirm_a_read() {
     cluster.messages = early;
     cluster.deliver_all();
     assert!(
-        cluster.node(S1).reads.is_empty(),
+        cluster.node(S1).read_results.is_empty(),
         "only echoes of older rounds came"
     );
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
-    assert_eq!(cluster.node(S1).reads.len(), 1);
+    assert_eq!(cluster.node(S1).read_results.len(), 1);
 }
 
 /// The leader serves a read only after a majority has answered a heartbeat (pitfall L4).
 #[test]
 fn l4_read_needs_a_confirmed_round() {
-    let mut cluster = cluster_with_commit();
+    let mut cluster = cluster_with_x_at_index_3();
     cluster.partition(&[S1], &[S2, S3]);
     cluster
         .read(S1, Ticket(9), ReadPath::Leader)
         .expect("accepted");
     cluster.deliver_all();
     assert!(
-        cluster.node(S1).reads.is_empty(),
+        cluster.node(S1).read_results.is_empty(),
         "leadership is not confirmed"
     );
     // Reconnect S1 with S2 only, which is enough for a majority.
@@ -119,10 +129,10 @@ fn l4_read_needs_a_confirmed_round() {
     cluster
         .blocked_links
         .retain(|link| *link != (S1, S2) && *link != (S2, S1));
-    cluster.heartbeat(S1);
-    assert!(cluster.node(S1).reads.is_empty());
+    cluster.fire_heartbeat_timer(S1);
+    assert!(cluster.node(S1).read_results.is_empty());
     cluster.deliver_all();
-    assert_eq!(cluster.node(S1).reads, [(Ticket(9), Ok(Index(3)))]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(9), Ok(Index(3)))]);
 }
 
 /// A confirmed read waits until the leader has applied the read index, which its slow disk delays
@@ -134,6 +144,7 @@ fn l5_leader_read_waits_for_apply() {
     cluster.slow_disks = [S1].into();
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
+    // "x" at index 3 is committed, but has not been given to the state machine (`applying`).
     assert_eq!(
         (cluster.view(S1).commit(), cluster.view(S1).applying()),
         (Index(3), Index(2))
@@ -148,9 +159,9 @@ fn l5_leader_read_waits_for_apply() {
         "the read is confirmed, and waits for index 3"
     );
     assert_eq!(cluster.view(S1).reads()[0].index, Some(Index(3)));
-    assert!(cluster.node(S1).reads.is_empty());
+    assert!(cluster.node(S1).read_results.is_empty());
     cluster.complete_write(S1);
-    assert_eq!(cluster.node(S1).reads, [(Ticket(2), Ok(Index(3)))]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(2), Ok(Index(3)))]);
     assert_eq!(cluster.applied_commands(S1), ["x"]);
 }
 
@@ -167,10 +178,10 @@ fn l5_follower_read_waits_for_apply() {
         .expect("accepted");
     cluster.deliver_all();
     assert_eq!(cluster.view(S2).reads()[0].index, Some(Index(3)));
-    assert!(cluster.node(S2).reads.is_empty());
+    assert!(cluster.node(S2).read_results.is_empty());
     cluster.complete_write(S2);
     cluster.deliver_all();
-    assert_eq!(cluster.node(S2).reads, [(Ticket(1), Ok(Index(3)))]);
+    assert_eq!(cluster.node(S2).read_results, [(Ticket(1), Ok(Index(3)))]);
     assert_eq!(cluster.applied_commands(S2), ["x"]);
 }
 
@@ -187,20 +198,21 @@ fn l5_a_read_waits_for_a_slow_state_machine() {
         .read(S1, Ticket(3), ReadPath::Leader)
         .expect("accepted");
     cluster.deliver_all();
+    // "y" at index 4 is committed, but the state machine has been given only "x" (`applying`).
     assert_eq!(
         (cluster.view(S1).commit(), cluster.view(S1).applying()),
         (Index(4), Index(3))
     );
-    assert!(cluster.node(S1).reads.is_empty());
+    assert!(cluster.node(S1).read_results.is_empty());
     cluster.feed(S1, [Input::Applied(Index(3))]);
-    assert_eq!(cluster.node(S1).reads, [(Ticket(3), Ok(Index(4)))]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(3), Ok(Index(4)))]);
 }
 
 /// A restarted follower serves a read only after it has applied the leader's read index again
 /// (pitfall L11).
 #[test]
 fn l11_restarted_node_serves_no_stale_read() {
-    let mut cluster = cluster_with_commit();
+    let mut cluster = cluster_with_x_at_index_3();
     cluster.restart(S2);
     for path in [ReadPath::Leader, ReadPath::Follower] {
         let refused = cluster.read(S2, Ticket(1), path);
@@ -215,24 +227,24 @@ fn l11_restarted_node_serves_no_stale_read() {
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(50), LogId::new(0, 1), Index(0)),
+        heartbeat(Term(1), Round(50), Prev(BOOTSTRAP_ENTRY), LeaderCommit(0)),
     );
     cluster
         .read(S2, Ticket(2), ReadPath::Follower)
         .expect("accepted");
     // The leader confirms the read with S3 alone, so no AppendEntries tells S2 the commit index.
     cluster.deliver_if(|message| matches!(message.body, Body::ReadIndex { .. }));
-    cluster.deliver_if(|message| message.to == NodeId(3) || message.from == NodeId(3));
-    cluster.deliver_if(|message| message.to == NodeId(1));
+    cluster.deliver_if(|message| message.to == NodeId(S3) || message.from == NodeId(S3));
+    cluster.deliver_if(|message| message.to == NodeId(S1));
     cluster.deliver_if(|message| matches!(message.body, Body::ReadIndexReply { .. }));
     assert_eq!(
         cluster.view(S2).reads().first().and_then(|read| read.index),
         Some(Index(3))
     );
     assert_eq!(cluster.view(S2).commit(), Index(0));
-    assert!(cluster.node(S2).reads.is_empty());
+    assert!(cluster.node(S2).read_results.is_empty());
     cluster.deliver_all();
-    assert_eq!(cluster.node(S2).reads, [(Ticket(2), Ok(Index(3)))]);
+    assert_eq!(cluster.node(S2).read_results, [(Ticket(2), Ok(Index(3)))]);
     assert_eq!(cluster.applied_commands(S2), ["x"]);
 }
 
@@ -247,14 +259,16 @@ fn l11_restarted_sole_voter_reads_after_its_noop() {
     assert!(cluster.read(S1, Ticket(1), ReadPath::Leader).is_err());
     cluster.auto_persist = false;
     cluster.fire_election_timer(S1);
+    // The first write stores the term and vote, which elects S1. The second stores its no-op, at
+    // index 4.
     cluster.complete_write(S1);
     cluster
         .read(S1, Ticket(2), ReadPath::Leader)
         .expect("accepted");
     assert_eq!(cluster.view(S1).commit(), Index(0));
-    assert!(cluster.node(S1).reads.is_empty());
+    assert!(cluster.node(S1).read_results.is_empty());
     cluster.complete_write(S1);
-    assert_eq!(cluster.node(S1).reads, [(Ticket(2), Ok(Index(4)))]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(2), Ok(Index(4)))]);
     assert_eq!(cluster.applied_commands(S1), ["x"]);
 }
 
@@ -272,8 +286,8 @@ fn l12_reads_fail_when_leadership_is_lost() {
         .expect("accepted");
     cluster.run_for(Span::millis(1_000));
     let lost = Err(Refusal::LeaderLost);
-    assert_eq!(cluster.node(S1).reads, [(Ticket(1), lost)]);
-    assert_eq!(cluster.node(S2).reads, [(Ticket(2), lost)]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(1), lost)]);
+    assert_eq!(cluster.node(S2).read_results, [(Ticket(2), lost)]);
     let refused = cluster.read(S1, Ticket(3), ReadPath::Leader);
     assert!(matches!(refused, Err(Refusal::NotLeader { .. })));
 }
@@ -297,11 +311,11 @@ fn l2_retransmitted_request_is_queued_once() {
         Err(Refusal::Overloaded)
     );
     // Once S3 confirms a heartbeat, the leader answers each of S2's two requests once.
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     let is_read_index_reply =
         |message: &Message| matches!(message.body, Body::ReadIndexReply { index: Some(_), .. });
-    cluster.deliver_if(|message| message.to == NodeId(3));
-    cluster.deliver_if(|message| message.to == NodeId(1));
+    cluster.deliver_if(|message| message.to == NodeId(S3));
+    cluster.deliver_if(|message| message.to == NodeId(S1));
     assert_eq!(
         cluster
             .messages
@@ -310,33 +324,33 @@ fn l2_retransmitted_request_is_queued_once() {
             .count(),
         2
     );
-    assert_eq!(cluster.node(S1).reads.len(), 1);
+    assert_eq!(cluster.node(S1).read_results.len(), 1);
 }
 
 /// A reply that names a heartbeat round the leader has not sent yet is ignored as malformed
 /// (pitfall L3).
 #[test]
 fn l3_future_round_does_not_confirm_a_read() {
-    let mut cluster = cluster_with_commit();
+    let mut cluster = cluster_with_x_at_index_3();
     cluster.partition(&[S1], &[S2, S3]);
     cluster
         .read(S1, Ticket(9), ReadPath::Leader)
         .expect("accepted");
 
-    // `echoed` is the latest heartbeat round that a peer has answered, and `sent` is the next
-    // round, which the read started. Both followers claim to answer the round after `sent`, and the
-    // leader must not record that.
-    let sent = cluster.peer(S1, S2).echoed.0 + 1;
+    // `echoed` is the latest heartbeat round that a peer has answered. The read has started the
+    // next round. Both followers claim to answer an even later one.
+    let answered_round = cluster.peer(S1, S2).echoed.0;
+    let read_round = answered_round + 1;
     for node in [S2, S3] {
         cluster.inject(
             node,
             S1,
             Term(1),
-            append_reply(Term(1), Round(sent + 1), accepted(Index(3))),
+            append_reply(Term(1), Round(read_round + 1), accepted(Index(3))),
         );
-        assert_eq!(cluster.peer(S1, node).echoed.0, sent - 1);
+        assert_eq!(cluster.peer(S1, node).echoed.0, answered_round);
     }
-    assert!(cluster.node(S1).reads.is_empty());
+    assert!(cluster.node(S1).read_results.is_empty());
     let malformed = |kind: &Kind| {
         let reason = IgnoreReason::Malformed;
         matches!(kind, Kind::Ignored { reason: r, .. } if *r == reason)
@@ -346,9 +360,9 @@ fn l3_future_round_does_not_confirm_a_read() {
         S2,
         S1,
         Term(1),
-        append_reply(Term(1), Round(sent), accepted(Index(3))),
+        append_reply(Term(1), Round(read_round), accepted(Index(3))),
     );
-    assert_eq!(cluster.node(S1).reads, [(Ticket(9), Ok(Index(3)))]);
+    assert_eq!(cluster.node(S1).read_results, [(Ticket(9), Ok(Index(3)))]);
 }
 
 /// S2 has a confirmed read at the committed index 3, which its disk lacks.
@@ -361,7 +375,7 @@ fn confirmed_read_on_slow_disk() -> Cluster {
         S1,
         S2,
         Term(1),
-        heartbeat(Term(1), Round(2), LogId::new(1, 3), Index(3)),
+        heartbeat(Term(1), Round(2), Prev(LogId::new(1, 3)), LeaderCommit(3)),
     );
     cluster
         .read(S2, Ticket(1), ReadPath::Follower)
@@ -388,10 +402,13 @@ fn confirmed_read_survives_leader_loss_but_not_a_halt() {
     let mut cluster = confirmed_read_on_slow_disk();
     cluster.fire_election_timer(S2);
     cluster.complete_writes(S2);
-    assert_eq!(cluster.node(S2).reads, [(Ticket(1), Ok(Index(3)))]);
+    assert_eq!(cluster.node(S2).read_results, [(Ticket(1), Ok(Index(3)))]);
     let mut cluster = confirmed_read_on_slow_disk();
     cluster.feed(S2, [Input::DataLost]);
-    assert_eq!(cluster.node(S2).reads, [(Ticket(1), Err(Refusal::Fenced))]);
+    assert_eq!(
+        cluster.node(S2).read_results,
+        [(Ticket(1), Err(Refusal::Fenced))]
+    );
 }
 
 #[test]

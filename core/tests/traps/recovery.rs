@@ -31,9 +31,9 @@ fn r19_entry_is_never_durable_before_its_term() {
         append(
             Term(5),
             Round(1),
-            LogId::new(0, 1),
+            Prev(BOOTSTRAP_ENTRY),
             &[LogId::new(5, 2)],
-            Index(0),
+            LeaderCommit(0),
         ),
     );
     let write = &cluster.node(S1).writes[0];
@@ -51,9 +51,9 @@ fn r19_entry_is_never_durable_before_its_term() {
             append(
                 Term(6),
                 Round(1),
-                LogId::new(0, 1),
+                Prev(BOOTSTRAP_ENTRY),
                 &[LogId::new(6, 2), LogId::new(6, 3)],
-                Index(0),
+                LeaderCommit(0),
             ),
         ),
         (
@@ -62,9 +62,9 @@ fn r19_entry_is_never_durable_before_its_term() {
             append(
                 Term(7),
                 Round(1),
-                LogId::new(6, 2),
+                Prev(LogId::new(6, 2)),
                 &[LogId::new(7, 3)],
-                Index(0),
+                LeaderCommit(0),
             ),
         ),
         (S3, 8, vote(LogId::new(8, 9))),
@@ -87,20 +87,20 @@ fn r19_entry_is_never_durable_before_its_term() {
         let term = disk.hard_state.term;
         let last = disk.entries.last().map(|entry| entry.id.term);
         assert!(last <= Some(term), "{last:?} on disk, term {term}");
-        assert!(Raft::boot(config(1), disk, Time(0)).is_ok());
+        assert!(Raft::boot(config(S1), disk, Time(0)).is_ok());
     }
 }
 
 /// Boot fails if the last entry's term is above the stored term (pitfall R19).
 #[test]
 fn r19_boot_rejects_a_log_newer_than_the_term() {
-    let mut disk = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
+    let mut disk = Durable::bootstrap(&Members::of_voters([S1, S2, S3].map(NodeId)));
     disk.entries.push(noop(5, 2));
     disk.hard_state.term = Term(4);
-    let refused = Raft::boot(config(1), disk.clone(), Time(0));
+    let refused = Raft::boot(config(S1), disk.clone(), Time(0));
     assert!(matches!(refused, Err(BootError::Log(_))));
     disk.hard_state.term = Term(5);
-    assert!(Raft::boot(config(1), disk, Time(0)).is_ok());
+    assert!(Raft::boot(config(S1), disk, Time(0)).is_ok());
 }
 
 /// The commit index is not persisted (pitfall R23). A restarted follower learns it from the next
@@ -121,7 +121,7 @@ fn r23_commit_index_is_relearned_after_a_restart() {
         ),
         (Index(0), 0)
     );
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     cluster.deliver_all();
     assert_eq!(cluster.view(S2).commit(), Index(3));
     assert_eq!(
@@ -187,17 +187,17 @@ fn r23_sole_voter_reapplies_its_log_once() {
     assert_eq!(cluster.applied_commands(S1), ["x"]);
 }
 
-/// `Raft::recall` restores the commit index to an entry that was applied before the restart, so it
-/// is applied again without a leader (pitfall R23).
+/// With `Raft::recall`, the host names an entry that it had applied before a restart. That entry is
+/// committed, so the node applies its log up to there without waiting for a leader (pitfall R23).
 #[test]
 fn r23_recall_reapplies_without_a_leader() {
-    let mut disk = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
+    let mut disk = Durable::bootstrap(&Members::of_voters([S1, S2, S3].map(NodeId)));
     disk.entries.extend([noop(1, 2), noop(1, 3), noop(2, 4)]);
     disk.hard_state.term = Term(2);
 
     // Boots from `disk`, and returns whether `known` was accepted and the last index applied.
-    let applied = |disk: &Durable, known: LogId| {
-        let mut raft = Raft::boot(config(1), disk.clone(), Time(0)).expect("valid state");
+    let boot_and_recall = |disk: &Durable, known: LogId| {
+        let mut raft = Raft::boot(config(S1), disk.clone(), Time(0)).expect("valid state");
         let is_recalled = raft.recall(known);
         let mut upto = Index(0);
         while let Some(output) = raft.poll() {
@@ -208,10 +208,10 @@ fn r23_recall_reapplies_without_a_leader() {
         raft.check().expect("invariants hold");
         (is_recalled, upto)
     };
-    assert_eq!(applied(&disk, LogId::new(1, 3)), (true, Index(3)));
+    assert_eq!(boot_and_recall(&disk, LogId::new(1, 3)), (true, Index(3)));
     // The entry is missing, or has a different term.
-    assert_eq!(applied(&disk, LogId::new(2, 5)), (false, Index(0)));
-    assert_eq!(applied(&disk, LogId::new(2, 3)), (false, Index(0)));
+    assert_eq!(boot_and_recall(&disk, LogId::new(2, 5)), (false, Index(0)));
+    assert_eq!(boot_and_recall(&disk, LogId::new(2, 3)), (false, Index(0)));
 
     // A corrupt log is never trusted.
     disk.condition = Condition::Suspect(Suspicion {
@@ -219,5 +219,5 @@ fn r23_recall_reapplies_without_a_leader() {
         to: Some(Index(6)),
         since: Term(2),
     });
-    assert_eq!(applied(&disk, LogId::new(1, 3)), (false, Index(0)));
+    assert_eq!(boot_and_recall(&disk, LogId::new(1, 3)), (false, Index(0)));
 }

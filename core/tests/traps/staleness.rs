@@ -4,7 +4,7 @@ use crate::kit::*;
 use raftwerk_core::*;
 
 /// The node's upper bound on how outdated its applied state is.
-fn age(cluster: &Cluster, id: u64) -> Option<Span> {
+fn state_age(cluster: &Cluster, id: u64) -> Option<Span> {
     cluster.node(id).raft.staleness(cluster.now)
 }
 
@@ -19,7 +19,7 @@ fn running_cluster() -> Cluster {
 
 /// Two heartbeat intervals, and 10 ms of slack.
 fn two_heartbeats() -> Span {
-    Span(2 * config(1).timing.heartbeat.0 + 10_000)
+    Span(2 * config(S1).timing.heartbeat.0 + 10_000)
 }
 
 /// In a healthy cluster, each node's state is at most about two heartbeats old (pitfall L14).
@@ -27,18 +27,22 @@ fn two_heartbeats() -> Span {
 fn l14_healthy_age_is_about_one_heartbeat() {
     let mut cluster = Cluster::new(3);
     cluster.now = Time(1_000_000);
-    assert_eq!(age(&cluster, S1), None, "no node leads");
+    assert_eq!(state_age(&cluster, S1), None, "no node leads");
     cluster.elect_without_replicating(S1);
-    assert_eq!(age(&cluster, S1), None, "its no-op entry is not applied");
+    assert_eq!(
+        state_age(&cluster, S1),
+        None,
+        "its no-op entry is not applied"
+    );
     cluster.run_for(Span::millis(500));
     for id in 1..=3 {
-        let reported = age(&cluster, id).expect("present");
+        let reported = state_age(&cluster, id).expect("present");
         assert!(reported <= two_heartbeats(), "S{id}: {reported:?}");
     }
     cluster.restart(S2);
-    assert_eq!(age(&cluster, S2), None, "a restart clears the bound");
+    assert_eq!(state_age(&cluster, S2), None, "a restart clears the bound");
     cluster.run_for(Span::millis(500));
-    assert!(age(&cluster, S2).is_some());
+    assert!(state_age(&cluster, S2).is_some());
 }
 
 /// A new leader's state counts as stale until its no-op is applied, because it does not know what
@@ -50,7 +54,7 @@ fn l14_new_leader_is_stale_until_its_noop_is_applied() {
     cluster.now = cluster.now + Span::millis(1_000);
     cluster.elect_without_replicating(S2);
     cluster.messages.clear();
-    cluster.heartbeat(S2);
+    cluster.fire_heartbeat_timer(S2);
     // A heartbeat round confirms S2's leadership, but no follower receives its no-op.
     let is_empty = |message: &Message| match &message.body {
         Body::Append { entries, .. } => entries.is_empty(),
@@ -58,9 +62,9 @@ fn l14_new_leader_is_stale_until_its_noop_is_applied() {
     };
     cluster.deliver_if(is_empty);
     cluster.deliver_if(is_empty);
-    assert!(age(&cluster, S2) >= Some(Span::millis(1_000)));
+    assert!(state_age(&cluster, S2) >= Some(Span::millis(1_000)));
     cluster.run_for(Span::millis(300));
-    assert!(age(&cluster, S2) <= Some(two_heartbeats()));
+    assert!(state_age(&cluster, S2) <= Some(two_heartbeats()));
 }
 
 /// Heartbeats do not make a node's state fresh while committed entries are unapplied (pitfall L14).
@@ -71,7 +75,10 @@ fn l14_age_grows_while_entries_are_unapplied() {
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.run_for(Span::millis(1_000));
     for id in 1..=3 {
-        assert!(age(&cluster, id) >= Some(Span::millis(1_000)), "S{id}");
+        assert!(
+            state_age(&cluster, id) >= Some(Span::millis(1_000)),
+            "S{id}"
+        );
     }
     let heard = cluster
         .view(S2)
@@ -82,7 +89,7 @@ fn l14_age_grows_while_entries_are_unapplied() {
         cluster.finish_apply(id);
     }
     cluster.run_for(Span::millis(500));
-    assert!(age(&cluster, S2) <= Some(two_heartbeats()));
+    assert!(state_age(&cluster, S2) <= Some(two_heartbeats()));
 }
 
 /// A follower with a stalled disk reports a growing age for its state (pitfall L14).
@@ -93,14 +100,20 @@ fn l14_age_grows_with_a_stalled_disk() {
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.run_for(Span::millis(1_000));
     assert_eq!(cluster.applied_commands(S2), ["x"]);
-    assert!(age(&cluster, S3) >= Some(Span::millis(1_000)), "it lacks x");
+    assert!(
+        state_age(&cluster, S3) >= Some(Span::millis(1_000)),
+        "it lacks x"
+    );
     // S3 persists "x", but still lacks "y".
     cluster.propose(S1, Ticket(2), "y").expect("accepted");
     cluster.run_for(Span::millis(300));
     cluster.complete_write(S3);
     cluster.deliver_all();
     assert_eq!(cluster.applied_commands(S3), ["x"]);
-    assert!(age(&cluster, S3) >= Some(Span::millis(300)), "it lacks y");
+    assert!(
+        state_age(&cluster, S3) >= Some(Span::millis(300)),
+        "it lacks y"
+    );
 }
 
 /// The state in a minority partition ages, although its deposed leader keeps sending heartbeats
@@ -118,14 +131,17 @@ fn l14_age_grows_in_a_minority_partition() {
         "S1 does not know that it was replaced"
     );
     for id in [S1, S2] {
-        assert!(age(&cluster, id) >= Some(Span::millis(2_000)), "S{id}");
+        assert!(
+            state_age(&cluster, id) >= Some(Span::millis(2_000)),
+            "S{id}"
+        );
     }
     let heard = cluster
         .view(S2)
         .leader_heard()
         .expect("heartbeats keep arriving");
     assert!(cluster.now.since(heard) <= two_heartbeats());
-    assert!(age(&cluster, S3) <= Some(two_heartbeats()));
+    assert!(state_age(&cluster, S3) <= Some(two_heartbeats()));
 }
 
 /// The reported age of the state includes network delay (pitfall L14). Every message takes 700 ms
@@ -133,36 +149,36 @@ fn l14_age_grows_in_a_minority_partition() {
 #[test]
 fn l14_delayed_messages_do_not_reduce_the_age() {
     let mut cluster = running_cluster();
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     for _ in 0..3 {
         // The messages in flight arrive 700 ms late.
         cluster.now = cluster.now + Span::millis(700);
         cluster.deliver_if(|_| true);
     }
     let mut sent = cluster.now;
-    cluster.heartbeat(S1);
+    cluster.fire_heartbeat_timer(S1);
     for _ in 0..4 {
         // The messages in flight arrive 700 ms late.
         cluster.now = cluster.now + Span::millis(700);
-        let age_before = age(&cluster, S2).expect("present");
+        let age_before = state_age(&cluster, S2).expect("present");
         cluster.deliver_if(|_| true);
-        let age_after = age(&cluster, S2).expect("present");
+        let age_after = state_age(&cluster, S2).expect("present");
         assert!(age_after <= age_before, "a message never increases the age");
         assert!(
             age_after >= Span::millis(700),
             "{age_after:?} after {:?}",
             cluster.now.since(sent)
         );
-        cluster.heartbeat(S1);
+        cluster.fire_heartbeat_timer(S1);
         sent = cluster.now;
     }
 }
 
-/// A follower puts a token on its replies, and remembers when it first sent that token. The leader
-/// returns the token in a `Proof`, which says when a majority last confirmed the leader, relative
-/// to the token's arrival. From that, the follower computes the age of its state without
-/// synchronized clocks. A duplicate proof for an earlier token must not make the state look fresher
-/// (pitfall L14).
+/// A duplicate proof for an earlier token must not make the state look fresher (pitfall L14).
+///
+/// A follower puts a token on its replies, and remembers when it first sent it. The leader answers
+/// with a `Proof`: "a majority confirmed me this long `before` your token arrived". From that, the
+/// follower computes the age of its state without synchronized clocks.
 #[test]
 fn l14_proof_for_an_old_token_is_ignored() {
     let mut cluster = running_cluster();
@@ -172,7 +188,7 @@ fn l14_proof_for_an_old_token_is_ignored() {
     // reply.
     let send_heartbeat = |cluster: &mut Cluster, round, proof: Option<Proof>| {
         cluster.messages.clear();
-        let mut body = heartbeat(term, Round(round), prev, Index(0));
+        let mut body = heartbeat(term, Round(round), Prev(prev), LeaderCommit(0));
         if let Body::Append { standing, .. } = &mut body {
             *standing = Standing(proof.map(Box::new));
         }
@@ -200,11 +216,11 @@ fn l14_proof_for_an_old_token_is_ignored() {
         "the token changes"
     );
     cluster.now = cluster.now + Span::millis(500);
-    let reported = age(&cluster, S2);
+    let reported = state_age(&cluster, S2);
     assert!(reported >= Some(Span::millis(1_000)), "{reported:?}");
     // The same proof arrives again, in heartbeat round 102. It must not lower the age.
     send_heartbeat(&mut cluster, 102, Some(proof));
-    assert_eq!(age(&cluster, S2), reported);
+    assert_eq!(state_age(&cluster, S2), reported);
 }
 
 /// A sole voter's state has age zero whenever everything committed is applied (pitfall L14).
@@ -214,12 +230,12 @@ fn l14_sole_voter_is_fresh_once_applied() {
     cluster.now = Time(1_000_000);
     cluster.elect(S1);
     cluster.run_for(Span::millis(300));
-    assert_eq!(age(&cluster, S1), Some(Span(0)));
+    assert_eq!(state_age(&cluster, S1), Some(Span(0)));
     cluster.auto_apply = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.now = cluster.now + Span::millis(30);
     assert!(
-        age(&cluster, S1) >= Some(Span::millis(30)),
+        state_age(&cluster, S1) >= Some(Span::millis(30)),
         "x is not applied"
     );
 }
@@ -230,9 +246,9 @@ fn age_drops_when_the_state_machine_catches_up() {
     cluster.auto_apply = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.run_for(Span::millis(300));
-    assert!(age(&cluster, S2).expect("present") >= Span::millis(300));
+    assert!(state_age(&cluster, S2).expect("present") >= Span::millis(300));
     cluster.finish_apply(S2);
-    assert!(age(&cluster, S2).expect("present") <= two_heartbeats());
+    assert!(state_age(&cluster, S2).expect("present") <= two_heartbeats());
 }
 
 /// A heartbeat's `standing` field can carry a proof of when a majority last confirmed the leader.
@@ -240,12 +256,12 @@ fn age_drops_when_the_state_machine_catches_up() {
 #[test]
 fn a_leader_sends_each_proof_once() {
     let mut cluster = running_cluster();
-    let proves =
+    let carries_proof =
         |body: &Body| matches!(body, Body::Append { standing, .. } if standing.0.is_some());
     // The first heartbeat carries the proof. It gets no reply, so the second has nothing new.
-    for sent in [true, false] {
-        cluster.heartbeat(S1);
-        assert_eq!(cluster.is_in_flight(S1, S2, proves), sent);
+    for expects_proof in [true, false] {
+        cluster.fire_heartbeat_timer(S1);
+        assert_eq!(cluster.is_in_flight(S1, S2, carries_proof), expects_proof);
         cluster.messages.clear();
     }
 }
@@ -261,7 +277,12 @@ fn follower_repeats_its_token_until_it_is_echoed() {
             S1,
             S2,
             Term(1),
-            heartbeat(Term(1), Round(round), LogId::new(0, 1), Index(0)),
+            heartbeat(
+                Term(1),
+                Round(round),
+                Prev(BOOTSTRAP_ENTRY),
+                LeaderCommit(0),
+            ),
         );
         match cluster.messages.pop().expect("a reply").body {
             Body::AppendReply { token, .. } => token,

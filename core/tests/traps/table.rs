@@ -137,8 +137,9 @@ fn each_id_has_one_row() {
 #[test]
 fn each_row_lists_a_test_or_a_reason() {
     for row in rows() {
-        let has_reason = ["comes with ", "not built: "];
-        let has_reason = has_reason
+        // A row without tests must say why, with one of these prefixes.
+        let reason_prefixes = ["comes with ", "not built: "];
+        let has_reason = reason_prefixes
             .iter()
             .any(|start| row.coverage.starts_with(start));
         assert!(
@@ -165,7 +166,7 @@ fn listed_tests_exist() {
 #[test]
 fn tests_named_after_an_id_are_listed() {
     let rows = rows();
-    let named: BTreeMap<&str, BTreeSet<String>> = rows
+    let tests_by_id: BTreeMap<&str, BTreeSet<String>> = rows
         .iter()
         .map(|row| (row.id.as_str(), row.tests()))
         .collect();
@@ -186,8 +187,11 @@ fn tests_named_after_an_id_are_listed() {
         pitfall_tests.len()
     );
     for (id, test) in pitfall_tests {
-        let line = named.get(id.as_str());
-        let line = line.unwrap_or_else(|| panic!("{test}: there is no line {id}"));
-        assert!(line.contains(test), "{test} is missing in the line of {id}");
+        let listed = tests_by_id.get(id.as_str());
+        let listed = listed.unwrap_or_else(|| panic!("{test}: there is no line {id}"));
+        assert!(
+            listed.contains(test),
+            "{test} is missing in the line of {id}"
+        );
     }
 }

@@ -5,7 +5,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_core::*;
 
 fn granted(cluster: &Cluster, from: u64, to: u64) -> bool {
-    cluster.is_in_flight(from, to, |body| *body == vote_reply(true))
+    cluster.is_in_flight(from, to, |body| *body == vote_reply(GRANTED))
 }
 
 fn without_pre_vote(size: u64) -> Cluster {
@@ -21,7 +21,7 @@ fn e1_vote_waits_for_the_disk() {
     assert!(!granted(&cluster, S1, S2));
     let expect = HardState {
         term: Term(5),
-        vote: Some(NodeId(2)),
+        vote: Some(NodeId(S2)),
     };
     let write = &cluster.node(S1).writes[0];
     assert_eq!(write.hard_state, Some(expect), "one record holds both");
@@ -41,7 +41,7 @@ fn e1_candidate_wins_only_once_its_term_is_durable() {
     cluster.auto_persist = false;
     cluster.fire_election_timer(S1);
     for from in [S2, S3] {
-        cluster.inject(from, S1, Term(1), vote_reply(true));
+        cluster.inject(from, S1, Term(1), vote_reply(GRANTED));
     }
     assert_eq!(cluster.view(S1).role(), Role::Candidate);
     cluster.complete_write(S1);
@@ -58,10 +58,10 @@ fn e2_stepping_down_inside_a_term_keeps_the_vote() {
         S2,
         S1,
         Term(1),
-        heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(0)),
+        heartbeat(Term(1), Round(1), Prev(BOOTSTRAP_ENTRY), LeaderCommit(0)),
     );
     let state = (cluster.view(S1).role(), cluster.view(S1).vote());
-    assert_eq!(state, (Role::Follower, Some(NodeId(1))));
+    assert_eq!(state, (Role::Follower, Some(NodeId(S1))));
     cluster.inject(S3, S1, Term(1), vote(LogId::new(1, 9)));
     assert!(!granted(&cluster, S1, S3));
 }
@@ -75,7 +75,7 @@ fn e2_a_leader_that_steps_down_keeps_the_vote() {
     cluster.run_for(Span::millis(400));
     assert_ne!(cluster.view(S1).role(), Role::Leader, "it heard no node");
     let state = (cluster.view(S1).term(), cluster.view(S1).vote());
-    assert_eq!(state, (Term(1), Some(NodeId(1))));
+    assert_eq!(state, (Term(1), Some(NodeId(S1))));
     cluster.inject(S3, S1, Term(1), vote(LogId::new(1, 9)));
     assert!(!granted(&cluster, S1, S3));
 }
@@ -87,10 +87,10 @@ fn e3_duplicate_and_non_member_votes_do_not_count() {
     for pre_vote in [true, false] {
         let mut cluster = Cluster::with(5, |config| config.switches.pre_vote = pre_vote);
         let (term, grant, role_before, role_after) = if pre_vote {
-            let grant = pre_vote_reply(Term(1), true);
+            let grant = pre_vote_reply(Term(1), GRANTED);
             (0, grant, Role::PreCandidate, Role::Candidate)
         } else {
-            (1, vote_reply(true), Role::Candidate, Role::Leader)
+            (1, vote_reply(GRANTED), Role::Candidate, Role::Leader)
         };
         cluster.fire_election_timer(S1);
         for _ in 0..3 {
@@ -114,13 +114,15 @@ fn e3_joint_election_needs_both_majorities() {
         learners: ids(&[6]),
         demote_later: vec![],
     };
-    let mut cluster = Cluster::of(&members, |config| config.switches.pre_vote = false);
+    let mut cluster = Cluster::with_members(&members, |config| config.switches.pre_vote = false);
     cluster.fire_election_timer(S1);
-    for from in [2, 4, 4, 4, 6] {
-        cluster.inject(from, S1, Term(1), vote_reply(true));
+    // S1 and S2 are a majority of the new voters. The old voters need two votes, but S4 counts
+    // only once.
+    for from in [S2, S4, S4, S4, S6] {
+        cluster.inject(from, S1, Term(1), vote_reply(GRANTED));
         assert_eq!(cluster.view(S1).role(), Role::Candidate, "after S{from}");
     }
-    cluster.inject(S5, S1, Term(1), vote_reply(true));
+    cluster.inject(S5, S1, Term(1), vote_reply(GRANTED));
     assert_eq!(cluster.view(S1).role(), Role::Leader);
 }
 
@@ -130,23 +132,23 @@ fn e3_joint_election_needs_both_majorities() {
 fn e4_replies_from_another_term_or_phase_do_not_count() {
     let mut cluster = Cluster::new(3);
     cluster.fire_election_timer(S1);
-    cluster.inject(S2, S1, Term(0), vote_reply(true));
+    cluster.inject(S2, S1, Term(0), vote_reply(GRANTED));
     assert_eq!(
         cluster.view(S1).role(),
         Role::PreCandidate,
         "a vote is no pre-vote"
     );
-    cluster.inject(S2, S1, Term(0), pre_vote_reply(Term(9), true));
+    cluster.inject(S2, S1, Term(0), pre_vote_reply(Term(9), GRANTED));
     assert_eq!(
         cluster.view(S1).role(),
         Role::PreCandidate,
         "the reply is for another term"
     );
-    cluster.inject(S2, S1, Term(0), pre_vote_reply(Term(1), true));
+    cluster.inject(S2, S1, Term(0), pre_vote_reply(Term(1), GRANTED));
     let state = (cluster.view(S1).role(), cluster.view(S1).term());
     assert_eq!(state, (Role::Candidate, Term(1)));
     for proposed in [1, 2] {
-        cluster.inject(S2, S1, Term(0), pre_vote_reply(Term(proposed), true));
+        cluster.inject(S2, S1, Term(0), pre_vote_reply(Term(proposed), GRANTED));
         assert_eq!(
             cluster.view(S1).role(),
             Role::Candidate,
@@ -163,9 +165,9 @@ fn e4_a_vote_of_an_older_term_does_not_count() {
     cluster.fire_election_timer(S1);
     let state = (cluster.view(S1).role(), cluster.view(S1).term());
     assert_eq!(state, (Role::Candidate, Term(2)));
-    cluster.inject(S2, S1, Term(1), vote_reply(true));
+    cluster.inject(S2, S1, Term(1), vote_reply(GRANTED));
     assert_eq!(cluster.view(S1).role(), Role::Candidate);
-    cluster.inject(S2, S1, Term(2), vote_reply(true));
+    cluster.inject(S2, S1, Term(2), vote_reply(GRANTED));
     assert_eq!(cluster.view(S1).role(), Role::Leader);
 }
 
@@ -190,7 +192,7 @@ fn e5_logs_are_compared_by_last_term_before_length() {
         cluster.inject(S3, S1, Term(term), vote(last));
         assert_eq!(granted(&cluster, S1, S3), expect, "{case}");
         cluster.inject(S3, S1, Term(term), pre_vote(Term(term + 1), last));
-        let yes = pre_vote_reply(Term(term + 1), true);
+        let yes = pre_vote_reply(Term(term + 1), GRANTED);
         assert_eq!(
             cluster.is_in_flight(S1, S3, |body| *body == yes),
             expect,
@@ -216,7 +218,7 @@ fn e6_repeated_request_is_granted_again() {
     cluster.inject(S2, S1, Term(3), vote(LogId::new(2, 9)));
     assert!(granted(&cluster, S1, S2), "after a restart too");
     cluster.messages.clear();
-    cluster.inject(S2, S1, Term(3), vote(LogId::new(0, 1)));
+    cluster.inject(S2, S1, Term(3), vote(BOOTSTRAP_ENTRY));
     assert!(!granted(&cluster, S1, S2), "unless its log is now behind");
 }
 
@@ -228,7 +230,7 @@ fn e7_vote_compares_the_log_in_memory() {
     cluster.elect(S1);
     cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
-    cluster.deliver_if(|message| message.to == NodeId(2));
+    cluster.deliver_if(|message| message.to == NodeId(S2));
     assert_eq!(
         (cluster.view(S2).last(), cluster.view(S2).durable()),
         (LogId::new(1, 3), Index(2))

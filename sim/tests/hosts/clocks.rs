@@ -1,13 +1,13 @@
 //! Clock jumps and drift. Views and traces must still use simulation time (pitfall L10).
 
-use super::{act, node, run};
+use super::{act, node, run_micros};
 use raftwerk_sim::{Action, Setup, World};
 use raftwerk_wire::view::TimerView;
 
 /// Three nodes with a leader. Also returns a follower's ID.
 fn stable_cluster() -> (World, u64) {
     let mut world = World::traced(&Setup::playground(3, 1));
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     let leader = world
         .newest_leader()
         .expect("a leader is elected within 3 s");

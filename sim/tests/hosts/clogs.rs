@@ -1,7 +1,7 @@
 //! A clogged link: it holds back all its messages for a while, loses nothing, and releases them at
 //! once.
 
-use super::{act, node, run};
+use super::{ANY_PLAYHEAD, CLIENT_1, act, node, run_micros};
 use raftwerk_sim::{Action, Clogs, Op, Setup, World, heal};
 
 /// How often the fault class with this report label has taken effect.
@@ -18,7 +18,7 @@ const HELD: &str = "message held back by a clogged link";
 /// Three nodes with a leader. Also returns the IDs of the leader and a follower.
 fn stable_cluster() -> (World, u64, u64) {
     let mut world = World::traced(&Setup::playground(3, 1));
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     let leader = world
         .newest_leader()
         .expect("a leader is elected within 3 s");
@@ -40,10 +40,10 @@ fn clog_holds_messages_and_releases_them_together() {
         let client = 1;
         let node = leader;
         act(&mut world, Action::Request { client, node, op });
-        run(&mut world, 300_000);
+        run_micros(&mut world, 300_000);
     }
     assert_eq!(
-        world.responder(1),
+        world.responder(CLIENT_1),
         Some(leader),
         "the other follower completes the quorum"
     );
@@ -54,13 +54,13 @@ fn clog_holds_messages_and_releases_them_together() {
     );
     // The IDs of the messages that the clog holds back.
     let held = |world: &World| -> Vec<u64> {
-        let flights = world.view(0).flights;
+        let flights = world.view(ANY_PLAYHEAD).flights;
         let held_flights = flights.iter().filter(|flight| flight.held);
         assert!(held_flights.clone().all(|flight| flight.due.is_none()));
         held_flights.map(|flight| flight.id).collect()
     };
     let clogs_in_view = |world: &World| -> Vec<(u64, u64, usize)> {
-        let clogs = world.view(0).clogs.into_iter();
+        let clogs = world.view(ANY_PLAYHEAD).clogs.into_iter();
         clogs.map(|clog| (clog.from, clog.to, clog.held)).collect()
     };
     let waiting = held(&world);
@@ -90,7 +90,7 @@ fn clog_holds_messages_and_releases_them_together() {
         delivered >= waiting.len() as u64,
         "{delivered} at the same time"
     );
-    run(&mut world, 1_000_000);
+    run_micros(&mut world, 1_000_000);
     assert!(node(&world, follower).log.last > before);
     assert_eq!(world.violation(), None);
 }
@@ -106,7 +106,7 @@ fn delayed_messages_from_deposed_leader_are_ignored() {
         let to = *to;
         act(&mut world, Action::Clog { from, to });
     }
-    run(&mut world, 5_000_000);
+    run_micros(&mut world, 5_000_000);
     let new_leader = world
         .newest_leader()
         .expect("the followers elect a new leader");
@@ -114,7 +114,7 @@ fn delayed_messages_from_deposed_leader_are_ignored() {
     assert!(injected(&world, HELD) > 5);
     let (_, term, _) = world.node_status(new_leader).expect("the node exists");
     act(&mut world, Action::Heal);
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     assert_eq!(world.newest_leader(), Some(new_leader));
     let (_, term_after_healing, _) = world.node_status(new_leader).expect("the node exists");
     assert_eq!(term_after_healing, term);
@@ -136,13 +136,13 @@ fn random_clogs_are_tolerated_and_healed() {
         setup.workload.keys = 3;
         setup.workload.put = 1;
         let mut world = World::traced(&setup);
-        run(&mut world, 20_000_000);
+        run_micros(&mut world, 20_000_000);
         assert!(injected(&world, "clogged link") > 100);
         assert!(injected(&world, HELD) > 100);
         heal(&mut world);
         assert_eq!(world.violation(), None);
         let held = world
-            .view(0)
+            .view(ANY_PLAYHEAD)
             .flights
             .iter()
             .any(|flight| flight.due.is_none());

@@ -2,7 +2,7 @@
 //! return under its ID. A node with a corrupt snapshot neither loads nor sends it, and recovers
 //! from its peers.
 
-use super::{act, node, run};
+use super::{ANY_PLAYHEAD, CLIENT_1, act, node, run_micros};
 use raftwerk_core::NodeId;
 use raftwerk_sim::{Action, CorruptionPlan, FaultPlan, Op, Setup, World, heal};
 use raftwerk_wire::view::NodeCondition;
@@ -29,19 +29,18 @@ fn put(world: &mut World, leader: u64, value: u64) {
     let node = leader;
     let op = Op::Put { key, value };
     act(world, Action::Request { client, node, op });
-    run(world, 300_000);
+    run_micros(world, 300_000);
     assert_eq!(
-        world.responder(1),
+        world.responder(CLIENT_1),
         Some(leader),
         "the leader acknowledges the write"
     );
 }
 
-/// Nodes that take snapshots often and keep none of the entries that a snapshot covers. The last
-/// `spares` of the `nodes` are not members. A spare starts only to replace a node that lost its
-/// disk.
-fn setup(nodes: u64, spares: u64) -> Setup {
-    let mut setup = Setup::playground(nodes, 1);
+/// The nodes take snapshots often, and keep none of the entries that a snapshot covers. A spare is
+/// not a member, and starts only to replace a node that lost its disk.
+fn three_voters_with_spares(spares: u64) -> Setup {
+    let mut setup = Setup::playground(3 + spares, 1);
     setup.spares = spares;
     setup.limits.snapshot_entries = 4;
     setup.limits.retained_entries = 0;
@@ -51,7 +50,7 @@ fn setup(nodes: u64, spares: u64) -> Setup {
 /// A cluster after this many writes. Also returns the IDs of the leader and a follower.
 fn stable_cluster(setup: &Setup, writes: u64) -> (World, u64, u64) {
     let mut world = World::traced(setup);
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     let leader = world
         .newest_leader()
         .expect("a leader is elected within 3 s");
@@ -64,9 +63,10 @@ fn stable_cluster(setup: &Setup, writes: u64) -> (World, u64, u64) {
 /// S4 is the spare.
 #[test]
 fn d9_node_with_corrupt_vote_returns_under_new_id() {
-    let (mut world, leader, follower) = stable_cluster(&setup(4, 1), 3);
+    let writes = 3;
+    let (mut world, leader, follower) = stable_cluster(&three_voters_with_spares(1), writes);
     act(&mut world, Action::CorruptVote(follower));
-    run(&mut world, 1_000_000);
+    run_micros(&mut world, 1_000_000);
     let (.., condition) = world.node_status(follower).expect("the node exists");
     assert_eq!(
         condition,
@@ -101,11 +101,12 @@ fn d9_node_with_corrupt_vote_returns_under_new_id() {
 /// Rewriting a corrupt hard state repairs it.
 #[test]
 fn new_term_repairs_corrupt_hard_state() {
-    let (mut world, leader, follower) = stable_cluster(&setup(4, 1), 1);
+    let writes = 1;
+    let (mut world, leader, follower) = stable_cluster(&three_voters_with_spares(1), writes);
     act(&mut world, Action::CorruptVote(follower));
     // An election makes the follower rewrite its term and vote.
     act(&mut world, Action::Isolate(leader));
-    run(&mut world, 5_000_000);
+    run_micros(&mut world, 5_000_000);
     act(&mut world, Action::Heal);
     act(&mut world, Action::Crash(follower));
     act(&mut world, Action::Restart(follower));
@@ -118,11 +119,12 @@ fn new_term_repairs_corrupt_hard_state() {
 /// each with one of the two spare nodes.
 #[test]
 fn d9_nodes_with_corrupt_votes_are_replaced() {
-    let mut setup = setup(5, 2);
+    let mut setup = three_voters_with_spares(2);
     setup.faults = FaultPlan {
         corruption: CorruptionPlan {
             pause_min: 500_000,
             pause_max: 1_000_000,
+            // The weight of this kind of corruption. All other kinds have weight 0.
             vote: 1,
             ..CorruptionPlan::default()
         },
@@ -137,7 +139,7 @@ fn d9_nodes_with_corrupt_votes_are_replaced() {
         ..FaultPlan::default()
     };
     let mut world = World::traced(&setup);
-    run(&mut world, 60_000_000);
+    run_micros(&mut world, 60_000_000);
     // Two nodes failed to restart, one for each spare.
     assert_eq!(fault_count(&world, FAILED_RESTARTS), 2);
     let members = world.members();
@@ -155,7 +157,8 @@ fn d9_nodes_with_corrupt_votes_are_replaced() {
 /// not vote until a leader has sent the log again.
 #[test]
 fn d3_corrupt_snapshot_makes_whole_log_suspect() {
-    let (mut world, leader, follower) = stable_cluster(&setup(3, 0), 12);
+    let writes = 12;
+    let (mut world, leader, follower) = stable_cluster(&three_voters_with_spares(0), writes);
     act(&mut world, Action::CorruptSnapshot(follower));
     act(&mut world, Action::Crash(follower));
     // With the leader isolated, the third node needs the follower's vote to be elected.
@@ -171,7 +174,7 @@ fn d3_corrupt_snapshot_makes_whole_log_suspect() {
         "the log and the store are dropped"
     );
     assert!(view.term > 0, "the term is kept");
-    run(&mut world, 5_000_000);
+    run_micros(&mut world, 5_000_000);
     assert_eq!(
         world.newest_leader(),
         Some(leader),
@@ -179,7 +182,7 @@ fn d3_corrupt_snapshot_makes_whole_log_suspect() {
     );
     // The leader repairs the follower's log.
     act(&mut world, Action::Reconnect(leader));
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     assert_eq!(fault_count(&world, LOGS_REPAIRED), 1);
     assert!(node(&world, follower).applied > 12);
     heal(&mut world);
@@ -189,13 +192,14 @@ fn d3_corrupt_snapshot_makes_whole_log_suspect() {
 /// A leader verifies its snapshot before sending it, and takes a new one if it is corrupt.
 #[test]
 fn d3_leader_replaces_corrupt_snapshot_before_sending() {
-    let (mut world, leader, follower) = stable_cluster(&setup(3, 0), 2);
+    let writes = 2;
+    let (mut world, leader, follower) = stable_cluster(&three_voters_with_spares(0), writes);
     act(&mut world, Action::Crash(follower));
     // These writes compact the leader's log, so the follower will need a snapshot.
     (0..12).for_each(|value| put(&mut world, leader, value));
     act(&mut world, Action::CorruptSnapshot(leader));
     act(&mut world, Action::Restart(follower));
-    run(&mut world, 5_000_000);
+    run_micros(&mut world, 5_000_000);
     assert_eq!(fault_count(&world, CORRUPT_SNAPSHOTS_FOUND), 1);
     assert_eq!(node(&world, follower).applied, node(&world, leader).applied);
     assert_eq!(fault_count(&world, STARTS_WITH_CORRUPT_LOG), 0);
@@ -214,14 +218,15 @@ fn d3_leader_replaces_corrupt_snapshot_before_sending() {
 /// its copy again.
 #[test]
 fn d3_snapshot_corrupted_in_transfer_is_not_loaded() {
-    let mut setup = setup(3, 0);
+    let mut setup = three_voters_with_spares(0);
     setup.snapshots.chunk_bytes = 16;
-    let (mut world, leader, follower) = stable_cluster(&setup, 2);
+    let writes = 2;
+    let (mut world, leader, follower) = stable_cluster(&setup, writes);
     act(&mut world, Action::Crash(follower));
     (0..12).for_each(|value| put(&mut world, leader, value));
     act(&mut world, Action::Restart(follower));
     let is_chunk_in_flight = |world: &World| {
-        let flights = world.view(0).flights;
+        let flights = world.view(ANY_PLAYHEAD).flights;
         flights
             .iter()
             .any(|flight| flight.content.kind == "SnapshotChunk")
@@ -229,14 +234,14 @@ fn d3_snapshot_corrupted_in_transfer_is_not_loaded() {
     while !is_chunk_in_flight(&world) {
         world.step();
     }
-    run(&mut world, 50_000);
+    run_micros(&mut world, 50_000);
     let leader_applied = node(&world, leader).applied;
     assert!(
         node(&world, follower).applied < leader_applied,
         "the transfer is still in progress"
     );
     act(&mut world, Action::CorruptSnapshot(leader));
-    run(&mut world, 20_000_000);
+    run_micros(&mut world, 20_000_000);
     assert_eq!(fault_count(&world, CORRUPT_SNAPSHOTS_FOUND), 1);
     assert_eq!(node(&world, follower).applied, node(&world, leader).applied);
     heal(&mut world);

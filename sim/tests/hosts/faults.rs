@@ -1,6 +1,6 @@
 //! The effects of low disk space (pitfall D7), and of restart and leadership transfer bursts.
 
-use super::{act, node, run};
+use super::{CLIENT_1, act, node, run_micros};
 use raftwerk_sim::{Action, Bursts, Op, SPACE_RESERVE, Setup, World, heal};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::NodeCondition;
@@ -22,12 +22,12 @@ fn put(value: &str) -> Op {
 
 fn stable_cluster() -> (World, u64) {
     let mut world = World::traced(&Setup::playground(3, 1));
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     let leader = world
         .newest_leader()
         .expect("a leader is elected within 3 s");
     send_request(&mut world, leader, put("1"));
-    run(&mut world, 1_000_000);
+    run_micros(&mut world, 1_000_000);
     (world, leader)
 }
 
@@ -48,18 +48,18 @@ fn d7_leader_low_on_space_serves_only_reads() {
     let left = SPACE_RESERVE - 1;
     act(&mut world, Action::FillDisk { node: leader, left });
     send_request(&mut world, leader, put("2"));
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     assert!(
-        !world.is_idle(1),
+        !world.is_idle(CLIENT_1),
         "the client keeps retrying the rejected write"
     );
-    run(&mut world, 5_000_000);
-    assert!(world.last_had_no_response(1));
+    run_micros(&mut world, 5_000_000);
+    assert!(world.last_had_no_response(CLIENT_1));
     let key = "x".to_string();
     let mode = ReadMode::Leader;
     send_request(&mut world, leader, Op::Get { key, mode });
-    run(&mut world, 1_000_000);
-    assert_eq!(world.responder(1), Some(leader));
+    run_micros(&mut world, 1_000_000);
+    assert_eq!(world.responder(CLIENT_1), Some(leader));
     assert_eq!(
         world.newest_leader(),
         Some(leader),
@@ -67,8 +67,8 @@ fn d7_leader_low_on_space_serves_only_reads() {
     );
     act(&mut world, Action::FreeDisk(leader));
     send_request(&mut world, leader, put("3"));
-    run(&mut world, 1_000_000);
-    assert_eq!(world.responder(1), Some(leader));
+    run_micros(&mut world, 1_000_000);
+    assert_eq!(world.responder(CLIENT_1), Some(leader));
 }
 
 /// A follower cannot reject entries, so it also writes into its reserved disk space. When that is
@@ -89,13 +89,17 @@ fn d7_full_follower_stops_without_data_loss() {
     );
     for value in ["2", "3", "4"] {
         send_request(&mut world, leader, put(value));
-        run(&mut world, 1_000_000);
-        assert_eq!(world.responder(1), Some(leader), "two of three have space");
+        run_micros(&mut world, 1_000_000);
+        assert_eq!(
+            world.responder(CLIENT_1),
+            Some(leader),
+            "two of three have space"
+        );
     }
     assert_eq!(condition(&world, follower), NodeCondition::Crashed);
     assert_eq!(injected(&world, "write without space"), 1);
     act(&mut world, Action::Restart(follower));
-    run(&mut world, 1_000_000);
+    run_micros(&mut world, 1_000_000);
     assert_eq!(
         condition(&world, follower),
         NodeCondition::Crashed,
@@ -113,7 +117,7 @@ fn d7_compaction_frees_space() {
     setup.limits.snapshot_entries = 4;
     setup.limits.retained_entries = 0;
     let mut world = World::traced(&setup);
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     let leader = world
         .newest_leader()
         .expect("a leader is elected within 3 s");
@@ -128,7 +132,7 @@ fn d7_compaction_frees_space() {
     );
     for number in 0..40 {
         send_request(&mut world, leader, put(&number.to_string()));
-        run(&mut world, 500_000);
+        run_micros(&mut world, 500_000);
     }
     assert!(node(&world, leader).log.last > 40);
     assert_eq!(condition(&world, follower), NodeCondition::Up);
@@ -138,7 +142,7 @@ fn d7_compaction_frees_space() {
 /// its weight, and names the fault counter that must show it.
 #[test]
 fn restart_and_transfer_bursts_occur_and_are_tolerated() {
-    for (restart, transfer, name) in [
+    for (restart_weight, transfer_weight, name) in [
         (1, 0, "restart in a storm of them"),
         (0, 1, "transfer in a storm of them"),
     ] {
@@ -149,11 +153,11 @@ fn restart_and_transfer_bursts_occur_and_are_tolerated() {
             pause_max: 500_000,
             gap_max: 20_000,
             max_faults: 40,
-            restart,
-            transfer,
+            restart: restart_weight,
+            transfer: transfer_weight,
         };
         let mut world = World::traced(&setup);
-        run(&mut world, 20_000_000);
+        run_micros(&mut world, 20_000_000);
         assert!(injected(&world, name) > 100, "{name}");
         heal(&mut world);
         assert_eq!(world.violation(), None, "{name}");

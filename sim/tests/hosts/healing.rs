@@ -1,6 +1,6 @@
 //! The liveness checks accept unusual clusters that do make progress.
 
-use super::{act, run};
+use super::{act, run_micros};
 use raftwerk_core::NodeId;
 use raftwerk_sim::{Action, Op, Setup, World, heal};
 
@@ -10,14 +10,14 @@ fn majority_check_reaches_sole_voter_with_highest_id() {
     // An operation times out before it has tried every node.
     setup.client_timeouts.operation = 3 * setup.client_timeouts.attempt;
     let mut world = World::new(&setup);
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     let change = Action::Reconfigure {
         node: world.newest_leader().unwrap(),
         voters: vec![5],
         learners: vec![1, 2, 3, 4],
     };
     act(&mut world, change);
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     assert_eq!(world.members().voters, [NodeId(5)]);
     heal(&mut world);
     assert_eq!(world.violation(), None);
@@ -38,7 +38,7 @@ fn slow_store_gets_time_to_replay_its_log() {
     setup.disk.sync_min = 1_000;
     setup.disk.sync_max = 1_000;
     let mut world = World::new(&setup);
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     let client = 1;
     let node = world.newest_leader().unwrap();
     for value in 0..600 {
@@ -46,7 +46,7 @@ fn slow_store_gets_time_to_replay_its_log() {
         let value = value.to_string();
         let op = Op::Put { key, value };
         act(&mut world, Action::Request { client, node, op });
-        run(&mut world, 2_000_000);
+        run_micros(&mut world, 2_000_000);
     }
     heal(&mut world);
     assert_eq!(world.violation(), None);

@@ -3,7 +3,7 @@
 //! the node (D2), and messages from other clusters are ignored (E20). None of these shifts other
 //! random draws.
 
-use super::{act, node, run};
+use super::{ANY_PLAYHEAD, CLIENT_1, act, node, run_micros};
 use raftwerk_core::trace::{Kind, Role, TransferReason};
 use raftwerk_sim::{Action, FaultPlan, Op, Setup, World, heal};
 use raftwerk_wire::client::ReadMode;
@@ -11,7 +11,7 @@ use raftwerk_wire::view::NodeCondition;
 
 fn stable_cluster(setup: &Setup) -> (World, u64) {
     let mut world = World::traced(setup);
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     let leader = world
         .newest_leader()
         .expect("a leader is elected within 3 s");
@@ -41,28 +41,27 @@ fn busy_host_batches_inputs_into_one_write() {
     for client in 1..=16 {
         send_request(&mut world, client, leader, put("x", "1"));
     }
-    // Find the step in which the leader appends the most commands while its disk is idle. `writing`
-    // records how many disk writes that step started.
+    // Find the step in which the leader appends the most commands while its disk is idle.
     let mut largest_batch = 0;
-    let mut writing = 0;
+    let mut writes_started = 0;
     while !(1..=16).all(|client| world.is_idle(client)) {
-        let before = node(&world, leader).disk.writing;
+        let pending_writes = node(&world, leader).disk.writing;
         assert!(world.step());
         let appended = |event: &&raftwerk_wire::view::EventView| {
             matches!(event.event.kind, Kind::AppendedCommand { .. })
         };
         let count = world.last_step_events().iter().filter(appended).count();
-        if count > largest_batch && before == 0 {
+        if count > largest_batch && pending_writes == 0 {
             largest_batch = count;
-            writing = node(&world, leader).disk.writing;
+            writes_started = node(&world, leader).disk.writing;
         }
     }
     assert!(
         largest_batch >= 4,
         "at most {largest_batch} requests were batched"
     );
-    assert_eq!(writing, 1, "one drain makes one write");
-    run(&mut world, 1_000_000);
+    assert_eq!(writes_started, 1, "one drain makes one write");
+    run_micros(&mut world, 1_000_000);
     assert_eq!(node(&world, leader).store.keys, 1);
 }
 
@@ -73,7 +72,7 @@ fn slow_state_machine_delays_responses_and_reads() {
     setup.host.apply_min = 200_000;
     setup.host.apply_max = 200_000;
     let (mut world, leader) = stable_cluster(&setup);
-    send_request(&mut world, 1, leader, put("x", "1"));
+    send_request(&mut world, CLIENT_1, leader, put("x", "1"));
     let last_operation = |world: &World, client_id: usize| {
         let view = world.view(world.now());
         view.clients[client_id - 1].done.last().cloned()
@@ -124,14 +123,14 @@ fn d8_leader_with_stalled_disk_transfers_leadership() {
         .unwrap_err()
         .to_string();
     assert_eq!(message, format!("The disk of S{leader} hangs already."));
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     assert_eq!(
         node(&world, leader).role,
         Role::Leader,
         "an idle leader does not notice the stall"
     );
     // A write makes the leader wait for its disk.
-    send_request(&mut world, 1, leader, put("x", "1"));
+    send_request(&mut world, CLIENT_1, leader, put("x", "1"));
     let mut transferred = false;
     let until = world.now() + 3_000_000;
     while world.now() < until {
@@ -153,7 +152,7 @@ fn d8_leader_with_stalled_disk_transfers_leadership() {
     assert!(stalled.disk.writing > 0 && stalled.disk.durable < world.committed());
     act(&mut world, Action::ResumeDisk(leader));
     assert!(world.act(&Action::ResumeDisk(leader)).is_err());
-    run(&mut world, 1_000_000);
+    run_micros(&mut world, 1_000_000);
     let recovered = node(&world, leader);
     assert_eq!(
         (recovered.disk.writing, recovered.disk.durable),
@@ -167,8 +166,8 @@ fn follower_that_lost_a_write() -> (World, u64, u64) {
     let (mut world, leader) = stable_cluster(&Setup::playground(3, 1));
     let follower = leader % 3 + 1;
     act(&mut world, Action::StallDisk(follower));
-    send_request(&mut world, 1, leader, put("x", "1"));
-    run(&mut world, 500_000);
+    send_request(&mut world, CLIENT_1, leader, put("x", "1"));
+    run_micros(&mut world, 500_000);
     assert!(node(&world, follower).disk.writing > 0);
     act(&mut world, Action::Crash(follower));
     act(&mut world, Action::Restart(follower));
@@ -179,12 +178,12 @@ fn follower_that_lost_a_write() -> (World, u64, u64) {
 #[test]
 fn disk_stall_survives_restart() {
     let (mut world, leader, follower) = follower_that_lost_a_write();
-    send_request(&mut world, 1, leader, put("x", "2"));
-    run(&mut world, 500_000);
+    send_request(&mut world, CLIENT_1, leader, put("x", "2"));
+    run_micros(&mut world, 500_000);
     let view = node(&world, follower);
     assert!(view.disk.writing > 0 && view.disk.durable < world.committed());
     act(&mut world, Action::ResumeDisk(follower));
-    run(&mut world, 500_000);
+    run_micros(&mut world, 500_000);
     assert_eq!(node(&world, follower).disk.durable, world.committed());
 }
 
@@ -195,7 +194,7 @@ fn disk_stall_survives_restart() {
 fn entries_lost_in_a_follower_crash_are_resent() {
     let (mut world, _, follower) = follower_that_lost_a_write();
     act(&mut world, Action::ResumeDisk(follower));
-    run(&mut world, 5_000_000);
+    run_micros(&mut world, 5_000_000);
     let view = node(&world, follower);
     assert_eq!(
         (view.disk.durable, view.applied),
@@ -226,7 +225,7 @@ fn fault_class_does_not_shift_other_streams() {
     let differs = (0..20_000).any(|_| {
         with_stalls.step();
         without_stalls.step();
-        with_stalls.view(0) != without_stalls.view(0)
+        with_stalls.view(ANY_PLAYHEAD) != without_stalls.view(ANY_PLAYHEAD)
     });
     assert!(differs, "a stall changes something");
 }

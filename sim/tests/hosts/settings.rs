@@ -1,6 +1,6 @@
 //! Changing settings during a run: link quality, timeouts and new nodes.
 
-use super::{act, node, run};
+use super::{ANY_PLAYHEAD, act, node, run_micros};
 use raftwerk_core::NodeId;
 use raftwerk_sim::{Action, History, Recording, Setup, World};
 use raftwerk_wire::view::{LinkQuality, NodeCondition, Timeouts};
@@ -8,14 +8,14 @@ use raftwerk_wire::view::{LinkQuality, NodeCondition, Timeouts};
 /// A cluster with a leader. Also returns the IDs of the leader and a follower.
 fn stable_cluster(nodes: u64) -> (World, u64, u64) {
     let mut world = World::traced(&Setup::playground(nodes, 7));
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     let leader = world
         .newest_leader()
         .expect("a leader is elected within 2 s");
     (world, leader, leader % nodes + 1)
 }
 
-fn delay(min: u64, max: u64) -> LinkQuality {
+fn delay_micros(min: u64, max: u64) -> LinkQuality {
     LinkQuality {
         delay_min: min,
         delay_max: max,
@@ -23,12 +23,35 @@ fn delay(min: u64, max: u64) -> LinkQuality {
     }
 }
 
-/// Sets the quality of one link, or of all links if `ends` is `None`. No `quality` resets it.
-fn link(ends: Option<(u64, u64)>, quality: Option<LinkQuality>) -> Action {
-    Action::Link { ends, quality }
+fn set_link(a: u64, b: u64, quality: LinkQuality) -> Action {
+    Action::Link {
+        ends: Some((a, b)),
+        quality: Some(quality),
+    }
 }
 
-fn timeouts(election_min: u64, election_max: u64, heartbeat: u64) -> Action {
+fn set_all_links(quality: LinkQuality) -> Action {
+    Action::Link {
+        ends: None,
+        quality: Some(quality),
+    }
+}
+
+fn reset_all_links() -> Action {
+    Action::Link {
+        ends: None,
+        quality: None,
+    }
+}
+
+/// The shortest and the longest election timeout.
+struct ElectionMicros(u64, u64);
+
+struct HeartbeatMicros(u64);
+
+fn timeouts(election: ElectionMicros, heartbeat: HeartbeatMicros) -> Action {
+    let ElectionMicros(election_min, election_max) = election;
+    let HeartbeatMicros(heartbeat) = heartbeat;
     Action::Timeouts(Some(Timeouts {
         election_min,
         election_max,
@@ -42,7 +65,7 @@ fn message_delays(world: &mut World, a: u64, b: u64) -> Vec<u64> {
     let mut found = Vec::new();
     for _ in 0..2_000 {
         world.step();
-        let flights = world.view(0).flights.into_iter();
+        let flights = world.view(ANY_PLAYHEAD).flights.into_iter();
         let between = flights.filter(|flight| {
             flight.sent > since && [(a, b), (b, a)].contains(&(flight.from, flight.to))
         });
@@ -59,7 +82,7 @@ fn link_override_applies_until_reset() {
     let third = (1..=3).find(|id| ![leader, follower].contains(id)).unwrap();
     act(
         &mut world,
-        link(Some((follower, leader)), Some(delay(40_000, 45_000))),
+        set_link(follower, leader, delay_micros(40_000, 45_000)),
     );
     assert_eq!(
         world.settings().link(leader, follower).to_string(),
@@ -69,10 +92,10 @@ fn link_override_applies_until_reset() {
     assert!(!slow.is_empty() && slow.iter().all(|time| (40_000..=45_000).contains(time)));
     let normal = message_delays(&mut world, leader, third);
     assert!(!normal.is_empty() && normal.iter().all(|time| (10_000..=20_000).contains(time)));
-    act(&mut world, link(None, Some(delay(1_000, 1_000))));
+    act(&mut world, set_all_links(delay_micros(1_000, 1_000)));
     assert!(message_delays(&mut world, leader, follower)[0] >= 40_000);
     assert_eq!(message_delays(&mut world, leader, third)[0], 1_000);
-    act(&mut world, link(None, None));
+    act(&mut world, reset_all_links());
     assert!(!world.settings().links_changed);
     assert!((10_000..=20_000).contains(&message_delays(&mut world, leader, follower)[0]));
 }
@@ -82,26 +105,32 @@ fn link_quality_is_validated_and_applied() {
     let (mut world, leader, _) = stable_cluster(3);
     let lossy = LinkQuality {
         loss_per_million: 1_000_000,
-        ..delay(10_000, 20_000)
+        ..delay_micros(10_000, 20_000)
     };
     for (action, expected) in [
-        (link(Some((1, 1)), Some(lossy)), "no link to itself"),
-        (link(Some((1, 9)), Some(lossy)), "There is no S9"),
-        (link(None, Some(delay(2, 1))), "shortest time is not above"),
-        (link(None, Some(delay(1, 70_000_000))), "one minute at most"),
+        (set_link(1, 1, lossy), "no link to itself"),
+        (set_link(1, 9, lossy), "There is no S9"),
+        (
+            set_all_links(delay_micros(2, 1)),
+            "shortest time is not above",
+        ),
+        (
+            set_all_links(delay_micros(1, 70_000_000)),
+            "one minute at most",
+        ),
     ] {
         let message = world.act(&action).unwrap_err().to_string();
         assert!(message.contains(expected), "{message}");
     }
-    act(&mut world, link(None, Some(lossy)));
-    run(&mut world, 2_000_000);
+    act(&mut world, set_all_links(lossy));
+    run_micros(&mut world, 2_000_000);
     assert_ne!(
         world.leaders().next(),
         Some(NodeId(leader)),
         "the leader steps down"
     );
     act(&mut world, Action::StopFaults);
-    run(&mut world, 2_000_000);
+    run_micros(&mut world, 2_000_000);
     assert!(world.leaders().next().is_some());
 }
 
@@ -109,16 +138,23 @@ fn link_quality_is_validated_and_applied() {
 #[test]
 fn timeouts_below_network_delay_prevent_elections() {
     let (mut world, ..) = stable_cluster(5);
-    act(&mut world, link(None, Some(delay(100_000, 120_000))));
-    act(&mut world, timeouts(75_000, 150_000, 25_000));
+    act(&mut world, set_all_links(delay_micros(100_000, 120_000)));
+    act(
+        &mut world,
+        timeouts(ElectionMicros(75_000, 150_000), HeartbeatMicros(25_000)),
+    );
     let before = world.counts().elections;
-    run(&mut world, 10_000_000);
+    run_micros(&mut world, 10_000_000);
     assert_eq!(world.counts().elections, before);
     assert!(world.settings().timeouts_changed);
-    act(&mut world, timeouts(500_000, 1_000_000, 100_000));
-    run(&mut world, 5_000_000);
+    act(
+        &mut world,
+        timeouts(ElectionMicros(500_000, 1_000_000), HeartbeatMicros(100_000)),
+    );
+    run_micros(&mut world, 5_000_000);
     assert!(world.counts().elections > before);
-    act(&mut world, Action::Timeouts(None));
+    let restore_defaults = Action::Timeouts(None);
+    act(&mut world, restore_defaults);
     assert!(!world.settings().timeouts_changed);
 }
 
@@ -127,11 +163,27 @@ fn invalid_timeouts_are_rejected_with_advice() {
     let (mut world, ..) = stable_cluster(3);
     let hash = world.hash();
     for (action, expected) in [
-        (timeouts(90_000, 300_000, 50_000), "must be at least 100 ms"),
-        (timeouts(300_000, 300_000, 50_000), "Raise the longest."),
-        (timeouts(300_000, 400_000, 0), "above zero"),
-        (timeouts(1, 90_000_000, 1), "up to one minute"),
-        (timeouts(150_000, 300_000, 50_000), "already"),
+        (
+            timeouts(ElectionMicros(90_000, 300_000), HeartbeatMicros(50_000)),
+            "must be at least 100 ms",
+        ),
+        (
+            timeouts(ElectionMicros(300_000, 300_000), HeartbeatMicros(50_000)),
+            "Raise the longest.",
+        ),
+        (
+            timeouts(ElectionMicros(300_000, 400_000), HeartbeatMicros(0)),
+            "above zero",
+        ),
+        (
+            timeouts(ElectionMicros(1, 90_000_000), HeartbeatMicros(1)),
+            "up to one minute",
+        ),
+        // These two change nothing: the default values, and a reset to them.
+        (
+            timeouts(ElectionMicros(150_000, 300_000), HeartbeatMicros(50_000)),
+            "already",
+        ),
         (Action::Timeouts(None), "already"),
     ] {
         let message = world.act(&action).unwrap_err().to_string();
@@ -146,7 +198,7 @@ fn new_node_joins_as_learner_and_replaces_voter() {
     let message = world.act(&Action::Join(6)).unwrap_err().to_string();
     assert!(message.contains("The next new node is S4"), "{message}");
     act(&mut world, Action::Join(4));
-    run(&mut world, 500_000);
+    run_micros(&mut world, 500_000);
     assert_eq!(node(&world, 4).log.last, 0, "S4 is not a member yet");
     let change = |voters: Vec<u64>, learners: Vec<u64>| Action::Reconfigure {
         node: leader,
@@ -154,7 +206,7 @@ fn new_node_joins_as_learner_and_replaces_voter() {
         learners,
     };
     act(&mut world, change(vec![1, 2, 3], vec![4]));
-    run(&mut world, 500_000);
+    run_micros(&mut world, 500_000);
     assert_eq!(node(&world, 4).learners, [4]);
     assert_eq!(node(&world, 4).log.last, node(&world, leader).log.last);
     // Replacing a voter requires joint consensus.
@@ -173,7 +225,7 @@ fn new_node_joins_as_learner_and_replaces_voter() {
     for joint in [true, false] {
         assert!(seen.contains(&(joint, vec![leader])), "{joint}: {seen:?}");
     }
-    run(&mut world, 500_000);
+    run_micros(&mut world, 500_000);
     assert_eq!(node(&world, 4).voters, voters);
     assert_eq!(node(&world, leader).confirmed, None);
     // A world has at most nine nodes.
@@ -182,7 +234,7 @@ fn new_node_joins_as_learner_and_replaces_voter() {
     }
     let message = world.act(&Action::Join(10)).unwrap_err().to_string();
     assert!(message.contains("no more are possible"), "{message}");
-    run(&mut world, 500_000);
+    run_micros(&mut world, 500_000);
 }
 
 /// A new node does not bridge a partition.
@@ -191,7 +243,7 @@ fn new_node_joins_leaders_side_of_partition() {
     let (mut world, leader, follower) = stable_cluster(5);
     act(&mut world, Action::Partition(vec![vec![leader, follower]]));
     act(&mut world, Action::Join(6));
-    let groups = world.view(0).groups;
+    let groups = world.view(ANY_PLAYHEAD).groups;
     assert_eq!(groups.len(), 2);
     let group_of = |id| groups.iter().find(|group| group.nodes.contains(&id));
     assert_eq!(group_of(6), group_of(leader));
@@ -201,7 +253,8 @@ fn new_node_joins_leaders_side_of_partition() {
 #[test]
 fn settings_are_part_of_the_run() {
     let mut history = History::new(Setup::playground(3, 7));
-    history.run_until(900_000, 10_000);
+    let max_events = 10_000;
+    history.run_until(900_000, max_events);
     let early = history.position();
     let leader = history
         .world()
@@ -209,26 +262,27 @@ fn settings_are_part_of_the_run() {
         .expect("a leader is elected");
     // Slow down a link, add S4 as a voter and change the timeouts, 400 ms apart.
     let actions = [
-        link(Some((1, 2)), Some(delay(30_000, 60_000))),
+        set_link(1, 2, delay_micros(30_000, 60_000)),
         Action::Join(4),
         Action::Reconfigure {
             node: leader,
             voters: vec![1, 2, 3, 4],
             learners: vec![],
         },
-        timeouts(200_000, 400_000, 40_000),
+        timeouts(ElectionMicros(200_000, 400_000), HeartbeatMicros(40_000)),
     ];
     for action in actions {
         let at = history.now();
         history.act(action, at).unwrap();
-        history.run_until(at + 400_000, 10_000);
+        history.run_until(at + 400_000, max_events);
     }
     let end = history.position();
     let hash = history.hash();
+    // The timeline has one row (lane) for each node.
     assert_eq!(history.timeline().lanes.len(), 4);
     // Rewind to before those changes, and start another branch with a crash.
     history.seek(early);
-    assert_eq!(history.view(0).nodes.len(), 3);
+    assert_eq!(history.view(ANY_PLAYHEAD).nodes.len(), 3);
     history.act(Action::Crash(1), 0).unwrap();
     assert_eq!(
         history.timeline().lanes.len(),
@@ -244,7 +298,7 @@ fn settings_are_part_of_the_run() {
     let opened = Recording::from_token(&recording.to_token()).unwrap();
     let replayed = History::of(&opened);
     assert_eq!((replayed.hash(), replayed.position()), (hash, end));
-    let nodes = replayed.view(0).nodes;
+    let nodes = replayed.view(ANY_PLAYHEAD).nodes;
     assert!(nodes.iter().all(|card| card.condition == NodeCondition::Up));
     assert_eq!(nodes.len(), 4);
 }

@@ -2,7 +2,7 @@
 //! that the cluster could not survive are rejected. Under its old id the node would break its
 //! promises.
 
-use super::run;
+use super::run_micros;
 use raftwerk_core::NodeId;
 use raftwerk_sim::{Action, FaultPlan, Setup, World, heal};
 
@@ -26,10 +26,10 @@ fn d9_wiped_machine_returns_as_new_node() {
         ..FaultPlan::default()
     };
     let mut world = World::traced(&setup);
-    run(&mut world, 2_900_000);
+    run_micros(&mut world, 2_900_000);
     let message = world.act(&Action::Restart(4)).unwrap_err().to_string();
     assert_eq!(message, "S4 is not there yet.");
-    run(&mut world, 10_000_000);
+    run_micros(&mut world, 10_000_000);
     let members = world.members();
     assert_eq!(members.voters.len(), 3, "{members:?}");
     assert!(
@@ -58,7 +58,7 @@ fn healing_adds_node_wiped_before_first_commit() {
 #[test]
 fn x5_unsurvivable_faults_are_not_injected() {
     let mut world = World::traced(&setup());
-    run(&mut world, 3_000_000);
+    run_micros(&mut world, 3_000_000);
     let leader = world
         .newest_leader()
         .expect("a leader is elected within 3 s");
@@ -70,7 +70,7 @@ fn x5_unsurvivable_faults_are_not_injected() {
         learners: vec![],
     };
     world.act(&change).expect("the action is valid");
-    run(&mut world, 1_000_000);
+    run_micros(&mut world, 1_000_000);
     let message = world.act(&Action::Wipe(follower)).unwrap_err().to_string();
     assert!(message.contains("no majority would be left"), "{message}");
     let third = follower % 3 + 1;
