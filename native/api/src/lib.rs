@@ -357,8 +357,8 @@ impl listener::Protocols for Api {
 #[derive(Clone)]
 struct HttpCall {
     caller: Caller,
-    /// The revision of the settings (users and roles) that identified the caller, if they may be
-    /// outdated.
+    /// Set if the caller was identified by this node's copy of the users and roles, which may be
+    /// outdated. It holds the revision of that copy.
     unconfirmed: Option<u64>,
     /// Set if the request was authenticated by a lease token.
     lease_token: Option<lease_token::LeaseToken>,

@@ -40,8 +40,8 @@ pub(crate) enum RequiredAccess {
 /// The access that a route requires.
 fn required_access(path: &str, remote: Option<&Remote>) -> RequiredAccess {
     let Some(route) = path.strip_prefix("/v1/") else {
-        // The web UI holds no secret, but a browser prompts for a password only here, not for its
-        // WebSocket.
+        // The web UI's page holds no secret. It requires a user anyway, because a browser prompts
+        // for a password when it loads a page, but not when it opens a WebSocket.
         let is_page = matches!(path, "/" | "/index.html");
         return if is_page {
             RequiredAccess::User
@@ -78,7 +78,8 @@ pub(crate) struct UnconfirmedSettings(pub u64);
 /// leader cannot tell at first whether the users and roles are current.
 fn detects_outdated_settings(request: &Parts) -> bool {
     let (path, query) = (request.uri.path(), request.uri.query().unwrap_or_default());
-    // A query with `%` is excluded, because percent-encoding could hide `read=stale` or `node`.
+    // With `node=`, another node may execute the request. A query with `%` is excluded too, because
+    // percent-encoding could hide `read=stale` or `node=`.
     (path.starts_with("/v1/kv/") || path == "/v1/txn")
         && !request.headers.contains_key(HEADER_SESSION)
         && settings_read_path(request) == Some(ReadPath::Follower)

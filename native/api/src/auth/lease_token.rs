@@ -44,7 +44,8 @@ impl LeaseToken {
         let lease = self.lease();
         let path = uri.path();
         let is_lease = path == format!("/v1/leases/{lease}");
-        // A contender key is the lock's name, `/`, optional tildes, and the lease ID in hex.
+        // Each client that holds or waits for a lock (a contender) has a key. It consists of the
+        // lock's name, `/`, optional tildes, and the lease ID in hex, such as `job/~1f`.
         let is_contender = || {
             let key = query::key(path).unwrap_or_default();
             let name = key.strip_suffix(format!("{lease:x}").as_bytes());
@@ -71,9 +72,9 @@ impl LeaseToken {
         prefix: &[u8],
     ) -> Result<(), ApiError> {
         let lease = self.lease();
-        // A contender's key is the prefix, some tildes, and the lease ID in hex. Look up each
-        // possible key. A prefix that does not end in `/` is not a queue, so it has none.
-        for tildes in (0..=MAX_TILDES).filter(|_| prefix.ends_with(b"/")) {
+        let is_queue = prefix.ends_with(b"/");
+        // Look up the contender key for each possible number of tildes.
+        for tildes in (0..=MAX_TILDES).filter(|_| is_queue) {
             let name = format!("{}{lease:x}", "~".repeat(tildes));
             let get = Get {
                 path: Some(ReadPath::Leader),

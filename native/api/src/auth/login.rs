@@ -113,8 +113,8 @@ impl Credentials {
 
 /// One node's authentication caches.
 pub(crate) struct Authenticator {
-    /// The token lifetime.
-    pub seconds: u64,
+    /// The lifetime of login tokens and of cache entries.
+    pub token_seconds: u64,
     /// The recently accepted tokens and passwords, each with its user and the time at which the
     /// cache entry expires. Every key depends on the signing secret, so a new secret invalidates
     /// all entries.
@@ -125,11 +125,11 @@ pub(crate) struct Authenticator {
 }
 
 impl Authenticator {
-    /// Creates empty caches. `seconds` is the token lifetime.
+    /// Creates empty caches. `token_seconds` is the lifetime of login tokens.
     #[must_use]
-    pub fn new(seconds: Option<u64>) -> Authenticator {
+    pub fn new(token_seconds: Option<u64>) -> Authenticator {
         Authenticator {
-            seconds: seconds.unwrap_or(TOKEN_SECONDS),
+            token_seconds: token_seconds.unwrap_or(TOKEN_SECONDS),
             accepted: Mutex::default(),
             rejected: Mutex::default(),
         }
@@ -201,7 +201,8 @@ impl Authenticator {
         token(access, caller, self.next_expiry(), Purpose::Login)
     }
 
-    /// A token for a lease with a TTL of `seconds`. `None` if authentication is disabled.
+    /// A token for a lease with a TTL of `seconds`. It lasts as long as a login token plus that
+    /// TTL, up to a limit. Returns `None` if authentication is disabled.
     pub fn lease_token(
         &self,
         access: &Access,
@@ -263,6 +264,7 @@ impl Authenticator {
         let attempt = (key.clone(), user.since);
         let rejected = || self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
         if rejected().contains(&attempt) {
+            // A repeated wrong password needs no hashing, so slow the client down with a delay.
             tokio::time::sleep(WRONG_PASSWORD_DELAY).await;
             return Err(AccessError::BadPassword);
         }
@@ -290,13 +292,16 @@ impl Authenticator {
         Err(AccessError::BadPassword)
     }
 
-    /// Looks up cached credentials, and extends their expiry.
+    /// Looks up cached credentials, and extends their expiry. Ignores an entry that is older than
+    /// its user's current password.
     fn cache_lookup(&self, access: &Access, key: &str) -> Option<Caller> {
         let mut accepted = self.lock();
         let (caller, expiry) = accepted
             .get_mut(key)
             .filter(|(_, expiry)| now() < *expiry)?;
-        access.has_current_password(caller).then_some(())?;
+        if !access.has_current_password(caller) {
+            return None;
+        }
         *expiry = self.next_expiry();
         Some(caller.clone())
     }
@@ -313,8 +318,9 @@ impl Authenticator {
         caller
     }
 
+    /// One token lifetime from now, in milliseconds since the Unix epoch.
     fn next_expiry(&self) -> u128 {
-        now() + u128::from(self.seconds) * 1_000
+        now() + u128::from(self.token_seconds) * 1_000
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<String, (Caller, u128)>> {
@@ -330,7 +336,8 @@ pub(crate) async fn hash_password(text: String) -> Result<Password, AccessError>
     // Only root sets passwords. Pass no address and no user name, so that this does not wait in the
     // queue of any client that is logging in.
     let permit = HASHING.acquire(None, "").await?;
-    Ok(hash(permit, move || secrets::new_password(&text)).await?.0)
+    let (password, _permit) = hash(permit, move || secrets::new_password(&text)).await?;
+    Ok(password)
 }
 
 fn token(

@@ -33,7 +33,7 @@ pub async fn token(
     let Login { user, password } = parse(&call, r#"{"user":"ada","password":"secret"}"#)?;
     groups.main.fetch_latest_settings().await?;
     let token = users.log_in(user, password, from).await?;
-    let seconds = users.logins.seconds;
+    let seconds = users.logins.token_seconds;
     // A token is valid in every range, so the request may name one. Only check that it exists.
     groups.selected(&call).await?;
     Ok(json(StatusCode::OK, &Token { token, seconds }))

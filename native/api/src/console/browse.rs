@@ -105,7 +105,8 @@ impl Search {
 }
 
 impl Operation for Search {
-    /// The page, and where it was read unless it is merged.
+    /// The page. If it comes from a single group, also that group and the read's node, term and
+    /// revision.
     type Reply = (BrowsePage, Option<(Arc<GroupHandle>, Served<()>)>);
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
@@ -118,12 +119,12 @@ impl Operation for Search {
         }
         // `GET /v1/kv` skips the ranges that lie beyond the end of the page. Here every range must
         // be read, because the page also reports how many keys have the prefix.
-        let part = |name: String| async move {
+        let read_part = |name: String| async move {
             let (group, origin) = cx.group_to_read(&name).await?;
             Ok::<_, ApiError>((name, self.page(&group, origin).await?.result))
         };
         let mut parts = stream::iter(group_names.clone())
-            .map(part)
+            .map(read_part)
             .buffered(MAX_CONCURRENT_RANGES);
         let mut merged = BrowsePage::default();
         while let Some(part) = parts.next().await {
@@ -152,6 +153,7 @@ impl Operation for Search {
 /// A request for the page of one group.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Browse {
+    /// The read consistency, or `None` for a stale read.
     path: Option<ReadPath>,
     /// The keys with the prefix that the client sees in this group.
     keys: Keys,
@@ -223,10 +225,13 @@ pub async fn versions(
 /// A request for the versions of a key.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Versions {
+    /// The read consistency, or `None` for a stale read.
     path: Option<ReadPath>,
     key: Payload,
+    /// The revision at which to start going back, or `None` for the latest.
     from: Option<u64>,
     limit: usize,
+    /// Return only one version, but with its full value instead of a preview.
     whole: bool,
 }
 

@@ -48,6 +48,7 @@ pub async fn chaos(
 
 fn inject_locally(main: &GroupHandle, fault: &Chaos) -> Result<(), ApiError> {
     let me = main.node.id;
+    // `links.cut` edits the set of peers to which this node drops all messages.
     let links = &main.node.peers.links;
     match fault {
         Chaos::Cut { from, to } => {
@@ -70,6 +71,7 @@ fn inject_locally(main: &GroupHandle, fault: &Chaos) -> Result<(), ApiError> {
                                Nothing was done";
                 return Err(ApiError::new(ErrorKind::BadFault, message));
             }
+            // The nodes that no group names have no side, and stay connected to each other.
             let side_of = |id: &u64| groups.iter().position(|group| group.contains(id));
             let others: Vec<u64> = links
                 .ids()
@@ -96,7 +98,8 @@ async fn inject_everywhere(
     fault: &Chaos,
     call: &HttpCall,
 ) -> Result<(), ApiError> {
-    let only = match fault {
+    // The one node that can inject this fault, or `None` if it concerns every node.
+    let only_node = match fault {
         Chaos::Cut { from, to } | Chaos::Restore { from, to } => {
             check_nodes_exist(main, &[*from, *to])?;
             Some(*from)
@@ -107,7 +110,7 @@ async fn inject_everywhere(
         }
         _ => None,
     };
-    let concerns = |id: u64| only.is_none_or(|only| only == id);
+    let concerns = |id: u64| only_node.is_none_or(|node| node == id);
     if concerns(main.node.id) {
         // Inject locally first, so that an invalid fault is never forwarded.
         inject_locally(main, fault)?;

@@ -36,22 +36,22 @@ pub(crate) async fn history_handler(
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let is_local_only = call.parameters()?.flag("own")?;
     let window = window(&call.parameters()?)?;
-    let mut others = Vec::new();
+    let mut other_nodes = Vec::new();
     let mut permit = None;
     if !is_local_only {
         let message = "too many concurrent recording requests; try again shortly";
         let acquired = PERMITS.try_acquire();
         permit = Some(acquired.map_err(|_| ApiError::new(ErrorKind::Overloaded, message))?);
-        others.extend(main.node.peers.links.ids());
+        other_nodes.extend(main.node.peers.links.ids());
     }
     let end = Timestamp::now();
     let mut local_items = main.local().observer.history(end.clock, window);
     let credentials = credentials(&main, &call.caller, &call.headers);
-    let collecting = collect_recordings(&main, &credentials, &others, window);
-    let (recordings, current) =
+    let collecting = collect_recordings(&main, &credentials, &other_nodes, window);
+    let (recordings, current_state) =
         join(collecting, super::observe::opening_reports(&main, &console)).await;
-    // A recording ends with the current state, whose age is 0.
-    for kind in current {
+    // Each item is paired with its age. A recording ends with the current state, whose age is 0.
+    for kind in current_state {
         let report = Box::new(main.local().observer.unnumbered_report(kind));
         local_items.push((0, Arc::new(SupervisorEvent::Node(report))));
     }
@@ -82,7 +82,7 @@ pub fn parse_window(query: &str) -> Result<Option<Window>, ApiError> {
 fn window(query: &QueryParams) -> Result<Option<Window>, ApiError> {
     match (query.number("max_age_ms")?, query.number("min_age_ms")?) {
         (None, None) => Ok(None),
-        (Some(max), min) if min <= Some(max) => Ok(Some(Window {
+        (Some(max), min) if min.is_none_or(|min| min <= max) => Ok(Some(Window {
             max_age: max.saturating_mul(1_000),
             min_age: min.unwrap_or(0).saturating_mul(1_000),
         })),
@@ -100,6 +100,7 @@ async fn collect_recordings(
     nodes: &[u64],
     window: Option<Window>,
 ) -> Vec<ClusterRecording> {
+    // `own` makes a node return only its own history, instead of asking its peers in turn.
     const FULL_HISTORY: &str = "/v1/past?own";
     let decode = |body: &[u8]| serde_json::from_slice::<ClusterRecording>(body).ok();
     let started = Instant::now();

@@ -30,6 +30,9 @@ use std::sync::Arc;
 /// The stream's protocol version.
 const PROTOCOL: u32 = 3;
 
+/// Ends a stream without giving the subscriber a reason.
+const NO_CLOSE_REASON: CloseReason = None;
+
 /// Opens the stream.
 pub async fn observe(
     State(groups): State<Arc<GroupRouter>>,
@@ -49,9 +52,9 @@ pub async fn observe(
         &["after", "boot", "node", "range"],
     )?;
     // `boot` identifies a run of the process, and `after` is the last item received from it.
-    let position = match (query.number("boot")?, query.number("after")?) {
-        (Some(boot), Some(after)) => Position(Some((boot, after))),
-        (None, None) => Position(None),
+    let resume_at = match (query.number("boot")?, query.number("after")?) {
+        (Some(boot), Some(after)) => Some((boot, after)),
+        (None, None) => None,
         _ => {
             let message = "after and boot must be used together, because event numbers reset on \
                        restart";
@@ -61,19 +64,18 @@ pub async fn observe(
     let name = query.bytes("range").unwrap_or(MAIN.as_bytes());
     // In a range (shard), `node` is the ID of a replica instead of a node.
     let member = query.number("node")?;
-    // Pass `forwarded`, so that a local replica can be observed even while it is being added or
-    // removed.
+    // A local replica that is being added or removed serves only forwarded requests. Treat this
+    // request as forwarded, so that such a replica can be observed too.
     let group = groups.named(name, /* forwarded */ true).await?;
     let node = observed_node(&group, member)?;
     if node != group.node.id {
         let credentials = credentials(&group, &caller, &headers);
+        let position = Position(resume_at);
         return relay(group, &console, node, position, credentials, upgrade).await;
     }
     // Item numbers from an earlier run are meaningless in this one.
-    let resumed = position
-        .0
-        .filter(|(boot, _)| *boot == group.local().observer.boot());
-    let after = resumed.map(|(_, after)| after);
+    let this_boot = group.local().observer.boot();
+    let after = resume_at.and_then(|(boot, after)| (boot == this_boot).then_some(after));
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let result = tokio::select! {
             result = stream(&group, &console, Subscriber::new(&mut socket), after) => result,
@@ -112,9 +114,10 @@ async fn stream(
     loop {
         position = send_after(&mut subscriber, observer, position).await?;
         tokio::select! {
-            changed = subscription.head.changed() => changed.map_err(|_| None)?,
+            // There is a new item, which the next iteration sends.
+            changed = subscription.head.changed() => changed.map_err(|_| NO_CLOSE_REASON)?,
             changed = subscription.view.changed() => {
-                changed.map_err(|_| None)?;
+                changed.map_err(|_| NO_CLOSE_REASON)?;
                 let view = subscription.view.borrow_and_update().clone();
                 if let Some(view) = view {
                     feed(&mut subscriber, &view).await?;
@@ -169,14 +172,14 @@ pub(crate) async fn opening_reports(group: &GroupHandle, console: &Console) -> V
         kinds.push(ReportKind::View(view));
     }
     // The peers that fault injection has cut off, as replica IDs if the group is a range.
-    let mut to = group.node.peers.links.cuts();
+    let mut cut_off = group.node.peers.links.cuts();
     if let Some(range) = group.node.settings().ranges.group(group.number()) {
-        to = to
+        cut_off = cut_off
             .iter()
             .filter_map(|node| Some(range.replica_on(*node)?.id))
             .collect();
     }
-    kinds.push(ReportKind::Cuts { to });
+    kinds.push(ReportKind::Cuts { to: cut_off });
     kinds
 }
 

@@ -198,10 +198,19 @@ async fn copy(upstream: &mut Upstream, mut subscriber: Subscriber<'_>) -> Result
     }
 }
 
-/// An estimate of how many microseconds the local clock is ahead of the other node's, and the local
-/// time of that estimate.
+/// Estimates the difference between the local clock and the other node's clock.
 #[derive(Default)]
-struct ClockOffset(Option<(i128, u64)>);
+struct ClockOffset {
+    latest: Option<OffsetEstimate>,
+}
+
+#[derive(Clone, Copy)]
+struct OffsetEstimate {
+    /// How many microseconds the local clock is ahead.
+    offset: i128,
+    /// The local time of the estimate.
+    made_at: u64,
+}
 
 impl ClockOffset {
     /// Parses a relayed report. Returns its sampling class, and its creation time converted to the
@@ -211,16 +220,20 @@ impl ClockOffset {
         let Ok(report) = serde_json::from_str::<Report>(text) else {
             // The report is probably from a newer version. Treat it as routine, so that a few such
             // reports reach the web UI, which then shows a notice.
-            return (Class::Routine(0), now);
+            let unknown_kind = 0;
+            return (Class::Routine(unknown_kind), now);
         };
         let observed = i128::from(now) - i128::from(report.clock);
         // `observed` is the true offset plus the network delay, so the lowest observation is the
         // best estimate. To follow clock drift, the previous estimate may rise by 1% of the time
         // since it was made.
         let drifted =
-            |(offset, measured_at): (i128, u64)| offset + i128::from((now - measured_at) / 100);
-        let offset = self.0.map_or(observed, drifted).min(observed);
-        self.0 = Some((offset, now));
+            |previous: OffsetEstimate| previous.offset + i128::from((now - previous.made_at) / 100);
+        let offset = self.latest.map_or(observed, drifted).min(observed);
+        self.latest = Some(OffsetEstimate {
+            offset,
+            made_at: now,
+        });
         let created_at = u64::try_from(i128::from(report.clock) + offset);
         (Class::of(&report), created_at.unwrap_or(0))
     }

@@ -59,7 +59,7 @@ pub async fn cluster_stats_handler(
     let _permit = permit(&PERMITS)?;
     let wanted = wanted_seconds(&call)?;
     // `None` if the caller may not see the names of keys and users. It then gets only the numbers.
-    let viewer = sampler.viewer(&call).await;
+    let viewer = sampler.root_caller(&call).await;
     let may_see_names = viewer.is_some();
     // Fetch enough samples to average the request rates. The newest two seconds may be cut off
     // below, because not every node has recorded them yet.
@@ -135,6 +135,7 @@ pub async fn cluster_stats_handler(
     // Describe what is wrong with each range, and then turn that into health problems.
     metrics.advise(&view, SNAPSHOT_BYTES);
     health::assess_ranges(&mut metrics);
+    // Drop the extra seconds that were fetched only to average the request rates.
     let samples = samples.split_off(&end_second.saturating_sub(wanted));
     metrics.seconds = seconds(&samples);
     large_json(metrics).await
@@ -188,14 +189,19 @@ fn add_lists(metrics: &mut ClusterMetrics, stats: &NodeStats) {
 }
 
 impl Sampler {
-    /// The caller, if it may see the names of keys and users.
-    async fn viewer(&self, call: &HttpCall) -> Option<Caller> {
+    /// The caller, if it is root or authentication is disabled. Only such a caller may see the
+    /// names of keys and users.
+    async fn root_caller(&self, call: &HttpCall) -> Option<Caller> {
         if !self.node.local_settings.may_require_auth() {
             return Some(Caller::Anonymous);
         }
         self.groups.main.refresh_settings_if_stale().await.ok()?;
         let credentials = call.headers.get(header::AUTHORIZATION);
-        let credentials = Credentials::new(credentials.map(HeaderValue::as_bytes), None, None);
+        let credentials = Credentials::new(
+            credentials.map(HeaderValue::as_bytes),
+            /* common_name */ None,
+            /* from */ None,
+        );
         self.users
             .identify(credentials, RequiredAccess::Root)
             .await
@@ -208,6 +214,7 @@ impl Sampler {
         settings: &Settings,
         samples: &BTreeMap<u64, Vec<Sample>>,
     ) -> Vec<RangeMetrics> {
+        // Newest first. `samples` holds every node's sample for each second.
         let recent = samples.values().rev().take(RATE_SECONDS);
         let recent: Vec<GroupSample> = recent.flat_map(|second| groups(second)).collect();
         let measured = |group: u32| {

@@ -87,7 +87,9 @@ impl<'a> Subscriber<'a> {
             () = sleep(Duration::from_micros(wait)), if due.is_some() => return Ok(()),
         };
         match message {
+            // The subscriber has disconnected, so there is no close reason to send.
             Some(Ok(Message::Close(_)) | Err(_)) | None => return Err(None),
+            // `next` requests a batch. The first such request also turns batching on.
             Some(Ok(Message::Text(text))) if text.as_str() == "next" => {
                 self.batch.get_or_insert_default().request(clock::now().0);
             }

@@ -65,11 +65,15 @@ mod tests {
     #[tokio::test]
     async fn slow_reader_fails_when_its_memory_is_needed() {
         let budget = Budget::new(8 << 20);
+        // The budget admits only one response of this size at a time.
         let huge = 3 << 20;
-        let delivery = Delivery::new(budget.wait(huge).await, Instant::now() - 2 * SLOW_TIME);
+        let long_ago = Instant::now() - 2 * SLOW_TIME;
+        let delivery = Delivery::new(budget.wait(huge).await, long_ago);
         let chunks = Box::new(std::iter::repeat(Bytes::from("chunk")));
         let mut body = body_for(chunks, delivery).into_data_stream();
+        // The client is slow, but may continue while nobody else needs the memory.
         assert!(body.next().await.unwrap().is_ok());
+        // Once another response waits for the memory, the slow one fails and releases it.
         let mut other = pin!(budget.wait(huge));
         assert!(other.as_mut().now_or_never().is_none());
         assert!(body.next().await.unwrap().is_err());

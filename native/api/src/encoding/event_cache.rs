@@ -74,13 +74,14 @@ impl EventCache {
         if let Some(cached) = entries.iter().find(|entry| entry.source == source) {
             return Arc::clone(cached);
         }
-        let mut total = bytes;
-        let kept = entries.iter().take(MAX_ENTRIES - 1).take_while(|entry| {
-            total += entry.bytes;
-            total <= MAX_SOURCE_BYTES
+        // The entries are ordered newest first. Keep those that fit beside the new entry.
+        let mut total_bytes = bytes;
+        let fitting = entries.iter().take(MAX_ENTRIES - 1).take_while(|entry| {
+            total_bytes += entry.bytes;
+            total_bytes <= MAX_SOURCE_BYTES
         });
-        let kept = kept.count();
-        entries.truncate(kept);
+        let fitting_count = fitting.count();
+        entries.truncate(fitting_count);
         let text = OnceCell::new();
         let new = Arc::new(Entry {
             source,
@@ -103,10 +104,10 @@ mod tests {
 
     #[tokio::test]
     async fn update_is_encoded_once_until_evicted() {
-        // Each update is a third of the cache's size. A cache hit returns the text that was encoded
-        // first.
-        let recent = EventCache::new();
-        let text = async |revision, continues, encoded: &str| {
+        let cache = EventCache::new();
+        // Looks up the update at `revision`, which takes a third of the cache. A hit returns the
+        // cached text. A miss caches and returns `text_on_miss`.
+        let lookup = async |revision, continues, text_on_miss: &str| {
             let key = vec![7; MAX_SOURCE_BYTES / 3].into();
             let change = Change::Deleted { key, revision };
             let previous = None;
@@ -115,20 +116,22 @@ mod tests {
                 events: vec![Event { change, previous }],
                 fragment: false,
             };
-            let encode = async { Ok::<_, ()>(Bytes::from(encoded.to_string())) };
-            let text = recent.text(CacheKey::Update(update, continues), encode);
+            let encode = async { Ok::<_, ()>(Bytes::from(text_on_miss.to_string())) };
+            let text = cache.text(CacheKey::Update(update, continues), encode);
             text.await.unwrap()
         };
-        assert_eq!(text(2, false, "first").await, "first");
+        let new_event = false;
+        let continued_event = true;
+        assert_eq!(lookup(2, new_event, "first").await, "first");
         // The `continues` flag is part of the cache key, so this is a miss.
-        assert_eq!(text(2, true, "other").await, "other");
-        assert_eq!(text(2, false, "again").await, "first");
+        assert_eq!(lookup(2, continued_event, "other").await, "other");
+        assert_eq!(lookup(2, new_event, "again").await, "first");
         // Two more updates evict the first one, which is then encoded again.
-        assert_eq!(text(3, false, "third").await, "third");
-        assert_eq!(text(4, false, "fourth").await, "fourth");
-        assert_eq!(text(2, false, "again").await, "again");
+        assert_eq!(lookup(3, new_event, "third").await, "third");
+        assert_eq!(lookup(4, new_event, "fourth").await, "fourth");
+        assert_eq!(lookup(2, new_event, "again").await, "again");
         // A text above the size limit is not cached.
-        text(5, false, &"x".repeat(MAX_TEXT_BYTES + 1)).await;
-        assert_eq!(text(5, false, "not kept").await, "not kept");
+        lookup(5, new_event, &"x".repeat(MAX_TEXT_BYTES + 1)).await;
+        assert_eq!(lookup(5, new_event, "not kept").await, "not kept");
     }
 }

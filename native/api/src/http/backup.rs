@@ -128,6 +128,7 @@ fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
 pub(crate) async fn queued_permit() -> Result<SemaphorePermit<'static>, ApiError> {
     match timeout_at(Instant::now() + QUEUE_TIMEOUT, PERMITS.acquire()).await {
         Ok(Ok(permit)) => Ok(permit),
+        // Try once more, which normally fails with the error for too many backups.
         _ => permit(),
     }
 }
@@ -162,6 +163,7 @@ fn base_header(group: &GroupHandle) -> BackupHeader {
             .elapsed()
             .unwrap_or_default()
             .as_secs(),
+        // How far earlier restores have put the revision ahead of the one derived from the clock.
         lead: group.node.settings().revision_lead.unwrap_or(0),
         protected: group.node.settings().access.enabled,
         range: range.unwrap_or_default(),
@@ -180,6 +182,7 @@ async fn copy_with(
         return Err(super::txn::rejected(StoreError::Importing));
     }
     let copy = background::run(move || {
+        // Only a full backup includes the users and roles.
         let access = prefix.is_empty().then(|| Settings::of(&store).access);
         StoreBackup::new(store, prefix, head, users(access.unwrap_or_default()))
     });

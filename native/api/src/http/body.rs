@@ -40,6 +40,7 @@ pub fn read<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
 
 /// Converts floats with no fractional part to integers. Returns whether anything changed.
 fn floats_to_integers(value: &mut Value) -> bool {
+    // `fold` visits every part, whereas `any` would stop at the first change.
     match value {
         Value::Array(parts) => parts
             .iter_mut()
@@ -50,11 +51,11 @@ fn floats_to_integers(value: &mut Value) -> bool {
             .map(floats_to_integers)
             .fold(false, BitOr::bitor),
         Value::Number(number) => {
-            let exact = 0.0..=MAX_NODE_ID as f64;
+            // The largest node ID is also the limit up to which JSON numbers are exact.
+            let exact_range = 0.0..=MAX_NODE_ID as f64;
             let integer = number
                 .as_f64()
-                .filter(|n| number.is_f64() && n.fract() == 0.0);
-            let integer = integer.filter(|n| exact.contains(n));
+                .filter(|n| number.is_f64() && n.fract() == 0.0 && exact_range.contains(n));
             if let Some(integer) = integer {
                 *value = Value::from(integer as u64);
             }

@@ -41,6 +41,7 @@ pub async fn get(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
     let query = call.parameters()?;
     let path = read_path(&query)?;
     let range = Range {
+        // Revision 0 selects the latest.
         revision: query.number("revision")?.unwrap_or(0),
         ..Range::of(Keys::One(key))
     };
@@ -100,7 +101,7 @@ pub async fn put(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
         // A plain put cannot name a lease, so this builds a transaction.
         (Some(lease), expect) => {
             let value = Some(value);
-            let previous = query.prev;
+            let previous = query.wants_previous;
             leased::command(
                 Put {
                     key,
@@ -118,7 +119,7 @@ pub async fn put(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
             value: Some(value),
         },
     };
-    execute_write(&groups, call, command, query.prev).await
+    execute_write(&groups, call, command, query.wants_previous).await
 }
 
 /// `DELETE /v1/kv/{key}`.
@@ -134,15 +135,15 @@ pub async fn delete(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
             value: None,
         },
     };
-    execute_write(&groups, call, command, query.prev).await
+    execute_write(&groups, call, command, query.wants_previous).await
 }
 
-/// Executes a put or delete, and builds its HTTP response. `prev` requests the previous value.
+/// Executes a put or delete, and builds its HTTP response.
 async fn execute_write(
     groups: &GroupRouter,
     call: HttpCall,
     command: Command,
-    prev: bool,
+    wants_previous: bool,
 ) -> HttpResult {
     command
         .validate()
@@ -160,10 +161,10 @@ async fn execute_write(
     };
     let session = session_of(&groups.node, &call)?;
     // The store's result is cached in the client's session and may be sent between nodes, so it
-    // includes the previous value only on request. In a session, `Detail::Value` lets the cache
-    // evict that value.
+    // includes the previous value only on request. `Value` and `Unbounded` both include it, but
+    // only `Value` lets the session cache evict it.
     let detail = match session {
-        _ if !prev => Detail::Revisions,
+        _ if !wants_previous => Detail::Revisions,
         Some(_) => Detail::Value,
         None => Detail::Unbounded,
     };
@@ -171,7 +172,11 @@ async fn execute_write(
         request: raftwerk_kv::Request { session, command },
         detail,
         paged: false,
-        response_bytes: if prev { MAX_LARGE_VALUE_BYTES } else { 0 },
+        response_bytes: if wants_previous {
+            MAX_LARGE_VALUE_BYTES
+        } else {
+            0
+        },
     };
     let (group, applied) = groups.request(&call, &write).await?;
     let AppliedWrite {
@@ -199,6 +204,7 @@ async fn execute_write(
             let error = precondition_error(current.as_ref()).at_revision(revision);
             return group.with_range_header(Ok(error_response(leader, error, term)));
         }
+        // This is a retry of the session's latest write, whose response is normally cached.
         Stored::StaleSequence { last } if session.is_some_and(|tag| tag.sequence == last) => {
             let message = "this write was already executed, but its response was evicted from the \
                        session cache";
@@ -207,7 +213,7 @@ async fn execute_write(
         Stored::Rejected(error) => return Err(rejected(error)),
         other => return Err(session_error(&other)),
     };
-    let previous = previous.filter(|_| prev).as_ref().map(item);
+    let previous = previous.filter(|_| wants_previous).as_ref().map(item);
     let written = WriteResult {
         revision,
         previous,
@@ -222,6 +228,7 @@ async fn execute_write(
 }
 
 fn precondition_error(current: Option<&KeyValue>) -> ApiError {
+    // The error reports a missing key as revision 0.
     let (detail, revision) = match current {
         None => (
             "the condition does not hold: the key does not exist. Nothing was changed".to_string(),
@@ -296,9 +303,10 @@ pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, ApiError> {
 }
 
 struct WriteQuery {
+    /// The condition that the key must meet.
     expect: Option<Expect>,
-    prev: bool,
-    /// The `lease` parameter, if present. `Some(None)` keeps the key's current lease.
+    wants_previous: bool,
+    /// `None` without a `lease` parameter, `Some(None)` for `lease=keep`, and otherwise the ID.
     lease: Option<Option<i64>>,
 }
 
@@ -306,7 +314,7 @@ fn write_query(call: &HttpCall) -> Result<WriteQuery, ApiError> {
     let query = call.parameters()?;
     let bad = |message| Err(ApiError::new(ErrorKind::BadParameter, message));
     let lease = query.text("lease")?.map(leased::parameter).transpose()?;
-    let prev = query.flag("prev")?;
+    let wants_previous = query.flag("prev")?;
     let mut expect = match (query.number("if_revision")?, query.bytes("if_value")) {
         (Some(_), Some(_)) => return bad("use either if_revision or if_value, not both"),
         (Some(revision), None) => Some(Expect::Revision(revision)),
@@ -319,12 +327,12 @@ fn write_query(call: &HttpCall) -> Result<WriteQuery, ApiError> {
         }
         expect = Some(Expect::Revision(revision));
     }
-    if prev && expect.is_some() {
+    if wants_previous && expect.is_some() {
         return bad("prev cannot be combined with a condition");
     }
     Ok(WriteQuery {
         expect,
-        prev,
+        wants_previous,
         lease,
     })
 }
@@ -431,7 +439,8 @@ pub(crate) fn take_fitting(found: &[KeyValue], bytes_left: &mut usize) -> Vec<It
 /// Whether an item of this size fits in the page. If so, subtracts it from `bytes_left`. The first
 /// item of a page always fits.
 fn fits(bytes: usize, bytes_left: &mut usize) -> bool {
-    let fits = bytes <= *bytes_left || *bytes_left == LIST_BYTES;
+    let is_first_item = *bytes_left == LIST_BYTES;
+    let fits = bytes <= *bytes_left || is_first_item;
     if fits {
         *bytes_left = bytes_left.saturating_sub(bytes);
     }

@@ -39,7 +39,7 @@ pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body
     let lease = id.or_else(|| is_random.then(random_id)).unwrap_or(0);
     // Only a random ID never recurs, so only its token may do more than renew the lease.
     // `random_id` returns 0 if it fails.
-    let token_scope = if is_random && lease != 0 {
+    let token_scope_for = if is_random && lease != 0 {
         LeaseToken::Holder
     } else {
         LeaseToken::Renewal
@@ -58,7 +58,7 @@ pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body
                 &call,
                 StatusCode::CREATED,
                 time,
-                token_scope(lease),
+                token_scope_for(lease),
             );
             group.with_range_header(Ok(with_revision_headers(
                 response,
@@ -78,6 +78,7 @@ pub async fn renew(State(groups): State<Arc<GroupRouter>>, request: Request<Body
     let lease = id(&call)?;
     let (group, found) = groups.request(&call, &RenewLease(lease)).await?;
     let seconds = found.result.ok_or_else(unknown_lease)?.seconds;
+    // A client that renews with a lease token gets a new token with the same scope.
     let token_scope = call.lease_token.unwrap_or(LeaseToken::Renewal(lease));
     let time = LeaseTime { lease, seconds };
     let response = with_token(&groups, &call, StatusCode::OK, time, token_scope);

@@ -41,6 +41,7 @@ impl Operation for Compact {
         for revision in steps.result {
             match compact_to(cx.group, cx.origin, revision).await {
                 Ok(()) => compacted = revision,
+                // No earlier step has succeeded, so this error describes the whole request.
                 Err(error) if compacted == 0 => return Err(error),
                 Err(_) => {
                     let message = format!(
@@ -98,23 +99,23 @@ pub fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
     if store.compacts_itself() || revision > store.revision() {
         return Vec::new();
     }
-    let next = |last: &u64| {
+    let next_step = |previous: &u64| {
         // The client waits for a commit after each step, so use larger steps than automatic
         // compaction.
         let step = store.compaction_step(
-            *last..revision,
+            *previous..revision,
             /* bytes */ u64::MAX,
             2 * COMPACTION_STEP,
         );
-        (step > *last && step < revision).then_some(step)
+        (step > *previous && step < revision).then_some(step)
     };
-    std::iter::successors(next(&store.oldest_revision()), next).collect()
+    std::iter::successors(next_step(&store.oldest_revision()), next_step).collect()
 }
 
 /// `GET /v1/alarms` lists the active alarms, and `DELETE /v1/alarms?alarm=` also disarms one type.
 pub async fn alarms(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
-    let disarmed = match call.parameters()?.text("alarm")? {
+    let to_disarm = match call.parameters()?.text("alarm")? {
         _ if call.is_read() => None,
         None | Some("NOSPACE") => Some(Alarm::NoSpace),
         Some("CORRUPT") => Some(Alarm::Corrupt),
@@ -129,7 +130,7 @@ pub async fn alarms(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
         let active = settings.alarms.clone();
         settings
             .alarms
-            .retain(|(_, alarm)| Some(*alarm) != disarmed);
+            .retain(|(_, alarm)| Some(*alarm) != to_disarm);
         Ok::<_, ApiError>(active)
     };
     let (_, active) = groups.request(&call, &ChangeSettings(&disarm)).await?;

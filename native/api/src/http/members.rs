@@ -12,7 +12,7 @@ pub use errors::rejection_error;
 pub use urls::Reservations;
 
 use super::body;
-use super::ranges::{Ranges, check_removal, successor};
+use super::ranges::{Ranges, check_removal, replica_id_on};
 use crate::forwarding;
 use crate::limits::{JSON_BODY_BYTES, MAX_NODE_ID};
 use crate::service::group::{GroupHandle, RequestContext, Served};
@@ -125,6 +125,7 @@ impl Operation for Transfer<'_> {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let Transfer(ranges, target) = *self;
         match cx.group.range {
+            // For a range, this also records the new leader in the range map.
             Some(_) => ranges.transfer(cx.group, cx.origin, target).await,
             None => transfer_leadership(cx.group, cx.origin, target).await,
         }
@@ -138,22 +139,23 @@ pub async fn transfer_leadership(
     origin: RequestContext<'_>,
     to: Option<u64>,
 ) -> Result<Served<Transferred>, ApiError> {
-    let member = if group.range.is_some() {
-        to.map(|node| successor(group, node)).transpose()?
+    // In `main`, a replica's ID is its node ID.
+    let target_replica = if group.range.is_some() {
+        to.map(|node| replica_id_on(group, node)).transpose()?
     } else {
         check_transfer(group, to).await?;
         to
     };
     let describe = |group: &GroupHandle, end: AdminResult| match end.outcome {
-        Outcome::HandedOver(to) => Ok(Transferred {
-            leader: group.node.peers.groups.node_of(group.number(), to),
+        Outcome::HandedOver(replica) => Ok(Transferred {
+            leader: group.node.peers.groups.node_of(group.number(), replica),
         }),
         outcome => Err(errors::not_transferred(outcome)),
     };
     group
         .administer(
             origin,
-            AdminRequest::Transfer(member),
+            AdminRequest::Transfer(target_replica),
             &forwarding::ForwardedOperation::Transfer(to),
             describe,
         )

@@ -68,6 +68,7 @@ pub async fn handle(
     let returns_cluster_id = CLUSTER_ID_ROUTES
         .iter()
         .any(|path| request.uri().path().starts_with(path));
+    // Only client requests are timed for the console's charts.
     let started = stats::is_client_request(&state.node, &request).then(Instant::now);
     let cors_origin = cors::take_member_origin(&state.node, &mut request);
     // A script that sends a token must not trigger the browser's password dialog.
@@ -78,6 +79,7 @@ pub async fn handle(
     // form.
     let is_script = request.headers().contains_key("x-requested-with");
     let host_check = state.guard.check(request.method(), request.headers());
+    // `Some` if a browser is navigating to the console. Errors are then rendered as HTML.
     let visit = Visit::of(&request);
     let wants_challenge = host_check.is_ok() && sign_in::wants_challenge(&request);
     let result = match host_check.and_then(|()| check_cluster(&state.node, &request)) {

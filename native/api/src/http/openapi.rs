@@ -13,8 +13,8 @@ use super::middleware::HttpState;
 use crate::console::browse::{BrowsePage, VersionPage};
 use crate::limits::MAX_NODE_ID;
 use ValueType::{
-    Any, Bytes, Cursor, EventId, Events, Flag, Key, Name, Node, Number, OneOf, Positive, Signed,
-    SignedOr, Star, Tag, Text, Type,
+    Any, Bytes, Cursor, ETag, EventId, Events, Flag, Id, Key, Number, OneOf, Positive, RangeName,
+    Signed, SignedOr, Star, Text, Type,
 };
 use axum::body::Body;
 use axum::extract::State;
@@ -46,7 +46,7 @@ const EVENTS: &str = "Unnamed events and `progress` events carry a WatchUpdate. 
                       carries a Problem. The event ID is a revision, or one revision per range, \
                       such as main:7,users:3";
 
-/// See [`EVENTS`].
+/// The pattern of a watch's event ID: a revision, or one revision per range.
 const EVENT_ID: &str = "^([0-9]+|[a-z0-9-]+:[0-9]+(,[a-z0-9-]+:[0-9]+)*)$";
 
 /// The read modes that are served from the local store.
@@ -102,11 +102,11 @@ enum ValueType {
     /// A string of hexadecimal digits.
     Cursor,
     /// The name of a range.
-    Name,
+    RangeName,
     /// A revision, or one for each range.
     EventId,
     /// A single ETag.
-    Tag,
+    ETag,
     /// The literal `*`.
     Star,
     Number,
@@ -120,8 +120,8 @@ enum ValueType {
     OneOf(&'static [&'static str]),
     /// The server-sent events of a watch.
     Events,
-    /// The ID of a node, or of a lease that the store has chosen.
-    Node,
+    /// The ID of a node, or of a lease that the store has chosen. Both are exact as JSON numbers.
+    Id,
     Flag,
     Any,
 }
@@ -134,9 +134,9 @@ impl ValueType {
             Text => json!({"type": "string"}),
             Key => json!({"type": "string", "minLength": 1, "maxLength": MAX_KEY_BYTES}),
             Cursor => json!({"type": "string", "pattern": "^([0-9a-f][0-9a-f])*$"}),
-            Name => json!({"type": "string", "pattern": "^[a-z0-9-]+$"}),
+            RangeName => json!({"type": "string", "pattern": "^[a-z0-9-]+$"}),
             EventId => json!({"type": "string", "pattern": EVENT_ID}),
-            Tag => json!({"type": "string", "pattern": "^\"[0-9]+\"$"}),
+            ETag => json!({"type": "string", "pattern": "^\"[0-9]+\"$"}),
             Star => json!({"type": "string", "enum": ["*"]}),
             Number => json!({"type": "integer", "minimum": 0, "maximum": u64::MAX}),
             Signed => json!({"type": "integer", "minimum": i64::MIN, "maximum": i64::MAX}),
@@ -144,7 +144,7 @@ impl ValueType {
                 json!({"anyOf": [Signed.schema(), {"type": "string", "enum": [word]}]})
             }
             Positive => json!({"type": "integer", "minimum": 1, "maximum": u64::MAX}),
-            Node => json!({"type": "integer", "minimum": 1, "maximum": MAX_NODE_ID}),
+            Id => json!({"type": "integer", "minimum": 1, "maximum": MAX_NODE_ID}),
             OneOf(words) => json!({"type": "string", "enum": words}),
             Events => json!({"description": EVENTS}),
             Flag => json!({"type": "boolean"}),
@@ -174,8 +174,8 @@ const KEY: Parameter = (
                                              no encoding",
 );
 const SESSION: Parameter = ("id", "path", Positive, "Session ID");
-const LEASE: Parameter = ("id", "path", Node, "Lease ID");
-const MEMBER: Parameter = ("id", "path", Node, "Node ID");
+const LEASE: Parameter = ("id", "path", Id, "Lease ID");
+const MEMBER: Parameter = ("id", "path", Id, "Node ID");
 const READ: Parameter = (
     "read",
     "query",
@@ -197,13 +197,13 @@ const REVISION: Parameter = (
 const RANGE: Parameter = (
     "Raftwerk-Range",
     "header",
-    Name,
+    RangeName,
     "Use this range, or `main`, as a standalone store instead of routing by key",
 );
 const TRANSFER_RANGE: Parameter = (
     "Raftwerk-Range",
     "header",
-    Name,
+    RangeName,
     "Range whose leadership is transferred. Defaults to `main`",
 );
 const FORCE: Parameter = (
@@ -228,7 +228,7 @@ const GET: &[Parameter] = &[
     KEY,
     READ,
     REVISION,
-    ("If-Match", "header", Tag, "Return 412 unless the key has this ETag"),
+    ("If-Match", "header", ETag, "Return 412 unless the key has this ETag"),
 ];
 
 /// Parameters of a delete: those of a put without `lease`, which must be the first in [`WRITE`].
@@ -244,7 +244,7 @@ const WRITE: &[Parameter] = &[
                                       does not exist"),
     ("if_value", "query", Text, "Require this value (up to about 60 KB)"),
     ("prev", "query", Flag, "Return the previous value. Cannot be combined with a condition"),
-    ("If-Match", "header", Tag, "Equivalent to `if_revision`, using the ETag from a read"),
+    ("If-Match", "header", ETag, "Equivalent to `if_revision`, using the ETag from a read"),
     ("If-None-Match", "header", Star, "Equivalent to `if_revision=0`"),
     ("Raftwerk-Session", "header", Positive, "Session ID for exactly-once execution"),
     ("Raftwerk-Sequence", "header", Positive, "Sequence number in the session, starting at 1"),
@@ -453,7 +453,9 @@ fn document(lease_reads: bool) -> Value {
 
 /// The parameters and body that a route accepts.
 #[derive(Clone, Copy)]
-pub struct Inputs(&'static Operation);
+pub struct Inputs {
+    operation: &'static Operation,
+}
 
 impl Inputs {
     /// The inputs of a request's route, or `None` if the route is not documented.
@@ -471,7 +473,7 @@ impl Inputs {
         all.find(|(route_method, route, ..)| {
             route_method.eq_ignore_ascii_case(method) && matches(route)
         })
-        .map(Inputs)
+        .map(|operation| Inputs { operation })
     }
 
     /// The names of the route's parameters in a location: `query` or `header`.
@@ -480,14 +482,14 @@ impl Inputs {
         matching.map(|(name, ..)| *name)
     }
 
-    /// Whether it has a body.
+    /// Whether the route takes a request body.
     pub fn has_body(self) -> bool {
-        let (_, _, _, _, body, ..) = self.0;
+        let (_method, _path, _summary, _parameters, body, ..) = self.operation;
         body.is_some()
     }
 
     fn parameters(self) -> impl Iterator<Item = &'static Parameter> {
-        let (_, path, _, parameters, ..) = self.0;
+        let (_method, path, _summary, parameters, ..) = self.operation;
         let is_store_route = STORE_ROUTES.iter().any(|start| path.starts_with(start));
         parameters.iter().chain(is_store_route.then_some(&RANGE))
     }
@@ -496,17 +498,18 @@ impl Inputs {
 /// The OpenAPI operation object for a route.
 fn describe(operation: &'static Operation) -> Value {
     let (method, path, about, _, body, status, response_body) = operation;
-    let parameters = Inputs(operation)
-        .parameters()
-        .map(|(name, location, value_type, about)| {
-            json!({
-                "name": name,
-                "in": location,
-                "description": about,
-                "required": *location == "path",
-                "schema": value_type.schema(),
-            })
-        });
+    let parameters =
+        Inputs { operation }
+            .parameters()
+            .map(|(name, location, value_type, about)| {
+                json!({
+                    "name": name,
+                    "in": location,
+                    "description": about,
+                    "required": *location == "path",
+                    "schema": value_type.schema(),
+                })
+            });
     let mut success = json!({"description": "Success"});
     if let Some(value_type) = response_body {
         success["content"] = value_type.body();

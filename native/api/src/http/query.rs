@@ -60,6 +60,7 @@ impl QueryParams {
             }
             let value = decode(&value.replace('+', " "))
                 .ok_or_else(|| bad(format!("the value of {name:?} has an invalid %-sequence")))?;
+            // Remember `name=`, as opposed to a bare `name`, for `strict_flag`.
             if value.is_empty() && part.ends_with('=') {
                 blank.push(name.to_string());
             }

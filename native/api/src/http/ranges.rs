@@ -8,7 +8,7 @@ mod transfer;
 pub use handle::Ranges;
 pub(crate) use plan::usage;
 pub(crate) use split_point::midpoint;
-pub(crate) use transfer::successor;
+pub(crate) use transfer::replica_id_on;
 
 use super::body;
 use crate::limits::{JSON_BODY_BYTES, REQUEST_TIMEOUT};
@@ -61,7 +61,7 @@ async fn prepare(ranges: &Ranges, mut change: RangeChange) -> Result<RangeChange
     // Only one key migration runs at a time. Without this wait, the second of two consecutive adds
     // would be rejected while the first is still finishing.
     if matches!(change, RangeChange::Add { .. }) {
-        ranges.await_migration().await;
+        ranges.wait_briefly_for_migration().await;
     }
     Ok(change)
 }
@@ -116,8 +116,8 @@ impl Operation for ChangeRanges<'_> {
     async fn execute(&self, _: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let ChangeRanges(ranges, requested) = self;
         let change = prepare(ranges, requested.clone()).await?;
-        // A running merge checks everything except the storage quota. Planning the merge checks the
-        // quota too, so do that first if there is one.
+        // Removing a range merges it away. A merge checks the storage quota only while it is
+        // planned, and not while it runs. So if there is a quota, plan the merge first.
         let is_merge = matches!(
             change,
             RangeChange::Merge { .. } | RangeChange::Remove { .. }
@@ -128,7 +128,7 @@ impl Operation for ChangeRanges<'_> {
         ranges.change(change.clone()).await?;
         // Wait until the new range is usable, because the client may write to it next.
         if matches!(change, RangeChange::Add { .. }) {
-            ranges.await_migration().await;
+            ranges.wait_briefly_for_migration().await;
         }
         if let RangeChange::Add { name, .. } = &change
             && let Some(range) = ranges.node.settings().ranges.named(name)

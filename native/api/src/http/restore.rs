@@ -40,6 +40,7 @@ pub async fn restore(
     let call = HttpCall::read(request, RESTORE_BYTES).await?;
     let query = call.parameters()?;
 
+    // `recover` recreates a range that has lost its quorum, so that its keys can be restored.
     if query.text("do")? == Some("recover") {
         groups.request(&call, &ranges::Recover(&placement)).await?;
         return Ok(no_content(groups.node.id));
@@ -53,8 +54,9 @@ pub async fn restore(
             linearizable: true,
             is_public: false,
         };
-        let (_, main) = groups.request(&Internal(Scope::ByKeys), &read).await?;
-        if let Some(id) = main.unfinished_import() {
+        // The operation has no keys, so routing by keys selects `main`.
+        let (_, main_store) = groups.request(&Internal(Scope::ByKeys), &read).await?;
+        if let Some(id) = main_store.unfinished_import() {
             response.headers_mut().insert(HEADER_RESTORE, id.into());
         }
         return Ok(response);
@@ -70,6 +72,7 @@ pub async fn restore(
         id,
         step,
         preamble,
+        // `hand_over` is the API's name for a key migration.
         migration_id: query.number("hand_over")?,
     };
     let (_, done) = groups.request(&call, &import).await?;
@@ -265,7 +268,7 @@ async fn adopt_users(
 ) -> Result<(), ApiError> {
     // Dry-run `finish` on a copy of the store, so that the users change only if it will succeed.
     let mut trial = main.linearizable_store().await?;
-    match trial.apply(trial.applied() + 1, 0, finish) {
+    match trial.apply(trial.applied() + 1, /* timestamp */ 0, finish) {
         Stored::Imported { replaced: true, .. } => {}
         // The restore has already finished, and this step is a retry.
         Stored::Imported { .. } => return Ok(()),

@@ -28,6 +28,9 @@ use raftwerk_wire::transaction::{self as wire, Condition, Step, StepResult, Txn,
 use std::sync::Arc;
 use tokio::time::timeout;
 
+/// The lease ID that detaches a key from any lease.
+const NO_LEASE: i64 = 0;
+
 /// `POST /v1/txn`.
 pub async fn txn(
     State(groups): State<Arc<GroupRouter>>,
@@ -74,7 +77,9 @@ pub async fn txn(
             revision,
             results,
         } => {
-            let mut bytes_left = page_bytes(results_json_bound(&results).min(LIST_BYTES)).await;
+            // Reserve memory for the keys that were read. Those beyond `bytes_left` are omitted.
+            let bytes_to_reserve = results_json_bound(&results).min(LIST_BYTES);
+            let mut bytes_left = page_bytes(bytes_to_reserve).await;
             let results = step_results(&results, &mut bytes_left);
             let result = TxnResult {
                 succeeded,
@@ -121,6 +126,7 @@ pub(crate) async fn page_bytes(bytes: usize) -> usize {
 fn keys_read(transaction: &Transaction) -> usize {
     let operations = transaction.success.iter().chain(&transaction.failure);
     let keys = operations.map(|operation| match operation {
+        // A read of a single key has no limit, which is stored as 0.
         Operation::Range(range) => range.limit.max(1) as usize,
         Operation::Transaction(inner) => keys_read(inner),
         Operation::Put(_) | Operation::Delete { .. } => 0,
@@ -249,7 +255,7 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
         } => Operation::Put(Put {
             key: field_bytes(&key, key_base64.as_deref())?,
             value: Some(field_bytes(&value, value_base64.as_deref())?),
-            lease: Some(lease.unwrap_or(0)),
+            lease: Some(lease.unwrap_or(NO_LEASE)),
             previous: false,
         }),
         Step::Delete { key, key_base64 } => {

@@ -35,7 +35,7 @@ pub async fn watch(State(groups): State<Arc<GroupRouter>>, request: Request<Body
 /// Serves a watch request whose body has been read.
 pub async fn serve(groups: &Arc<GroupRouter>, call: &HttpCall) -> HttpResult {
     let query = call.parameters()?;
-    let keys = parse_watch(&query, /* after */ 0)?.keys;
+    let keys = watched_keys(&query)?;
     let linearizable = local_read_path(&query, "a watch")?.is_some();
     let (_, opened) = groups
         .request(
@@ -142,11 +142,12 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
         return Ok(Opened::Encoded(response.map(until_closed)));
     }
     let query = call.parameters()?;
-    let keys = parse_watch(&query, /* after */ 0)?.keys;
+    let keys = watched_keys(&query)?;
     let origin = call.origin();
-    let path = local_read_path(&query, "a watch")?;
-    let after = after(call, &query)?;
+    let read_path = local_read_path(&query, "a watch")?;
+    let after = start_after(call, &query)?;
     let follow = follows(&query)?;
+    // Without `after`, the 0 is a placeholder: `from_now` below skips all past events.
     let mut watch = parse_watch(&query, after.unwrap_or(0))?;
     watch.keys = group.visible_keys(origin, keys);
     // A request that names no range is watched in `main`. If the keys turn out to belong to a
@@ -157,8 +158,8 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
         RangeCheck::Reroute
     };
     let subscribe = Subscribe {
-        path,
-        permission_path: path,
+        path: read_path,
+        permission_path: read_path,
         watch,
         from_now: after.is_none(),
         range_check,
@@ -172,7 +173,7 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
         .await?
         .split();
     // A watch with `read=stale` has no read path, and continues without a leader.
-    let until = match path {
+    let until = match read_path {
         _ if !follow => Until::Revision(served.revision),
         Some(_) => Until::LeaderIsLost,
         None => Until::NodeStops,
@@ -185,7 +186,8 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
 }
 
 /// The revision after which the watch starts, or `None` for the current revision.
-fn after(call: &HttpCall, query: &QueryParams) -> Result<Option<u64>, ApiError> {
+fn start_after(call: &HttpCall, query: &QueryParams) -> Result<Option<u64>, ApiError> {
+    // `from` is the first revision to send. `from=0` is the same as omitting it.
     let after = query.number("from")?.and_then(|from| from.checked_sub(1));
     // The header wins, since a browser that reconnects adds it to the same URL.
     let Some(last) = call.headers.get(HEADER_LAST_EVENT) else {
@@ -202,9 +204,14 @@ fn follows(query: &QueryParams) -> Result<bool, ApiError> {
     Ok(query.bytes("follow").is_none() || query.flag("follow")?)
 }
 
-/// Builds the watch from the query parameters. It starts after the revision `after`, so a caller
-/// that needs only the keys can pass any value.
+/// The keys that a watch request selects.
+fn watched_keys(query: &QueryParams) -> Result<Keys, ApiError> {
+    Ok(parse_watch(query, /* after */ 0)?.keys)
+}
+
+/// Builds the watch from the query parameters. It starts after the revision `after`.
 fn parse_watch(query: &QueryParams, after: u64) -> Result<Watch, ApiError> {
+    // Validating a delete checks only the key.
     let check = |key| {
         Command::delete(key)
             .validate()

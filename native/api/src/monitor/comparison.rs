@@ -117,6 +117,7 @@ pub async fn run(groups: &GroupRouter, ranges: &Ranges) {
 async fn compare_periodically(groups: &GroupRouter) {
     let main = &*groups.main;
     let node = &*groups.node;
+    // For each replica, the consecutive rounds in which it has sent no digest.
     let mut misses = Misses::default();
     let mut delay = MIN_PAUSE;
     loop {
@@ -141,7 +142,8 @@ async fn compare_periodically(groups: &GroupRouter) {
     }
 }
 
-/// The delay before the next round of comparisons.
+/// The delay before the next round of comparisons. It is a multiple of the last round's hashing
+/// time, so that hashing takes only a small share of the CPU.
 fn pause(hashing_time: Duration, has_problem: bool) -> Duration {
     let factor = if has_problem {
         RECHECK_FACTOR
@@ -278,17 +280,17 @@ impl Round<'_> {
             *host == node.id || (is_upgraded && node.is_connected_to(*host))
         }));
         // The digests, by replica ID, of the attempt that got the most responses.
-        let mut best = BTreeMap::new();
+        let mut best_digests = BTreeMap::new();
         for lead_time in LEAD_TIMES {
-            if replicas.len() < 2 || best.len() == replicas.len() || !progress.is_leader() {
+            if replicas.len() < 2 || best_digests.len() == replicas.len() || !progress.is_leader() {
                 break;
             }
-            let before = progress.commit();
-            // Pick an index that no replica has passed yet, by extrapolating the current write
-            // rate.
+            // Pick an index that no replica has passed yet: measure how far the commit index
+            // advances in `lead_time`, and aim that far ahead.
+            let earlier_commit = progress.commit();
             sleep(lead_time).await;
             let commit = progress.commit();
-            let index = commit + commit.saturating_sub(before);
+            let index = commit + commit.saturating_sub(earlier_commit);
             let responses = Vec::from_iter(replicas.iter().map(|&(replica, host)| {
                 let request = DigestRequest {
                     group: number,
@@ -309,10 +311,11 @@ impl Round<'_> {
                 }
             }));
             let responses = Vec::from_iter(join_all(responses).await.into_iter().flatten());
+            // The replicas hash concurrently, so the slowest one determines the time spent.
             let times = responses.iter().map(|(_, digest)| digest.hashing_time);
             self.hashing_time += times.max().unwrap_or_default().min(MAX_PAUSE);
-            if responses.len() > best.len() {
-                best = BTreeMap::from_iter(
+            if responses.len() > best_digests.len() {
+                best_digests = BTreeMap::from_iter(
                     responses
                         .iter()
                         .map(|(id, response)| (*id, response.digest)),
@@ -320,10 +323,12 @@ impl Round<'_> {
             }
         }
         if replicas.len() > 1 && progress.is_leader() {
-            let missed = replicas.iter().filter(|(id, _)| !best.contains_key(id));
+            let missed = replicas
+                .iter()
+                .filter(|(id, _)| !best_digests.contains_key(id));
             self.missed.extend(missed.map(|(_, host)| (number, *host)));
         }
-        best
+        best_digests
     }
 }
 
@@ -349,7 +354,9 @@ mod tests {
 
     #[test]
     fn reported_replica_is_rechecked_sooner() {
-        let pauses = [false, true].map(|has_problem| pause(Duration::from_secs(10), has_problem));
-        assert_eq!(pauses.map(|pause| pause.as_secs()), [1_000, 50]);
+        let hashing_time = Duration::from_secs(10);
+        let pause_seconds = |has_problem| pause(hashing_time, has_problem).as_secs();
+        assert_eq!(pause_seconds(/* has_problem */ false), 1_000);
+        assert_eq!(pause_seconds(/* has_problem */ true), 50);
     }
 }

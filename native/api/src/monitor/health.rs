@@ -199,12 +199,12 @@ fn other_problems(main: &GroupHandle) -> Vec<HealthProblem> {
     }
     if let Some(backups) = &node.backups
         && backups
-            .uses_unrestored_dir
+            .uses_dir_until_restore
             .load(std::sync::atomic::Ordering::Relaxed)
     {
         let message = format!(
             "its backups go to {}, because --backup-dir holds those of an earlier cluster",
-            backups.unrestored_dir().display()
+            backups.dir_until_restore().display()
         );
         let remedy = "Restore the earlier cluster's backup, or move its files elsewhere.";
         problems.push(
@@ -275,6 +275,7 @@ pub async fn check_ready(main: &GroupHandle) -> Result<(), ApiError> {
     if !startup.are_replicas_ready(Instant::now(), node.id, map, &node.reports()) {
         return not_ready("this node's range replicas have not caught up; try another node".into());
     }
+    // In a cluster that manages its own members, a learner may be about to replace a dead voter.
     if node.autoscales
         && let Some(voter) = startup.voter_to_replace(node.id, &main.status().await?.members)
     {
@@ -345,6 +346,7 @@ async fn publish(main: &GroupHandle) {
     loop {
         sleep(CHECK_INTERVAL).await;
         let problems = match status(main).await {
+            // Report no changes during a shutdown.
             _ if *main.node.phases.borrow() > ShutdownPhase::Serving => continue,
             Ok(status) => status.problems,
             Err(_) => HealthProblem::while_unresponsive(main.node.id, &main.node.problems.borrow()),

@@ -36,18 +36,19 @@ pub async fn run(groups: &GroupRouter) {
 }
 
 /// Samples memory usage, and publishes it to the node, the compaction loop and the health report.
-async fn measure(main: &GroupHandle, report: watch::Sender<Option<MemoryUsage>>) {
+async fn measure(main: &GroupHandle, usage_sender: watch::Sender<Option<MemoryUsage>>) {
     let node = &main.node;
     let mut gauge = node.memory_limit.borrow().map(MemoryGauge::new);
-    let mut limit_read = Instant::now();
-    let mut measured = Instant::now();
+    let mut limit_read_at = Instant::now();
+    let mut measured_at = Instant::now();
     let mut ticks = interval(MEMORY_CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let mut limit = *node.memory_limit.borrow();
-        if limit_read.elapsed() >= MEMORY_LIMIT_INTERVAL {
-            limit_read = Instant::now();
+        // The limit can change while the node runs, for example when its container is resized.
+        if limit_read_at.elapsed() >= MEMORY_LIMIT_INTERVAL {
+            limit_read_at = Instant::now();
             if let Some(new) = memory_limit(node.memory_bytes).filter(|new| Some(*new) != limit) {
                 info!("the memory limit is now {} MiB", new >> 20);
                 limit = Some(new);
@@ -60,27 +61,28 @@ async fn measure(main: &GroupHandle, report: watch::Sender<Option<MemoryUsage>>)
         };
         // This fails while the process is out of file descriptors, for example.
         let Some(resident) = resident_memory() else {
-            if measured.elapsed() >= UNMEASURED_GRACE {
+            if measured_at.elapsed() >= UNMEASURED_GRACE {
                 node.set_findings("memory", vec![unmeasured()]);
             }
             continue;
         };
-        measured = Instant::now();
-        let mut data = main.local().inbox.progress().bytes();
+        measured_at = Instant::now();
+        let mut store_bytes = main.local().inbox.progress().bytes();
         let mut usage = MemoryUsage {
             headroom: gauge.headroom(resident),
             replicas: 1,
             history: main.local().inbox.progress().history_bytes(),
         };
         for range in node.peers.groups.replicas() {
-            data += range.inbox.progress().bytes();
+            store_bytes += range.inbox.progress().bytes();
             usage.history += range.inbox.progress().history_bytes();
             usage.replicas += 1;
         }
         node.handle.send(NodeInput::Memory(usage));
-        report.send_replace(Some(usage));
-        let is_full = gauge.update(resident, data);
-        match (node.memory_full.swap(is_full, Relaxed), is_full) {
+        usage_sender.send_replace(Some(usage));
+        let is_full = gauge.update(resident, store_bytes);
+        let was_full = node.memory_full.swap(is_full, Relaxed);
+        match (was_full, is_full) {
             (false, true) => warn!(
                 "uses {} MiB of its {} MiB memory limit, so the cluster rejects new data. Delete \
                  keys and run `raftwerk compact`, or add memory",
@@ -144,10 +146,11 @@ async fn compact(groups: &GroupRouter, name: &str, usage: MemoryUsage) -> Result
     }
     let store = group.stale_store().await?;
     let oldest = store.oldest_revision();
-    let bytes = store.history_bytes();
-    let excess = bytes.saturating_sub(usage.history_limit(bytes));
+    let history_bytes = store.history_bytes();
+    let excess = history_bytes.saturating_sub(usage.history_limit(history_bytes));
     let max_changes = 8 * COMPACTION_STEP;
     let revision = store.compaction_step(oldest..store.revision(), excess, max_changes);
+    // A store that is still compatible with old versions limits its history by itself.
     if revision > oldest && !store.compacts_itself() {
         // This copy of the store would keep the compacted history in memory.
         drop(store);

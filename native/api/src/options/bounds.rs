@@ -54,8 +54,8 @@ impl LimitOptions {
                 Some(seconds) => Some(Span::millis(seconds.saturating_mul(1_000))),
             },
             bytes: self.history_bytes.unwrap_or(default.bytes),
-            // History counts toward both limits, and must neither raise an alarm nor prevent
-            // snapshots.
+            // History counts toward the quota and toward the snapshot size limit. It must not push
+            // the store over either.
             ceiling: self
                 .quota()
                 .map_or(SNAPSHOT_BYTES, |quota| quota.min(SNAPSHOT_BYTES)),
@@ -84,11 +84,12 @@ mod tests {
     fn history_ceiling_is_min_of_quota_and_snapshot_limit() {
         let mut options = LimitOptions::default();
         let quotas = [None, Some(0), Some(9 << 30), Some(2 << 30)];
-        let ceilings = quotas.map(|quota| {
+        let ceilings_gib = quotas.map(|quota| {
             options.quota_bytes = quota;
             options.retention().ceiling >> 30
         });
-        assert_eq!(ceilings, [8, 8, 8, 2]);
+        // The snapshot limit is 8 GiB, and a quota of 0 means no quota.
+        assert_eq!(ceilings_gib, [8, 8, 8, 2]);
         options.history_seconds = Some(0);
         options.history_bytes = Some(7);
         let time = None;

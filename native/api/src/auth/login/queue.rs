@@ -53,6 +53,8 @@ impl Queue {
     pub async fn acquire(&self, from: Option<IpAddr>, name: &str) -> Result<Permit, AccessError> {
         // Truncate the name, because it is kept as a map key and the client is unauthenticated.
         let name: String = name.chars().take(NAME_CHARACTERS).collect();
+        // A login passes through three queues: that of its address and user name, that of its
+        // address, and the common one. So one client cannot fill the common queue.
         let queues = [
             self.names
                 .join((from, name), /* permits */ 1, MAX_PER_USER)?,
@@ -108,7 +110,7 @@ mod tests {
     /// The indexes of these logins, in the order in which they are served if they arrive together.
     /// Each login is the last byte of the client's address, and a user name.
     async fn order(logins: &[(u8, &str)]) -> Vec<usize> {
-        let queue = &Queue::new(1);
+        let queue = &Queue::new(/* threads */ 1);
         let order = &Mutex::new(Vec::new());
         let log_in = |(number, &(host, name)): (usize, &(u8, &'_ str))| {
             let from = Some(IpAddr::from([127, 0, 0, host]));
@@ -140,10 +142,11 @@ mod tests {
     #[test]
     fn full_queue_rejects_only_its_own_key() {
         let queues = KeyedQueues(Mutex::default());
-        let first = queues.join("a", 1, 1);
-        assert!(first.is_ok() && queues.join("a", 1, 1).is_err());
-        assert!(queues.join("b", 1, 1).is_ok());
+        let join = |key| queues.join(key, /* permits */ 1, /* max_waiters */ 1);
+        let first = join("a");
+        assert!(first.is_ok() && join("a").is_err());
+        assert!(join("b").is_ok());
         drop(first);
-        assert!(queues.join("a", 1, 1).is_ok());
+        assert!(join("a").is_ok());
     }
 }

@@ -143,7 +143,8 @@ pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128, 
     let mut parts = claim.split('.');
     let prefix = parts.next()?;
     let name = String::from_utf8(BASE64.decode(parts.next()?).ok()?).ok()?;
-    let caller = Caller::User(name, parts.next()?.parse().ok()?);
+    let since = parts.next()?.parse().ok()?;
+    let caller = Caller::User(name, since);
     let expiry = parts.next()?.parse().ok()?;
     let purpose = match (prefix, parts.next()) {
         ("token", None) => Purpose::Login,
@@ -178,6 +179,7 @@ fn feistel(
     number: u64,
     rounds: impl Iterator<Item = u32>,
 ) -> u64 {
+    // Without a user, there is no key, so the ID is used as it is.
     let Caller::User(name, _) = caller else {
         return number;
     };

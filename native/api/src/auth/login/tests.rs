@@ -120,8 +120,9 @@ proptest! {
 
 #[tokio::test]
 async fn passwords_are_not_hashed_on_low_priority_threads() {
-    let name = || std::thread::current().name().map(str::to_string);
+    let thread_name = || std::thread::current().name().map(str::to_string);
     let permit = HASHING.acquire(None, "").await.unwrap();
-    let (hashing, _) = hash(permit, name).await.unwrap();
-    assert_ne!(hashing, raftwerk_net::background::run(name).await.unwrap());
+    let (hashing_thread, _) = hash(permit, thread_name).await.unwrap();
+    let low_priority_thread = raftwerk_net::background::run(thread_name).await.unwrap();
+    assert_ne!(hashing_thread, low_priority_thread);
 }

@@ -100,29 +100,32 @@ fn count(store: &Store, readable: &[Keys], keys: &Keys) -> u64 {
 struct PageBuilder<'a> {
     listing: &'a Listing,
     page: BrowsePage,
-    /// The last name visited.
-    last: Option<Vec<u8>>,
-    /// The bytes searched so far. The page ends early at [`SEARCH_BYTES`].
-    work: usize,
+    /// The last key or folder that was visited. The scan continues after it.
+    last_name: Option<Vec<u8>>,
+    /// The page ends early once this reaches [`SEARCH_BYTES`].
+    searched_bytes: usize,
 }
 
 impl PageBuilder<'_> {
-    /// Visits the next name, and adds it if it matches. Returns false if the page is already
-    /// complete.
+    /// Visits the next key or folder, and adds it if it matches. Returns false if the page is
+    /// already complete.
     fn visit(&mut self, name: &[u8], value: &[u8], entry: impl FnOnce() -> Entry) -> bool {
-        let (is_match, work) = self.listing.check_match(name, value);
-        if self.work >= SEARCH_BYTES || is_match && self.page.items.len() == self.listing.limit {
-            self.page.end_at(self.last.as_deref());
+        let (is_match, cost_bytes) = self.listing.check_match(name, value);
+        let is_page_full = self.page.items.len() == self.listing.limit;
+        // A full page ends only at the next match, which proves that another page follows.
+        if self.searched_bytes >= SEARCH_BYTES || (is_match && is_page_full) {
+            self.page.end_at(self.last_name.as_deref());
             return false;
         }
         if is_match {
             self.page.items.push(entry());
         }
-        self.last = Some(name.to_vec());
-        self.work += work;
+        self.last_name = Some(name.to_vec());
+        self.searched_bytes += cost_bytes;
         true
     }
 
+    /// Lists the current keys, or their folders, in the intervals that the user may read.
     fn add_present(&mut self, store: &Store, readable: &[Keys]) {
         self.page.keys = count(store, readable, &Keys::all());
         let listing = self.listing;
@@ -133,7 +136,7 @@ impl PageBuilder<'_> {
             BATCH
         };
         for part in readable {
-            while let Some(keys) = listing.after(part, self.last.as_deref()) {
+            while let Some(keys) = listing.after(part, self.last_name.as_deref()) {
                 let range = Range {
                     limit,
                     ..Range::of(keys)
@@ -194,8 +197,8 @@ pub fn page(store: &Store, readable: &[Keys], listing: &Listing) -> BrowsePage {
     let mut builder = PageBuilder {
         listing,
         page: BrowsePage::default(),
-        last: listing.after.clone(),
-        work: 0,
+        last_name: listing.after.clone(),
+        searched_bytes: 0,
     };
     builder.page.revision = store.revision();
     match listing.show {

@@ -51,7 +51,8 @@ pub fn assess_nodes(
             followers.any(|stats| [leader, stats.node.id].contains(*node))
         };
         let connected = voters.iter().filter(is_connected).count();
-        (connected as u64).checked_sub(voters.len() as u64 / 2 + 1)
+        let majority = voters.len() as u64 / 2 + 1;
+        (connected as u64).checked_sub(majority)
     });
 
     let problems = &mut metrics.problems;
@@ -166,14 +167,21 @@ fn reported_problems(stats: &NodeStats) -> Vec<HealthProblem> {
 mod tests {
     use super::*;
 
-    /// Five voters, led by node 1. Each node in `isolated` has lost all its links. Returns the
-    /// tolerated failures and the kinds of problems.
-    fn assess(dead: &[u64], isolated: &[u64]) -> (Option<u64>, Vec<String>) {
+    struct Assessment {
+        /// How many more voters may fail, or `None` without a quorum.
+        spare_voters: Option<u64>,
+        problem_kinds: Vec<String>,
+    }
+
+    /// Five voters, led by node 1. A `dead` node sends no statistics. An `isolated` node does, but
+    /// no other node can reach it.
+    fn assess(dead: &[u64], isolated: &[u64]) -> Assessment {
         let voters = [1, 2, 3, 4, 5];
         let all_stats = voters.map(|id| {
             let mut stats = NodeStats::default();
             stats.node.id = id;
             if !dead.contains(&id) {
+                // Only a node that has responded has a version.
                 stats.node.version = "1".to_string();
                 stats.leader_term = (id == 1).then_some(7);
                 stats.unreachable = [dead, isolated].concat();
@@ -182,19 +190,32 @@ mod tests {
             stats
         });
         let mut metrics = ClusterMetrics::default();
-        assess_nodes(&mut metrics, &all_stats, &voters, Some(1));
+        assess_nodes(
+            &mut metrics,
+            &all_stats,
+            &voters,
+            /* known_leader */ Some(1),
+        );
         assess_ranges(&mut metrics);
         let kinds = metrics.problems.into_iter().map(|problem| problem.kind);
-        (metrics.spare_voters, kinds.collect())
+        Assessment {
+            spare_voters: metrics.spare_voters,
+            problem_kinds: kinds.collect(),
+        }
     }
 
     #[test]
     fn only_voters_that_reach_the_leader_count() {
-        assert_eq!(assess(&[], &[]), (Some(2), Vec::new()));
-        assert_eq!(assess(&[5], &[4]).0, Some(0));
-        for (dead, isolated) in [(&[3, 5][..], &[4][..]), (&[1], &[])] {
-            let (tolerated, kinds) = assess(dead, isolated);
-            assert_eq!((tolerated, kinds[0].as_str()), (None, "no_leader"));
+        let healthy = assess(/* dead */ &[], /* isolated */ &[]);
+        assert_eq!(healthy.spare_voters, Some(2));
+        assert!(healthy.problem_kinds.is_empty());
+        let bare_majority = assess(/* dead */ &[5], /* isolated */ &[4]);
+        assert_eq!(bare_majority.spare_voters, Some(0));
+        let minority = assess(/* dead */ &[3, 5], /* isolated */ &[4]);
+        let dead_leader = assess(/* dead */ &[1], /* isolated */ &[]);
+        for unavailable in [minority, dead_leader] {
+            assert_eq!(unavailable.spare_voters, None);
+            assert_eq!(unavailable.problem_kinds[0], "no_leader");
         }
     }
 
@@ -214,7 +235,12 @@ mod tests {
                 stats
             });
             let mut metrics = ClusterMetrics::default();
-            assess_nodes(&mut metrics, &all_stats, &voters, Some(1));
+            assess_nodes(
+                &mut metrics,
+                &all_stats,
+                &voters,
+                /* known_leader */ Some(1),
+            );
             assert_eq!(metrics.spare_voters, expected);
         }
     }
@@ -237,13 +263,17 @@ mod tests {
                     .map(|problem| problem.kind),
             )
         };
-        assert_eq!(kinds(1 << 20, [1; 5]), ["disk_nearly_full"]);
-        assert_eq!(kinds(1 << 30, [200, 200, 1, 200, 200]), ["fsync_slow"]);
-        assert!(kinds(0, [1, 1, 1, 900, 900]).is_empty());
+        assert_eq!(kinds(LOW_DISK_BYTES / 2, [1; 5]), ["disk_nearly_full"]);
+        let four_slow_seconds = [200, 200, 1, 200, 200];
+        assert_eq!(kinds(2 * LOW_DISK_BYTES, four_slow_seconds), ["fsync_slow"]);
+        let unknown_free_space = 0;
+        let two_slow_seconds = [1, 1, 1, 900, 900];
+        assert!(kinds(unknown_free_space, two_slow_seconds).is_empty());
     }
 
     #[test]
     fn the_links_of_a_dead_node_are_not_reported() {
-        assert_eq!(assess(&[5], &[]).1, ["node_unreachable"]);
+        let assessment = assess(/* dead */ &[5], /* isolated */ &[]);
+        assert_eq!(assessment.problem_kinds, ["node_unreachable"]);
     }
 }

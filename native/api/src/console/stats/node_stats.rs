@@ -45,9 +45,11 @@ pub struct NodeStats {
     pub leader: Option<u64>,
     /// The members that it cannot send to.
     pub unreachable: Vec<u64>,
-    /// The leases of the ranges that it leads.
+    /// The number of leases in the ranges that it leads.
     pub lease_count: u64,
+    /// The first [`MAX_LISTED`] of those leases.
     pub leases: Vec<LeaseMetrics>,
+    /// The number of watches on each key, prefix or interval.
     pub watched: BTreeMap<String, u64>,
 }
 
@@ -61,11 +63,11 @@ impl NodeStats {
 
     fn add_leases(&mut self, store: &Store, range: Option<&str>) {
         self.lease_count += store.leases().take(MAX_COUNTED).count() as u64;
-        let range = range.map_or_else(String::new, |name| format!("{name}:"));
+        let name_prefix = range.map_or_else(String::new, |name| format!("{name}:"));
         for lease in store.leases().take(MAX_LISTED - self.leases.len()) {
             let keys = || store.keys_of_lease(lease.id);
             self.leases.push(LeaseMetrics {
-                name: format!("{range}{}", lease.id),
+                name: format!("{name_prefix}{}", lease.id),
                 seconds: lease.seconds,
                 count: keys().take(MAX_COUNTED).count() as u64,
                 keys: Vec::from_iter(keys().take(LEASE_KEYS).map(|key| key_text(key).into())),
@@ -93,11 +95,12 @@ pub async fn node_stats_handler(
 ) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let _permit = permit(&PERMITS)?;
-    let with_names = sampler.viewer(&call).await.is_some();
-    let part = sampler
+    // Only a caller that may see the names of keys gets the leases and watched keys.
+    let with_names = sampler.root_caller(&call).await.is_some();
+    let stats = sampler
         .local_stats(wanted_seconds(&call)?, with_names)
         .await?;
-    large_json(part).await
+    large_json(stats).await
 }
 
 /// Converts a node's status to its entry in the console.

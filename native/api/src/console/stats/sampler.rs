@@ -22,6 +22,14 @@ use tokio::time::sleep;
 /// The interval between disk and memory measurements.
 const USAGE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// A group's running totals. A sample reports how much they grew in one second.
+#[derive(Clone, Copy)]
+struct Counters {
+    revision: u64,
+    applied: u64,
+    client_reads: u64,
+}
+
 /// A node's recent activity samples and resource usage.
 pub(crate) struct Sampler {
     pub(super) node: Arc<LocalNode>,
@@ -89,11 +97,11 @@ impl Sampler {
         join(sampling, self.measure_usage_periodically()).await;
     }
 
-    /// Samples the second that just ended. `counters` holds each group's revision, applied index
-    /// and read count from the previous sample, and is updated.
-    fn sample(&self, counters: &mut BTreeMap<u32, [u64; 3]>) -> Sample {
+    /// Samples the second that just ended. `counters` holds each group's totals at the previous
+    /// sample, and is updated.
+    fn sample(&self, counters: &mut BTreeMap<u32, Counters>) -> Sample {
         let settings = self.node.settings();
-        let before = std::mem::take(counters);
+        let previous_counters = std::mem::take(counters);
         let replicas = settings.ranges.ranges.iter().filter_map(|range| {
             let replica = self.node.peers.groups.get(range.group).replica()?;
             Some((
@@ -112,34 +120,33 @@ impl Sampler {
         .chain(replicas);
         let groups = all.map(|(group, inbox, metrics)| {
             let progress = inbox.progress();
-            let revision = progress.revision();
-            let applied = progress.applied();
-            // Count only client reads, and not those that the node makes for itself.
-            let reads = metrics
-                .reads
-                .get()
-                .saturating_sub(metrics.internal_reads.get());
-            let [old_revision, old_applied, old_reads] = before
-                .get(&group)
-                .map_or([revision, applied, reads], |old| *old);
-            // `reads` can drop briefly, because an internal read may be subtracted before it is
-            // counted. Remember the highest value, so that the rebound does not look like a client
-            // read.
-            counters.insert(group, [revision, applied, reads.max(old_reads)]);
+            let internal_reads = &metrics.internal_reads;
+            let mut new = Counters {
+                revision: progress.revision(),
+                applied: progress.applied(),
+                client_reads: metrics.reads.get().saturating_sub(internal_reads.get()),
+            };
+            let old = previous_counters.get(&group).copied().unwrap_or(new);
+            // A read that the node makes for itself may appear in `internal_reads` before `reads`,
+            // so the difference can drop briefly. Ignore the drop, or the rebound would look like a
+            // client read.
+            new.client_reads = new.client_reads.max(old.client_reads);
+            counters.insert(group, new);
             // After a restore or a recovery, one log entry skips many revisions. So count at most
             // one write per applied entry.
-            let entries = applied.saturating_sub(old_applied);
+            let entries = new.applied.saturating_sub(old.applied);
             GroupSample {
                 group,
                 keys: progress.keys(),
                 bytes: progress.bytes(),
-                writes: revision.saturating_sub(old_revision).min(entries),
-                reads: reads.saturating_sub(old_reads),
+                writes: new.revision.saturating_sub(old.revision).min(entries),
+                reads: new.client_reads - old.client_reads,
             }
         });
         Sample {
             node: self.node.id,
-            // The 100 ms margin tolerates a timer that fires slightly early.
+            // The Unix time of the second that just ended. The 100 ms margin tolerates a timer
+            // that fires slightly early.
             at: ((Timestamp::now().date + 100) / 1_000).saturating_sub(1),
             requests: self.node.activity.requests.take(),
             failed: self.node.activity.failed.swap(0, Relaxed),

@@ -31,10 +31,10 @@ pub enum Class {
     Routine(u64),
     /// The first few of its kind in each sampling window are included.
     Detail(u64),
-    /// A sent message, sampled like `Routine`. The second number identifies the message.
-    Sent(u64, u64),
+    /// A sent message, sampled like `Routine`.
+    Sent { kind_key: u64, message_id: u64 },
     /// A dropped message, included only if its `Sent` item was.
-    Dropped(u64),
+    Dropped { message_id: u64 },
 }
 
 impl Class {
@@ -55,16 +55,25 @@ impl Class {
                 content,
             } => {
                 let summary = (content.term, content.accepted, content.entries > 0);
-                let kind_key = hash_of((incarnation, to, &content.kind, summary));
-                Class::Sent(kind_key, hash_of((incarnation, serial)))
+                Class::Sent {
+                    kind_key: hash_of((incarnation, to, &content.kind, summary)),
+                    message_id: hash_of((incarnation, serial)),
+                }
             }
-            ReportKind::Dropped { serial, .. } => Class::Dropped(hash_of((incarnation, serial))),
+            ReportKind::Dropped { serial, .. } => Class::Dropped {
+                message_id: hash_of((incarnation, serial)),
+            },
             ReportKind::Event(view) => {
                 let kind = &view.event.kind;
                 // Sample appends with entries separately, or heartbeats would crowd out a single
                 // write.
-                let writes = matches!(kind, Kind::AcceptedAppend { new: 1.., .. });
-                let kind_key = hash_of((incarnation, view.event.term, discriminant(kind), writes));
+                let has_entries = matches!(kind, Kind::AcceptedAppend { new: 1.., .. });
+                let kind_key = hash_of((
+                    incarnation,
+                    view.event.term,
+                    discriminant(kind),
+                    has_entries,
+                ));
                 match priority(kind) {
                     EventPriority::Milestone => Class::Essential,
                     EventPriority::Detail => Class::Detail(kind_key),
@@ -81,19 +90,25 @@ fn hash_of(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
+struct QueuedItem {
+    created_at: u64,
+    class: Class,
+    json: Utf8Bytes,
+}
+
 /// The items queued for one subscriber. Times are microseconds on this process's clock.
 #[derive(Default)]
 pub struct Batch {
-    /// Each item's creation time, class and JSON text.
-    items: Vec<(u64, Class, Utf8Bytes)>,
+    items: Vec<QueuedItem>,
+    /// The total length of the items' JSON.
     bytes: usize,
     /// When the batch became non-empty. The oldest item cannot tell, because it may have been
     /// replaced.
     non_empty_since: Option<u64>,
     /// When the subscriber last requested a batch, by sending the text `next`.
     requested_at: u64,
-    /// Whether that request has been answered. Nothing more is sent until the next one.
-    is_sent: bool,
+    /// Whether a batch has been sent for that request. Nothing more is sent until the next request.
+    is_request_answered: bool,
     /// The number of the current sampling window.
     window: u64,
     /// Maps the hash of each kind to the number of its items in this window. It also holds the hash
@@ -105,7 +120,7 @@ impl Batch {
     /// Records that the subscriber has requested the next batch.
     pub fn request(&mut self, now: u64) {
         self.requested_at = now;
-        self.is_sent = false;
+        self.is_request_answered = false;
     }
 
     /// Adds an item with its creation time, unless sampling omits it.
@@ -119,45 +134,51 @@ impl Batch {
             self.window = now / OBSERVE_SAMPLE_WINDOW;
             self.seen.clear();
         }
+        self.remove_superseded_by(class);
         if self.admits(class) {
             let text = text();
             self.bytes += text.len();
             self.non_empty_since.get_or_insert(now);
-            self.items.push((created_at.min(now), class, text));
+            self.items.push(QueuedItem {
+                created_at: created_at.min(now),
+                class,
+                json: text,
+            });
         }
     }
 
-    /// Whether sampling includes an item of this class. Removes the item that it supersedes, if
-    /// any.
+    /// A `Newest` item replaces the queued item of the same kind, so this removes the queued one.
+    fn remove_superseded_by(&mut self, class: Class) {
+        if matches!(class, Class::Newest(_))
+            && let Some(index) = self.items.iter().rposition(|item| item.class == class)
+        {
+            self.bytes -= self.items.remove(index).json.len();
+        }
+    }
+
+    /// Whether sampling includes an item of this class. The item counts toward the current window.
     fn admits(&mut self, class: Class) -> bool {
         match class {
-            Class::Essential => true,
-            Class::Newest(_) => {
-                if let Some(index) = self
-                    .items
-                    .iter()
-                    .rposition(|(_, queued, _)| *queued == class)
-                {
-                    let (_, _, text) = self.items.remove(index);
-                    self.bytes -= text.len();
-                }
-                true
-            }
+            Class::Essential | Class::Newest(_) => true,
             Class::Routine(kind_key) => {
                 self.sample(kind_key, /* limit */ 1, OBSERVE_QUEUED_ITEMS)
             }
+            // Details matter more than routine items, so they may fill a longer queue.
             Class::Detail(kind_key) => {
                 self.sample(kind_key, OBSERVE_DETAILS, 4 * OBSERVE_QUEUED_ITEMS)
             }
-            Class::Sent(kind_key, message) => {
+            Class::Sent {
+                kind_key,
+                message_id,
+            } => {
                 let is_included = self.sample(kind_key, /* limit */ 1, OBSERVE_QUEUED_ITEMS);
                 if is_included {
                     // Remember the message, so that a report of its loss is included too.
-                    self.seen.insert(message, 1);
+                    self.seen.insert(message_id, 1);
                 }
                 is_included
             }
-            Class::Dropped(message) => self.seen.remove(&message).is_some(),
+            Class::Dropped { message_id } => self.seen.remove(&message_id).is_some(),
         }
     }
 
@@ -178,30 +199,27 @@ impl Batch {
     /// node, and so gets all of their batches together and redraws only once.
     #[must_use]
     pub fn due(&self) -> Option<u64> {
-        let since = self
-            .non_empty_since
-            .filter(|_| !self.is_sent)?
-            .max(self.requested_at);
-        Some((since + 1).next_multiple_of(OBSERVE_BATCH_INTERVAL))
+        if self.is_request_answered {
+            return None;
+        }
+        let ready_at = self.non_empty_since?.max(self.requested_at);
+        Some((ready_at + 1).next_multiple_of(OBSERVE_BATCH_INTERVAL))
     }
 
     /// The text of the batch, if it is due.
     pub fn take(&mut self, now: u64) -> Option<String> {
+        // An estimate for one line's timestamp and separators.
+        const TIMESTAMP_BYTES: usize = 16;
         self.due().filter(|due| *due <= now)?;
-        let mut lines = String::with_capacity(self.bytes + 16 * self.items.len());
-        // Each line has an item's creation time, relative to the subscriber's request, and its
-        // JSON.
-        for (created_at, _, text) in self.items.drain(..) {
+        let mut lines = String::with_capacity(self.bytes + TIMESTAMP_BYTES * self.items.len());
+        for item in self.items.drain(..) {
+            let since_request = i128::from(item.created_at) - i128::from(self.requested_at);
             // Writing to a String cannot fail.
-            let _ = writeln!(
-                lines,
-                "{} {text}",
-                i128::from(created_at) - i128::from(self.requested_at)
-            );
+            let _ = writeln!(lines, "{since_request} {}", item.json);
         }
         self.bytes = 0;
         self.non_empty_since = None;
-        self.is_sent = true;
+        self.is_request_answered = true;
         Some(lines)
     }
 
@@ -216,7 +234,7 @@ impl Batch {
     /// unnoticed.
     #[must_use]
     pub(crate) fn is_abandoned(&self, now: u64) -> bool {
-        self.is_sent && now.saturating_sub(self.requested_at) > HISTORY_WINDOW
+        self.is_request_answered && now.saturating_sub(self.requested_at) > HISTORY_WINDOW
     }
 }
 
@@ -226,29 +244,34 @@ mod tests {
 
     const SECOND: u64 = 1_000_000;
 
-    /// Simulates one second with `rounds` rounds of routine items, and one essential event.
+    /// Adds an item that was created at `now`.
+    fn add(batch: &mut Batch, now: u64, class: Class, text: &str) {
+        batch.add(now, (class, now), || text.into());
+    }
+
+    /// Simulates one second with `rounds` rounds of routine items. The essential event "leads"
+    /// follows in its last microsecond.
     fn busy_second(batch: &mut Batch, begin: u64, rounds: u64) {
+        let [sent_kind, routine_kind, state_kind] = [1, 2, 3];
         for round in 0..rounds {
             let now = begin + round * SECOND / rounds;
-            let [sent_kind, routine_kind, state_kind] = [1, 2, 3];
-            // A message's ID must differ from those of the kinds.
-            let message = 100 + now;
-            batch.add(now, (Class::Sent(sent_kind, message), now), || {
-                "sent".into()
-            });
-            batch.add(now, (Class::Dropped(message), now), || "dropped".into());
-            batch.add(now, (Class::Routine(routine_kind), now), || {
-                "routine".into()
-            });
-            batch.add(now, (Class::Newest(state_kind), now), || {
-                format!("state{now}").into()
-            });
+            // Message IDs and kinds share one map, so they must differ.
+            let message_id = 100 + now;
+            let sent = Class::Sent {
+                kind_key: sent_kind,
+                message_id,
+            };
+            add(batch, now, sent, "sent");
+            add(batch, now, Class::Dropped { message_id }, "dropped");
+            add(batch, now, Class::Routine(routine_kind), "routine");
+            add(
+                batch,
+                now,
+                Class::Newest(state_kind),
+                &format!("state{now}"),
+            );
         }
-        batch.add(
-            begin + SECOND - 1,
-            (Class::Essential, begin + SECOND - 1),
-            || "leads".into(),
-        );
+        add(batch, begin + SECOND - 1, Class::Essential, "leads");
     }
 
     #[test]
@@ -257,13 +280,14 @@ mod tests {
             let mut batch = Batch::default();
             batch.request(SECOND + 7);
             busy_second(&mut batch, SECOND, rounds);
-            let last = 2 * SECOND - SECOND / rounds;
+            let last_round = 2 * SECOND - SECOND / rounds;
             // The batch holds the first routine item of each kind, the last state, and the
             // essential event. Each line starts with the item's time relative to the request, which
             // came 7 microseconds into the second.
-            let since = last - SECOND - 7;
-            let expected =
-                format!("-7 sent\n-7 dropped\n-7 routine\n{since} state{last}\n999992 leads\n");
+            let state_time = last_round - SECOND - 7;
+            let expected = format!(
+                "-7 sent\n-7 dropped\n-7 routine\n{state_time} state{last_round}\n999992 leads\n"
+            );
             assert_eq!(batch.take(2 * SECOND), Some(expected));
         }
     }
@@ -272,7 +296,7 @@ mod tests {
     fn newer_state_does_not_delay_the_batch() {
         let mut batch = Batch::default();
         for now in [1, OBSERVE_BATCH_INTERVAL] {
-            batch.add(now, (Class::Newest(1), now), || "state".into());
+            add(&mut batch, now, Class::Newest(1), "state");
         }
         assert!(batch.take(OBSERVE_BATCH_INTERVAL).is_some());
     }
@@ -280,7 +304,8 @@ mod tests {
     #[test]
     fn idle_subscriber_gets_all_essential_events_and_latest_state() {
         let mut batch = Batch::default();
-        batch.add(0, (Class::Essential, 0), || "hello".into());
+        // A new batch counts as requested at time 0.
+        add(&mut batch, 0, Class::Essential, "hello");
         assert_eq!(batch.take(OBSERVE_BATCH_INTERVAL - 1), None, "not due yet");
         assert!(batch.take(OBSERVE_BATCH_INTERVAL).is_some());
         // The subscriber requests nothing for ten minutes, while the node stays busy.
@@ -288,6 +313,7 @@ mod tests {
             busy_second(&mut batch, second * SECOND, 10);
             assert_eq!(batch.take((second + 1) * SECOND), None, "not asked for");
         }
+        // After more than 600 seconds without a request, the subscriber counts as gone.
         assert!(!batch.is_overfull() && !batch.is_abandoned(600 * SECOND));
         assert!(batch.is_abandoned(601 * SECOND));
         batch.request(600 * SECOND);

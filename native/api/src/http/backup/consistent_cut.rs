@@ -67,6 +67,7 @@ impl ConsistentCut {
                 &groups.node.handle.inbox,
             ))),
         };
+        // Dropping `_keep_alive` ends the keep-alives, and releases the pinned copies.
         let (_keep_alive, dropped) = oneshot::channel();
         tokio::spawn(coordinator.clone().send_keep_alives(dropped));
         let mut all_groups = vec![Arc::clone(&groups.main)];
@@ -86,7 +87,7 @@ impl ConsistentCut {
         }
 
         // Prepare the ranges first, because the header of `main` lists their revisions and key
-        // counts.
+        // counts. `main` is the first group, so skip it.
         let range_downloads = pins.iter().zip(&all_groups).skip(1);
         let range_downloads = range_downloads.map(|(pin, group)| {
             coordinator.prepare_download(*pin, base_header(group), &rounds, map)
@@ -100,12 +101,11 @@ impl ConsistentCut {
                 .collect(),
             ..base_header(&groups.main)
         };
-        sizes.insert(
-            0,
-            coordinator
-                .prepare_download(pins[0], head, &rounds, map)
-                .await?,
-        );
+        let main_pin = pins[0];
+        let main_size = coordinator
+            .prepare_download(main_pin, head, &rounds, map)
+            .await?;
+        sizes.insert(0, main_size);
         Ok(ConsistentCut {
             length: sizes.iter().map(|size| size.length).sum(),
             revisions: sizes.iter().map(|size| size.revision).collect(),
@@ -205,10 +205,10 @@ impl Coordinator {
         let step = BackupStep::Prepare {
             group: pin.group,
             head: head.into(),
-            // During a key migration, both groups may hold the moving keys. Only the current owner
-            // saves them. The receiving group's revision is raised to the one at which clients saw
-            // those keys.
+            // During a key migration, both groups may hold the moving ("staged") keys. Only the
+            // current owner saves them.
             owns_staged: rounds.owns_staged_keys(pin.group),
+            // The receiving group's revision is raised to the one at which clients saw those keys.
             least_revision: min_revision(map, pin.group),
         };
         decode_reply(&self.send_step(pin.node, step).await?)

@@ -30,11 +30,11 @@ pub async fn backup(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
 /// Serves a request whose body has been read.
 pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
     let query = call.parameters()?;
-    let path = local_read_path(&query, "a backup")?;
+    let read_path = local_read_path(&query, "a backup")?;
     let uncommitted = query.strict_flag("uncommitted")?;
-    // `hand_over` is the released name of the parameter for a key migration's ID.
+    // `hand_over` is the API's name for a key migration.
     let migration_id = query.number("hand_over")?;
-    if (uncommitted || migration_id.is_some()) && path.is_some() {
+    if (uncommitted || migration_id.is_some()) && read_path.is_some() {
         let message = "uncommitted and hand_over require read=stale; other read modes already \
                    include all acknowledged writes";
         return Err(ApiError::new(ErrorKind::BadParameter, message));
@@ -42,12 +42,13 @@ pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let download = Download {
         call,
-        path,
+        read_path,
         prefix,
         uncommitted,
         migration_id,
     };
-    Ok(match groups.request(call, &download).await?.1 {
+    let (_, backup) = groups.request(call, &download).await?;
+    Ok(match backup {
         Backup::Proxied(response) => response,
         Backup::Local(file) => with_revision_headers(
             respond(call, file.result),
@@ -61,7 +62,7 @@ pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
 struct Download<'a> {
     call: &'a HttpCall,
     /// The read consistency, or `None` for a stale read.
-    path: Option<ReadPath>,
+    read_path: Option<ReadPath>,
     prefix: Payload,
     /// Whether to also apply the log entries that are not known to be committed.
     uncommitted: bool,
@@ -80,7 +81,8 @@ type Writer = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 struct File {
     permit: SemaphorePermit<'static>,
     length: u64,
-    /// The number of log entries that the backup omits.
+    /// The number of entries at the end of this node's log that the backup omits. They may be
+    /// committed.
     omitted: u64,
     write: Writer,
 }
@@ -95,7 +97,7 @@ impl Operation for Download<'_> {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let Download {
             call,
-            path,
+            read_path,
             uncommitted,
             migration_id,
             ..
@@ -105,7 +107,7 @@ impl Operation for Download<'_> {
         // A full backup of a cluster with ranges needs a consistent cut across all groups. That is
         // not possible for a stale read, or in the old format. Such a backup comes from a single
         // group, and `sole_group` below rejects it if its keys span several.
-        let is_whole_cluster = prefix.is_empty() && !call.names_range() && path.is_some();
+        let is_whole_cluster = prefix.is_empty() && !call.names_range() && read_path.is_some();
         let has_ranges = groups.node.settings().ranges.groups().next().is_some();
         if is_whole_cluster && has_ranges && accepts_leases_and_users(call) {
             return backup_all_groups(groups, call).await;
@@ -124,8 +126,11 @@ impl Operation for Download<'_> {
             return group.proxy_get(call).await.map(Backup::Proxied);
         }
         let permit = permit()?;
-        let query = source_query(/* linearizable */ path.is_some());
-        let (found, served) = group.read_checked(cx.origin, path, query).await?.split();
+        let query = source_query(/* linearizable */ read_path.is_some());
+        let (found, served) = group
+            .read_checked(cx.origin, read_path, query)
+            .await?
+            .split();
         let mut source = source_from(found)?;
         match migration_id {
             // A backup of a migration's source includes the keys that are being moved. Any other
@@ -189,7 +194,7 @@ async fn backup_all_groups(groups: &GroupRouter, call: &HttpCall) -> Result<Back
     // Authorize again: only now has this node applied the permissions at the backup's revision.
     node.authorize(&call.caller, |permissions| permissions.root())?;
     let length = cut.length;
-    let revision = cut.revisions[0];
+    let main_revision = cut.revisions[0];
     let result = File {
         permit,
         length,
@@ -201,7 +206,7 @@ async fn backup_all_groups(groups: &GroupRouter, call: &HttpCall) -> Result<Back
         result,
         node: node.id,
         term,
-        revision,
+        revision: main_revision,
         age_ms: None,
     }))
 }

@@ -83,8 +83,14 @@ pub struct Size {
 pub struct Pins {
     node: Arc<NodeHandle>,
     backups: Mutex<BTreeMap<u64, Backup>>,
-    /// The backup that has paused writes, and when the pause expires.
-    pause: Mutex<(u64, Time)>,
+    pause: Mutex<WritePause>,
+}
+
+/// The latest pause of this node's writes. It is over once `expiry` has passed.
+#[derive(Default)]
+struct WritePause {
+    backup_id: u64,
+    expiry: Time,
 }
 
 struct Backup {
@@ -111,27 +117,26 @@ impl Pins {
     /// Pauses writes, unless they are already paused.
     fn pause(&self, id: u64) {
         let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
-        let (_, expiry) = *pause;
-        if expiry <= clock::now() {
-            let new_expiry = clock::now() + Span(MAX_WRITE_PAUSE.as_micros() as u64);
-            *pause = (id, new_expiry);
-            self.node.send(NodeInput::PauseWrites(new_expiry));
+        if pause.expiry <= clock::now() {
+            pause.backup_id = id;
+            pause.expiry = clock::now() + Span(MAX_WRITE_PAUSE.as_micros() as u64);
+            self.node.send(NodeInput::PauseWrites(pause.expiry));
         }
     }
 
     /// Resumes writes, if backup `id` has paused them.
     fn resume(&self, id: u64) {
         let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
-        let (paused_by, expiry) = &mut *pause;
-        if *paused_by == id {
+        if pause.backup_id == id {
             // An expiry in the past ends the pause.
-            *expiry = Time(0);
-            self.node.send(NodeInput::PauseWrites(*expiry));
+            pause.expiry = Time(0);
+            self.node.send(NodeInput::PauseWrites(pause.expiry));
         }
     }
 
-    /// Registers a backup, and releases it once its coordinator times out.
-    fn open(self: &Arc<Self>, id: u64) -> Result<(), ApiError> {
+    /// Registers backup `id` if it is new. A task releases it once the node that coordinates the
+    /// backup has been silent for [`COORDINATOR_TIMEOUT`].
+    fn register(self: &Arc<Self>, id: u64) -> Result<(), ApiError> {
         let mut backups = self.backups();
         if backups.contains_key(&id) {
             return Ok(());
@@ -205,7 +210,7 @@ pub async fn pin(
     // Only the leader pauses writes. On any other node, `locate` below forwards the step to the
     // leader, which then runs this function itself.
     if pause_writes && group.is_leader() {
-        pins.open(id)?;
+        pins.register(id)?;
         pins.pause(id);
     }
     let operation = ForwardedOperation::Backup(id, BackupStep::Pin { pause_writes });
@@ -216,7 +221,7 @@ pub async fn pin(
         Located::Remote(pinned) => Ok(pinned),
         Located::Local(found) => {
             let (store, served) = found.split();
-            pins.open(id)?;
+            pins.register(id)?;
             pins.put(id, group.number(), Pinned::Store(store))?;
             Ok(served.with(served.revision))
         }
@@ -254,7 +259,7 @@ pub async fn execute_step(
                 *store
             });
             let store = store.await.map_err(|_| ApiError::stopping())?;
-            let copy = copy_with(*head, store, Default::default()).await?;
+            let copy = copy_with(*head, store, /* prefix */ Default::default()).await?;
             let length = copy.length();
             let BackupHeader { revision, keys, .. } = &copy.preamble().header;
             let reply = json(&Size {
@@ -269,7 +274,9 @@ pub async fn execute_step(
         // reply is empty.
         BackupStep::Read(group) => {
             let mut chunks = match pins.take(id, group)? {
-                Some(Pinned::Prepared(copy)) => stream((), move |to| copy.write(to)).boxed(),
+                Some(Pinned::Prepared(copy)) => {
+                    stream(/* permit */ (), move |to| copy.write(to)).boxed()
+                }
                 Some(Pinned::Streaming(chunks)) => chunks,
                 _ => return Err(released_error()),
             };

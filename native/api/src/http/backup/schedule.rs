@@ -27,7 +27,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 /// The maximum delay after a failure, in seconds.
-const RETRY_SECONDS: u64 = 60;
+const MAX_RETRY_SECONDS: u64 = 60;
 
 /// Another node's partial file is abandoned after this long without a write.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3_600);
@@ -56,12 +56,13 @@ pub struct Backups {
     schedule: BackupSchedule,
     cluster: String,
     node: u64,
-    /// Whether the last backup went to [`Backups::unrestored_dir`].
-    pub uses_unrestored_dir: AtomicBool,
-    /// When the data directory was created. Older backups are of data that was lost, and are never removed.
-    created: SystemTime,
-    /// The Unix time of the newest backup, or of the node's start if there is none.
-    newest: AtomicU64,
+    /// Whether the last backup went to the subdirectory [`Backups::dir_until_restore`].
+    pub uses_dir_until_restore: AtomicBool,
+    /// A backup from before this time came from an earlier data directory. It may be the only copy
+    /// of that data, so it is never removed.
+    data_dir_created: SystemTime,
+    /// In seconds since the Unix epoch. If there is no backup, this is when the node started.
+    newest_backup_time: AtomicU64,
     /// Why the last attempt failed, if it did.
     pub failure: watch::Sender<Option<String>>,
 }
@@ -86,7 +87,7 @@ impl Backups {
         // file is never modified, and `identity.json` only by some upgrades and recoveries.
         let times = ["lock", "identity.json"].map(|name| modified(&data.join(name)));
         Backups {
-            created: times
+            data_dir_created: times
                 .into_iter()
                 .flatten()
                 .min()
@@ -94,8 +95,8 @@ impl Backups {
             schedule,
             cluster: cluster.trim_start_matches('0').to_string(),
             node,
-            uses_unrestored_dir: AtomicBool::new(false),
-            newest: AtomicU64::new(now()),
+            uses_dir_until_restore: AtomicBool::new(false),
+            newest_backup_time: AtomicU64::new(now()),
             failure: watch::Sender::default(),
         }
     }
@@ -104,13 +105,13 @@ impl Backups {
     pub fn age_metric(&self) -> (&'static str, &'static str, usize) {
         let help = "Age of the newest scheduled backup, or the uptime if there is none. Requires \
                     --backup-dir";
-        let age = now().saturating_sub(self.newest.load(Relaxed));
+        let age = now().saturating_sub(self.newest_backup_time.load(Relaxed));
         ("backup_age_seconds", help, age as usize)
     }
 
     /// The subdirectory for this cluster's backups while the main directory holds those of a lost
     /// cluster that has not been restored.
-    pub fn unrestored_dir(&self) -> PathBuf {
+    pub fn dir_until_restore(&self) -> PathBuf {
         self.schedule
             .dir
             .join(format!("unrestored-{}", self.cluster))
@@ -121,23 +122,22 @@ impl Backups {
     /// For example, a cluster loses all of its disks, and restarts empty with the same
     /// `--backup-dir`. Its next backup would become the newest file there, and an operator might
     /// restore that one by mistake. So until the cluster `is_restored`, its backups go to
-    /// [`Backups::unrestored_dir`].
+    /// [`Backups::dir_until_restore`].
     fn would_hide_lost_backup(&self, revision: u64, is_restored: bool) -> bool {
         let newest = files_in(&self.schedule.dir)
             .filter(|file| file.is_complete)
             .max();
-        newest
-            .filter(|file| self.is_older_than_data_dir(file))
-            .is_some_and(|newest| {
-                // The newest backup is older than this node's data directory, so either the whole
-                // cluster or only this node was replaced. A replaced cluster has another ID, or a
-                // lower revision than the backup. If it kept its ID, its revision may later pass
-                // the backup's. The subdirectory remembers that case, because `save` created it
-                // while the revision was still lower.
-                let is_new_cluster =
-                    newest.cluster != self.cluster || self.unrestored_dir().exists();
-                !is_restored && (is_new_cluster || revision < newest.revision)
-            })
+        let Some(newest) = newest.filter(|file| self.is_older_than_data_dir(file)) else {
+            return false;
+        };
+        // The newest backup is older than this node's data directory, so either the whole cluster
+        // or only this node was replaced. Any of these signs shows that it was the cluster.
+        let has_other_id = newest.cluster != self.cluster;
+        let is_behind_backup = revision < newest.revision;
+        // The revision may have passed the backup's by now. But if it was once behind, `save` has
+        // created the subdirectory.
+        let was_behind_backup = || self.dir_until_restore().exists();
+        !is_restored && (has_other_id || is_behind_backup || was_behind_backup())
     }
 
     /// Writes a backup unless the cluster is unused, and then removes the old ones.
@@ -150,7 +150,7 @@ impl Backups {
     ) -> Result<Option<PathBuf>, ScheduleError> {
         let would_hide_lost_backup = self.would_hide_lost_backup(revision, is_restored);
         let dir = &match would_hide_lost_backup {
-            true => self.unrestored_dir(),
+            true => self.dir_until_restore(),
             false => self.schedule.dir.clone(),
         };
         let failed = |err| ScheduleError::Write {
@@ -163,7 +163,7 @@ impl Backups {
         if revision <= 1 {
             return Ok(None);
         }
-        self.uses_unrestored_dir
+        self.uses_dir_until_restore
             .store(would_hide_lost_backup, Relaxed);
         let path = dir.join(format!(
             "{}-node{}-{time}-r{revision}.backup",
@@ -178,7 +178,7 @@ impl Backups {
         partial
             .finish(/* replace */ true)
             .map_err(|err| ScheduleError::File(err.into()))?;
-        self.newest.store(time, Relaxed);
+        self.newest_backup_time.store(time, Relaxed);
         self.prune(revision);
         Ok(Some(path))
     }
@@ -213,8 +213,9 @@ impl Backups {
     /// network file system shares locks between hosts, so another node's file must also be old.
     fn is_abandoned(&self, partial: &BackupFile) -> bool {
         let written = modified(&partial.path);
-        let is_old = written
-            .is_some_and(|time| time < self.created || time + ABANDONED_AFTER < SystemTime::now());
+        let is_old = written.is_some_and(|time| {
+            time < self.data_dir_created || time + ABANDONED_AFTER < SystemTime::now()
+        });
         (self.is_own(partial) || is_old)
             && File::open(&partial.path).is_ok_and(|file| file.try_lock_shared().is_ok())
     }
@@ -227,7 +228,7 @@ impl Backups {
     }
 
     fn files(&self) -> impl Iterator<Item = BackupFile> {
-        files_in(&self.schedule.dir).chain(files_in(&self.unrestored_dir()))
+        files_in(&self.schedule.dir).chain(files_in(&self.dir_until_restore()))
     }
 
     fn is_own(&self, file: &BackupFile) -> bool {
@@ -236,11 +237,11 @@ impl Backups {
 
     /// Whether a file is older than the data directory.
     fn is_older_than_data_dir(&self, file: &BackupFile) -> bool {
-        let created = self.created.duration_since(SystemTime::UNIX_EPOCH);
+        let created = self.data_dir_created.duration_since(SystemTime::UNIX_EPOCH);
         // Prefer the time in the file's name, which survives copying. It is in whole seconds, so
         // the modification time breaks a tie.
         match file.time.cmp(&created.unwrap_or_default().as_secs()) {
-            Ordering::Equal => modified(&file.path) < Some(self.created),
+            Ordering::Equal => modified(&file.path) < Some(self.data_dir_created),
             order => order.is_lt(),
         }
     }
@@ -281,7 +282,7 @@ pub async fn run_schedule(groups: &GroupRouter) {
         .unwrap_or_default();
     let mut wait_seconds = 0;
     if let Some(newest) = newest_backup {
-        backups.newest.store(newest.time, Relaxed);
+        backups.newest_backup_time.store(newest.time, Relaxed);
         wait_seconds = interval.saturating_sub(now().saturating_sub(newest.time));
     }
     loop {
@@ -294,10 +295,11 @@ pub async fn run_schedule(groups: &GroupRouter) {
             .failure
             .send_replace(outcome.as_ref().err().map(ToString::to_string));
         wait_seconds = match outcome {
-            // The cluster has no data yet, so no file was written.
+            // The cluster has no data yet, so no file was written. Reset the age metric anyway,
+            // because no backup is missing.
             Ok(None) => {
-                backups.newest.store(started_at, Relaxed);
-                interval.min(RETRY_SECONDS)
+                backups.newest_backup_time.store(started_at, Relaxed);
+                interval.min(MAX_RETRY_SECONDS)
             }
             Ok(Some(path)) => {
                 info!("wrote the backup {}", path.display());
@@ -307,7 +309,7 @@ pub async fn run_schedule(groups: &GroupRouter) {
             }
             Err(err) => {
                 warn!("cannot write a backup; will try again: {err}");
-                interval.min(RETRY_SECONDS)
+                interval.min(MAX_RETRY_SECONDS)
             }
         };
     }
@@ -392,6 +394,7 @@ mod tests {
     fn surplus_backups_are_removed_even_if_the_new_one_fails() {
         let temp_dir = tempfile::tempdir().unwrap();
         let dir = temp_dir.path().to_path_buf();
+        // The backups must be newer than the data directory, or they would never be removed.
         let later = now() + 1_000;
         // File names are `CLUSTER-nodeID-TIME-rREVISION`. The store is at revision 5.
         let names = ["r2.backup", "r3.backup", "r4.backup.partial", "r99.backup"];
@@ -404,7 +407,7 @@ mod tests {
             interval: 1,
             keep: 1,
         };
-        let backups = Backups::new(schedule, "c", 1, temp_dir.path());
+        let backups = Backups::new(schedule, "c", /* node */ 1, temp_dir.path());
         let disk_full: WriteBackup = Box::new(|_| Err(io::ErrorKind::StorageFull.into()));
         assert!(
             backups
@@ -426,39 +429,41 @@ mod tests {
             interval: 1,
             keep: 1,
         };
-        Backups::new(schedule, cluster, 1, dir)
+        Backups::new(schedule, cluster, /* node */ 1, dir)
     }
 
     #[test]
     fn new_cluster_does_not_shadow_a_lost_clusters_backups() {
         let dir = tempfile::tempdir().unwrap();
-        let [same, other] = ["c", "d"].map(|cluster| after_cluster_loss(dir.path(), cluster));
+        let [same_id, other_id] = ["c", "d"].map(|cluster| after_cluster_loss(dir.path(), cluster));
         let restored = true;
         let not_restored = false;
         // The cluster is still at revision 5, like the backup.
         assert!(
-            !same.would_hide_lost_backup(5, not_restored),
+            !same_id.would_hide_lost_backup(5, not_restored),
             "only a node was replaced"
         );
-        // The cluster was wiped, and starts again at revision 1.
+        // The cluster was wiped, and starts again at revision 1. It has nothing to save, but the
+        // attempt creates the subdirectory that marks the cluster as replaced.
         assert_eq!(
-            same.save(
-                Box::new(|_| Ok(())),
-                now(),
-                /* revision */ 1,
-                not_restored
-            )
-            .unwrap(),
+            same_id
+                .save(
+                    Box::new(|_| Ok(())),
+                    now(),
+                    /* revision */ 1,
+                    not_restored
+                )
+                .unwrap(),
             None
         );
         // Until it is restored, a new cluster would hide the backup of revision 5, whether its own
         // revision is lower (2) or higher (9).
-        for new in [same, other] {
+        for new in [same_id, other_id] {
             assert!(
                 new.would_hide_lost_backup(2, not_restored)
                     && new.would_hide_lost_backup(9, not_restored)
             );
-            assert!(!new.would_hide_lost_backup(2, restored));
+            assert!(!new.would_hide_lost_backup(/* revision */ 2, restored));
         }
     }
 
@@ -480,7 +485,7 @@ mod tests {
         locked.lock().unwrap();
         partial("d-node2-8-r2", SystemTime::now() + ABANDONED_AFTER);
         partial("monday", SystemTime::UNIX_EPOCH);
-        assert_eq!(backups.expired_files(2), [abandoned]);
+        assert_eq!(backups.expired_files(/* revision */ 2), [abandoned]);
     }
 
     #[test]
@@ -488,7 +493,11 @@ mod tests {
         let after = |commands: [Command; 2]| {
             let mut store = Store::new();
             for (index, command) in (1..).zip(commands) {
-                store.apply(index, 0, &Request::from(command).encode());
+                store.apply(
+                    index,
+                    /* timestamp */ 0,
+                    &Request::from(command).encode(),
+                );
             }
             store
         };

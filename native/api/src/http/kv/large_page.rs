@@ -134,6 +134,7 @@ mod tests {
             vec![0; LIST_BYTES / 5],
         ];
         let items = values.map(|value| KeyValue {
+            // The key imitates the field that the encoder searches for.
             key: (*br#""value":""#).into(),
             value: value.into(),
             create_revision: 2,
@@ -150,6 +151,7 @@ mod tests {
         assert!(expected.more && expected.items.len() == 4);
         let (length, parts) = encode(page);
         let parts: Vec<Bytes> = parts.collect();
+        // Escaping expands a byte to at most six.
         assert!(parts.iter().all(|part| part.len() <= 6 * STEP));
         assert!(parts.concat() == json(&expected));
         assert_eq!(length, json(&expected).len());

@@ -56,7 +56,8 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
         at_revision,
         limit,
     };
-    match groups.request(&call, &listing).await?.1 {
+    let (_, listed) = groups.request(&call, &listing).await?;
+    match listed {
         Listed::Merged(merged) => Ok(json(StatusCode::OK, &merged.page)),
         Listed::Single(group, found) => {
             let (page, served) = found.split();
@@ -126,6 +127,7 @@ pub async fn read(
     listing: &Listing,
 ) -> Result<Served<Page>, ApiError> {
     let range = Range {
+        // Revision 0 selects the latest.
         revision: listing.at_revision.unwrap_or(0),
         limit: listing.limit as u64,
         ..Range::of(group.visible_keys(origin, listing.remaining()))
@@ -152,7 +154,7 @@ pub fn to_json_page(page: &Page) -> ListPage {
     ListPage { items, ..rest }
 }
 
-/// The metadata of a page with `count` items.
+/// The JSON page without its items. `more` and `next` assume that the first `count` items are sent.
 pub fn without_items(page: &Page, count: usize) -> ListPage {
     let more = page.more || count < page.items.len();
     let last = page.items[..count].last();

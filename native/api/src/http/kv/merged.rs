@@ -32,7 +32,7 @@ struct Merger {
     items: BTreeMap<Vec<u8>, Item>,
     bytes: usize,
     /// The page must end at this key, because later keys were not read or do not fit.
-    end: Option<Vec<u8>>,
+    last_key_of_page: Option<Vec<u8>>,
 }
 
 impl Merger {
@@ -61,11 +61,13 @@ impl Merger {
     }
 
     fn end_no_later_than(&mut self, key: Option<Vec<u8>>) {
-        self.end = self.end.take().into_iter().chain(key).min();
+        self.last_key_of_page = self.last_key_of_page.take().into_iter().chain(key).min();
     }
 
     fn is_beyond(&self, key: &[u8]) -> bool {
-        self.end.as_deref().is_some_and(|end| key > end)
+        self.last_key_of_page
+            .as_deref()
+            .is_some_and(|last| key > last)
     }
 }
 
@@ -106,8 +108,8 @@ pub async fn page(
         merger.add(page, listing.limit);
     }
     let page = ListPage {
-        more: merger.end.is_some(),
-        next: merger.end.as_deref().map(bytes::cursor),
+        more: merger.last_key_of_page.is_some(),
+        next: merger.last_key_of_page.as_deref().map(bytes::cursor),
         items: merger.items.into_values().collect(),
         // The groups have no common revision, so `revisions` lists one for each.
         revision: 0,

@@ -59,7 +59,7 @@ pub async fn add(
     let capacity = node.peers.links.check_capacity_for(id);
     capacity.map_err(|err| ApiError::new(ErrorKind::Overloaded, err.to_string()))?;
     reserve(main, id, url).await?;
-    let text = url.to_string();
+    let url_text = url.to_string();
     let mut added = match submit(main, origin, request).await {
         Ok(added) => added,
         Err(err) => {
@@ -67,7 +67,7 @@ pub async fn add(
             // have committed, or the next leader may be executing a retry that relies on the
             // reservation.
             if !err.kind().may_have_executed() && !err.kind().is_retryable_at_next_leader() {
-                let _ = timeout(RELEASE_TIMEOUT, Box::pin(release(main, id, &text))).await;
+                let _ = timeout(RELEASE_TIMEOUT, Box::pin(release(main, id, &url_text))).await;
             }
             return Err(err);
         }
@@ -75,8 +75,9 @@ pub async fn add(
     // If this node executed the addition, make sure that the URL is still in the settings. The
     // reservation may have expired while this node was stalled, or a duplicate of this request may
     // have failed and released it.
-    if added.node == node.id
-        && node.settings().member_urls.get(&id) != Some(&text)
+    let was_executed_here = added.node == node.id;
+    if was_executed_here
+        && node.settings().member_urls.get(&id) != Some(&url_text)
         && let Err(err) = reserve(main, id, url).await
     {
         return Err(ApiError::change_unknown(&format!(
@@ -181,8 +182,8 @@ fn try_reserve(
             false => pending(id, recorded_url),
         });
     }
-    // Reject a URL that another member or reservation has. With --expect this is allowed, because
-    // new nodes reuse the addresses of dead ones, which the leader then removes.
+    // Reject a URL that another member or reservation has. A cluster that manages its own members
+    // allows this: new nodes reuse the addresses of dead ones, which the leader then removes.
     if !node.autoscales {
         let entry = |id: u64, url: String| MemberStatus {
             id,
@@ -222,7 +223,8 @@ async fn release(main: &GroupHandle, id: u64, url: &str) -> Result<(), ApiError>
 pub struct Reservations(BTreeMap<(u64, String), Instant>);
 
 impl Reservations {
-    /// Called periodically. The leader deletes the abandoned and obsolete entries.
+    /// Called periodically. Every node tracks the age of each reservation, and the leader releases
+    /// those older than [`RESERVATION_TTL`].
     pub async fn expire(&mut self, main: &GroupHandle) {
         let members = main.node.peers.roster.members().unwrap_or_default();
         let mut reservations = main.node.settings().member_urls.clone();

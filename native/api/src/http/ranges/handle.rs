@@ -62,8 +62,8 @@ impl Ranges {
             .await
     }
 
-    /// Waits briefly for a small migration to finish.
-    pub(crate) async fn await_migration(&self) {
+    /// Waits until no key migration is running, or for half the request timeout.
+    pub(crate) async fn wait_briefly_for_migration(&self) {
         let mut changes = self.node.local_settings.subscribe();
         let ended = changes.wait_for(|settings| settings.ranges.migration.is_none());
         let _ = timeout(REQUEST_TIMEOUT / 2, ended).await;

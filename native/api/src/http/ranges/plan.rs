@@ -170,6 +170,7 @@ fn check_merge(migration: &Migration, source: &Usage, target: &Usage) -> Result<
     }
     let merged_bytes = target.outside.bytes + source.inside.bytes;
     match target.quota {
+        // A merge that adds no keys is allowed even if the target is already over its quota.
         Some(quota) if merged_bytes >= quota && source.inside.keys > 0 => {
             Err(MergeError::OverQuota {
                 range: migration.target.clone(),

@@ -58,15 +58,17 @@ fn middle_of(store: &Store, keys: Keys) -> Option<String> {
     items.retain(|item| !item.key.starts_with(DNS_PREFIX.as_bytes()));
     let size = |item: &KeyValue| item.key.len() + item.value.len();
     let total = items.iter().map(size).sum::<usize>();
-    let mut below = 0;
+    let mut lower_half: usize = 0;
     // Score each possible split key by how unequal the two halves would be.
     let bounds = items.windows(2).filter_map(|pair| {
-        below += size(&pair[0]);
+        let (before, after) = (&pair[0], &pair[1]);
+        lower_half += size(before);
+        let upper_half = total - lower_half;
         // Range bounds must be short UTF-8 strings, so use a valid prefix of the key. That prefix
         // separates the two keys only if it still sorts after the first.
-        let key = &pair[1].key[..pair[1].key.len().min(MAX_SHORT_KEY_BYTES)];
+        let key = &after.key[..after.key.len().min(MAX_SHORT_KEY_BYTES)];
         let text = key.utf8_chunks().next()?.valid();
-        (*text.as_bytes() > *pair[0].key).then_some((total.abs_diff(2 * below), text))
+        (*text.as_bytes() > *before.key).then_some((lower_half.abs_diff(upper_half), text))
     });
     bounds.min().map(|(_, text)| text.to_string())
 }
@@ -83,7 +85,7 @@ mod tests {
             let mut store = Store::new();
             for (index, (key, bytes)) in (1..).zip(items) {
                 let put = Request::from(Command::put(key, vec![0; *bytes]));
-                store.apply(index, 0, &put.encode());
+                store.apply(index, /* timestamp */ 0, &put.encode());
             }
             middle_of(&store, Keys::all())
         };

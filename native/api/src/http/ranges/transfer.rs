@@ -48,7 +48,7 @@ impl Ranges {
 }
 
 /// The ID of the range's replica on `node`, the target of a leadership transfer.
-pub fn successor(group: &GroupHandle, node: u64) -> Result<u64, ApiError> {
+pub fn replica_id_on(group: &GroupHandle, node: u64) -> Result<u64, ApiError> {
     let settings = group.node.settings();
     let range = settings.ranges.group(group.number());
     let replica = range.and_then(|range| range.serving_on(node));

@@ -82,7 +82,7 @@ impl Operation for AddRange<'_> {
         // directly to the map below.
         if groups.main.linearizable_store().await?.revision() > 1 {
             ranges.change(change.clone()).await?;
-            ranges.await_migration().await;
+            ranges.wait_briefly_for_migration().await;
         }
         let view = ranges.view().await?;
         // A key migration is still running. This error makes the router retry the operation.
@@ -165,9 +165,10 @@ pub async fn finish(groups: &GroupRouter, id: u64, ranges: &[SavedRange]) -> Res
     try_join_all(Vec::from_iter(finished)).await.map(drop)
 }
 
-/// Aborts the imports of all ranges that have no visible keys. This skips a range that was
-/// recreated after losing its quorum and is waiting for its keys, because an abort would make it
-/// appear empty instead of unavailable.
+/// Aborts the imports of all ranges that have no visible keys.
+///
+/// A range that was recreated after losing its quorum has no key count until it is restored. It is
+/// skipped, because an abort would make it appear empty instead of unavailable.
 pub async fn abort(groups: &GroupRouter) -> Result<(), ApiError> {
     groups.main.fetch_latest_settings().await?;
     for range in &groups.node.settings().ranges.ranges {
@@ -210,7 +211,7 @@ impl Operation for Recover<'_> {
             let message = format!("{reason}. Nothing was changed");
             ApiError::new(ErrorKind::NotPossible, message)
         };
-        let main = groups.main.linearizable_store().await?;
+        let main_store = groups.main.linearizable_store().await?;
         let view = ranges.view().await?;
         let range = view.map.group(group.number());
         let range = range.ok_or_else(|| {
@@ -229,10 +230,10 @@ impl Operation for Recover<'_> {
         let next_map = view
             .recover(range)
             .map_err(|err| impossible(&err.to_string()))?;
-        if !main.is_importing() {
+        if !main_store.is_importing() {
             // Older versions would misread the new range map, so they must be kept out of the
-            // cluster. Any restore step in the log does that, by raising the cluster's feature
-            // level. An abort is a harmless one, because no import is running.
+            // cluster. Writing any restore step to the log raises the minimum version for members.
+            // Use an abort, which changes nothing else while no import is running.
             abort_in(&groups.main).await?;
         }
         ranges.propose(next_map).await

@@ -65,26 +65,31 @@ impl Feed {
         let item = tokio::select! {
             biased;
             () = group.closed() => Err(ApiError::stopping()),
-            item = self.item() => item,
+            item = self.wait_for_item() => item,
         };
         self.ended |= item.is_err();
         item.map(Some)
     }
 
-    async fn item(&mut self) -> Result<Item, ApiError> {
-        let update = if let Until::Revision(last) = self.until {
+    /// Waits for the next update. Returns a progress item instead at the last revision, or after
+    /// [`WATCH_PROGRESS`] without changes.
+    async fn wait_for_item(&mut self) -> Result<Item, ApiError> {
+        if let Until::Revision(last) = self.until {
+            // The node has already applied `last`, so there is nothing to wait for.
             let update = self.subscription.try_next().await?;
             let Some(update) = update.filter(|update| update.revision <= last) else {
                 self.ended = true;
                 return Ok(Item::Progress(last));
             };
-            Some(update)
-        } else if let Ok(update) = timeout(WATCH_PROGRESS, self.subscription.next()).await {
-            Some(update?)
-        } else {
-            self.check_node().await?;
-            self.subscription.try_next().await?
-        };
+            return Ok(Item::Changes(update));
+        }
+        if let Ok(update) = timeout(WATCH_PROGRESS, self.subscription.next()).await {
+            return Ok(Item::Changes(update?));
+        }
+        // The watch is idle, perhaps only because this node is cut off. An update may arrive during
+        // that check.
+        self.check_node().await?;
+        let update = self.subscription.try_next().await?;
         Ok(update.map_or(Item::Progress(self.subscription.progress()), Item::Changes))
     }
 

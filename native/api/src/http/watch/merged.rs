@@ -65,16 +65,16 @@ pub async fn open(
 ) -> HttpResult {
     let query = call.parameters()?;
     // A reconnecting client sends the revision that it has reached in each group.
-    let resumed_id = call.headers.get(HEADER_LAST_EVENT).map(|id| {
+    let resumed_positions = call.headers.get(HEADER_LAST_EVENT).map(|id| {
         let reason = "the Last-Event-ID header must be an event ID, such as main:7,users:3";
         id.to_str()
             .ok()
             .and_then(parse)
             .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, reason))
     });
-    let resumed_id = resumed_id.transpose()?;
+    let resumed_positions = resumed_positions.transpose()?;
     let follows = follows(&query)?;
-    for name in resumed_id.iter().flat_map(Positions::keys) {
+    for name in resumed_positions.iter().flat_map(Positions::keys) {
         // The event ID may name a range that no longer exists. A range can disappear only if keys
         // have migrated. Otherwise the name is simply wrong.
         let found = groups.named(name.as_bytes(), /* forwarded */ false).await;
@@ -84,7 +84,7 @@ pub async fn open(
             _ => reason,
         })?;
     }
-    match (&resumed_id, &names[..]) {
+    match (&resumed_positions, &names[..]) {
         // Each group has its own revisions, so a watch of several groups cannot start at a given
         // one. The exception is `from=1`, which is the beginning of every group.
         (None, [first_name, second_name, ..]) if query.number("from")? > Some(1) => {
@@ -102,7 +102,7 @@ pub async fn open(
         let mut call = call.routed_to(&name);
         // Resume each group after its own revision. A group that is missing from the event ID is
         // new to the client, so it starts from its beginning.
-        if let Some(positions) = &resumed_id {
+        if let Some(positions) = &resumed_positions {
             call.headers.insert(
                 HEADER_LAST_EVENT,
                 positions.get(&name).copied().unwrap_or(0).into(),
@@ -237,6 +237,12 @@ impl Merged {
     }
 }
 
+/// Whether reopening a group's watch may resolve this error. It cannot fix an outdated range map,
+/// because the keys may now be in another group.
+fn is_transient(kind: ErrorKind) -> bool {
+    (kind.status() >= 503 || kind == ErrorKind::NotLeader) && kind != ErrorKind::OldMap
+}
+
 impl GroupWatch {
     /// Waits for the group's next event, reopening the watch after transient failures.
     async fn next(mut self) -> NextEvent {
@@ -247,11 +253,9 @@ impl GroupWatch {
                 // This node chose the range, so a missing range means that its own range map is
                 // outdated.
                 Err(err) if err.kind() == ErrorKind::NoSuchRange => return Err(old_map()),
-                // Statuses from 503 up and `NotLeader` are transient, except for an outdated range
-                // map. Give up on any other error, or once transient ones have lasted too long.
+                // Give up on a permanent error, or once transient ones have lasted too long.
                 Err(err)
-                    if (err.kind().status() < 503 && err.kind() != ErrorKind::NotLeader)
-                        || err.kind() == ErrorKind::OldMap
+                    if !is_transient(err.kind())
                         || failing_since.get_or_insert_with(Instant::now).elapsed()
                             > REQUEST_TIMEOUT =>
                 {

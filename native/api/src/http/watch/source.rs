@@ -166,7 +166,7 @@ impl Events {
     }
 }
 
-/// The inverse of [`head`].
+/// The revision, if `text` is exactly the start of an event up to its first change ([`head`]).
 fn revision_in(text: &[u8]) -> Option<u64> {
     let text = str::from_utf8(text).ok()?;
     let revision = text.strip_prefix("id: ")?.lines().next()?.parse().ok()?;
@@ -181,6 +181,7 @@ mod tests {
     /// Parses a progress event, a comment, a change and an `end` event, for every chunk size.
     #[tokio::test]
     async fn remote_events_are_split_wherever_their_chunks_end() {
+        // The text of an event after its `head`. The `[` in the key must not confuse the parser.
         let changes = "{\"did\":\"delete\",\"key\":\"[\\n\"}]}\n\n";
         let text = format!(
             "event: progress\n{}]}}\n\n:\n\n{}{changes}",
@@ -188,9 +189,9 @@ mod tests {
             head(15)
         );
         let text = [text.as_bytes(), &end(&ApiError::stopping())].concat();
-        for length in 1..=text.len() {
+        for chunk_length in 1..=text.len() {
             let chunks = Vec::from_iter(
-                text.chunks(length)
+                text.chunks(chunk_length)
                     .map(|chunk| io::Result::Ok(chunk.to_vec())),
             );
             let mut events = Events::new(Body::from_stream(futures_util::stream::iter(chunks)));

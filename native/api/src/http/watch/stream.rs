@@ -53,8 +53,10 @@ impl Stream {
         }))
     }
 
-    /// Encodes the feed's latest update. Watchers share large texts, which are charged to the budget.
+    /// Encodes the feed's latest update. A large text is cached, so that all watchers share it.
     pub async fn text(&mut self, update: Update) -> io::Result<Bytes> {
+        // A large revision arrives as several updates that form one event. All but the last of them
+        // have `fragment` set.
         let continues = std::mem::replace(&mut self.inside_event, update.fragment);
         let encode = async { io::Result::Ok(encode(&update, continues).await) };
         let text = if event_cache::bytes(&update) < MIN_CACHED_BYTES {
@@ -67,16 +69,16 @@ impl Stream {
     }
 }
 
-/// Encodes a `WatchUpdate`, or its next fragment if `continues` is set.
-async fn encode(update: &Update, mut continues: bool) -> Bytes {
-    // Escaping expands a byte to at most six, and base64 adds two. This cannot wait forever,
-    // because clients that hold memory without reading are disconnected.
+/// Encodes an update as a server-sent event. With `continues`, the event's start was already sent.
+async fn encode(update: &Update, continues: bool) -> Bytes {
+    // Reserve memory for the text. Escaping expands a byte to at most six, and base64 adds two.
+    // This cannot wait forever, because clients that hold memory without reading are disconnected.
     let reservation = OUTBOUND
         .wait_shared(8 * event_cache::bytes(update), &Reservation::default())
         .await;
     let mut text = Vec::new();
-    for event in &update.events {
-        if std::mem::replace(&mut continues, true) {
+    for (index, event) in update.events.iter().enumerate() {
+        if continues || index > 0 {
             text.push(b',');
         } else {
             text.extend(head(update.revision).bytes());

@@ -45,6 +45,7 @@ pub(super) struct Misses(BTreeMap<(u32, u64), u32>);
 
 impl Misses {
     pub fn end_round(&mut self, missed: &[(u32, u64)]) {
+        // A replica that has responded is not in `missed`, so its count is dropped.
         let count = |key: &(u32, u64)| (*key, self.0.get(key).map_or(1, |n| n.saturating_add(1)));
         self.0 = missed.iter().map(count).collect();
     }
@@ -146,13 +147,14 @@ mod tests {
     #[test]
     fn three_consecutive_misses_are_reported() {
         let mut misses = Misses::default();
-        let reported = [true, true, false, true, true, true, false].map(|is_missed| {
+        let missed_in_round = [true, true, false, true, true, true, false];
+        let problems_after_round = missed_in_round.map(|is_missed| {
             let (group, node) = (0, 2);
             let missed = Vec::from_iter(is_missed.then_some((group, node)));
             misses.end_round(&missed);
             misses.problems(&RangeMap::default()).len()
         });
-        assert_eq!(reported, [0, 0, 0, 0, 0, 1, 0]);
+        assert_eq!(problems_after_round, [0, 0, 0, 0, 0, 1, 0]);
     }
 
     #[test]

@@ -54,7 +54,8 @@ fn write(path: &Path) -> io::Result<()> {
     file.sync_data()
 }
 
-/// A full disk and a missing data directory are problems of their own.
+/// Whether an error suggests a broken disk. Running out of file descriptors or space does not, and
+/// neither does a missing data directory.
 fn is_disk_fault(err: &io::Error) -> bool {
     use ErrorKind::{NotFound, QuotaExceeded, StorageFull};
     let code = err.raw_os_error().unwrap_or_default();
@@ -75,13 +76,15 @@ mod tests {
         assert!(create.arg(&fifo).status().unwrap().success());
         let mut probe = DiskProbe::default();
         let mut overdue = Vec::new();
+        // The probe starts its write at the third tick, and the write is overdue three ticks later.
         for _ in 0..2 * OVERDUE_SECONDS {
-            overdue.push(probe.tick(directory.path(), true).await);
+            overdue.push(probe.tick(directory.path(), /* is_wal_idle */ true).await);
         }
+        // Reading the FIFO unblocks the write.
         assert_eq!(std::fs::read(&fifo).unwrap(), b"\n");
         assert_eq!(overdue, [false, false, false, false, false, true]);
-        // A FIFO cannot be synced.
+        // Wait for the write to end. Ignore its error, because a FIFO cannot be synced.
         let _ = probe.running.take().unwrap().await.unwrap();
-        assert!(!probe.tick(directory.path(), false).await);
+        assert!(!probe.tick(directory.path(), /* is_wal_idle */ false).await);
     }
 }

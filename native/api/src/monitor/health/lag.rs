@@ -32,6 +32,12 @@ impl Targets {
         self.0.rotate_left(1);
         due
     }
+
+    /// Whether the counter has stayed the same for all retained samples.
+    fn is_unchanged(&self) -> bool {
+        let [oldest, .., newest] = self.0;
+        oldest == newest
+    }
 }
 
 /// The WAL writes that a replica must sync, and the commit index that it must apply.
@@ -43,17 +49,20 @@ struct ReplicaTargets {
     led_term: Option<u64>,
 }
 
-/// What is overdue, by group name.
+/// The work that is overdue on this node.
 #[derive(Default)]
 struct Overdue {
     fsync: bool,
+    /// Why the last test write to the disk failed, if it did.
     disk_error: Option<String>,
-    stores: Vec<String>,
+    /// The names of the groups whose local replica is behind in applying its log.
+    unapplied_groups: Vec<String>,
+    /// For each node, the names of the groups in which it is a lagging follower of this node.
     followers: BTreeMap<u64, Vec<String>>,
 }
 
 /// Samples all local replicas once per second, and publishes the problems. Never returns.
-pub async fn run(groups: &GroupRouter, data: &Path) {
+pub async fn run(groups: &GroupRouter, data_dir: &Path) {
     let mut replicas = BTreeMap::<(u32, u64), ReplicaTargets>::new();
     let mut probe = DiskProbe::default();
     loop {
@@ -61,34 +70,37 @@ pub async fn run(groups: &GroupRouter, data: &Path) {
         let mut previous = std::mem::take(&mut replicas);
         let mut overdue = Overdue::default();
         for group in local_groups(groups) {
-            let key = (group.number(), group.local().id);
-            let mut targets = previous.remove(&key).unwrap_or_default();
+            let group_and_replica = (group.number(), group.local().id);
+            let mut targets = previous.remove(&group_and_replica).unwrap_or_default();
             targets.sample(&group, &mut overdue).await;
-            replicas.insert(key, targets);
+            replicas.insert(group_and_replica, targets);
         }
-        // The WAL is idle if no write was queued during the sampled period.
-        let is_idle =
-            |targets: &ReplicaTargets| targets.writes.0[0] == targets.writes.0[OVERDUE_SECONDS - 1];
-        let is_idle = replicas.values().all(is_idle);
-        overdue.fsync |= probe.tick(data, is_idle).await;
+        let is_wal_idle = replicas
+            .values()
+            .all(|targets| targets.writes.is_unchanged());
+        let is_probe_overdue = probe.tick(data_dir, is_wal_idle).await;
+        overdue.fsync |= is_probe_overdue;
         overdue.disk_error.clone_from(&probe.error);
         groups.node.set_findings("lag", overdue.problems());
     }
 }
 
 impl ReplicaTargets {
+    /// Takes one sample of the replica, and adds whatever is late to `overdue`.
     async fn sample(&mut self, group: &GroupHandle, overdue: &mut Overdue) {
         let peers = &group.node.peers;
         let progress = group.local().inbox.progress();
-        overdue.fsync |= self.writes.sample(progress.written()) > progress.synced();
+        // The last WAL write that was queued a few seconds ago. By now, it should be synced.
+        let due_write = self.writes.sample(progress.written());
+        overdue.fsync |= progress.synced() < due_write;
         // The commit index from a few seconds ago. By now, this replica should have applied it, and
         // the followers should have stored it.
         let due_index = self.commit.sample(progress.commit());
         if progress.applied() < due_index {
-            overdue.stores.push(name_of(group).to_string());
+            overdue.unapplied_groups.push(name_of(group).to_string());
         }
         let led_term = progress.is_leader().then(|| progress.term());
-        // A new leader does not know its followers' progress yet.
+        // The followers' progress is known only to a leader, and not yet to a newly elected one.
         let previous_led_term = std::mem::replace(&mut self.led_term, led_term);
         if led_term.is_none() || led_term != previous_led_term {
             return;
@@ -120,10 +132,10 @@ impl Overdue {
             let remedy = "Check its disk, and replace the node if the disk has failed.";
             problems.push(Degraded.problem(DISK_STALLED, &message, remedy));
         }
-        if !self.stores.is_empty() {
+        if !self.unapplied_groups.is_empty() {
             let message = format!(
                 "it is over {OVERDUE_SECONDS} seconds behind in applying the log of {}",
-                self.stores.join(", ")
+                self.unapplied_groups.join(", ")
             );
             let remedy = "Let it catch up before you stop another node, or check its CPU load.";
             problems.push(Degraded.problem(NOT_READY, &message, remedy));

@@ -61,8 +61,8 @@ impl Startup {
         replicas == Replicas::Behind && !self.has_caught_up.load(Relaxed)
     }
 
-    /// Whether the range replicas on `node` let it be ready: they have caught up at some time, or
-    /// the only obstacle is a range whose leader has not reported for [`REPORT_WAIT`]. `map` must
+    /// Whether the range replicas on `node` are ready. Once they have caught up, they stay ready.
+    /// A range whose leader does not report delays readiness by at most [`REPORT_WAIT`]. `map` must
     /// be up to date.
     pub fn are_replicas_ready(
         &self,

@@ -161,19 +161,23 @@ fn versions_span_deletions_back_to_compaction() {
         };
         apply(&mut store, command);
     }
-    // Summarizes a page: values, `-REVISION` for a deletion, then `+` if there are more.
-    let summary = |store: &Store, from, limit| {
-        let page = versions(store, &key, from, limit, false);
+    // Summarizes a page, newest first: a value, or `-REVISION` for a deletion. The summary ends in
+    // `+` if more versions follow, and otherwise in `.`.
+    let summary = |store: &Store, from_revision, limit| {
+        let page = versions(store, &key, from_revision, limit, /* whole */ false);
         let describe = |entry: &Entry| match entry.deleted {
             Some(revision) => format!("-{revision} "),
             None => format!("{} ", entry.value.as_deref().unwrap_or("?")),
         };
         String::from_iter(page.items.iter().map(describe)) + if page.more { "+" } else { "." }
     };
-    // The arguments are the revision to start at, and the page size.
-    assert_eq!(summary(&store, None, 5), "-11 c -7 b a .");
-    assert_eq!(summary(&store, None, 2), "-11 c +");
-    assert_eq!(summary(&store, Some(8), 9), "-7 b a .");
+    let latest = None;
+    assert_eq!(summary(&store, latest, /* limit */ 5), "-11 c -7 b a .");
+    assert_eq!(summary(&store, latest, /* limit */ 2), "-11 c +");
+    let revision_8 = Some(8);
+    assert_eq!(summary(&store, revision_8, /* limit */ 9), "-7 b a .");
+
+    // `k` is listed as deleted, with its last value.
     let deleted = |store: &Store, keys| page(store, &[keys], &listing(Show::Deleted, "")).items;
     let gone = &deleted(&store, Keys::all())[..];
     assert!(
@@ -182,8 +186,13 @@ fn versions_span_deletions_back_to_compaction() {
     assert_eq!(deleted(&store, Keys::prefix(b"o")), []);
 
     apply(&mut store, Command::Compact { revision: 7 });
-    assert_eq!(summary(&store, None, 9), "-11 c -7 .");
-    assert_eq!(versions(&store, &key, None, 9, false).compacted, 7);
+    assert_eq!(summary(&store, latest, /* limit */ 9), "-11 c -7 .");
+    let history = versions(
+        &store, &key, latest, /* limit */ 9, /* whole */ false,
+    );
+    assert_eq!(history.compacted, 7);
+
+    // A recreated key is no longer listed as deleted.
     apply(&mut store, Command::put("k", "again"));
     assert_eq!(deleted(&store, Keys::all()), []);
 }
