@@ -53,6 +53,7 @@ impl RaftCluster for Ours {
     fn start() -> Ours {
         let members = Members::of_voters((1..=3).map(NodeId));
         let boot = |id: u64| {
+            // The last argument is the random seed.
             let mut config = Config::server(NodeId(id), ClusterId(7), id);
             // The same limits as for TiKV's `raft`: 1 MiB per append, 256 appends in flight per
             // peer.

@@ -91,7 +91,8 @@ impl Tikv {
     }
 
     /// Handles a replica's pending work as in the synchronous example of the `raft` crate's guide:
-    /// ready, persist, send, apply, advance. `wl()` takes the storage's write lock.
+    /// ready, persist, send, apply, advance. `wl()` takes the storage's write lock, and `hs()` is
+    /// the new hard state.
     fn drain(&mut self, index: usize) {
         let before = self.network.len();
         while self.replicas[index].node.has_ready() {

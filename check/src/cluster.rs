@@ -20,7 +20,7 @@ pub const DETAILED_STEPS: usize = 150;
 /// The parameters that every `init` of a run announces.
 #[derive(Clone, Copy, Default)]
 pub struct Setup {
-    pub size: usize,
+    pub node_count: usize,
     pub snapshots: bool,
 }
 
@@ -39,13 +39,20 @@ pub struct Sent {
     pub message: Rc<Message>,
     /// The sender's state when it sent the message.
     pub sender_state: Rc<State>,
-    /// The ID of the action that sent it, and its position in that step's output. A replay uses the
-    /// pair to find the same message again.
-    origin: (usize, usize),
+    origin: Origin,
     /// The number of the step that sent it.
-    pub step: usize,
+    pub step_number: usize,
     /// The number of the step that received it first.
     pub first_delivery: OnceCell<usize>,
+}
+
+/// Identifies a message across replays of a run.
+#[derive(PartialEq)]
+struct Origin {
+    /// The action that sent the message.
+    action_id: usize,
+    /// The message's index among those that the action sent.
+    output_index: usize,
 }
 
 impl Sent {
@@ -159,6 +166,12 @@ impl Step {
         }))
     }
 
+    /// Whether the node may have acted as leader in this step: it leads afterwards, or it stepped
+    /// down without leaving its term.
+    pub fn acted_as_leader(&self) -> bool {
+        self.after.is_leader() || self.before.is_leader() && self.before.term == self.after.term
+    }
+
     pub fn became_leader(&self) -> bool {
         self.after.is_leader() && !(self.before.is_leader() && self.before.term == self.after.term)
     }
@@ -169,33 +182,37 @@ impl Step {
 pub struct Trace {
     pub setup: Setup,
     /// One `init` per node, followed by the numbered steps.
-    pub all: Vec<Step>,
+    pub all_steps: Vec<Step>,
     /// The latest state of each node.
     pub states: [Rc<State>; MAX_NODES],
-    /// For each node that was stopped permanently, the number of steps until then.
-    pub stopped: [Option<usize>; MAX_NODES],
+    /// For each node that was stopped permanently, the number of the run's last step before that.
+    pub stopped_after_step: [Option<usize>; MAX_NODES],
 }
 
 impl Trace {
-    /// The numbered steps.
-    pub fn steps(&self) -> &[Step] {
-        self.all.get(self.setup.size..).unwrap_or_default()
+    /// The steps after every node's first `init`. Reports number them from 1.
+    pub fn numbered_steps(&self) -> &[Step] {
+        self.all_steps
+            .get(self.setup.node_count..)
+            .unwrap_or_default()
     }
 
     pub fn actions(&self) -> Vec<Action> {
-        self.steps()
+        self.numbered_steps()
             .iter()
             .map(|step| step.action.clone())
             .collect()
     }
 
     pub fn nodes(&self) -> impl Iterator<Item = Node> + use<> {
-        Node::all(self.setup.size)
+        Node::all(self.setup.node_count)
     }
 
     /// The nodes that have not been stopped, with their states.
     pub fn running(&self) -> impl Iterator<Item = (Node, &State)> {
-        let nodes = self.nodes().filter(|node| self.stopped[node.0].is_none());
+        let nodes = self
+            .nodes()
+            .filter(|node| self.stopped_after_step[node.0].is_none());
         nodes.map(|node| (node, &*self.states[node.0]))
     }
 }
@@ -208,23 +225,23 @@ pub struct Cluster<'a> {
     /// Each node's last `save` line, which it gets back on a restart.
     disks: [Option<Rc<str>>; MAX_NODES],
     /// An estimate of the trace's memory.
-    bytes: usize,
+    trace_bytes: usize,
     /// The number of client requests so far.
-    requests: i64,
+    request_count: i64,
 }
 
 impl<'a> Cluster<'a> {
     pub fn new(program: &'a mut dyn Program, options: &Options, setup: Setup) -> Self {
         Cluster {
             program,
-            checker: Checker::new(setup.size, options),
+            checker: Checker::new(setup.node_count, options),
             trace: Trace {
                 setup,
                 ..Trace::default()
             },
             disks: Default::default(),
-            bytes: 0,
-            requests: 0,
+            trace_bytes: 0,
+            request_count: 0,
         }
     }
 
@@ -247,17 +264,17 @@ impl<'a> Cluster<'a> {
 
     /// A `msg_id` that no request has used yet.
     pub fn next_request_id(&self) -> i64 {
-        self.requests + 1
+        self.request_count + 1
     }
 
     /// Whether the node has committed entries that are not in its snapshot.
     pub fn can_compact(&self, node: Node) -> bool {
-        self.state(node).commit > self.state(node).snapshot
+        self.state(node).commit > self.state(node).snapshot_len
     }
 
     /// Executes a new action.
     pub fn step(&mut self, node: Node, trigger: Trigger) -> Result<&Step, Failure> {
-        let id = self.trace.all.len();
+        let id = self.trace.all_steps.len();
         self.execute(Action { id, node, trigger })
     }
 
@@ -275,7 +292,7 @@ impl<'a> Cluster<'a> {
         let mut step = Step {
             action,
             // The trace starts with one `init` step per node. Those all get the number 0.
-            number: (self.trace.all.len() + 1).saturating_sub(self.trace.setup.size),
+            number: (self.trace.all_steps.len() + 1).saturating_sub(self.trace.setup.node_count),
             input,
             output,
             sent: Vec::new(),
@@ -284,13 +301,18 @@ impl<'a> Cluster<'a> {
             completed: reported.is_ok(),
         };
         // Restore the compacted entries in the reported log, so that the rules see the whole log.
+        // The step is recorded even if the program has failed, because the report shows it.
         let result = reported
             .map_err(Failure::from)
             .and_then(|state| self.checker.expand_snapshot(&step, state))
             .map(|state| step.after = state);
         self.record(step);
 
-        let step = self.trace.all.last().expect("the step was just recorded");
+        let step = self
+            .trace
+            .all_steps
+            .last()
+            .expect("the step was just recorded");
         result
             .and_then(|()| self.checker.check(step, &self.trace.states))
             .map_err(|failure| self.checker.blame_sender(step, failure))?;
@@ -302,7 +324,7 @@ impl<'a> Cluster<'a> {
         let state = self.state(action.node);
         match &action.trigger {
             Trigger::Start | Trigger::Restart => Input::Init {
-                size: self.trace.setup.size,
+                node_count: self.trace.setup.node_count,
                 saved: self.disks[action.node.0].clone(),
                 snapshots: self.trace.setup.snapshots,
             },
@@ -327,51 +349,54 @@ impl<'a> Cluster<'a> {
             Trigger::Deliver(sent) => {
                 sent.first_delivery.get_or_init(|| step.number);
             }
-            Trigger::Request(_) => self.requests += 1,
+            Trigger::Request(_) => self.request_count += 1,
             _ => {}
         }
         // Attach the sender's state to each message, so that the rules can check the message's
         // fields. If a leader sent requests and then stepped down, they get its last state as
         // leader.
-        let leader_state = step.state_before_stepping_down();
-        for (position, message) in step.output.messages.iter().enumerate() {
-            self.bytes += message.line.len() + MESSAGE_OVERHEAD;
-            let as_leader = leader_state
+        let last_leader_state = step.state_before_stepping_down();
+        for (output_index, message) in step.output.messages.iter().enumerate() {
+            self.trace_bytes += message.line.len() + MESSAGE_OVERHEAD;
+            let as_leader = last_leader_state
                 .as_ref()
                 .filter(|_| message.body.is_leader_request());
             step.sent.push(Rc::new(Sent {
                 message: message.clone(),
                 sender_state: as_leader.unwrap_or(&step.after).clone(),
-                origin: (step.action.id, position),
-                step: step.number,
+                origin: Origin {
+                    action_id: step.action.id,
+                    output_index,
+                },
+                step_number: step.number,
                 first_delivery: OnceCell::new(),
             }));
         }
         // Count the step's memory toward the run's limit. An unchanged state takes no new memory.
         if !Rc::ptr_eq(&step.before, &step.after) {
-            self.bytes += size_of_val(&step.after.log[..]);
+            self.trace_bytes += size_of_val(&step.after.log[..]);
         }
         for (_, response) in &step.output.responses {
-            self.bytes += size_of_val(response);
+            self.trace_bytes += size_of_val(response);
             if let Response::ReadList(values) = response {
-                self.bytes += size_of_val(&values[..]);
+                self.trace_bytes += size_of_val(&values[..]);
             }
         }
         // Only the most recent steps keep their raw output.
-        if let Some(expired) = self.trace.all.len().checked_sub(DETAILED_STEPS) {
-            let output = &mut self.trace.all[expired].output;
+        if let Some(expired) = self.trace.all_steps.len().checked_sub(DETAILED_STEPS) {
+            let output = &mut self.trace.all_steps[expired].output;
             output.lines = Vec::new();
             output.stderr = String::new();
             output.save = None;
         }
-        self.trace.all.push(step);
+        self.trace.all_steps.push(step);
     }
 
     /// Fails a run that has grown too long or too large.
     fn check_limits(&self) -> Result<(), Failure> {
-        let limit = if self.trace.steps().len() >= MAX_STEPS {
+        let limit = if self.trace.numbered_steps().len() >= MAX_STEPS {
             "20,000 steps"
-        } else if self.bytes > MAX_BYTES {
+        } else if self.trace_bytes > MAX_BYTES {
             "128 MiB of messages and logs"
         } else {
             return Ok(());
@@ -407,7 +432,7 @@ impl<'a> Cluster<'a> {
         } = &*wanted.message;
         let steps = self
             .trace
-            .all
+            .all_steps
             .iter()
             .filter(|step| step.action.node == *src);
         let mut similar = steps
@@ -428,7 +453,7 @@ pub fn replay(
 ) -> Run {
     let mut cluster = Cluster::new(program, options, setup);
     let mut run = || {
-        for node in Node::all(setup.size) {
+        for node in Node::all(setup.node_count) {
             cluster.step(node, Trigger::Start)?;
         }
         for action in actions {

@@ -77,11 +77,11 @@ pub fn encode(node: Node, input: &Input) -> String {
     let (src, body) = match input {
         Input::Message(message) => return message.line.to_string(),
         Input::Init {
-            size,
+            node_count,
             saved,
             snapshots,
         } => {
-            let ids = Value::from_iter(Node::all(*size).map(|id| id.to_string()));
+            let ids = Value::from_iter(Node::all(*node_count).map(|id| id.to_string()));
             let data = saved
                 .as_deref()
                 .and_then(|line| raw_field(raw_field(line, "body")?, "data"))
@@ -165,7 +165,7 @@ pub fn decode(line: &Rc<str>, src: Node, setup: Setup) -> Result<Line> {
         return Ok(Line::InitOk);
     }
     let forwarded = envelope["src"] == "C1" && matches!(kind, "write" | "read" | "append");
-    if node(&envelope["src"], setup.size) != Some(src) && !forwarded {
+    if node(&envelope["src"], setup.node_count) != Some(src) && !forwarded {
         return Err(DecodeError::WrongSource(src));
     }
     if dest == "check" {
@@ -181,8 +181,8 @@ pub fn decode(line: &Rc<str>, src: Node, setup: Setup) -> Result<Line> {
     }
     Ok(Line::Message(Message {
         src,
-        dest: node(dest, setup.size).ok_or(DecodeError::UnknownDestination {
-            cluster_size: setup.size,
+        dest: node(dest, setup.node_count).ok_or(DecodeError::UnknownDestination {
+            cluster_size: setup.node_count,
         })?,
         body: message(kind, body, setup)?,
         line: line.clone(),
@@ -225,20 +225,20 @@ pub fn syntax_error(line: &str) -> Option<serde_json::Error> {
 
 /// Decodes the body of a message between nodes.
 fn message(kind: &str, body: &Value, setup: Setup) -> Result<Body> {
-    // Programs written for Jepsen's Maelstrom name their responses `X_ok`, so accept that for
-    // `X_res`. If the fields of `X_res` are missing, it is a type that the program has defined.
+    // Programs written for Jepsen's Maelstrom call a response `X_ok` instead of `X_res`. An `X_ok`
+    // that does not decode as a standard response is one of the program's custom types.
     if let Some(request) = kind.strip_suffix("_ok") {
-        let standard = message(&format!("{request}_res"), body, setup)
+        let as_standard_response = message(&format!("{request}_res"), body, setup)
             .ok()
             .filter(|body| !body.is_custom());
-        return Ok(standard.unwrap_or_else(|| Body::Custom(kind.into())));
+        return Ok(as_standard_response.unwrap_or_else(|| Body::Custom(kind.into())));
     }
     let flag = |name| field(body, name, "true or false", Value::as_bool);
     Ok(match kind {
         "request_vote" => Body::RequestVote {
             term: number(body, "term")?,
-            last_log_index: number_or_none(body, "last_log_index")?,
-            last_log_term: number_or_none(body, "last_log_term")?,
+            last_log_index: number_or_minus_one(body, "last_log_index")?,
+            last_log_term: number_or_minus_one(body, "last_log_term")?,
         },
         "request_vote_res" => Body::RequestVoteRes {
             term: number(body, "term")?,
@@ -246,10 +246,10 @@ fn message(kind: &str, body: &Value, setup: Setup) -> Result<Body> {
         },
         "append_entries" => Body::AppendEntries(AppendEntries {
             term: number(body, "term")?,
-            prev_log_index: number_or_none(body, "prev_log_index")?,
-            prev_log_term: number_or_none(body, "prev_log_term")?,
-            entries: list(body, "entries")?.len(),
-            leader_commit: number_or_none(body, "leader_commit")?,
+            prev_log_index: number_or_minus_one(body, "prev_log_index")?,
+            prev_log_term: number_or_minus_one(body, "prev_log_term")?,
+            entry_count: list(body, "entries")?.len(),
+            leader_commit: number_or_minus_one(body, "leader_commit")?,
         }),
         "append_entries_res" => Body::AppendEntriesRes {
             term: number(body, "term")?,
@@ -279,7 +279,7 @@ fn state(body: &Value, setup: Setup) -> Result<State> {
     // `Some(None)` is a valid "no vote", and `None` is an invalid value.
     let vote = |vote: &Value| match vote.is_null() || vote == "" {
         true => Some(None),
-        false => node(vote, setup.size).map(Some),
+        false => node(vote, setup.node_count).map(Some),
     };
     let mut state = State {
         role: field(body, "role", r#""follower", "candidate" or "leader""#, role)?,
@@ -295,11 +295,11 @@ fn state(body: &Value, setup: Setup) -> Result<State> {
         },
         ..State::default()
     };
-    state.commit = state.position_of(number_or_none(body, "commit_index")?);
+    state.commit = state.position_of(number_or_minus_one(body, "commit_index")?);
     if setup.snapshots && !body["snapshot_index"].is_null() {
-        state.snapshot = state.position_of(number(body, "snapshot_index")?);
+        state.snapshot_len = state.position_of(number(body, "snapshot_index")?);
     }
-    if state.snapshot > 0 {
+    if state.snapshot_len > 0 {
         state.snapshot_term = number(body, "snapshot_term")?;
     }
     Ok(state)
@@ -335,7 +335,7 @@ fn number(object: &Value, name: &'static str) -> Result<i64> {
 }
 
 /// Reads an index or term. Null means "no entry", and becomes -1.
-fn number_or_none(object: &Value, name: &'static str) -> Result<i64> {
+fn number_or_minus_one(object: &Value, name: &'static str) -> Result<i64> {
     Ok(field(object, name, "an integer", nullable)?.unwrap_or(-1))
 }
 
@@ -361,10 +361,10 @@ fn nullable(value: &Value) -> Option<Option<i64>> {
     }
 }
 
-/// Parses the ID of a node in a cluster of `size` nodes.
-fn node(value: &Value, size: usize) -> Option<Node> {
+/// Parses the ID of a node in a cluster of `node_count` nodes.
+fn node(value: &Value, node_count: usize) -> Option<Node> {
     match value.as_str()?.as_bytes() {
-        [b'S', digit @ b'1'..=b'9'] => Node::all(size).nth(usize::from(digit - b'1')),
+        [b'S', digit @ b'1'..=b'9'] => Node::all(node_count).nth(usize::from(digit - b'1')),
         _ => None,
     }
 }

@@ -162,7 +162,7 @@ impl FailedRun {
     /// The number of steps after shrinking.
     #[must_use]
     pub fn steps(&self) -> usize {
-        self.trace.steps().len()
+        self.trace.numbered_steps().len()
     }
 
     /// Whether to stop even with `--keep-going`: the user has interrupted the check, or the program
@@ -175,7 +175,7 @@ impl FailedRun {
     /// The URL query of the lesson about the broken rule.
     fn lesson(&self) -> Option<&'static str> {
         let rule = self.failure.rule()?;
-        let step = self.trace.all.last()?;
+        let step = self.trace.all_steps.last()?;
         // A vote has two conditions, each with its own lesson: one vote per term, and an up-to-date
         // log. Shrinking removes whatever is irrelevant, so if the candidate's and the voter's logs
         // still differ, the failure is probably about the logs.
@@ -188,7 +188,9 @@ impl FailedRun {
             // fit a leader that failed to commit, or that committed an entry of its own term.
             Rule::LeaderCommit
                 if self.failure.is_liveness()
-                    || step.after.contains(step.after.commit, step.after.term) =>
+                    || step
+                        .after
+                        .log_matches_at(step.after.commit, step.after.term) =>
             {
                 "lesson=one-write"
             }
@@ -255,7 +257,7 @@ fn run_case(
                 case,
                 seed,
                 failure,
-                original_steps: run.trace.steps().len(),
+                original_steps: run.trace.numbered_steps().len(),
                 flaky: false,
                 trace: run.trace,
             }));

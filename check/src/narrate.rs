@@ -43,8 +43,8 @@ pub fn describe(step: &Step) -> String {
             None => format!("receives request {id} (read key {key})"),
         },
     }];
-    // Mention a new role. Mention a new term too, unless the node accepted a request: the phrase
-    // above then already describes it as following that request.
+    // Mention a new role. Mention a new term too, unless the node accepted a request, which implies
+    // that it has adopted the request's term.
     if before.role != after.role || before.term != after.term && step.accepted() != Some(true) {
         let article = if after.is_leader() { "the" } else { "a" };
         parts.push(format!("is {article} {}", role_and_term(after)));
@@ -89,9 +89,9 @@ pub fn describe(step: &Step) -> String {
 fn origin(step: &Step, sent: &Sent) -> String {
     match (sent.first_delivery.get(), &sent.message.body) {
         (Some(first), _) if *first < step.number => format!(" (duplicate of step {first})"),
-        _ if sent.step + 1 == step.number => String::new(),
-        (_, Body::RequestVote { .. }) => format!(" (requested in step {})", sent.step),
-        _ => format!(" (sent in step {})", sent.step),
+        _ if sent.step_number + 1 == step.number => String::new(),
+        (_, Body::RequestVote { .. }) => format!(" (requested in step {})", sent.step_number),
+        _ => format!(" (sent in step {})", sent.step_number),
     }
 }
 
@@ -113,10 +113,10 @@ fn delivery(step: &Step, sent: &Sent) -> String {
             vote_granted: true, ..
         } => "vote".into(),
         Body::RequestVoteRes { .. } => "refusal to vote".into(),
-        Body::AppendEntries(request) if request.entries == 0 => "heartbeat".into(),
+        Body::AppendEntries(request) if request.entry_count == 0 => "heartbeat".into(),
         Body::AppendEntries(request) => {
             let prev = sent.sender_state.position_of(request.prev_log_index);
-            entry_range(&sent.sender_state, prev, prev + request.entries)
+            entry_range(&sent.sender_state, prev, prev + request.entry_count)
         }
         Body::AppendEntriesRes { success: true, .. } => "acknowledgment".into(),
         Body::AppendEntriesRes { .. } => "rejection".into(),

@@ -160,16 +160,19 @@ impl Process<'_> {
             self.expect_silence()?;
         }
         if let Input::Init {
-            size,
+            node_count,
             snapshots,
             ref saved,
         } = *input
         {
-            self.setup = Setup { size, snapshots };
+            self.setup = Setup {
+                node_count,
+                snapshots,
+            };
             self.last_save.clone_from(saved);
         }
         self.child.send(&codec::encode(self.node, input));
-        self.child.wait();
+        self.child.write_and_wait();
         let mut error = match self.read_step(output, timeout)? {
             ReadOutcome::State(state) => return Ok(state),
             ReadOutcome::Timeout if self.child.exit_status().is_none() => {
@@ -186,6 +189,7 @@ impl Process<'_> {
     }
 
     fn expect_silence(&mut self) -> Result<(), ProgramError> {
+        // With a zero timeout, this reads only the lines that have already arrived.
         let mut late = Output::default();
         self.read_step(&mut late, Some(Duration::ZERO))?;
         match late.lines.first() {
@@ -209,7 +213,7 @@ impl Process<'_> {
                 return Err(ErrorKind::Interrupted.error("The check was interrupted."));
             }
             let read = self.child.read();
-            if self.child.received > MAX_STEP_BYTES {
+            if self.child.bytes_since_input > MAX_STEP_BYTES {
                 return Err(self.flood("1 MiB"));
             }
             if output.lines.len() > MAX_STEP_MESSAGES {
@@ -226,7 +230,7 @@ impl Process<'_> {
                 Read::Empty if timeout.is_some_and(|limit| started.elapsed() >= limit) => {
                     return Ok(ReadOutcome::Timeout);
                 }
-                Read::Empty => self.child.wait(),
+                Read::Empty => self.child.write_and_wait(),
             }
         }
     }
@@ -315,7 +319,7 @@ impl Process<'_> {
     fn diagnose_exit(&mut self) -> ProgramError {
         let started = Instant::now();
         while self.child.exit_status().is_none() && started.elapsed() < EXIT_GRACE {
-            self.child.wait();
+            self.child.write_and_wait();
         }
         let ending = match self.child.exit_status() {
             Some(status) => format!("exited ({status})"),

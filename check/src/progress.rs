@@ -62,7 +62,7 @@ impl Progress {
         appends: &[Request],
     ) -> Result<Next, Failure> {
         let leader = sole_leader(&cluster.trace);
-        // Discard the probe if its leader is no longer the stable leader.
+        // A probe is a series of test requests to one leader. Start over if that leader is gone.
         self.probe
             .take_if(|probe| leader.is_none_or(|(_, term)| term != probe.term));
         if let Some(probe) = &mut self.probe {
@@ -105,7 +105,8 @@ impl Probe {
         fresh_write: Request,
     ) -> Result<Next, Failure> {
         let leader = self.leader;
-        let Some((rule, problem)) = pending_write_requirement(cluster, leader, self.current) else {
+        let Some((rule, problem)) = first_unmet_write_requirement(cluster, leader, self.current)
+        else {
             // The write is complete. Next come the retried appends, if any, and then one read. Some
             // programs respond to a missing key with an error, so read a key that exists: the list
             // that the appends extend, or else the key just written.
@@ -131,8 +132,8 @@ impl Probe {
             .current
             .position_in(&cluster.state(leader).log)
             .is_none();
-        // If the write is committed but no `leader_commit` has told the followers (reported under
-        // `Arguments`), send another: some leaders announce a commit only with their next entry.
+        // `Arguments` means that the write is committed, but no `leader_commit` has told the
+        // followers. Some leaders announce a commit only with their next entry, so send another.
         let awaits_announcement = rule == Rule::Arguments;
         let needs_new_write = is_dropped || awaits_announcement;
         if now < self.sent_at + RETRY_INTERVAL || !needs_new_write {
@@ -157,15 +158,16 @@ impl Probe {
         }
         if now >= self.deadline {
             let name = self.current.name();
-            let (rule, advice) = match self.current.session {
-                Some(_) => (
+            let (rule, advice) = if self.current.is_append() {
+                (
                     Rule::ExactlyOnce,
                     "Respond to a retry even if it has already been applied.",
-                ),
-                None => (
+                )
+            } else {
+                (
                     Rule::ReadProgress,
                     "The simplest way is to send reads through the log.",
-                ),
+                )
             };
             let detail = format!(
                 "The leader {} received `{name}` requests on a healthy network for ten seconds, but sent no \
@@ -194,7 +196,7 @@ impl Probe {
 
     /// Sends the current request. An append keeps its ID, and a read gets a new ID each time.
     fn send(&mut self, now: u64, cluster: &Cluster) -> Next {
-        if self.current.session.is_none() {
+        if !self.current.is_append() {
             self.current.id = cluster.next_request_id();
         }
         if !self.ids.contains(&self.current.id) {
@@ -224,8 +226,9 @@ fn sole_leader(trace: &Trace) -> Option<(Node, i64)> {
 }
 
 /// A write must be appended, replicated, committed, acknowledged to the client, and announced to
-/// the followers as committed. Returns the rule and a description for the first missing stage.
-fn pending_write_requirement(
+/// the followers as committed. For the first of these that has not happened, returns the rule and
+/// a description.
+fn first_unmet_write_requirement(
     cluster: &Cluster,
     leader: Node,
     write: Request,
@@ -246,7 +249,7 @@ fn pending_write_requirement(
         .running()
         .find(|(_, state)| write.position_in(&state.log).is_none());
     Some(if let Some((node, _)) = lagging {
-        let reason = cluster.checker.rejected_index(node).map(|prev| {
+        let reason = cluster.checker.lowest_rejected_prev_index(node).map(|prev| {
             format!(
                 "\n{node} rejects prev_log_index {prev}, and the leader never tries a lower one."
             )
@@ -274,7 +277,7 @@ fn pending_write_requirement(
                 write.id
             ),
         )
-    } else if cluster.trace.setup.size > 1 && cluster.checker.announced_commit() < position {
+    } else if cluster.trace.setup.node_count > 1 && cluster.checker.announced_commit() < position {
         (
             Rule::Arguments,
             format!("entry {index} is committed, but no `leader_commit` has told the followers."),

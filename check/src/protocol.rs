@@ -41,13 +41,13 @@ pub struct Node(pub usize);
 
 impl Node {
     /// The nodes of a cluster.
-    pub fn all(size: usize) -> impl Iterator<Item = Node> {
-        (0..size).map(Node)
+    pub fn all(node_count: usize) -> impl Iterator<Item = Node> {
+        (0..node_count).map(Node)
     }
 
     /// The other nodes of the cluster.
-    pub fn peers(self, size: usize) -> impl Iterator<Item = Node> {
-        Node::all(size).filter(move |peer| *peer != self)
+    pub fn peers(self, node_count: usize) -> impl Iterator<Item = Node> {
+        Node::all(node_count).filter(move |peer| *peer != self)
     }
 }
 
@@ -63,7 +63,7 @@ pub enum Input {
     /// Start or restart.
     Init {
         /// The number of nodes.
-        size: usize,
+        node_count: usize,
         /// The node's last [`Output::save`].
         saved: Option<Rc<str>>,
         /// Whether this run uses the snapshot extension of the protocol.
@@ -97,8 +97,8 @@ pub struct Output {
     pub save: Option<Rc<str>>,
     /// Whether a `save` line has differed from the disk's contents.
     pub changed_disk: bool,
-    /// The type of a message that depends on persistent state, if one was sent before the first
-    /// `save` line that changed the disk.
+    /// The type of a message that may have been sent too early: it depends on persistent state,
+    /// but came before the step's first change to the disk.
     pub sent_before_save: Option<String>,
     /// All protocol lines, for the report.
     pub lines: Vec<Rc<str>>,
@@ -144,7 +144,7 @@ pub struct Message {
     pub line: Rc<str>,
 }
 
-/// The required fields of a message. Indexes are the program's, and `entries` is a count.
+/// The required fields of a message. Indexes are numbered as the program numbers them.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "the names are those of Figures 2 and 13")]
 pub enum Body {
@@ -183,7 +183,7 @@ pub struct AppendEntries {
     pub term: i64,
     pub prev_log_index: i64,
     pub prev_log_term: i64,
-    pub entries: usize,
+    pub entry_count: usize,
     pub leader_commit: i64,
 }
 
@@ -303,11 +303,11 @@ pub struct State {
     /// The log. A program reports only the entries after its snapshot, and the checker restores the
     /// others, so the rules always see the whole log.
     pub log: Vec<Entry>,
-    /// The position of the last entry in the snapshot, or 0 without a snapshot.
-    pub snapshot: usize,
-    /// The term of that entry, or 0.
+    /// The number of log entries that the snapshot replaces, or 0 without a snapshot.
+    pub snapshot_len: usize,
+    /// The term of the snapshot's last entry, or 0.
     pub snapshot_term: i64,
-    /// commitIndex, as a position.
+    /// commitIndex, as the number of committed entries.
     pub commit: usize,
     /// The program's index for the first entry.
     pub first_index: i64,
@@ -339,8 +339,9 @@ impl State {
         self.role == Role::Leader
     }
 
-    /// Whether the log has this entry. Position 0 matches any term.
-    pub(crate) fn contains(&self, position: usize, term: i64) -> bool {
+    /// Whether the entry at `position` has this term. Position 0, before the first entry, matches
+    /// any term.
+    pub(crate) fn log_matches_at(&self, position: usize, term: i64) -> bool {
         position == 0 || self.term_at(position) == Some(term)
     }
 
@@ -366,6 +367,10 @@ impl Request {
             value: None,
             session: None,
         }
+    }
+
+    pub(crate) fn is_append(self) -> bool {
+        self.session.is_some()
     }
 
     /// The value of the `type` field.

@@ -26,19 +26,19 @@ const END_CLOCK: u64 = (DETAILED_STEPS as u64 + 1) * STEP_INTERVAL;
 /// Builds a recording of the last steps. Items are timed by their age, so time counts down to 0.
 pub fn record(run: &FailedRun) -> ClusterRecording {
     let trace = &run.trace;
-    let shown = trace.steps().len().min(DETAILED_STEPS);
-    let (earlier, steps) = trace.all.split_at(trace.all.len() - shown);
-    let mut states = vec![Rc::<State>::default(); trace.setup.size];
+    let shown = trace.numbered_steps().len().min(DETAILED_STEPS);
+    let (earlier, steps) = trace.all_steps.split_at(trace.all_steps.len() - shown);
+    let mut states = vec![Rc::<State>::default(); trace.setup.node_count];
     for step in earlier {
         states[step.action.node.0] = step.after.clone();
     }
     // The first frame shows the cluster before the recorded steps. Each step then adds its
     // message, the new node states and a caption.
     let mut age = shown as u64 * STEP_INTERVAL;
-    let skipped = trace.steps().len() - shown;
+    let skipped = trace.numbered_steps().len() - shown;
     let mut items = cluster_views(trace, &states, skipped, age);
     let text = match skipped {
-        0 => format!("{} nodes start", trace.setup.size),
+        0 => format!("{} nodes start", trace.setup.node_count),
         _ => format!("The cluster after step {skipped}"),
     };
     // The first caption quotes the input and output of the last step that is not shown.
@@ -90,21 +90,21 @@ fn cluster_views(
     let age = age + ORDERING_MARGIN;
     let process = |node: Node| ProcessView {
         node: id(node),
-        condition: match trace.stopped[node.0] {
-            Some(last) if last < number => NodeCondition::Crashed,
+        condition: match trace.stopped_after_step[node.0] {
+            Some(last_step) if last_step < number => NodeCondition::Crashed,
             _ => NodeCondition::Up,
         },
         pid: None,
         url: String::new(),
     };
-    let nodes = Node::all(trace.setup.size).map(process).collect();
+    let nodes = Node::all(trace.setup.node_count).map(process).collect();
     let item = SupervisorEvent::Processes {
         nodes,
         chaos: false,
     };
     let mut items = vec![RecordingItem { age, item }];
-    for node in Node::all(trace.setup.size) {
-        let view = view(node, &states[node.0], trace.setup.size);
+    for node in Node::all(trace.setup.node_count) {
+        let view = view(node, &states[node.0], trace.setup.node_count);
         items.push(report(node, age, ReportKind::View(Box::new(view))));
     }
     items
@@ -115,7 +115,7 @@ fn message_events(step: &Step, message: &Message, age: u64) -> [RecordingItem; 2
     let (kind, entries) = match message.body {
         Body::RequestVote { .. } => ("Vote", 0),
         Body::RequestVoteRes { .. } => ("VoteReply", 0),
-        Body::AppendEntries(request) => ("Append", request.entries),
+        Body::AppendEntries(request) => ("Append", request.entry_count),
         Body::AppendEntriesRes { .. } => ("AppendReply", 0),
         Body::InstallSnapshot { .. } | Body::InstallSnapshotRes { .. } | Body::Custom(_) => {
             ("Custom", 0)
@@ -163,7 +163,7 @@ fn message_events(step: &Step, message: &Message, age: u64) -> [RecordingItem; 2
 }
 
 /// A node's reported state in the form that the web UI draws.
-fn view(node: Node, state: &State, size: usize) -> NodeView {
+fn view(node: Node, state: &State, node_count: usize) -> NodeView {
     let term = unsigned(state.term);
     let vote = state.voted_for.map(id);
     let last = state.log.len() as u64;
@@ -173,7 +173,7 @@ fn view(node: Node, state: &State, size: usize) -> NodeView {
         role: state.role,
         term,
         vote,
-        voters: Node::all(size).map(id).collect(),
+        voters: Node::all(node_count).map(id).collect(),
         log: LogView {
             last,
             last_term: state.log.last().map_or(0, |entry| unsigned(entry.term)),

@@ -98,7 +98,7 @@ impl Report {
             Status::Passed { runs, reached } if reached < runs => {
                 format!("passed, {reached} of {runs} runs reached the situation")
             }
-            Status::Passed { runs, .. } => format!("passed, {}", count(*runs, "run")),
+            Status::Passed { runs, .. } => format!("passed, {}", count_with_noun(*runs, "run")),
             Status::NotReached(reason) => format!("not reached: {reason}"),
             Status::Failed(run) => match run.failure.rule() {
                 Some(rule) => format!("FAILED with seed {}: {}", run.seed, rule.name()),
@@ -227,7 +227,7 @@ impl Report {
             "stage": if run.case.is_scenario() { Case::ALL_SCENARIOS } else { run.case.name() },
             "scenario": run.case.is_scenario().then(|| run.case.name()),
             "seed": run.seed,
-            "nodes": run.trace.setup.size,
+            "nodes": run.trace.setup.node_count,
             "rule": rule.map(Rule::name),
             "source": rule.map(Rule::source),
             "error": run.failure.error_kind(),
@@ -321,7 +321,7 @@ impl Report {
     fn write_failure(&self, f: &mut Formatter<'_>, run: &FailedRun) -> fmt::Result {
         let rule = run.failure.rule();
         let verdict = if rule.is_some() { "FAILED" } else { "ERROR" };
-        let steps = count(run.original_steps as u64, "step");
+        let steps = count_with_noun(run.original_steps as u64, "step");
         write!(
             f,
             "{} {verdict} with seed {}; {steps}",
@@ -406,14 +406,18 @@ fn blamed_step(run: &FailedRun) -> Option<&Step> {
         Failure::Rule(Violation {
             cause: Some(number),
             ..
-        }) => run.trace.all.iter().find(|step| step.number == *number),
-        _ => run.trace.all.last(),
+        }) => run
+            .trace
+            .all_steps
+            .iter()
+            .find(|step| step.number == *number),
+        _ => run.trace.all_steps.last(),
     }
 }
 
 /// The steps that the report describes.
 fn listed_steps(run: &FailedRun) -> &[Step] {
-    let steps = run.trace.steps();
+    let steps = run.trace.numbered_steps();
     let is_request = |step: &Step| matches!(step.action.trigger, Trigger::Request(_));
     // The end of a stalled run is only heartbeats, so show what happened to the last request.
     if run.failure.is_liveness()
@@ -431,7 +435,7 @@ fn listed_steps(run: &FailedRun) -> &[Step] {
 }
 
 fn final_states(run: &FailedRun) -> Vec<String> {
-    let state = |node: Node| match run.trace.stopped[node.0] {
+    let state = |node: Node| match run.trace.stopped_after_step[node.0] {
         Some(_) => format!("{node}: stopped by the checker"),
         None => format!("{node}: {}", summary(&run.trace.states[node.0])),
     };
@@ -443,9 +447,14 @@ fn write_files(run: &FailedRun, recording: &[u8], directory: &Path) -> io::Resul
     fs::create_dir_all(directory)?;
     for node in Node::all(MAX_NODES) {
         let path = input_file(directory, node);
-        if node.0 < run.trace.setup.size {
+        if node.0 < run.trace.setup.node_count {
             let mut file = BufWriter::new(fs::File::create(path)?);
-            for step in run.trace.all.iter().filter(|step| step.action.node == node) {
+            for step in run
+                .trace
+                .all_steps
+                .iter()
+                .filter(|step| step.action.node == node)
+            {
                 writeln!(file, "{}", codec::encode(node, &step.input))?;
             }
             file.flush()?;
@@ -472,7 +481,7 @@ fn section(f: &mut Formatter<'_>, title: &str, text: &str) -> fmt::Result {
     writeln!(f, "\n{title}:\n  {}", text.replace('\n', "\n  "))
 }
 
-fn count(number: u64, noun: &str) -> String {
+fn count_with_noun(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 

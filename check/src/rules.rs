@@ -38,9 +38,9 @@ type Verdict = Result<(), Failure>;
 #[derive(Default)]
 pub struct Checker {
     /// The number of nodes.
-    size: usize,
+    node_count: usize,
     /// The rules that `--allow` skips.
-    allowed: Vec<Rule>,
+    skipped_rules: Vec<Rule>,
     /// Whether `--strict` turns advisories into violations.
     strict: bool,
     /// The warnings and safe deviations from Figure 2 so far.
@@ -49,8 +49,8 @@ pub struct Checker {
     /// The leader of each term.
     leaders: BTreeMap<i64, Node>,
     /// The longest log prefix that any node has reported as committed.
-    committed: Vec<Entry>,
-    /// For each entry of `committed`, the term of the node that first reported it as committed.
+    committed_log: Vec<Entry>,
+    /// For each entry of `committed_log`, the term of the node that first reported it as committed.
     commit_terms: Vec<i64>,
     /// The highest `leader_commit` that has been sent, as a position.
     announced_commit: usize,
@@ -95,10 +95,10 @@ struct TermHistory {
 }
 
 impl Checker {
-    pub fn new(size: usize, options: &Options) -> Checker {
+    pub fn new(node_count: usize, options: &Options) -> Checker {
         Checker {
-            size,
-            allowed: options.allowed.clone(),
+            node_count,
+            skipped_rules: options.allowed.clone(),
             strict: options.strict,
             ..Checker::default()
         }
@@ -170,7 +170,7 @@ impl Checker {
     /// Returns a liveness violation of `rule`, unless `--allow` skips that rule or `Progress`,
     /// which stands for all liveness checks.
     pub fn fail_as_stalled(&self, rule: Rule, detail: String) -> Verdict {
-        if self.allowed.contains(&Rule::Progress) {
+        if self.skipped_rules.contains(&Rule::Progress) {
             return Ok(());
         }
         self.fail_unless_allowed(rule, detail)
@@ -179,7 +179,7 @@ impl Checker {
 
     /// Returns a violation of `rule`, unless `--allow` skips it.
     fn fail_unless_allowed(&self, rule: Rule, detail: String) -> Verdict {
-        if self.allowed.contains(&rule) {
+        if self.skipped_rules.contains(&rule) {
             return Ok(());
         }
         Err(Failure::Rule(Violation {
@@ -199,7 +199,7 @@ impl Checker {
             );
             return self.fail_unless_allowed(advisory.rule(), detail);
         }
-        if !self.allowed.contains(&advisory.rule()) {
+        if !self.skipped_rules.contains(&advisory.rule()) {
             self.advisories.entry(advisory).or_insert(example);
         }
         Ok(())
@@ -210,7 +210,7 @@ impl Checker {
     }
 
     fn majority(&self) -> usize {
-        self.size / 2 + 1
+        self.node_count / 2 + 1
     }
 }
 

@@ -24,7 +24,7 @@ pub const VARIATIONS: u64 = 4;
 pub struct Scenario {
     /// The name on the command line.
     pub name: &'static str,
-    size: usize,
+    node_count: usize,
     script: fn(&mut Driver) -> ScriptResult,
 }
 
@@ -68,10 +68,14 @@ impl Scenario {
 
     const fn new(
         name: &'static str,
-        size: usize,
+        node_count: usize,
         script: fn(&mut Driver) -> ScriptResult,
     ) -> Scenario {
-        Scenario { name, size, script }
+        Scenario {
+            name,
+            node_count,
+            script,
+        }
     }
 
     /// Finds a scenario by its exact name.
@@ -85,7 +89,7 @@ impl Scenario {
 
     pub(crate) fn run(self, program: &mut dyn Program, options: &Options, seed: u64) -> Run {
         let setup = Setup {
-            size: self.size,
+            node_count: self.node_count,
             snapshots: false,
         };
         let mut driver = Driver::new(Cluster::new(program, options, setup), seed);

@@ -11,7 +11,7 @@ const EXIT_COST: usize = BUDGET / 100;
 /// The charge for any other program error, which may have cost a whole step timeout.
 const ERROR_COST: usize = BUDGET / 4;
 /// Chunks up to this length are tried at every offset once aligned chunks no longer help.
-const SLIDING_CHUNK: usize = 6;
+const MAX_SLIDING_CHUNK: usize = 6;
 
 struct Shrinker<'a> {
     program: &'a mut dyn Program,
@@ -21,7 +21,7 @@ struct Shrinker<'a> {
     /// The shortest failing sequence so far.
     best: Vec<Action>,
     /// How much of `BUDGET` the replays have used, in steps.
-    spent: usize,
+    budget_spent: usize,
 }
 
 /// Returns a subsequence of the trace's actions that still causes the failure.
@@ -37,43 +37,45 @@ pub fn shrink(
         setup: trace.setup,
         failure,
         best: trace.actions(),
-        spent: 0,
+        budget_spent: 0,
     };
     // Steps that leave the state unchanged are the bulk of a run, and often all irrelevant.
     // Try to drop them all at once, except for the last step, which is the one that fails.
-    let steps = trace.steps();
+    let steps = trace.numbered_steps();
     shrinker.try_without(|index, _| {
         index + 1 < steps.len() && steps[index].before == steps[index].after
     });
     // Delta debugging: drop whole nodes, then all requests, then ever smaller chunks, until a full
     // pass removes nothing.
     loop {
-        let length = shrinker.best.len();
+        let len_before_pass = shrinker.best.len();
         for node in trace.nodes() {
             shrinker.try_without(|_, action| action.node == node);
         }
         shrinker.try_without(|_, action| matches!(action.trigger, Trigger::Request(_)));
-        let mut chunk = shrinker.best.len();
-        while chunk > 1 {
-            chunk = chunk.div_ceil(2);
-            shrinker.remove_chunks(chunk, chunk);
+        let mut chunk_len = shrinker.best.len();
+        while chunk_len > 1 {
+            chunk_len = chunk_len.div_ceil(2);
+            let stride = chunk_len;
+            shrinker.remove_chunks(chunk_len, stride);
         }
         // Aligned chunks no longer help, so try short chunks at every offset.
-        if shrinker.best.len() == length {
-            (2..=SLIDING_CHUNK).for_each(|chunk| shrinker.remove_chunks(chunk, 1));
+        if shrinker.best.len() == len_before_pass {
+            let stride = 1;
+            (2..=MAX_SLIDING_CHUNK).for_each(|chunk_len| shrinker.remove_chunks(chunk_len, stride));
         }
-        if shrinker.best.len() == length {
+        if shrinker.best.len() == len_before_pass {
             return shrinker.best;
         }
     }
 }
 
 impl Shrinker<'_> {
-    /// Tries to remove `chunk` consecutive actions at every `stride`-th offset.
-    fn remove_chunks(&mut self, chunk: usize, stride: usize) {
+    /// Tries to remove `chunk_len` consecutive actions at every `stride`-th offset.
+    fn remove_chunks(&mut self, chunk_len: usize, stride: usize) {
         let mut start = 0;
         while start < self.best.len() {
-            if !self.try_without(|index, _| (start..start + chunk).contains(&index)) {
+            if !self.try_without(|index, _| (start..start + chunk_len).contains(&index)) {
                 start += stride;
             }
         }
@@ -84,7 +86,7 @@ impl Shrinker<'_> {
     /// up.
     fn try_without(&mut self, remove: impl Fn(usize, &Action) -> bool) -> bool {
         // A replay takes one `init` step per node, and at most one step per action.
-        if self.spent + self.setup.size + self.best.len() > BUDGET {
+        if self.budget_spent + self.setup.node_count + self.best.len() > BUDGET {
             return false;
         }
         let kept = self
@@ -97,12 +99,12 @@ impl Shrinker<'_> {
             return false;
         }
         let run = replay(self.program, self.options, self.setup, &actions);
-        self.spent += run.trace.all.len();
+        self.budget_spent += run.trace.all_steps.len();
         let Err(failure) = run.result else {
             return false;
         };
         // A program error takes more real time than its steps suggest, so it costs extra budget.
-        self.spent += match failure.error_kind() {
+        self.budget_spent += match failure.error_kind() {
             None => 0,
             Some(ErrorKind::Exit) => EXIT_COST,
             Some(_) => ERROR_COST,

@@ -47,11 +47,9 @@ struct Rates {
     loss: u64,
     duplicate: u64,
     long_delay: u64,
-    /// Partitioning a leader soon after its election. Also the rate of early timeouts after
-    /// installing a snapshot.
+    /// Partitioning a leader soon after its election.
     isolate_leader: u64,
-    /// Redelivering responses from an earlier term. Also the rate of early timeouts after a log
-    /// truncation.
+    /// Redelivering responses from an earlier term.
     repeat_responses: u64,
     /// Restarting a node along with another fault, or after it has failed to save a change.
     restart: u64,
@@ -59,17 +57,29 @@ struct Rates {
     compact: u64,
 }
 
+/// Two faults share the rate of another, because drawing more rates would change every seed's run.
+impl Rates {
+    fn timeout_after_truncation(&self) -> u64 {
+        self.repeat_responses
+    }
+
+    fn timeout_after_snapshot(&self) -> u64 {
+        self.isolate_leader
+    }
+}
+
 struct Simulation<'a> {
     cluster: Cluster<'a>,
     stage: Stage,
-    size: usize,
+    node_count: usize,
     rng: Rng,
     rates: Rates,
     now: u64,
     /// The number of events scheduled so far, which is the newest `QueueKey`'s sequence number.
     scheduled: u64,
     queue: BTreeMap<QueueKey, Event>,
-    /// Where each node's timer is in `queue`, so that it can be canceled.
+    /// Where each node's timer is in `queue`, so that it can be canceled. Sequence numbers start at
+    /// 1, so the initial `(0, 0)` matches no event.
     timers: [QueueKey; MAX_NODES],
     /// Blocked links, by sender and recipient.
     blocked_links: [[bool; MAX_NODES]; MAX_NODES],
@@ -81,7 +91,7 @@ struct Simulation<'a> {
 /// Runs one seed of a stage.
 pub fn run(program: &mut dyn Program, options: &Options, stage: Stage, seed: u64) -> Run {
     let mut rng = Rng::new(mix(seed) ^ stage as u64);
-    let size = match stage {
+    let node_count = match stage {
         Stage::SingleNode => 1,
         // Three nodes come first and most often, because their failures are the easiest to read.
         _ => [3, 3, 4, 5][(seed % 4) as usize],
@@ -109,7 +119,7 @@ pub fn run(program: &mut dyn Program, options: &Options, stage: Stage, seed: u64
         },
     };
     let setup = Setup {
-        size,
+        node_count,
         snapshots: stage.has_snapshots(),
     };
     let mut simulation = Simulation::new(Cluster::new(program, options, setup), stage, rng, rates);
@@ -125,7 +135,7 @@ pub fn run(program: &mut dyn Program, options: &Options, stage: Stage, seed: u64
 pub fn heal_and_check_progress(cluster: Cluster, rng: Rng, leftovers: Vec<Rc<Sent>>) -> Run {
     // `Replication` is the stage that has client requests but no faults.
     let mut simulation = Simulation::new(cluster, Stage::Replication, rng, Rates::default());
-    for node in Node::all(simulation.size) {
+    for node in Node::all(simulation.node_count) {
         simulation.restart_timer(node);
     }
     for sent in leftovers {
@@ -140,7 +150,7 @@ pub fn heal_and_check_progress(cluster: Cluster, rng: Rng, leftovers: Vec<Rc<Sen
 impl<'a> Simulation<'a> {
     fn new(cluster: Cluster<'a>, stage: Stage, rng: Rng, rates: Rates) -> Self {
         Simulation {
-            size: cluster.trace.setup.size,
+            node_count: cluster.trace.setup.node_count,
             cluster,
             stage,
             rng,
@@ -165,7 +175,7 @@ impl<'a> Simulation<'a> {
         if self.stage.has_requests() {
             self.schedule_in_ms(150..=350, Event::Requests);
         }
-        Node::all(self.size).try_for_each(|node| self.step(node, Trigger::Start))
+        Node::all(self.node_count).try_for_each(|node| self.step(node, Trigger::Start))
     }
 
     /// Processes events until a rule fails or the healed cluster has shown progress.
@@ -205,14 +215,14 @@ impl<'a> Simulation<'a> {
                 Event::EarlyTimeout(node) => self.step(node, Trigger::ElectionTimeout)?,
                 Event::Isolate(node) => {
                     // In a cluster of five, a random node joins the isolated leader. The two are
-                    // still a minority, so that follower acknowledges entries that will be lost.
-                    let follower = if self.size == 5 {
+                    // still a minority, so the companion acknowledges entries that will be lost.
+                    let companion = if self.node_count == 5 {
                         self.random_node()
                     } else {
                         node
                     };
                     // The mask has one bit for each node on the minority side.
-                    self.partition(1 << node.0 | 1 << follower.0);
+                    self.partition(1 << node.0 | 1 << companion.0);
                 }
                 Event::Restart(node) => self.step(node, Trigger::Restart)?,
                 Event::Compact(node) if !self.cluster.can_compact(node) => {}
@@ -223,7 +233,7 @@ impl<'a> Simulation<'a> {
 
     /// Executes a step and schedules its consequences.
     fn step(&mut self, node: Node, trigger: Trigger) -> Result<(), Failure> {
-        if self.cluster.trace.stopped[node.0].is_some() {
+        if self.cluster.trace.stopped_after_step[node.0].is_some() {
             return Ok(());
         }
         let is_init = matches!(trigger, Trigger::Start | Trigger::Restart);
@@ -259,7 +269,8 @@ impl<'a> Simulation<'a> {
         }
         // If the node's log was truncated, make it campaign. Should it win, any matchIndex that it
         // wrongly kept from an earlier term refers to entries that no longer exist.
-        if !after.log.starts_with(&before.log) && self.percent_chance(self.rates.repeat_responses) {
+        let was_truncated = !after.log.starts_with(&before.log);
+        if was_truncated && self.percent_chance(self.rates.timeout_after_truncation()) {
             self.schedule_in_ms(0..=5, Event::EarlyTimeout(node));
         }
         if unsaved && self.percent_chance(self.rates.restart) {
@@ -271,10 +282,10 @@ impl<'a> Simulation<'a> {
         {
             self.schedule_in_ms(0..=30, Event::Compact(node));
         }
-        // Only a leader serves the reads that reveal what it restored from a snapshot, so a node
-        // that has just installed one is made to campaign.
-        let installed_snapshot = after.snapshot > before.log.len();
-        if installed_snapshot && self.percent_chance(self.rates.isolate_leader) {
+        // Reads show whether a node has restored a snapshot correctly, but only a leader serves
+        // them. So make a node campaign when it has installed a snapshot.
+        let installed_snapshot = after.snapshot_len > before.log.len();
+        if installed_snapshot && self.percent_chance(self.rates.timeout_after_snapshot()) {
             self.schedule_in_ms(0..=HEARTBEAT, Event::EarlyTimeout(node));
         }
         Ok(())
@@ -320,7 +331,7 @@ impl<'a> Simulation<'a> {
         if !self.percent_chance(self.rates.repeat_responses) {
             return;
         }
-        for peer in node.peers(self.size) {
+        for peer in node.peers(self.node_count) {
             let stale = self.positive_responses[node.0].iter().rfind(|sent| {
                 sent.sender_state.term < term
                     && sent.message.src == peer
@@ -342,7 +353,7 @@ impl<'a> Simulation<'a> {
         for _ in 0..burst {
             // Deposed leaders count too: they are the nodes that serve stale reads.
             let mut targets =
-                Vec::from_iter(Node::all(self.size).filter(|node| self.is_leader(*node)));
+                Vec::from_iter(Node::all(self.node_count).filter(|node| self.is_leader(*node)));
             if targets.is_empty() || self.percent_chance(10) {
                 targets = vec![self.random_node()];
             }
@@ -410,10 +421,10 @@ impl<'a> Simulation<'a> {
         self.blocked_links = Default::default();
         self.rates = Rates::default();
         if self.stage.has_faults() && self.percent_chance(50) {
-            while self.cluster.trace.running().count() > self.size / 2 + 1 {
+            while self.cluster.trace.running().count() > self.node_count / 2 + 1 {
                 let node = self.random_node();
-                // Stop the node permanently, and record after how many steps that happened.
-                self.cluster.trace.stopped[node.0] = Some(self.cluster.trace.steps().len());
+                self.cluster.trace.stopped_after_step[node.0] =
+                    Some(self.cluster.trace.numbered_steps().len());
             }
         }
         self.schedule_in_ms(HEARTBEAT..=HEARTBEAT, Event::CheckProgress);
@@ -441,6 +452,6 @@ impl<'a> Simulation<'a> {
     }
 
     fn random_node(&mut self) -> Node {
-        Node(self.rng.below(self.size as u64) as usize)
+        Node(self.rng.below(self.node_count as u64) as usize)
     }
 }

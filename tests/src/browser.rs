@@ -61,7 +61,7 @@ pub struct Browser {
     /// The WebDriver client, for anything that this type does not wrap.
     pub client: Client,
     console: Vec<ConsoleLine>,
-    process: Option<u32>,
+    process_id: Option<u32>,
     // Declared last, so that it is dropped after the session.
     _driver: Driver,
 }
@@ -75,7 +75,7 @@ impl Browser {
             .connect(&driver.url())
             .await
             .with_context(|| format!("no session; chromedriver's output:\n{}", driver.output()))?;
-        let process = client
+        let process_id = client
             .capabilities()
             .and_then(|all| all.get("goog:processID"))
             .and_then(Value::as_u64)
@@ -83,7 +83,7 @@ impl Browser {
         let browser = Self {
             client,
             console: Vec::new(),
-            process,
+            process_id,
             _driver: driver,
         };
         browser.resize(viewport).await?;
@@ -96,7 +96,7 @@ impl Browser {
 
     /// The browser's PID, if the driver reported it.
     pub fn process_id(&self) -> Option<u32> {
-        self.process
+        self.process_id
     }
 
     /// Sets the viewport size. It uses DevTools emulation, because a window cannot be as narrow as
@@ -303,8 +303,8 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Closing the session needs an async call, which `drop` cannot make.
-        if let Some(id) = self.process {
+        // Closing the session needs an async call, which `drop` cannot make. So kill the browser.
+        if let Some(id) = self.process_id {
             raftwerk_launcher::kill_other(id);
         }
     }

@@ -77,10 +77,13 @@ impl Site {
         let name = request.path.strip_prefix(&self.prefix)?;
         match self.fault {
             ServerFault::Missing(suffix) if name.ends_with(suffix) => None,
-            ServerFault::Garbled(suffix) if name.ends_with(suffix) => Some(Response {
-                body: b"not what you wanted".to_vec(),
-                ..Response::file(&self.dir, name, false)?
-            }),
+            ServerFault::Garbled(suffix) if name.ends_with(suffix) => {
+                let gzip = false;
+                Some(Response {
+                    body: b"not what you wanted".to_vec(),
+                    ..Response::file(&self.dir, name, gzip)?
+                })
+            }
             _ => Response::file(&self.dir, name, request.gzip),
         }
     }

@@ -74,6 +74,7 @@ pub async fn update(mut clients: Vec<Client>, time: Duration) -> Result<Value> {
     // Run the updates, and then wait until every watcher has received every event.
     let updates = async {
         let mut result = repeat(callers, time).await?;
+        // `answered` is the number of completed requests.
         let updates = result["answered"].as_u64().context("a count")? as usize;
         let delivered = async {
             while event_latencies.borrow().len() != updates * WATCHERS_PER_KIND {

@@ -59,7 +59,7 @@ async fn run(nodes: &[SocketAddr], load: &[&str]) -> Result<Value> {
             kubernetes::update(connect(count).await?, time(seconds)?).await
         }
         ["pages", count, seconds] => kubernetes::list(connect(count).await?, time(seconds)?).await,
-        // `rude` is a released alias.
+        // `rude` is the former name of `overload`.
         ["overload" | "rude", workloads, apis, seconds] => {
             overload::run(nodes, workloads, apis, time(seconds)?).await
         }

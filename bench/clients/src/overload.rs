@@ -86,7 +86,7 @@ pub async fn run(
             .ok()
             .context("an abusive client has panicked")??;
     }
-    // These field names are released and cannot change. `alone` and `beside` are the well-behaved
+    // These field names must not change. `alone` and `beside` are the well-behaved
     // client's results without and with the load. `rude` counts the abusive clients' requests.
     Ok(json!({"alone": alone, "beside": under_load, "rude": counts.report()}))
 }

@@ -41,7 +41,7 @@ pub struct Child {
     partial_line: Vec<u8>,
     debug_output: VecDeque<u8>,
     /// The bytes read from standard output since the last input.
-    pub received: usize,
+    pub bytes_since_input: usize,
 }
 
 impl Child {
@@ -83,15 +83,15 @@ impl Child {
             unsent: Vec::new(),
             partial_line: Vec::new(),
             debug_output: VecDeque::new(),
-            received: 0,
+            bytes_since_input: 0,
         })
     }
 
-    /// Queues a line. [`Child::wait`] writes it.
+    /// Queues a line. [`Child::write_and_wait`] writes it.
     pub fn send(&mut self, line: &str) {
         self.unsent.extend(line.as_bytes());
         self.unsent.push(b'\n');
-        self.received = 0;
+        self.bytes_since_input = 0;
     }
 
     pub fn close_input(&mut self) {
@@ -100,7 +100,7 @@ impl Child {
 
     /// Writes the queued input and drains standard error. If standard error was empty, then waits
     /// until a pipe is ready, for at most one `TICK`.
-    pub fn wait(&mut self) {
+    pub fn write_and_wait(&mut self) {
         while !self.unsent.is_empty()
             && let Some(stdin) = &mut self.stdin
             && let Ok(written @ 1..) = stdin.write(&self.unsent)
@@ -123,7 +123,7 @@ impl Child {
         let length = available.read_until(b'\n', &mut self.partial_line);
         let length = length.expect("reading from a slice cannot fail");
         self.stdout.consume(length);
-        self.received += length;
+        self.bytes_since_input += length;
         match self.partial_line.last() {
             Some(b'\n') => Read::Line(self.take_partial_line()),
             _ => Read::Partial,
@@ -163,7 +163,7 @@ impl Child {
 
 /// Kills the process group if the checker dies without running `drop`, for example from a grader's
 /// SIGKILL. Starting it fails if the group has already ended or the system has no shell.
-fn watchdog(leader: &std::process::Child) -> io::Result<std::process::Child> {
+fn watchdog(program: &std::process::Child) -> io::Result<std::process::Child> {
     // The shell joins the program's process group and blocks on a pipe that only the checker holds
     // open. When that pipe closes, `kill -9 0` kills the shell's own group.
     Command::new("/bin/sh")
@@ -171,7 +171,7 @@ fn watchdog(leader: &std::process::Child) -> io::Result<std::process::Child> {
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
-        .process_group(leader.id().cast_signed())
+        .process_group(program.id().cast_signed())
         .spawn()
 }
 

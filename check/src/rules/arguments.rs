@@ -45,8 +45,9 @@ impl Checker {
             } => {
                 self.check_role(sent, Role::Leader)?;
                 let position = state.position_of(last_included_index);
+                // A snapshot of any committed prefix is valid.
                 if position > state.commit {
-                    let expected = state.program_index(state.snapshot);
+                    let expected = state.program_index(state.snapshot_len);
                     self.check_field(sent, "last_included_index", expected, last_included_index)?;
                 }
                 if let Some(expected) = state.term_at(position) {
@@ -90,13 +91,13 @@ impl Checker {
         require!(
             self,
             Rule::Arguments,
-            prev + request.entries <= state.log.len(),
+            prev + request.entry_count <= state.log.len(),
             "{} sent {} prev_log_index {} and {} entries, but its log ends at index {}.\n\
              Terms in its log: {}. Check how nextIndex changes on late and duplicate responses.",
             message.src,
             message.dest,
             request.prev_log_index,
-            request.entries,
+            request.entry_count,
             state.program_index(state.log.len()),
             terms(&state.log)
         );
@@ -177,9 +178,9 @@ impl Checker {
                         | MatchIndex
                 )
             );
-        // Some programs always send -1 or null for "no previous entry". We recognize them because
-        // no leader has ever sent `lowest`, while a follower has handled a lower index correctly.
-        // The low index is then intended, so the follower is to blame.
+        // Some programs always send -1 or null for "no previous entry". Their leaders never send
+        // `lowest`, and their followers handle the lower index correctly. The low index is then
+        // intended, so the leader is not to blame.
         let is_low_index_intended =
             self.has_handled_too_low_prev_index && !self.has_sent_index_before_first;
         // A follower that ends its step without a response probably has no handler for
@@ -188,7 +189,7 @@ impl Checker {
         if !could_be_caused_by_index
             || is_low_index_intended
             || follower_did_not_respond
-            || self.allowed.contains(&Rule::Arguments)
+            || self.skipped_rules.contains(&Rule::Arguments)
         {
             return failure;
         }
@@ -198,7 +199,7 @@ impl Checker {
              entry has another index, report it as `first_index`.\n\
              The effect on {}: {}",
             delivered.message.src,
-            delivered.step,
+            delivered.step_number,
             lowest + 1,
             delivered.message.dest,
             failure.detail()
@@ -207,7 +208,7 @@ impl Checker {
             rule: Rule::Arguments,
             detail,
             liveness: false,
-            cause: Some(delivered.step),
+            cause: Some(delivered.step_number),
         })
     }
 }

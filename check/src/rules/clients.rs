@@ -127,7 +127,7 @@ impl Checker {
     /// Figure 2, Leaders 2: an acknowledged `write` or `append` is committed.
     fn check_write(&mut self, step: &Step, write: Request) -> Verdict {
         let (node, _, after) = step.parts();
-        if let Some(position) = write.position_in(&self.committed) {
+        if let Some(position) = write.position_in(&self.committed_log) {
             self.clients.observed_log_len = self.clients.observed_log_len.max(position);
             return Ok(());
         }
@@ -158,8 +158,8 @@ impl Checker {
         min_log_len: usize,
         gives_result: impl Fn(&[Entry]) -> bool,
     ) -> bool {
-        let found = (min_log_len..=self.committed.len())
-            .find(|&length| gives_result(&self.committed[..length]));
+        let found = (min_log_len..=self.committed_log.len())
+            .find(|&length| gives_result(&self.committed_log[..length]));
         self.clients.observed_log_len = self.clients.observed_log_len.max(found.unwrap_or(0));
         found.is_some()
     }
@@ -177,7 +177,7 @@ impl Checker {
             return Ok(());
         }
         let is_stale =
-            (0..min_log_len).any(|length| value_after(&self.committed[..length]) == value);
+            (0..min_log_len).any(|length| value_after(&self.committed_log[..length]) == value);
         let reason = if is_stale {
             STALE_READ
         } else {
@@ -186,7 +186,7 @@ impl Checker {
         let detail = format!(
             "{}'s value for key {key}: expected {}, yours {}.\n{reason}",
             step.action.node,
-            or_null(value_after(&self.committed)),
+            or_null(value_after(&self.committed_log)),
             or_null(value)
         );
         self.fail_unless_allowed(Rule::FreshReads, detail)
@@ -199,7 +199,7 @@ impl Checker {
         if self.observe_read(min_log_len, |log| list_after(log) == values) {
             return Ok(());
         }
-        let expected = list_after(&self.committed);
+        let expected = list_after(&self.committed_log);
         let (rule, reason) = if expected.starts_with(values) {
             (Rule::FreshReads, STALE_READ)
         } else {

@@ -99,8 +99,8 @@ impl Checker {
                 describe(voter_log)
             );
         }
-        // A granted vote must be recorded. A vote for an old term is exempt, because it has already
-        // broken the first rule above.
+        // A granted vote must be recorded. A vote for an old term is exempt, because it is reported
+        // under `RefuseOldCandidate`.
         require!(
             self,
             Rule::VoteOnceIfUpToDate,
@@ -112,12 +112,12 @@ impl Checker {
         if before.is_leader() {
             return Ok(());
         }
-        let reset = step.output.reset_timer;
+        let did_reset_timer = step.output.reset_timer;
         // Granting a vote must reset the timer. Repeating an earlier vote need not.
         require!(
             self,
             Rule::ElectionTimer,
-            reset || !granted || earlier_vote.is_some(),
+            did_reset_timer || !granted || earlier_vote.is_some(),
             "{node} granted its vote to {candidate}, but did not send `reset_timer`."
         );
         // Refusing a vote must not reset the timer, unless the node has entered a new term. Some
@@ -125,7 +125,7 @@ impl Checker {
         require!(
             self,
             Rule::ElectionTimer,
-            !reset || granted || after.term > before.term,
+            !did_reset_timer || granted || after.term > before.term,
             "{node} refused to vote for {candidate}, but sent `reset_timer`.\n\
              A candidate that cannot win could then keep the others from starting an election."
         );
@@ -165,11 +165,12 @@ impl Checker {
             return Ok(());
         }
         self.nodes[node.0].knows_leader = false;
-        let pre_vote = step
+        let sent_pre_vote = step
             .output
             .messages
             .iter()
             .any(|message| message.body.is_custom());
+        // A follower must become a candidate, and a candidate must start over in a new term.
         let (rule, started) = match before.role {
             Role::Follower => (Rule::ElectionTimer, after.role != Role::Follower),
             _ => (
@@ -180,7 +181,7 @@ impl Checker {
         require!(
             self,
             rule,
-            started || pre_vote,
+            started || sent_pre_vote,
             "{node}'s state: before {}, expected candidate in term {}, yours {}.\n\
              Implement `election_timeout` first: become a candidate, increment the term, vote for \
              yourself and send `request_vote` to every other node.",
@@ -213,7 +214,7 @@ impl Checker {
             "{node}'s voted_for as a new candidate: expected {node}, yours {}.",
             or_null(after.voted_for)
         );
-        for peer in node.peers(self.size) {
+        for peer in node.peers(self.node_count) {
             let mut messages = step
                 .output
                 .messages
@@ -241,23 +242,23 @@ impl Checker {
         // A candidate always has its own vote.
         history.this_term.votes.insert(node);
         // In a one-node cluster, the candidate's own vote decides the election.
-        let mut just_counted_vote = self.size == 1 && after.role == Role::Candidate;
+        let mut got_vote_as_candidate = self.node_count == 1 && after.role == Role::Candidate;
         if let Some(sent) = step.received()
             && let Body::RequestVoteRes { term, vote_granted } = sent.message.body
             && vote_granted
             && term == after.term
         {
             history.this_term.votes.insert(sent.message.src);
-            just_counted_vote = (before.role, before.term) == (Role::Candidate, term);
+            got_vote_as_candidate = (before.role, before.term) == (Role::Candidate, term);
         }
         let votes = &self.nodes[node.0].this_term.votes;
-        let won = votes.len() >= self.majority();
+        let has_majority = votes.len() >= self.majority();
         let describe_votes = || {
             format!(
                 "In term {}, {node} has {} of {} votes ({}); a majority is {}.",
                 after.term,
                 votes.len(),
-                self.size,
+                self.node_count,
                 join(votes, ", "),
                 self.majority()
             )
@@ -265,14 +266,14 @@ impl Checker {
         require!(
             self,
             Rule::WinWithMajority,
-            won || !step.became_leader(),
+            has_majority || !step.became_leader(),
             "{node} became leader too early. {}\nCount each voter once, and only votes granted in this term.",
             describe_votes()
         );
         require!(
             self,
             Rule::WinWithMajority,
-            !(won && just_counted_vote) || after.is_leader(),
+            !(has_majority && got_vote_as_candidate) || after.is_leader(),
             "{node}'s state: expected leader, yours {}.\n{}",
             role_and_term(after),
             describe_votes()

@@ -89,13 +89,12 @@ impl Checker {
         // The request starts below the commit index, and changed nothing. If its previous entry is
         // compacted, the follower cannot compare that entry, so it may accept or reject the
         // request.
-        if prev < before.snapshot {
+        if prev < before.snapshot_len {
             return Ok(true);
         }
-        // Changing nothing is not always the shortcut. Figure 2 changes nothing either if the
-        // follower rejects the request, or already had its entries and its commit index. The
-        // consistency check handles those cases.
-        let last_new = prev + request.entries;
+        // A follower that obeys Figure 2 also changes nothing if it rejects the request, or if it
+        // already had the request's entries and commit index. Those cases are not the shortcut.
+        let last_new = prev + request.entry_count;
         let had_entries = common_prefix(&before.log, &sent.sender_state.log) >= last_new;
         let had_commit = before.commit >= before.position_of(request.leader_commit).min(last_new);
         if step.accepted() != Some(true) || had_entries && had_commit {
@@ -116,8 +115,7 @@ impl Checker {
     fn check_consistency(&self, step: &Step, sent: &Sent, request: AppendEntries) -> Verdict {
         let (node, before, after) = step.parts();
         let prev = before.position_of(request.prev_log_index);
-        let prev_matches = before.contains(prev, request.prev_log_term);
-        // `prev` is a position: it counts entries from 1, whatever the program's first index is.
+        let prev_matches = before.log_matches_at(prev, request.prev_log_term);
         // Position 0 means that there is no previous entry.
         let hint = match prev {
             0 => "\nAn index before the first entry always matches.",
@@ -143,7 +141,7 @@ impl Checker {
                 "{}\n{node} changed its log although the previous entry does not match.",
                 describe_log_mismatch(step, &before.log)
             );
-        } else if let Some(entries) = sent.sender_state.log.get(prev..prev + request.entries) {
+        } else if let Some(entries) = sent.sender_state.log.get(prev..prev + request.entry_count) {
             self.check_merge(step, prev, entries)?;
         }
         self.check_follower_commit(step, request, prev_matches)
@@ -219,26 +217,27 @@ impl Checker {
         let (node, before, after) = step.parts();
         let pairs = before.log[prev..].iter().zip(entries);
         let already_stored = pairs.take_while(|(old, new)| old.term == new.term).count();
-        // Compute the log that Figure 2 prescribes: the first `kept` old entries, followed by the
-        // request's entries that are not stored yet. If all are stored, the whole old log stays.
-        let kept = if already_stored == entries.len() {
+        // Compute the log that Figure 2 prescribes: the first `kept_len` old entries, followed by
+        // the request's entries that are not stored yet. If all are stored, the whole log stays.
+        let kept_len = if already_stored == entries.len() {
             before.log.len()
         } else {
             prev + already_stored
         };
-        let expected = [&before.log[..kept], &entries[already_stored..]].concat();
+        let expected = [&before.log[..kept_len], &entries[already_stored..]].concat();
         if after.log == expected {
             return Ok(());
         }
+        let deleted_too_much = !after.log.starts_with(&before.log[..kept_len]);
         require!(
             self,
             Rule::DeleteOnlyConflicts,
-            after.log.starts_with(&before.log[..kept]),
+            !deleted_too_much,
             "{}\n{node} deleted an entry that does not conflict with the request.\n\
              A late message must not remove entries that {node} has already acknowledged.",
             describe_log_mismatch(step, &expected)
         );
-        let mut conflicting = before.log.iter().zip(&after.log).skip(kept);
+        let mut conflicting = before.log.iter().zip(&after.log).skip(kept_len);
         let kept_conflict = conflicting.any(|(old, new)| old == new);
         require!(
             self,
@@ -246,15 +245,15 @@ impl Checker {
             !kept_conflict,
             "{}\nEntry {} conflicts with the leader's. Delete it and all that follow it.",
             describe_log_mismatch(step, &expected),
-            before.program_index(kept + 1)
+            before.program_index(kept_len + 1)
         );
-        // The log differs from the expected one, so the follower appended the wrong entries, unless
-        // one of the two deletion mistakes above explains it. Those get here only if `--allow`
-        // skips their rule, and must not be reported again under another rule.
+        // Without a deletion mistake, the log can only differ because the follower appended the
+        // wrong entries. A deletion mistake gets here if `--allow` skips its rule. It must then not
+        // fail under this rule instead.
         require!(
             self,
             Rule::AppendNewEntries,
-            kept_conflict || !after.log.starts_with(&before.log[..kept]),
+            kept_conflict || deleted_too_much,
             "{}\nThe request's entries start at index {}, and {node} already had \
              {already_stored} of {}.\n\
              Also check that the leader sends the entries that follow prev_log_index.",
@@ -275,10 +274,9 @@ impl Checker {
         prev_matches: bool,
     ) -> Verdict {
         let (_, before, after) = step.parts();
-        let max_safe_commit = common_prefix(&after.log, &self.committed).max(before.commit);
+        let max_safe_commit = common_prefix(&after.log, &self.committed_log).max(before.commit);
         if !prev_matches {
-            // If the follower wrongly accepted the request, the consistency check is the rule that
-            // it broke, so this one passes.
+            // Wrongly accepting the request is reported under `ConsistencyCheck`, not here.
             require!(
                 self,
                 Rule::FollowerCommit,
@@ -288,7 +286,7 @@ impl Checker {
             );
             return Ok(());
         }
-        let last_new = before.position_of(request.prev_log_index) + request.entries;
+        let last_new = before.position_of(request.prev_log_index) + request.entry_count;
         // `minimum` can be below the follower's old commit index. That is accepted, because a
         // literal reading of Figure 2 lets a delayed request lower the commit index.
         let minimum = before.position_of(request.leader_commit).min(last_new);
@@ -310,12 +308,12 @@ impl Checker {
         let Some(index) = step.match_index() else {
             return Ok(());
         };
-        let last_new = before.position_of(request.prev_log_index) + request.entries;
+        let last_new = before.position_of(request.prev_log_index) + request.entry_count;
         let reported = after.position_of(index);
-        // If entry 5 is the last that prev_matches, some programs report 5 (inclusive) and others 6
-        // (exclusive). Learn the convention from the first response whose follower has no entries
-        // beyond the request's, because only then is the last match certain.
-        if request.entries > 0 && after.log.len() == last_new && reported >= last_new {
+        // If the logs match up to entry 5, some programs report 5 (inclusive) and others 6
+        // (exclusive). We can tell which only when the follower's log ends with the request's last
+        // entry, so the first such response sets the convention.
+        if request.entry_count > 0 && after.log.len() == last_new && reported >= last_new {
             self.match_index_is_exclusive
                 .get_or_insert(reported > last_new);
         }
@@ -326,18 +324,18 @@ impl Checker {
         // if the leader had them when it sent the request. It is also true if the last of them has
         // the leader's term, because the follower then got that entry from a newer request.
         let is_claim_true = claimed_len <= common_prefix(&after.log, &sent.sender_state.log)
-            || after.contains(claimed_len, request.term);
+            || after.log_matches_at(claimed_len, request.term);
         // A false claim about the request's own entries means that the follower stored them
-        // wrongly. `check_consistency` reports that unless `--allow` skips it, so do not report it
-        // again. But if the follower skipped the request as already committed, `check_consistency`
-        // has not run.
+        // wrongly. That mistake belongs to `check_consistency`, which runs unless the follower
+        // skipped the request as already committed.
         let is_within_request = claimed_len <= last_new;
         let may_have_skipped_request =
             after.log == before.log && before.position_of(request.prev_log_index) < before.commit;
+        let belongs_to_consistency_check = is_within_request && !may_have_skipped_request;
         require!(
             self,
             Rule::MatchIndex,
-            is_claim_true || is_within_request && !may_have_skipped_request,
+            is_claim_true || belongs_to_consistency_check,
             "`match_index` in {node}'s response: expected {}, yours {index}.\n\
              Terms in {node}'s log: {}. In {}'s log: {}.\n\
              Acknowledge only what the request has verified and {node} has stored, not its whole log.",
@@ -350,7 +348,7 @@ impl Checker {
     }
 
     /// The lowest `prev_log_index` that a node has rejected since it last accepted a request.
-    pub fn rejected_index(&self, node: Node) -> Option<i64> {
+    pub fn lowest_rejected_prev_index(&self, node: Node) -> Option<i64> {
         self.nodes[node.0]
             .this_term
             .rejections
@@ -362,7 +360,7 @@ impl Checker {
     /// Called when a run has sent too many messages. Reports the likely cause, if it is a leader
     /// that keeps retrying a rejected request unchanged.
     pub fn check_endless_retries(&self) -> Verdict {
-        for node in Node::all(self.size) {
+        for node in Node::all(self.node_count) {
             let mut rejections = self.nodes[node.0].this_term.rejections.iter();
             if let Some((index, count)) =
                 rejections.find(|(_, count)| **count >= ENDLESS_REJECTIONS)

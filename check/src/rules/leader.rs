@@ -20,7 +20,7 @@ impl Checker {
         if !step.after.is_leader() {
             return Ok(());
         }
-        for peer in node.peers(self.size) {
+        for peer in node.peers(self.node_count) {
             let mut messages = step.output.messages.iter();
             // Only responses have an `accepted` value. They do not count as heartbeats.
             let contacted =
@@ -53,7 +53,7 @@ impl Checker {
     pub(super) fn check_leader_log(&mut self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         let term = after.term;
-        if !(after.is_leader() || before.is_leader() && before.term == term) {
+        if !step.acted_as_leader() {
             return Ok(());
         }
         for entry in after.log.iter().skip(before.log.len()) {
@@ -89,14 +89,15 @@ impl Checker {
         let term = after.term;
         let index = after.program_index(after.commit);
         let replicated = self.nodes[node.0].this_term.replicated;
-        let nodes_with_entry =
-            |position| Node::all(self.size).filter(move |node| replicated[node.0] >= position);
+        let nodes_with_entry = |position| {
+            Node::all(self.node_count).filter(move |node| replicated[node.0] >= position)
+        };
         let has_majority = |position| nodes_with_entry(position).count() >= self.majority();
         // For the error message: the commit index that Figure 2 would have chosen.
-        let change = || {
+        let describe_mismatch = || {
             let mut uncommitted = before.commit + 1..=after.log.len();
             let highest = uncommitted
-                .rfind(|&position| after.contains(position, term) && has_majority(position));
+                .rfind(|&position| after.log_matches_at(position, term) && has_majority(position));
             describe_commit_mismatch(step, highest.unwrap_or(before.commit))
         };
         require!(
@@ -106,12 +107,12 @@ impl Checker {
             "{}\nNodes known in term {term} to have entry {index}: [{}]. A majority of {} nodes is {}.\n\
              matchIndex is prev_log_index plus the number of entries in the acknowledged request.\n\
              Reset it after each election, and ignore responses from earlier terms.",
-            change(),
+            describe_mismatch(),
             join(nodes_with_entry(after.commit), " "),
-            self.size,
+            self.node_count,
             self.majority()
         );
-        if after.contains(after.commit, term) {
+        if after.log_matches_at(after.commit, term) {
             return Ok(());
         }
         // The entry is from an earlier term. Committing it is safe only if every node has it
@@ -119,10 +120,10 @@ impl Checker {
         require!(
             self,
             Rule::LeaderCommit,
-            nodes_with_entry(after.commit).count() == self.size,
+            nodes_with_entry(after.commit).count() == self.node_count,
             "{}\n{node} is the leader in term {term}, but entry {index} is older. Terms in its log: {}.\n\
              Even if this run is harmless, Figure 8 shows how such an entry can be lost.",
-            change(),
+            describe_mismatch(),
             terms(&after.log)
         );
         let example = format!(
@@ -136,9 +137,10 @@ impl Checker {
     pub(super) fn track_resends(&mut self, sent: &Sent, request: AppendEntries) {
         let leader = &self.nodes[sent.message.src.0];
         let peer_has_entries = leader.this_term.replicated[sent.message.dest.0] > 0;
-        if sent.sender_state.position_of(request.prev_log_index) > 0 {
-            self.sent_log_suffix |= request.entries > 0;
-        } else if peer_has_entries && request.entries >= WHOLE_LOG_ENTRIES {
+        let starts_mid_log = sent.sender_state.position_of(request.prev_log_index) > 0;
+        if starts_mid_log {
+            self.sent_log_suffix |= request.entry_count > 0;
+        } else if peer_has_entries && request.entry_count >= WHOLE_LOG_ENTRIES {
             self.whole_log_resends += 1;
         }
     }

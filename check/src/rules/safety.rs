@@ -16,7 +16,7 @@ impl Checker {
         }
         let term = after.term;
         // The length of the prefix that this node shares with the committed log.
-        let committed_prefix_len = common_prefix(&after.log, &self.committed);
+        let committed_prefix_len = common_prefix(&after.log, &self.committed_log);
         let index = after.program_index(committed_prefix_len + 1);
         if after.is_leader() {
             let first = *self.leaders.entry(term).or_insert(node);
@@ -42,12 +42,12 @@ impl Checker {
                     committed_in >= term,
                     "{node} is the leader in term {term} without entry {index}, which was committed in term {committed_in}.\n\
                      Terms in the committed log: {}. In {node}'s log: {}.",
-                    terms(&self.committed),
+                    terms(&self.committed_log),
                     terms(&after.log)
                 );
             }
         }
-        for peer in node.peers(self.size) {
+        for peer in node.peers(self.node_count) {
             let other = &states[peer.0].log;
             let same = common_prefix(&after.log, other);
             // Once two logs differ, they must never have the same term at a later index.
@@ -79,7 +79,7 @@ impl Checker {
         if commit <= committed_prefix_len {
             return Ok(());
         }
-        if let Some(&earlier) = self.committed.get(committed_prefix_len) {
+        if let Some(&earlier) = self.committed_log.get(committed_prefix_len) {
             let detail = format!(
                 "{node} has committed {} at index {}, where {} was committed before.",
                 entry(state.log[committed_prefix_len]),
@@ -88,7 +88,7 @@ impl Checker {
             );
             return self.fail_unless_allowed(Rule::StateMachineSafety, detail);
         }
-        self.committed
+        self.committed_log
             .extend(&state.log[committed_prefix_len..commit]);
         self.commit_terms.resize(commit, state.term);
         Ok(())

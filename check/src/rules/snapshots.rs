@@ -14,7 +14,7 @@ impl Checker {
     /// Prepends the entries that a node's snapshot replaces, so that the other rules see a whole log.
     pub fn expand_snapshot(&self, step: &Step, reported: Rc<State>) -> Result<Rc<State>, Failure> {
         let node = step.action.node;
-        let length = reported.snapshot;
+        let length = reported.snapshot_len;
         if length == 0 {
             return Ok(reported);
         }
@@ -24,7 +24,7 @@ impl Checker {
         let sender_log = step
             .received()
             .map_or(&[][..], |sent| &sent.sender_state.log);
-        let prefix = [&self.committed[..], &step.before.log, sender_log]
+        let prefix = [&self.committed_log[..], &step.before.log, sender_log]
             .into_iter()
             .filter_map(|log| log.get(..length))
             .find(|prefix: &&[Entry]| prefix[length - 1].term == reported.snapshot_term);
@@ -44,7 +44,7 @@ impl Checker {
         require!(
             self,
             Rule::Snapshots,
-            length <= reported.commit || self.committed.starts_with(prefix),
+            length <= reported.commit || self.committed_log.starts_with(prefix),
             "{node}'s snapshot includes entry {index}, which is not committed."
         );
         Ok(Rc::new(State {
@@ -61,10 +61,10 @@ impl Checker {
         require!(
             self,
             Rule::Snapshots,
-            after.snapshot >= before.snapshot,
+            after.snapshot_len >= before.snapshot_len,
             "{node}'s snapshot_index fell from {} to {}. Ignore a snapshot that is older than yours.",
-            before.program_index(before.snapshot),
-            after.program_index(after.snapshot)
+            before.program_index(before.snapshot_len),
+            after.program_index(after.snapshot_len)
         );
         if !matches!(step.action.trigger, Trigger::Compact) {
             return Ok(());
@@ -72,12 +72,12 @@ impl Checker {
         require!(
             self,
             Rule::Snapshots,
-            after.snapshot >= before.commit,
+            after.snapshot_len >= before.commit,
             "{node}'s snapshot_index: expected {}, yours {}.\n\
              On `compact`, replace the entries up to `index` with a snapshot, and report \
              `snapshot_index` and `snapshot_term` in `state`.",
             before.program_index(before.commit),
-            after.program_index(after.snapshot)
+            after.program_index(after.snapshot_len)
         );
         require!(
             self,
@@ -130,7 +130,7 @@ impl Checker {
         require!(
             self,
             Rule::InstallSnapshot,
-            after.commit <= common_prefix(&after.log, &self.committed).max(before.commit),
+            after.commit <= common_prefix(&after.log, &self.committed_log).max(before.commit),
             "{node}'s commit_index is {}, but its log is not committed that far.",
             after.program_index(after.commit)
         );

@@ -49,13 +49,13 @@ impl Checker {
         self.nodes[node.0].this_term = TermHistory::default();
         let advice = "Send `save` in every step that changes the term, vote or log, and \
             restore all three from `saved` in `init`.";
-        let has_vote = restorable
+        let restored_term_and_vote = restorable
             .iter()
             .any(|state| (state.term, state.voted_for) == (after.term, after.voted_for));
         require!(
             self,
             Rule::PersistentState,
-            has_vote,
+            restored_term_and_vote,
             "{node} after the restart: expected term {} and voted_for {}, yours term {} and voted_for {}.\n{advice}",
             before.term,
             or_null(before.voted_for),
@@ -79,7 +79,7 @@ impl Checker {
         require!(
             self,
             Rule::PersistentState,
-            after.commit <= common_prefix(&after.log, &self.committed),
+            after.commit <= common_prefix(&after.log, &self.committed_log),
             "{}\nA saved entry is not necessarily committed.",
             describe_commit_mismatch(step, 0)
         );
@@ -109,7 +109,7 @@ impl Checker {
         match &step.output.sent_before_save {
             // In a cluster with peers, a write commits in a later step than the one that appended
             // and saved it, so `write_ok` does not depend on this step's save.
-            Some(name) if name == "write_ok" && self.size > 1 => Ok(()),
+            Some(name) if name == "write_ok" && self.node_count > 1 => Ok(()),
             Some(name) if needed_save => self.record_advisory(
                 Advisory::SendsBeforeSave,
                 format!("{node} sent `{name}` before `save`."),
@@ -156,10 +156,10 @@ impl Checker {
             describe_commit_mismatch(step, before.commit)
         );
         // Unless the node leads or has heard from the leader, its log must not change.
-        let was_leader = after.is_leader() || before.is_leader() && before.term == after.term;
-        let from_leader = step.received_body().filter(|body| body.is_leader_request());
-        let from_current_leader = from_leader.is_some_and(|body| body.term() >= Some(before.term));
-        if was_leader || accepted_append || from_current_leader {
+        let leader_request = step.received_body().filter(|body| body.is_leader_request());
+        let from_current_leader =
+            leader_request.is_some_and(|body| body.term() >= Some(before.term));
+        if step.acted_as_leader() || accepted_append || from_current_leader {
             return Ok(());
         }
         require!(
@@ -173,7 +173,7 @@ impl Checker {
             self,
             Rule::State,
             after.commit <= before.commit
-                || after.commit <= common_prefix(&after.log, &self.committed),
+                || after.commit <= common_prefix(&after.log, &self.committed_log),
             "{}\n{node} is not the leader, and no leader has committed that entry.",
             describe_commit_mismatch(step, before.commit)
         );

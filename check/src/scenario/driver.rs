@@ -95,9 +95,9 @@ impl<'a> Driver<'a> {
     /// The nodes, for the script to name. Their order rotates after each cycle of variations, so
     /// that different nodes get to play each part.
     pub fn nodes<const N: usize>(&self) -> [Node; N] {
-        assert_eq!(N, self.cluster.trace.setup.size);
+        assert_eq!(N, self.cluster.trace.setup.node_count);
         let rotation = (self.seed / VARIATIONS % N as u64) as usize;
-        std::array::from_fn(|role| Node((role + rotation) % N))
+        std::array::from_fn(|part| Node((part + rotation) % N))
     }
 
     /// Picks one of the values by seed. All calls in one run pick the same position, so each
@@ -119,7 +119,7 @@ impl<'a> Driver<'a> {
 impl Driver<'_> {
     fn step(&mut self, node: Node, trigger: Trigger) -> ScriptResult {
         skip_unless(
-            self.cluster.trace.all.len() < MAX_STEPS,
+            self.cluster.trace.all_steps.len() < MAX_STEPS,
             "the script ran out of steps",
         )?;
         let step = self.cluster.step(node, trigger).map_err(Stop::Failed)?;
@@ -136,7 +136,7 @@ impl Driver<'_> {
     }
 
     /// Fires the election timer, unless the node is a leader.
-    fn time_out(&mut self, node: Node) -> ScriptResult {
+    fn fire_election_timer(&mut self, node: Node) -> ScriptResult {
         if !self.state(node).is_leader() {
             self.step(node, Trigger::ElectionTimeout)?;
         }
@@ -160,10 +160,10 @@ impl Driver<'_> {
 
     /// Removes the messages from `src` to `dest` from the network, for the script to deliver later.
     pub fn intercept(&mut self, src: Node, dest: Node) -> Messages {
-        self.take(|message| message.src == src && message.dest == dest)
+        self.take_in_flight(|message| message.src == src && message.dest == dest)
     }
 
-    fn take(&mut self, select: impl Fn(&Message) -> bool) -> Messages {
+    fn take_in_flight(&mut self, select: impl Fn(&Message) -> bool) -> Messages {
         self.in_flight
             .extract_if(.., |sent| select(&sent.message))
             .collect()
@@ -217,7 +217,7 @@ impl Driver<'_> {
         // A wave is the selected messages that are in flight now. Their responses form the next
         // wave.
         for _ in 0..EXCHANGE_WAVES {
-            let mut wave = self.take(&select).into_iter();
+            let mut wave = self.take_in_flight(&select).into_iter();
             while !goal(&self.cluster)
                 && let Some(sent) = wave.next()
             {
@@ -244,12 +244,11 @@ impl Driver<'_> {
             state.role == Role::Candidate && state.term > old_term
         };
         for attempt in 0..ELECTION_ATTEMPTS {
-            // Before the second attempt, make the voters forget their leader. They may have ignored
-            // the first attempt because of it.
+            // Voters that know a leader may have ignored the first attempt.
             if attempt == 1 {
                 self.forget_leader(voters)?;
             }
-            self.time_out(node)?;
+            self.fire_election_timer(node)?;
             if self.deliver_until(is_pre_vote, is_campaigning)? {
                 return Ok(true);
             }
@@ -265,7 +264,7 @@ impl Driver<'_> {
     /// Runs elections in which `node` reaches only `voters`, and returns whether it wins one. Earlier
     /// messages are delayed, and the winner's first requests stay in flight.
     pub fn try_elect(&mut self, node: Node, voters: &[Node]) -> ScriptResult<bool> {
-        self.depose(node)?;
+        self.try_depose(node)?;
         skip_unless(
             !self.state(node).is_leader(),
             format!("{node} did not step down"),
@@ -278,7 +277,7 @@ impl Driver<'_> {
                 self.forget_leader(voters)?;
             }
             self.delay_all();
-            self.time_out(node)?;
+            self.fire_election_timer(node)?;
             let has_won = |cluster: &Cluster| cluster.state(node).is_leader();
             if self.deliver_until(|message| travels_between(message, node, voters), has_won)? {
                 return Ok(true);
@@ -297,8 +296,8 @@ impl Driver<'_> {
         // Set the messages in flight aside, so that only the voters' new messages are delayed.
         let earlier = std::mem::take(&mut self.in_flight);
         for &voter in voters {
-            self.depose(voter)?;
-            self.time_out(voter)?;
+            self.try_depose(voter)?;
+            self.fire_election_timer(voter)?;
         }
         self.delay_all();
         self.in_flight = earlier;
@@ -306,7 +305,7 @@ impl Driver<'_> {
     }
 
     /// Tries to make a leader step down without changing its log.
-    fn depose(&mut self, node: Node) -> ScriptResult {
+    fn try_depose(&mut self, node: Node) -> ScriptResult {
         let term = self.state(node).term;
         // First try a vote request from a later term that has already been sent to the node.
         let is_newer_request = |sent: &&Rc<Sent>| {
@@ -332,6 +331,7 @@ impl Driver<'_> {
         if let Some(peer) = newer_peer.filter(|_| self.state(node).is_leader()) {
             self.heartbeat(node)?;
             let mut responses = self.deliver_and_hold_responses(node, peer)?;
+            // The peer may be a leader too. Its own requests could change the node's log.
             responses.retain(|sent| !sent.message.body.is_leader_request());
             self.deliver(&responses)?;
         }
@@ -348,7 +348,7 @@ impl Driver<'_> {
 impl Driver<'_> {
     /// Elects `leader` and commits a write on all nodes, so that every log is identical and not empty.
     pub fn start_with_leader(&mut self, leader: Node) -> ScriptResult {
-        let followers = Vec::from_iter(leader.peers(self.cluster.trace.setup.size));
+        let followers = Vec::from_iter(leader.peers(self.cluster.trace.setup.node_count));
         self.elect(leader, &followers)?;
         self.commit_write(leader, &followers)?;
         self.replicate(leader, &followers)?;
@@ -370,7 +370,7 @@ impl Driver<'_> {
         }
         let state = self.state(leader);
         let appended =
-            state.log.len() > state.commit && state.contains(state.log.len(), state.term);
+            state.log.len() > state.commit && state.log_matches_at(state.log.len(), state.term);
         skip_unless(appended, format!("{leader} did not append a write"))?;
         Ok(last)
     }

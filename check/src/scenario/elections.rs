@@ -57,6 +57,8 @@ pub fn late_candidate(driver: &mut Driver) -> ScriptResult {
         driver.state(winner).is_leader(),
         format!("{winner} did not win an election"),
     )?;
+    // `loser` steps down. It has voted for itself, and `left` and `right` for `winner`, so none of
+    // them may vote for `latecomer`.
     driver.exchange(winner, &[loser])?;
     driver.exchange(latecomer, &[loser, left, right, winner])
 }

@@ -83,14 +83,14 @@ pub fn long_divergence(driver: &mut Driver) -> ScriptResult {
 /// A follower misses twenty entries, gets a read, and then has to complete the majority. Exposes
 /// catch-up that skips entries, and stale reads on followers.
 pub fn lagging_follower(driver: &mut Driver) -> ScriptResult {
-    let [mut leader, current, lagging] = driver.nodes();
+    let [mut leader, up_to_date, lagging] = driver.nodes();
     driver.start_with_leader(leader)?;
     driver.append_uncommitted(leader, 20)?;
-    driver.commit_write(leader, &[current])?;
+    driver.commit_write(leader, &[up_to_date])?;
     driver.delay_all();
     driver.read(lagging)?;
     if driver.pick_by_seed([false, true, false, true]) {
-        leader = current;
+        leader = up_to_date;
         driver.elect(leader, &[lagging])?;
     }
     driver.commit_write(leader, &[lagging])
@@ -135,8 +135,8 @@ pub fn stale_suffix_ack(driver: &mut Driver) -> ScriptResult {
     driver.start_with_leader(leader)?;
     driver.elect(stale, &[voter])?;
     // `stale` leads briefly, and appends entries that no other node has.
-    let suffix = driver.pick_by_seed([1, 3, 1, 3]);
-    driver.append_uncommitted(stale, suffix)?;
+    let suffix_len = driver.pick_by_seed([1, 3, 1, 3]);
+    driver.append_uncommitted(stale, suffix_len)?;
     driver.elect(leader, &[voter])?;
     driver.heartbeat(leader)?;
 
@@ -144,18 +144,18 @@ pub fn stale_suffix_ack(driver: &mut Driver) -> ScriptResult {
     // would overwrite the suffix that `stale` has just appended.
     let mut requests = driver.intercept(leader, stale);
     requests.sort_by_key(|sent| match sent.message.body {
-        Body::AppendEntries(request) => request.entries,
+        Body::AppendEntries(request) => request.entry_count,
         _ => 0,
     });
-    // Hold back the voter's responses. They acknowledge none of the writes below, and only serve to
-    // make the leader recompute its commit index at the end.
+    // Hold back the voter's responses. They acknowledge none of the writes below. Delivered at the
+    // end, they make the leader recompute its commit index.
     let harmless_responses = driver.deliver_and_hold_responses(leader, voter)?;
     // The leader's log grows past the end of `stale`'s, before or after `stale` responds. If
     // `stale` acknowledges its whole log, the leader then counts new writes that `stale` does not
     // have.
     let writes_first = driver.pick_by_seed([true, true, false, false]);
     if writes_first {
-        driver.append_uncommitted(leader, suffix + 1)?;
+        driver.append_uncommitted(leader, suffix_len + 1)?;
     }
     driver.deliver(&requests)?;
     let responses = driver.intercept(stale, leader);
@@ -165,7 +165,7 @@ pub fn stale_suffix_ack(driver: &mut Driver) -> ScriptResult {
     )?;
     driver.deliver(&responses)?;
     if !writes_first {
-        driver.append_uncommitted(leader, suffix + 1)?;
+        driver.append_uncommitted(leader, suffix_len + 1)?;
     }
     // Some leaders advance their commit index on a response and others on a heartbeat, so trigger
     // both.
@@ -194,14 +194,14 @@ pub fn stale_suffix_commit(driver: &mut Driver) -> ScriptResult {
 pub fn old_term_ack(driver: &mut Driver) -> ScriptResult {
     let [leader, old_follower, rival, new_follower, voter] = driver.nodes();
     driver.start_with_leader(leader)?;
-    // Collect acknowledgments from the leader's first term, in one of two ways. Either one
-    // acknowledgment of five entries is withheld. Or five acknowledgments of one entry each arrive
-    // in time and are duplicated later, so that one of them fits even a leader that accepts a
-    // response only if its `prev_log_index` agrees with nextIndex.
+    // Collect acknowledgments from the leader's first term, in one of two ways:
+    // - One acknowledgment of five entries is withheld.
+    // - Five acknowledgments of one entry each arrive in time, and are duplicated later. Some
+    //   leaders count a response only if it agrees with nextIndex, and one of the five will.
     let withheld = driver.pick_by_seed([true, true, false, false]);
-    let batches: &[usize] = if withheld { &[5] } else { &[1; 5] };
+    let batch_sizes: &[usize] = if withheld { &[5] } else { &[1; 5] };
     let mut old_acks = Vec::new();
-    for &count in batches {
+    for &count in batch_sizes {
         driver.append_uncommitted(leader, count)?;
         driver.replicate(leader, &[old_follower])?;
         let acks = driver.intercept(old_follower, leader);
@@ -286,7 +286,8 @@ pub fn repeated_rejection(driver: &mut Driver) -> ScriptResult {
         !rejections.is_empty(),
         format!("{leader} sent no request that {lagging} had to reject"),
     )?;
-    if driver.pick_by_seed([false, true, false, true]) {
+    let repairs_log_first = driver.pick_by_seed([false, true, false, true]);
+    if repairs_log_first {
         driver.deliver(&rejections)?;
         driver.commit_write(leader, &[lagging])?;
     }
@@ -313,6 +314,7 @@ pub fn overwritten_write(driver: &mut Driver) -> ScriptResult {
     if leader == old {
         driver.elect(old, &[follower])?;
     }
+    // Commit far enough to cover the indexes of all four pending requests.
     for _ in 0..4 {
         driver.commit_write(leader, &[follower, other])?;
     }

@@ -54,13 +54,13 @@ pub fn log_after_restart(driver: &mut Driver) -> ScriptResult {
 /// All nodes restart after a write is acknowledged, and the next leader gets a read. Exposes losing
 /// the write, and not rebuilding the state machine from the log.
 pub fn full_restart(driver: &mut Driver) -> ScriptResult {
-    let nodes @ [old, current, lagging] = driver.nodes();
+    let nodes @ [old, up_to_date, lagging] = driver.nodes();
     driver.start_with_leader(old)?;
-    driver.commit_write(old, &[current])?;
+    driver.commit_write(old, &[up_to_date])?;
     nodes
         .into_iter()
         .try_for_each(|node| driver.restart(node))?;
-    let leader = driver.pick_by_seed([old, current, old, current]);
+    let leader = driver.pick_by_seed([old, up_to_date, old, up_to_date]);
     driver.elect(leader, &[lagging])?;
     driver.read(leader)?;
     driver.replicate(leader, &[lagging])?;

@@ -28,7 +28,7 @@ pub struct Model {
 struct Shared {
     /// One bit per [`Quirk`].
     quirks: u128,
-    size: usize,
+    node_count: usize,
     /// Whether the run uses snapshots.
     snapshots: bool,
     /// The `line` of a message or a save is an index into this list.
@@ -44,13 +44,13 @@ struct Payload {
     /// The state of the node when it sent or saved this.
     sender_state: Rc<State>,
     snapshot: Rc<StateMachine>,
-    /// In a response: the last matching log position, or after a rejection the leader's next one to
-    /// try.
-    position: usize,
+    /// In an acknowledgment, the last matching log position. In a rejection, the position from
+    /// which the leader should retry.
+    match_or_retry_position: usize,
     /// The leader's ReadIndex round, which responses echo.
     round: u64,
     /// In a response: the position of the request's previous entry.
-    prev: usize,
+    request_prev: usize,
     /// A client request that a follower passes on to the leader.
     forwarded: Option<Request>,
 }
@@ -64,6 +64,7 @@ struct VolatileState {
     machine: StateMachine,
     snapshot: Rc<StateMachine>,
     votes: Vec<Node>,
+    /// `None` unless a pre-vote is in progress.
     pre_votes: Option<BTreeSet<Node>>,
     leader: Option<Node>,
     next_index: [usize; MAX_NODES],
@@ -108,11 +109,11 @@ impl Program for Model {
         };
         match input {
             Input::Init {
-                size,
+                node_count,
                 saved,
                 snapshots,
             } => {
-                handler.shared.size = *size;
+                handler.shared.node_count = *node_count;
                 handler.shared.snapshots = *snapshots;
                 handler.init(saved.as_deref());
             }
@@ -152,14 +153,14 @@ impl Handler<'_> {
     }
 
     fn peers(&self) -> impl Iterator<Item = Node> + use<> {
-        self.id.peers(self.shared.size)
+        self.id.peers(self.shared.node_count)
     }
 
     fn majority(&self) -> usize {
         if self.has_quirk(HalfIsMajority) {
-            self.shared.size.div_ceil(2)
+            self.shared.node_count.div_ceil(2)
         } else {
-            self.shared.size / 2 + 1
+            self.shared.node_count / 2 + 1
         }
     }
 
@@ -214,9 +215,9 @@ impl Handler<'_> {
         let mut reported = self.state();
         // The model keeps its whole log, but like a real program it reports only the entries after
         // the snapshot.
-        if reported.snapshot > 0 {
+        if reported.snapshot_len > 0 {
             let state = Rc::make_mut(&mut reported);
-            state.log.drain(..state.snapshot.min(state.log.len()));
+            state.log.drain(..state.snapshot_len.min(state.log.len()));
         }
         reported
     }
@@ -240,7 +241,10 @@ impl Handler<'_> {
             true => saved.log.len() != state.log.len(),
             false => saved.log != state.log,
         };
-        saved.term != state.term || vote_changed || log_changed || saved.snapshot != state.snapshot
+        saved.term != state.term
+            || vote_changed
+            || log_changed
+            || saved.snapshot_len != state.snapshot_len
     }
 
     fn init(&mut self, saved: Option<&str>) {
@@ -263,7 +267,7 @@ impl Handler<'_> {
             commit: if self.has_quirk(CommitRestartsAtZero) {
                 0
             } else {
-                saved.snapshot
+                saved.snapshot_len
             },
             first_index: if self.has_quirk(FirstIndex0) {
                 0
@@ -275,7 +279,7 @@ impl Handler<'_> {
             ..*saved
         });
         let machine = match self.has_quirk(SnapshotDataNotRestored) {
-            true => StateMachine::empty_at(saved.snapshot),
+            true => StateMachine::empty_at(saved.snapshot_len),
             false => (*snapshot).clone(),
         };
         *self.node = VolatileState {
@@ -300,12 +304,13 @@ impl Handler<'_> {
         if term > self.state().term && !ignores_term {
             self.adopt_term(term);
         }
-        // A correct leader ignores acknowledgments from earlier terms. One bug counts them all. Two
-        // subtler bugs count them only if the last acknowledged entry (`position`) lies within the
-        // log, or if the request's previous entry (`prev`) also agrees with nextIndex.
-        let is_current = term == self.state().term;
-        let is_within_log = payload.position <= self.state().log.len();
-        let is_in_sequence = is_within_log && payload.prev + 1 == self.node.next_index[src.0];
+        // A correct leader ignores acknowledgments from earlier terms. One bug counts them all. A
+        // subtler one counts them if the acknowledged entries lie within the leader's log. The
+        // subtlest also requires that the acknowledged request started at nextIndex.
+        let is_current_term = term == self.state().term;
+        let is_within_log = payload.match_or_retry_position <= self.state().log.len();
+        let is_in_sequence =
+            is_within_log && payload.request_prev + 1 == self.node.next_index[src.0];
         let counts_old_ack = self.has_quirk(CountsOldAcknowledgments)
             || self.has_quirk(CountsOldAcknowledgmentsWithinLog) && is_within_log
             || self.has_quirk(CountsOldAcknowledgmentsInSequence) && is_in_sequence;
@@ -313,11 +318,13 @@ impl Handler<'_> {
             Body::RequestVote { .. } => self.request_vote(src, &payload.sender_state),
             Body::RequestVoteRes {
                 vote_granted: true, ..
-            } if is_current || self.has_quirk(CountsOldVotes) => {
+            } if is_current_term || self.has_quirk(CountsOldVotes) => {
                 self.count_vote(src);
             }
             Body::AppendEntries(request) => self.append_entries(src, request, &payload),
-            Body::AppendEntriesRes { success, .. } if is_current || success && counts_old_ack => {
+            Body::AppendEntriesRes { success, .. }
+                if is_current_term || success && counts_old_ack =>
+            {
                 self.on_append_response(src, success, &payload);
             }
             Body::AppendEntriesRes { .. }
@@ -326,7 +333,7 @@ impl Handler<'_> {
                 self.confirm_reads(src, payload.round);
             }
             Body::InstallSnapshot { .. } => self.install_snapshot(src, &payload),
-            Body::InstallSnapshotRes { .. } if is_current => {
+            Body::InstallSnapshotRes { .. } if is_current_term => {
                 let success = true;
                 self.on_append_response(src, success, &payload)
             }

@@ -139,10 +139,8 @@ fn sending_before_save_is_a_warning() {
         strict: true,
         ..Options::default()
     };
-    let report = check_python(
-        &EXTENDED_REFERENCE.replace(save_last.0, save_last.1),
-        &options,
-    );
+    let (old, new) = save_last;
+    let report = check_python(&EXTENDED_REFERENCE.replace(old, new), &options);
     assert_violation(&report, "Persistent state", "`write_ok` before `save`");
 }
 
@@ -202,38 +200,35 @@ fn snapshot_names_are_free_outside_the_snapshot_stages() {
     assert_eq!(report.exit_code(), 0, "{report}");
 }
 
-/// The first edit makes nextIndex start one too low, so a leader with an empty log sends
-/// `prev_log_index` -1. The second makes the follower reject that.
+/// With nextIndex one too low, a leader with an empty log sends `prev_log_index` -1.
 #[test]
 fn a_negative_prev_log_index_is_blamed_on_the_leader() {
-    let edits = [
-        (
-            "self.peers, self.last_index() + 1)",
-            "self.peers, self.last_index())",
-        ),
-        ("success = prev <=", "success = 0 <= prev <="),
-    ];
+    let next_index_too_low = (
+        "self.peers, self.last_index() + 1)",
+        "self.peers, self.last_index())",
+    );
+    let reject_negative_index = ("success = prev <=", "success = 0 <= prev <=");
+    let edits = [next_index_too_low, reject_negative_index];
     let report = check_reference(&edits, ALL_DEFAULT_CASES, DEFAULT_RUNS);
     assert_violation(&report, "Arguments", "sent prev_log_index -1");
     let output = report.json()["failure"]["last_step"]["output"].to_string();
     assert!(output.contains("leader_commit"), "{report}");
 }
 
-/// The first two edits make -1 the program's way to say "no previous entry". The third makes the
-/// follower truncate too much. The follower is to blame, not the leader that sent -1.
+/// The edited program says "no previous entry" with -1, and its follower has an unrelated bug. The
+/// follower is to blame, not the leader that sent -1.
 #[test]
 fn minus_one_for_no_entry_does_not_shift_the_blame() {
-    let edits = [
-        ("prev_log_index=prev,", "prev_log_index=prev or -1,"),
-        (
-            r#"body["prev_log_index"], False"#,
-            r#"max(body["prev_log_index"], 0), False"#,
-        ),
-        (
-            "if success:",
-            "if success:\n            del self.log[prev:]",
-        ),
-    ];
+    let send_minus_one = ("prev_log_index=prev,", "prev_log_index=prev or -1,");
+    let accept_minus_one = (
+        r#"body["prev_log_index"], False"#,
+        r#"max(body["prev_log_index"], 0), False"#,
+    );
+    let always_truncate = (
+        "if success:",
+        "if success:\n            del self.log[prev:]",
+    );
+    let edits = [send_minus_one, accept_minus_one, always_truncate];
     assert_violation(
         &check_reference(&edits, Some(Stage::Replication), DEFAULT_RUNS),
         "AppendEntries 3",
@@ -455,6 +450,7 @@ fn invalid_lines_say_what_was_expected() {
         ("state", "status", "`reset_timer`"),
         ("state", "save", "`data` is missing"),
         ("body", "payload", "`body` is missing"),
+        // The log must not start with a dummy entry, as some programs use for index 0.
         ("[]", "[null]", "placeholder"),
         ("[]", "[{\"term\":0}]", "placeholder"),
     ] {

@@ -42,6 +42,7 @@ quirks! {
         OneEntryPerRequest,
         Pipelining,
         EmptyHeartbeats,
+        // A follower passes client requests on to the leader.
         Forwarding,
         // Log indexes start at 0, or at 2.
         FirstIndex0,
@@ -50,17 +51,21 @@ quirks! {
         StickyLeader,
         // A node does not respond to a candidate that it refuses.
         SilentRefusals,
+        // A node resets its election timer whenever it adopts a higher term.
         ResetOnNewTerm,
+        // A follower truncates its log already when the request's previous entry conflicts.
         DeleteConflictingPrev,
         // A delayed request may lower a follower's commit index.
         FallingCommit,
         // A follower may commit beyond the request's entries, if its log ends in this term.
         EagerCommit,
+        // `leader_commit` is capped at the follower's matchIndex.
         CappedLeaderCommit,
         // A node saves only in steps in which it sends something.
         LazySave,
         ReadIndex,
         NoMatchIndexField,
+        // `match_index` points one past the last matching entry.
         ExclusiveMatchIndex,
         RejectsUntilNoOpCommits,
         AppendsOnHeartbeat,

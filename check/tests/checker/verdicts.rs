@@ -99,6 +99,7 @@ const OPTIONAL_MIX: [Stage; 5] = {
 
 #[test]
 fn legal_variants_pass_the_default_stages() {
+    // 56 runs cover each of the mix's 7 entries with every cluster size.
     assert_stages_pass(&DEFAULT_MIX, 56);
 }
 
@@ -207,6 +208,7 @@ fn each_bug_breaks_its_rule_and_shrinks() {
         }
         if let Some(run) = outcome.failed() {
             assert!(!run.flaky, "{bug:?}");
+            // A liveness failure is not shrunk.
             if matches!(&run.failure, Failure::Rule(violation) if !violation.liveness) {
                 lengths.push(run.steps());
             }

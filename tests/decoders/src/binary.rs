@@ -153,7 +153,7 @@ pub fn snapshot(bytes: &[u8]) -> bool {
     with_repaired_checksum.is_ok()
 }
 
-/// Repairs the checksums of the first record. Returns its length if it is complete.
+/// Repairs the checksums of the first record. Returns its padded length, unless it is cut off.
 pub fn repair_record(bytes: &mut [u8]) -> Option<usize> {
     let (head, rest) = bytes.split_at_mut_checked(HEADER_BYTES)?;
     // The record header has the body's length at byte 12, the body's CRC at 32 and its own CRC at
@@ -189,13 +189,14 @@ fn check_request(bytes: &[u8]) -> bool {
         return false;
     };
     assert!(Request::is_intact(bytes));
-    // The first byte is the format version, and `encode_with` picks the oldest that fits. Two kinds
-    // of input therefore re-encode differently: a request that a leader upgraded to a newer format
-    // (4 or later), and one in format 1, which is still read but never written.
+    // `encode_with` picks the oldest format that can hold the request. Two kinds of input therefore
+    // re-encode differently: a request that a leader upgraded to a newer format (4 or later), and
+    // one in format 1, which is still read but never written.
+    let input_format = bytes[0];
     let encoded = request.encode_with(detail);
-    let upgraded = Request::upgrade_format(&encoded, bytes[0].max(4));
+    let upgraded = Request::upgrade_format(&encoded, input_format.max(4));
     assert!(
-        encoded == bytes || upgraded.as_deref() == Some(bytes) || bytes[0] == 1,
+        encoded == bytes || upgraded.as_deref() == Some(bytes) || input_format == 1,
         "an accepted request should re-encode identically, unless it has format 1"
     );
     assert_eq!(Request::decode(&request.encode()), Ok(request));
@@ -210,7 +211,12 @@ pub fn store(bytes: &[u8]) -> bool {
     };
     assert_eq!(store.encode(), bytes);
     if let Some(next) = store.applied().checked_add(1) {
-        store.apply(next, 1, &Request::from(Command::put("k", "v")).encode());
+        let timestamp = 1;
+        store.apply(
+            next,
+            timestamp,
+            &Request::from(Command::put("k", "v")).encode(),
+        );
         assert_eq!(Store::decode(&store.encode()), Ok(store));
     }
     true

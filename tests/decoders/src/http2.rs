@@ -87,8 +87,10 @@ pub fn connection(bytes: &[u8]) -> bool {
     };
     let mut output = Vec::new();
     let socket = join(input, &mut output);
-    let (ended, peak_bytes) =
-        measure_peak(|| runtime.block_on(serve(socket, PREFACE.into(), Echo, pending())));
+    let already_read = PREFACE.into();
+    let never_shut_down = pending();
+    let (result, peak_bytes) =
+        measure_peak(|| runtime.block_on(serve(socket, already_read, Echo, never_shut_down)));
     // The limit per input byte is high, because one byte of HPACK can reference a 4 KiB header,
     // which the echo service repeats.
     assert!(
@@ -96,7 +98,7 @@ pub fn connection(bytes: &[u8]) -> bool {
         "the peak memory was {peak_bytes} bytes"
     );
     check_frames(&output);
-    ended.is_ok()
+    result.is_ok()
 }
 
 /// Checks that the server's output consists of complete frames, and that it sends no headers or

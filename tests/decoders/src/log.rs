@@ -5,7 +5,7 @@
 //! and reopening gives the same log.
 
 use crate::binary::repair_record;
-use crate::meter::with_memory_limit;
+use crate::meter::{with_memory_limit, with_memory_limit_for_len};
 use raftwerk_core::{ClusterId, LogId, NodeId};
 use raftwerk_disk::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
 use raftwerk_disk::wal::{Files, Groups, LogFile, Sizes, WATERMARK, Wal};
@@ -161,8 +161,8 @@ impl MemoryDir {
             .map(content)
             .collect();
         let mut input = content(&WATERMARK.to_string());
-        let first = logs.first().map_or(0, Vec::len) as u32;
-        input.extend(first.to_le_bytes());
+        let first_len = logs.first().map_or(0, Vec::len) as u32;
+        input.extend(first_len.to_le_bytes());
         logs.iter().for_each(|bytes| input.extend(bytes));
         input
     }
@@ -180,31 +180,33 @@ fn repair_checksums(mut bytes: &mut [u8]) {
     }
 }
 
-/// Opens a WAL directory, both unchanged and with its checksums repaired.
+/// Opens a WAL directory, both unchanged and with its checksums repaired. Returns whether either
+/// opened.
 pub fn log(bytes: &[u8]) -> bool {
     let mut repaired = bytes.to_vec();
     // The records follow the watermark file and the 4-byte length of the first WAL file.
     if let Some(records) = repaired.get_mut(WATERMARK_BYTES + 4..) {
         repair_checksums(records);
     }
-    let plain = open(bytes);
-    open(&repaired) || plain
+    let opens_unchanged = open(bytes);
+    open(&repaired) || opens_unchanged
 }
 
 fn open(input: &[u8]) -> bool {
-    open_and_reopen(input, MemoryDir::unpack)
+    open_and_reopen(input.len(), || MemoryDir::unpack(input))
 }
 
 /// Decodes the `suspect` file, in which version 0.1.0 recorded the entries that it had lost to
 /// corruption. Then opens a WAL with that file next to it. Both are tried with the input unchanged,
-/// and with its checksum repaired.
+/// and with its checksum repaired. Returns whether the repaired input decoded.
 pub fn suspect_file(bytes: &[u8]) -> bool {
     let mut repaired = bytes.to_vec();
     if let Some((payload, sum)) = repaired.split_last_chunk_mut::<4>() {
         *sum = record::checksum(payload).to_le_bytes();
     }
-    let decoded =
-        [bytes, &repaired].map(|bytes| with_memory_limit(bytes, 2, SuspectRecord::decode));
+    let max_expansion = 2;
+    let decoded = [bytes, &repaired]
+        .map(|bytes| with_memory_limit(bytes, max_expansion, SuspectRecord::decode));
     for suspect in decoded.iter().flatten() {
         assert_eq!(
             SuspectRecord::decode(&suspect.encode()).as_ref(),
@@ -213,9 +215,7 @@ pub fn suspect_file(bytes: &[u8]) -> bool {
     }
     let log = crate::samples::intact_log();
     for bytes in [bytes, &repaired] {
-        // Opening merges the file into the WAL, so the memory limit must allow for the size of
-        // both. The first argument only sets that limit.
-        open_and_reopen(&[&log, bytes].concat(), |_| {
+        open_and_reopen(log.len() + bytes.len(), || {
             let files = MemoryDir::unpack(&log);
             files.put(SUSPECT_FILE, bytes);
             files
@@ -225,16 +225,16 @@ pub fn suspect_file(bytes: &[u8]) -> bool {
     with_repaired_checksum.is_some()
 }
 
-/// Opens the directory that `unpack` builds from the input, checks the log's invariants, and
-/// reopens it.
-fn open_and_reopen(input: &[u8], unpack: impl Fn(&[u8]) -> MemoryDir) -> bool {
+/// Opens the WAL in the directory that `build_dir` makes from `input_len` bytes. If that succeeds,
+/// checks the log's invariants, reopens it, and returns true.
+fn open_and_reopen(input_len: usize, build_dir: impl FnOnce() -> MemoryDir) -> bool {
     let groups = |wal: &Wal<MemoryDir>| -> Groups {
         let all = wal.groups();
         all.map(|(group, state)| (group, state.clone())).collect()
     };
-    // Opening may allocate at most 400 times the input size.
-    let opened = with_memory_limit(input, 400, |input| {
-        let files = unpack(input);
+    let max_expansion = 400;
+    let opened = with_memory_limit_for_len(input_len, max_expansion, || {
+        let files = build_dir();
         let opened = Wal::open(files.clone(), IDENTITY, SIZES);
         opened.ok().map(|(wal, _)| (files, wal))
     });

@@ -9,24 +9,32 @@ use std::cell::Cell;
 /// The system allocator, with counting.
 pub struct Meter;
 
+/// One thread's allocated bytes.
+#[derive(Clone, Copy)]
+struct Usage {
+    current: usize,
+    peak: usize,
+}
+
 thread_local! {
-    /// This thread's current and peak allocated bytes.
-    static ALLOCATED: Cell<(usize, usize)> = const { Cell::new((0, 0)) };
+    static ALLOCATED: Cell<Usage> = const { Cell::new(Usage { current: 0, peak: 0 }) };
 }
 
 fn record_alloc(bytes: usize) {
     // Thread-locals are unavailable while a thread exits. Nothing is measured then.
     let _ = ALLOCATED.try_with(|allocated| {
-        let (now, peak) = allocated.get();
-        let now = now.saturating_add(bytes);
-        allocated.set((now, peak.max(now)));
+        let Usage { current, peak } = allocated.get();
+        let current = current.saturating_add(bytes);
+        let peak = peak.max(current);
+        allocated.set(Usage { current, peak });
     });
 }
 
 fn record_free(bytes: usize) {
     let _ = ALLOCATED.try_with(|allocated| {
-        let (now, peak) = allocated.get();
-        allocated.set((now.saturating_sub(bytes), peak));
+        let Usage { current, peak } = allocated.get();
+        let current = current.saturating_sub(bytes);
+        allocated.set(Usage { current, peak });
     });
 }
 
@@ -53,16 +61,13 @@ unsafe impl GlobalAlloc for Meter {
 
 /// Runs `work` and returns its result with its peak additional memory.
 pub fn measure_peak<T>(work: impl FnOnce() -> T) -> (T, usize) {
-    let before = ALLOCATED.with(|allocated| {
-        let now = allocated.get().0;
-        allocated.set((now, now));
-        now
+    let before = ALLOCATED.get().current;
+    ALLOCATED.set(Usage {
+        current: before,
+        peak: before,
     });
     let result = work();
-    (
-        result,
-        ALLOCATED.with(|allocated| allocated.get().1) - before,
-    )
+    (result, ALLOCATED.get().peak - before)
 }
 
 /// A fixed allowance for error messages and small buffers, whatever the input size.
@@ -75,12 +80,20 @@ pub fn with_memory_limit<T>(
     max_expansion: usize,
     decode: impl FnOnce(&[u8]) -> T,
 ) -> T {
-    let (decoded, peak) = measure_peak(|| decode(input));
-    let limit = BASE_ALLOWANCE + max_expansion * input.len();
+    with_memory_limit_for_len(input.len(), max_expansion, || decode(input))
+}
+
+/// Like [`with_memory_limit`], for a decoder that gets its `input_len` bytes from elsewhere.
+pub fn with_memory_limit_for_len<T>(
+    input_len: usize,
+    max_expansion: usize,
+    decode: impl FnOnce() -> T,
+) -> T {
+    let (decoded, peak) = measure_peak(decode);
+    let limit = BASE_ALLOWANCE + max_expansion * input_len;
     assert!(
         peak <= limit,
-        "{peak} bytes held while decoding {} bytes; the limit is {limit}",
-        input.len()
+        "{peak} bytes held while decoding {input_len} bytes; the limit is {limit}"
     );
     decoded
 }

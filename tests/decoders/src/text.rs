@@ -88,8 +88,8 @@ fn events(bytes: &[u8]) -> bool {
 pub fn file(bytes: &[u8]) -> bool {
     let cluster = with_memory_limit(bytes, MAX_EXPANSION, Cluster::read);
     if let Ok(cluster) = &cluster {
-        let reparsed = serde_json::to_vec(cluster).expect("what was read can be written");
-        assert_eq!(Cluster::read(&reparsed).as_ref(), Ok(cluster));
+        let encoded = serde_json::to_vec(cluster).expect("what was read can be written");
+        assert_eq!(Cluster::read(&encoded).as_ref(), Ok(cluster));
     }
     // `peers.json` has the same shape as `addresses.json`, and `removed.json` is a boolean.
     cluster.is_ok()
@@ -110,8 +110,7 @@ pub fn url(bytes: &[u8]) -> bool {
         return false;
     };
     assert!(!url.host().is_empty());
-    let reparsed = url.to_string();
-    assert_eq!(PeerUrl::parse(&reparsed), Ok(url));
+    assert_eq!(PeerUrl::parse(&url.to_string()), Ok(url));
     true
 }
 
@@ -132,7 +131,8 @@ pub fn query(bytes: &[u8]) -> bool {
         "node",
     ];
     let (path, text) = text.split_once('?').unwrap_or((text, ""));
-    let key = with_memory_limit(bytes, 16, |_| query::key(path));
+    let max_expansion = 16;
+    let key = with_memory_limit(bytes, max_expansion, |_| query::key(path));
     // An accepted key must survive percent-encoding every byte.
     if let Ok(key) = &key {
         let encoded: String = key.iter().map(|byte| format!("%{byte:02x}")).collect();
@@ -172,7 +172,11 @@ pub fn scenario(bytes: &[u8]) -> bool {
         return false;
     };
     // The limit is high because each error message lists the valid alternatives.
-    with_memory_limit(bytes, 2_000, |_| ScenarioFile::read("cold-start", text)).is_ok()
+    let max_expansion = 2_000;
+    with_memory_limit(bytes, max_expansion, |_| {
+        ScenarioFile::read("cold-start", text)
+    })
+    .is_ok()
 }
 
 /// A saved run, as a file or a URL token. An accepted run must round-trip as a token and must be
@@ -180,7 +184,9 @@ pub fn scenario(bytes: &[u8]) -> bool {
 pub fn run(bytes: &[u8]) -> bool {
     // The limit is high because a tiny input can expand to the whole default setup: a saved run
     // stores only the settings that differ from it.
-    let Ok(recording) = with_memory_limit(bytes, 2_000, |_| Recording::from_file(bytes)) else {
+    let max_expansion = 2_000;
+    let Ok(recording) = with_memory_limit(bytes, max_expansion, |_| Recording::from_file(bytes))
+    else {
         return false;
     };
     let reparsed = Recording::from_token(&recording.to_token());
@@ -188,10 +194,10 @@ pub fn run(bytes: &[u8]) -> bool {
     let run = recording.run();
     let mut world = World::new(&run.setup);
     // Play the start of the run in the simulator, with a few steps between actions.
-    for act in run.actions.iter().take(100) {
+    for timed in run.actions.iter().take(100) {
         (0..5).for_each(|_| _ = world.step());
         // An action may be rejected; it must only not panic.
-        let _ = world.act(&act.action);
+        let _ = world.act(&timed.action);
     }
     (0..300).for_each(|_| _ = world.step());
     true

@@ -45,11 +45,11 @@ pub fn header(bytes: &[u8]) -> bool {
     // A server that listens on localhost, with no other names allowed.
     let guard = Guard::new(Ipv4Addr::LOCALHOST.into(), []);
     // Run every header parser under the memory limit. The results of the first two are not checked.
-    let found = with_memory_limit(bytes, MAX_EXPANSION, |_| {
-        let tag = text(header::IF_NONE_MATCH);
+    let (parsed_session, is_allowed) = with_memory_limit(bytes, MAX_EXPANSION, |_| {
+        let if_none_match = text(header::IF_NONE_MATCH);
         _ = (
             accepts_encoding(&headers, "gzip"),
-            matches_tag(tag, "\"tag\""),
+            matches_tag(if_none_match, "\"tag\""),
         );
         (
             // `None` if the session headers are invalid, and `Some(None)` if they are absent.
@@ -57,20 +57,19 @@ pub fn header(bytes: &[u8]) -> bool {
             guard.check(&Method::PUT, &headers).is_ok(),
         )
     });
-    let (session, is_allowed) = found;
     // The guard may allow a request only if it is addressed to this machine, and is not
-    // cross-origin, however its headers are spelled. A missing header passes, because browsers send
-    // both.
+    // cross-origin, however its headers are spelled. A missing header passes: the guard protects
+    // against web pages, and a browser always sends both headers with a PUT.
     let is_local_host = headers.get(header::HOST).is_none() || is_local(host);
     let is_same_origin = headers.get(header::ORIGIN).is_none() || same_origin(origin, Some(host));
     assert!(
         !is_allowed || (is_local_host && is_same_origin),
         "{host:?} {origin:?}"
     );
-    if let Some(Some(tag)) = session {
-        assert!(tag.session > 0 && tag.sequence > 0);
+    if let Some(Some(request_id)) = parsed_session {
+        assert!(request_id.session > 0 && request_id.sequence > 0);
     }
-    is_allowed && session.is_some()
+    is_allowed && parsed_session.is_some()
 }
 
 /// Flag values: a cluster ID, a member and an endpoint.
@@ -107,9 +106,9 @@ pub fn name(bytes: &[u8]) -> bool {
     });
     // At most one parser may accept the name: as a WAL file, a snapshot, or a staged snapshot.
     let canonical = match found {
-        (Some(first), None, None) => segment_name(first),
-        (None, Some(last), None) => active_name(last),
-        (None, None, Some(last)) => staged_name(last),
+        (Some(first_record), None, None) => segment_name(first_record),
+        (None, Some(last_entry), None) => active_name(last_entry),
+        (None, None, Some(last_entry)) => staged_name(last_entry),
         (None, None, None) => return false,
         more => panic!("{text:?} names several files: {more:?}"),
     };

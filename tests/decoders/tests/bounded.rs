@@ -67,8 +67,9 @@ fn is_text(target: &Target) -> bool {
 /// the web UI's events and scenarios, because the UI ships with the server.
 fn is_obsolete(target: &Target, file: &str, bytes: &[u8]) -> bool {
     match target.name {
-        // A frame starts with its protocol version. A file name ends in the sample's version.
+        // A frame starts with its protocol version.
         "frame" => bytes.first() != Some(&PROTOCOL),
+        // A file name ends in the sample's version. These versions predate a format change.
         "observe" => file.ends_with(".1") || file == "event.2",
         "scenario" => file.ends_with(".1"),
         _ => false,
@@ -156,13 +157,16 @@ fn mutations_do_no_harm() {
         }
         // Too few accepted inputs would mean that mutations never get past the first check, and too
         // many that they are too mild.
-        let share = accepted * 100 / inputs.max(1);
+        let accepted_percent = accepted * 100 / inputs.max(1);
         assert!(
-            (1..=95).contains(&share),
-            "{}: {share} % accepted",
+            (1..=95).contains(&accepted_percent),
+            "{}: {accepted_percent} % accepted",
             target.name
         );
-        println!("{}: {inputs} inputs, {share} % accepted", target.name);
+        println!(
+            "{}: {inputs} inputs, {accepted_percent} % accepted",
+            target.name
+        );
     }
 }
 

@@ -38,9 +38,9 @@ const RECORD_SHOWN_COMMITS: &str = "window.shown = []; \
 struct Bench {
     browser: Browser,
     /// The address of `raftwerk play`, which serves the web UI and forwards requests to the nodes.
-    address: String,
+    play_address: String,
     /// A node's own address. Requests to the `play` port would queue behind the load.
-    node: String,
+    node_address: String,
     seconds: u64,
 }
 
@@ -53,27 +53,32 @@ async fn main() -> Result<()> {
     let _play = Raftwerk::start(&["play", "--no-open", "--port", &port, "--data", "{dir}/data"])?;
     let mut bench = Bench {
         browser: Browser::open(Viewport::DESKTOP).await?,
-        address: format!("127.0.0.1:{port}"),
-        node: String::new(),
+        play_address: format!("127.0.0.1:{port}"),
+        node_address: String::new(),
         seconds: seconds.parse()?,
     };
+    // One write shows that the cluster is up. The status then gives the URL of a node.
     ensure!(bench.command("put city Basel")?.output()?.status.success());
     let status: Value = serde_json::from_slice(&bench.command("status --json")?.output()?.stdout)?;
-    let from = status["from"]
+    let node_url = status["from"]
         .as_str()
         .context("the status names no node")?;
-    bench.node = from.trim_start_matches("http://").to_string();
+    bench.node_address = node_url.trim_start_matches("http://").to_string();
     let mut rows = Vec::new();
     for (name, flags) in LOADS {
         rows.push(bench.measure(name, flags, None).await?);
     }
     // Split the benchmark's keys into equal key ranges, each with its own Raft group. The keys are
     // spread over all 32-bit numbers.
-    let bound = |index: u64| format!("bench/{:010}", (index << 32) / RANGES);
+    let range_start = |index: u64| format!("bench/{:010}", (index << 32) / RANGES);
     let cleared = bench.command("del --prefix bench/")?.output()?;
     ensure!(cleared.status.success(), "{cleared:?}");
     for index in 0..RANGES {
-        let add = format!("range add r{index} {}..{}", bound(index), bound(index + 1));
+        let add = format!(
+            "range add r{index} {}..{}",
+            range_start(index),
+            range_start(index + 1)
+        );
         let added = bench.command(&add)?.output()?;
         ensure!(added.status.success(), "{added:?}");
     }
@@ -87,7 +92,7 @@ async fn main() -> Result<()> {
 impl Bench {
     fn command(&self, line: &str) -> Result<Command> {
         let mut command = Command::new(binary()?);
-        let url = format!("http://{}", self.address);
+        let url = format!("http://{}", self.play_address);
         command.args(line.split(' ')).args(["--endpoint", &url]);
         Ok(command)
     }
@@ -97,27 +102,27 @@ impl Bench {
     async fn measure(&self, name: &str, flags: &str, range: Option<&str>) -> Result<Value> {
         let browser = &self.browser;
         let group = range.map_or_else(String::new, |range| format!("&group={range}"));
-        let url = format!("http://{}/?mode=live{group}", self.address);
+        let url = format!("http://{}/?mode=live{group}", self.play_address);
         browser.goto(&url).await?;
         browser.find("[data-role='leader']").await?;
         browser.devtools("Performance.enable", json!({})).await?;
-        let offset = self.revision_offset(range).await?;
+        let revision_offset = self.revision_offset(range).await?;
         // The load outlasts the measurement, because an index that stops growing would look like lag.
         let duration = self.seconds + 2 * WARM_UP.as_secs();
         let mut load = self.command(&format!("bench --json --seconds {duration} {flags}"))?;
         let load = load.stdout(Stdio::piped()).spawn()?;
         browser.script(RECORD_SHOWN_COMMITS).await?;
         let mut commits = self.sample_commits(range, WARM_UP).await?;
-        let start = now()?;
+        let start = unix_millis()?;
         let (clock_before, busy_before) = self.main_thread_times().await?;
         commits.extend(
             self.sample_commits(range, Duration::from_secs(self.seconds))
                 .await?,
         );
-        let end = now()?;
+        let end = unix_millis()?;
         // For a range, the polls returned revisions. Convert them to commit indexes.
         for (_, commit) in &mut commits {
-            *commit = commit.saturating_sub(offset);
+            *commit = commit.saturating_sub(revision_offset);
         }
         let (clock_after, busy_after) = self.main_thread_times().await?;
         let shown = browser.script("return shown").await?;
@@ -156,7 +161,8 @@ impl Bench {
         both.context("the browser does not report its tasks")
     }
 
-    /// Polls the commit index for `time`. Returns pairs of the request's send time and the index.
+    /// Polls the commit index, or a range's revision, for `time`. Returns pairs of the request's
+    /// send time and the polled number.
     async fn sample_commits(&self, range: Option<&str>, time: Duration) -> Result<Vec<(u64, u64)>> {
         let start = std::time::Instant::now();
         let mut commits = Vec::new();
@@ -165,8 +171,8 @@ impl Bench {
         // at the same rate. See `revision_offset`.
         let (path, field) = range.map_or(("cluster", "commit"), |_| ("kv?limit=1", "revision"));
         while start.elapsed() < time {
-            let sent_at = now()?;
-            let mut request = Request::get(format!("http://{}/v1/{path}", self.node));
+            let sent_at = unix_millis()?;
+            let mut request = Request::get(format!("http://{}/v1/{path}", self.node_address));
             if let Some(range) = range {
                 request = request.header("Raftwerk-Range", range);
             }
@@ -196,16 +202,18 @@ fn ages(shown: Vec<(u64, u64)>, commits: &[(u64, u64)], (start, end): (u64, u64)
         .zip(replaced_at)
         .filter(|(_, time)| *time >= start);
     let mut ages = Vec::from_iter(frames.map(|((_, commit), replaced_at)| {
-        let mut earlier = commits.iter().filter(|(time, _)| *time <= replaced_at);
-        // The last poll at which the cluster had not yet passed the index on screen.
-        let last_current = earlier.rfind(|(_, actual)| actual <= commit);
-        replaced_at - last_current.unwrap_or(&commits[0]).0
+        let mut earlier_polls = commits.iter().filter(|(time, _)| *time <= replaced_at);
+        // The last poll at which the cluster had not yet passed the index on screen. If the cluster
+        // was ahead at every poll, count from the first.
+        let last_current = earlier_polls.rfind(|(_, actual)| actual <= commit);
+        let (current_at, _) = last_current.unwrap_or(&commits[0]);
+        replaced_at - *current_at
     }));
     ages.sort_unstable();
     ages
 }
 
-fn now() -> Result<u64> {
+fn unix_millis() -> Result<u64> {
     let since = SystemTime::now().duration_since(UNIX_EPOCH)?;
     Ok(u64::try_from(since.as_millis())?)
 }

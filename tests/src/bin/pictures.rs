@@ -38,7 +38,9 @@ const ANIMATION: &Steps = &[
         "!count('.cell.pending') && count('.node.leader') === 1",
     ),
 ];
-/// The steps that lead to two leaders with conflicting logs, for the still pictures.
+/// The steps that lead to two leaders with conflicting logs, for the still pictures. Each is a
+/// button and the condition to wait for. `.caught` nodes are selected for a partition, an `.island`
+/// is a side of one, `.sliding` nodes are still moving, and a `.cell` is a log entry.
 const TWO_LEADERS: &Steps = &[
     ("write", "holding('x=1') === 5"),
     ("partition", "count('.node.caught')"),
@@ -116,13 +118,14 @@ async fn main() -> Result<()> {
     }
     // The page's clock is stopped, and the script `advance(ms)` moves it forward.
     let lesson = open(&(server.url() + "?lesson=two-leaders"), (1280, 800), &[]).await?;
-    // Click through the lesson until its logs conflict.
-    let two_leaders = "if (document.querySelector('.cell.conflict') && !document.querySelector('#lesson-skip, .sliding')) return true; \
+    // Click the lesson's buttons until two logs conflict, and the nodes have stopped moving.
+    let click_until_conflict = "if (document.querySelector('.cell.conflict') && !document.querySelector('#lesson-skip, .sliding')) return true; \
         if (!document.querySelector('.cell.conflict, .sliding')) document.querySelector('#lesson-do, #lesson-on')?.click()";
     lesson
-        .wait_for(&format!("advance(200); {two_leaders}"))
+        .wait_for(&format!("advance(200); {click_until_conflict}"))
         .await?;
     save(lesson, "lesson").await?;
+    // Wait until the table of key ranges shows at least three leaders.
     let ranges = open(&(server.url() + "?ranges"), (1280, 720), &[]).await?;
     ranges
         .wait_for("advance(500); return document.querySelectorAll('td .is-leader').length > 2")
@@ -158,8 +161,8 @@ async fn screenshot_real_cluster() -> Result<()> {
     }
     let browser = Browser::open(desktop((1280, 860))).await?;
     browser.goto(&format!("{url}/?mode=live&metrics")).await?;
-    // Start a write load on the healthy cluster, kill its leader, and wait for the check that no
-    // acknowledged write was lost.
+    // Start a write load on the healthy cluster, and kill its leader. `#drill` then shows the state
+    // `kept` once the UI has checked that no acknowledged write was lost.
     browser.find("#health[data-state=well]").await?;
     browser.click("#load").await?;
     browser.click("#confirm").await?;
@@ -170,7 +173,8 @@ async fn screenshot_real_cluster() -> Result<()> {
         .screenshot(&root().join("docs/images/console.png"))
         .await?;
     browser.resize(desktop((1280, 720))).await?;
-    // Replay the election, and pause while a vote is in flight.
+    // Replay the election, and pause while a vote is in flight. In the script, `play` is the
+    // play/pause button with that ID.
     for link in ["#tab-cluster", ".replay-election"] {
         browser.click(link).await?;
     }
@@ -223,6 +227,7 @@ async fn record_animation(browser: &Browser) -> Result<()> {
         .args(["-y", "-loglevel", "error", "-f", "image2pipe"])
         .args(["-framerate", &FRAMES_PER_SECOND.to_string(), "-i", "-"])
         .args(["-vf", filter, "-fps_mode", "vfr"])
+        // The last frame's duration, in hundredths of a second.
         .args(["-final_delay", &(RESULT_SECONDS * 100).to_string()])
         .arg(root().join("docs/leader-dies.gif"))
         .stdin(Stdio::piped())
@@ -257,6 +262,7 @@ async fn play_failover(
     let advance = format!("advance({})", 2 * 1000 / FRAMES_PER_SECOND);
     for _ in 0..MAX_FRAMES {
         browser.script(&advance).await?;
+        // The button `#play` changes its text back to "Play" when the replay ends.
         let is_last = browser.script("return play.textContent === 'Play'").await? == true;
         on_frame(is_last).await?;
         if is_last {
@@ -285,15 +291,15 @@ async fn perform(
         );
         browser.script(&press).await?;
         // `cut-off` is the second step of a partition, so the partition button stays highlighted.
-        let label = if *action == "cut-off" {
+        let highlighted = if *action == "cut-off" {
             "partition"
         } else {
             action
         };
-        let mark = format!(
-            "document.querySelector('[data-action={label}]')?.toggleAttribute('data-pressed')"
+        let highlight = format!(
+            "document.querySelector('[data-action={highlighted}]')?.toggleAttribute('data-pressed')"
         );
-        browser.script(&mark).await?;
+        browser.script(&highlight).await?;
         for count in 0.. {
             ensure!(count < MAX_FRAMES, "{action} never led to {condition}");
             browser.script(&advance).await?;

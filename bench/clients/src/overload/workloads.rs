@@ -79,6 +79,7 @@ impl Workload {
     /// Runs one client. Returns only if it cannot connect.
     async fn client(self, number: usize, cluster: &Cluster, counts: &Counts) -> Result<()> {
         let (node, api) = cluster.node_and_api(number);
+        // These two workloads go through a local proxy that reads the responses slowly, or never.
         let address = match self {
             Workload::SlowReaders => Link::Slow.to(node).await?,
             Workload::VanishedReaders => Link::Dead.to(node).await?,
@@ -110,6 +111,7 @@ impl Workload {
                 client.send(Operation::List("list/")).await
             }
             Workload::Bursts => client.send(Operation::Put(&prefix, 1_000_000)).await,
+            // Store many keys with 3-byte values, and delete them all with one request.
             Workload::Deletions => {
                 put_all(
                     client.kv(),

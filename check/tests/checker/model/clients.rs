@@ -43,6 +43,8 @@ pub struct PendingRead {
 
 impl Handler<'_> {
     pub fn client_request(&mut self, request: Request) {
+        // An `Entry` has no room for the client ID and sequence number of an `append`. Its value is
+        // unique, so all nodes look them up by value.
         if let Some((value, session)) = request.value.zip(request.session) {
             self.shared.sessions.insert(value, session);
         }
@@ -130,10 +132,11 @@ impl Handler<'_> {
     /// in office when the read arrived.
     pub fn confirm_reads(&mut self, src: Node, round: u64) {
         for mut read in std::mem::take(&mut self.node.reads) {
-            let is_fresh = round >= read.round || self.has_quirk(ReadIndexCountsOldResponses);
-            let is_new = !read.confirmations.contains(&src)
+            let is_recent_round =
+                round >= read.round || self.has_quirk(ReadIndexCountsOldResponses);
+            let is_new_confirmation = !read.confirmations.contains(&src)
                 || self.has_quirk(ReadIndexCountsDuplicates) && src != self.id;
-            if is_fresh && is_new {
+            if is_recent_round && is_new_confirmation {
                 read.confirmations.push(src);
             }
             if read.confirmations.len() >= self.majority() {

@@ -51,13 +51,14 @@ impl Handler<'_> {
         self.node.pre_votes = None;
         self.drop_pending_requests();
         let state = self.state();
+        let (last_log_term, _) = log_end(&state);
         let request = Body::RequestVote {
             term: state.term,
             last_log_index: state.program_index(state.log.len()),
             last_log_term: if self.has_quirk(WrongLastLogTerm) {
                 state.term
             } else {
-                log_end(&state).0
+                last_log_term
             },
         };
         for peer in self.peers() {
@@ -66,7 +67,7 @@ impl Handler<'_> {
         if !self.has_quirk(KeepsOldVotes) {
             self.node.votes.clear();
         }
-        if self.shared.size > 1 || !self.has_quirk(WaitsForVoteResponse) {
+        if self.shared.node_count > 1 || !self.has_quirk(WaitsForVoteResponse) {
             self.count_vote(self.id);
         }
     }
@@ -74,14 +75,14 @@ impl Handler<'_> {
     /// Handles RequestVote. Each quirk is a bug or a legal variant.
     pub fn request_vote(&mut self, src: Node, candidate: &State) {
         let state = self.state();
-        let is_newer = log_end(candidate) >= log_end(&state);
-        let is_longer = candidate.log.len() >= state.log.len();
+        let is_as_recent = log_end(candidate) >= log_end(&state);
+        let is_as_long = candidate.log.len() >= state.log.len();
         let up_to_date = if self.has_quirk(ComparesLogsByLength) {
-            is_longer
+            is_as_long
         } else if self.has_quirk(DemandsLongerLog) {
-            is_newer && is_longer
+            is_as_recent && is_as_long
         } else {
-            is_newer || self.has_quirk(SkipsLogComparison)
+            is_as_recent || self.has_quirk(SkipsLogComparison)
         };
         let vote_granted = up_to_date
             && (candidate.term == state.term || self.has_quirk(VotesForOldTerm))

@@ -57,15 +57,15 @@ impl Handler<'_> {
     fn send_entries(&mut self, peer: Node, limit: usize) {
         let state = self.state();
         let mut prev = state.log.len().min(self.node.next_index[peer.0] - 1);
-        if prev < state.snapshot && !self.has_quirk(NeverSendsSnapshot) {
+        if prev < state.snapshot_len && !self.has_quirk(NeverSendsSnapshot) {
             return self.send_snapshot(peer);
         }
-        if prev < state.snapshot || self.has_quirk(SendsWholeLog) {
-            prev = state.snapshot;
+        if prev < state.snapshot_len || self.has_quirk(SendsWholeLog) {
+            prev = state.snapshot_len;
         }
-        let entries = limit.min(state.log.len() - prev);
+        let entry_count = limit.min(state.log.len() - prev);
         if self.has_quirk(Pipelining) && !self.has_quirk(SendsWholeLog) {
-            self.node.next_index[peer.0] += entries;
+            self.node.next_index[peer.0] += entry_count;
         }
         let commit = if self.has_quirk(NeverAnnouncesCommit) {
             0
@@ -79,7 +79,7 @@ impl Handler<'_> {
             prev_log_index: state.program_index(prev),
             // -1 means that there is no previous entry.
             prev_log_term: state.term_at(prev).unwrap_or(-1),
-            entries,
+            entry_count,
             leader_commit: state.program_index(commit),
         };
         let payload = Payload {
@@ -96,12 +96,13 @@ impl Handler<'_> {
         }
         self.node.responsive_peers.insert(src);
         self.confirm_reads(src, response.round);
-        let length = self.state().log.len();
+        let log_len = self.state().log.len();
         let next = self.node.next_index[src.0];
         let matched = self.node.match_index[src.0];
         if !success {
             if !self.has_quirk(NeverLowersNextIndex) {
-                self.node.next_index[src.0] = next.min(response.position).max(matched + 1);
+                self.node.next_index[src.0] =
+                    next.min(response.match_or_retry_position).max(matched + 1);
             }
             // Retry at once. A leader that never sends its snapshot would be rejected again
             // forever, so it waits for the next heartbeat instead of flooding the network.
@@ -111,15 +112,15 @@ impl Handler<'_> {
             return;
         }
         let position = if self.has_quirk(MatchesOwnLength) {
-            length
+            log_len
         } else {
-            response.position.min(length)
+            response.match_or_retry_position.min(log_len)
         };
         self.node.match_index[src.0] = matched.max(position);
         self.node.next_index[src.0] = next.max(position + 1);
         self.advance_commit();
         // Designs whose heartbeats carry few or no entries send the rest on each acknowledgment.
-        let needs_more = self.node.next_index[src.0] <= length;
+        let needs_more = self.node.next_index[src.0] <= log_len;
         if needs_more && (self.has_quirk(EmptyHeartbeats) || self.has_quirk(OneEntryPerRequest)) {
             self.send_entries(src, self.batch_size());
         }
@@ -127,7 +128,7 @@ impl Handler<'_> {
 
     /// In a one-node cluster, no response will ever trigger a commit.
     pub fn commit_if_single_node(&mut self) {
-        if self.shared.size == 1 && !self.has_quirk(CommitsOnlyOnResponses) {
+        if self.shared.node_count == 1 && !self.has_quirk(CommitsOnlyOnResponses) {
             self.advance_commit();
         }
     }
@@ -140,7 +141,7 @@ impl Handler<'_> {
         matched.sort_unstable();
         // After sorting, the n-th value from the end is the highest position that n nodes have. The
         // slots of nodes that do not exist are 0 and sort first.
-        let on_all = matched[MAX_NODES - self.shared.size];
+        let on_all = matched[MAX_NODES - self.shared.node_count];
         let on_quorum = if self.has_quirk(WaitsForAllNodes) {
             on_all
         } else {
@@ -157,7 +158,7 @@ impl Handler<'_> {
 /// The follower's side.
 impl Handler<'_> {
     /// Follows the sender of a request from `term`, and returns false if it is a deposed leader.
-    pub fn follow(&mut self, leader: Node, term: i64) -> bool {
+    pub fn follow_if_current(&mut self, leader: Node, term: i64) -> bool {
         let state = self.state();
         let is_current = term == state.term || self.has_quirk(AcceptsOldLeader);
         let yields = match is_current {
@@ -181,24 +182,26 @@ impl Handler<'_> {
 
     /// Handles AppendEntries, and responds. Each quirk is a bug or a legal variant.
     pub fn append_entries(&mut self, src: Node, request: AppendEntries, payload: &Payload) {
-        let (success, position) = if self.follow(src, request.term) {
+        let (success, match_or_retry_position) = if self.follow_if_current(src, request.term) {
             self.try_append(request, &payload.sender_state.log)
         } else if self.has_quirk(IgnoresOldLeader)
             && !self.has_quirk(PreVote)
             && !self.has_quirk(StickyLeader)
         {
-            // This variant ignores a deposed leader, which then learns the new term from a vote
-            // request. Pre-vote and sticky leaders can prevent that, so like etcd, respond if
-            // either is on.
+            // This variant does not respond to a deposed leader, and leaves it to learn the new
+            // term from a vote request. With pre-vote or sticky leaders that may never happen, so
+            // the variant is then off, as in etcd.
             return;
         } else {
-            // The sender may have been re-elected since, so the rejection must not move its nextIndex.
+            // The sender may have been re-elected since, so the rejection must not lower its
+            // nextIndex. A leader takes the minimum of nextIndex and the retry position.
             let no_retry_position = usize::MAX;
             (false, no_retry_position)
         };
         let state = self.state();
         let match_index = (success && !self.has_quirk(NoMatchIndexField)).then(|| {
-            state.program_index(position) + i64::from(self.has_quirk(ExclusiveMatchIndex))
+            state.program_index(match_or_retry_position)
+                + i64::from(self.has_quirk(ExclusiveMatchIndex))
         });
         // The response to a request from an earlier term must not confirm a read either, so it
         // echoes round 0, which no read has.
@@ -216,9 +219,9 @@ impl Handler<'_> {
             src,
             response,
             Payload {
-                position,
+                match_or_retry_position,
                 round,
-                prev: state.position_of(request.prev_log_index),
+                request_prev: state.position_of(request.prev_log_index),
                 ..Payload::default()
             },
         );
@@ -230,8 +233,8 @@ impl Handler<'_> {
         let state = self.state();
         let prev = state.position_of(request.prev_log_index);
         // If a request starts below the commit index, this variant skips it and acknowledges the
-        // commit index, so that the leader continues from there. A leader that always sends its
-        // whole log would not, so the variant is off in that case.
+        // commit index, so that the leader continues from there. The variant is off if the leader
+        // always sends its whole log, because every request would then be skipped.
         if prev < state.commit
             && self.has_quirk(AcknowledgesCommitIndex)
             && !self.has_quirk(SendsWholeLog)
@@ -241,7 +244,7 @@ impl Handler<'_> {
         // -1 means that there is no previous entry.
         let matches = state.term_at(prev).unwrap_or(-1) == request.prev_log_term
             || self.has_quirk(IgnoresPrevTerm) && prev <= state.log.len()
-            || self.has_quirk(AcceptsHeartbeatsUnchecked) && request.entries == 0;
+            || self.has_quirk(AcceptsHeartbeatsUnchecked) && request.entry_count == 0;
         if !matches {
             if self.has_quirk(DeleteConflictingPrev) {
                 self.state_mut().log.truncate(prev - 1);
@@ -259,7 +262,7 @@ impl Handler<'_> {
             };
             return (false, retry);
         }
-        let last_new = prev + request.entries;
+        let last_new = prev + request.entry_count;
         self.merge(prev, &leader_log[prev..last_new]);
         self.follow_commit(state.position_of(request.leader_commit), last_new);
         (
@@ -277,12 +280,12 @@ impl Handler<'_> {
         if self.has_quirk(AlwaysTruncates) {
             self.state_mut().log.truncate(prev);
         }
-        for (offset, entry) in (prev..).zip(entries) {
-            let existing = self.state().term_at(offset + 1);
-            if existing.is_none() || self.has_quirk(AppendsDuplicates) {
+        for (position, entry) in (prev + 1..).zip(entries) {
+            let existing_term = self.state().term_at(position);
+            if existing_term.is_none() || self.has_quirk(AppendsDuplicates) {
                 self.state_mut().log.push(*entry);
-            } else if existing != Some(entry.term) && !self.has_quirk(NeverTruncates) {
-                self.state_mut().log.truncate(offset);
+            } else if existing_term != Some(entry.term) && !self.has_quirk(NeverTruncates) {
+                self.state_mut().log.truncate(position - 1);
                 self.state_mut().log.push(*entry);
             }
         }

@@ -10,7 +10,7 @@ impl Handler<'_> {
     /// Takes a snapshot of everything that has been applied.
     pub fn compact(&mut self) {
         let applied = self.node.machine.applied;
-        if applied <= self.state().snapshot || self.has_quirk(IgnoresCompact) {
+        if applied <= self.state().snapshot_len || self.has_quirk(IgnoresCompact) {
             return;
         }
         let mut snapshot = self.node.machine.clone();
@@ -20,7 +20,7 @@ impl Handler<'_> {
         self.node.snapshot = Rc::new(snapshot);
         let uses_current_term = self.has_quirk(WrongSnapshotTerm);
         let state = self.state_mut();
-        state.snapshot = applied;
+        state.snapshot_len = applied;
         state.snapshot_term = if uses_current_term {
             state.term
         } else {
@@ -32,7 +32,7 @@ impl Handler<'_> {
         let state = self.state();
         let request = Body::InstallSnapshot {
             term: state.term,
-            last_included_index: state.program_index(state.snapshot),
+            last_included_index: state.program_index(state.snapshot_len),
             last_included_term: state.snapshot_term,
         };
         self.send(peer, request);
@@ -40,13 +40,13 @@ impl Handler<'_> {
 
     pub fn install_snapshot(&mut self, src: Node, payload: &Payload) {
         let leader = &payload.sender_state;
-        let is_current = self.follow(src, leader.term);
-        let is_newer = leader.snapshot > self.node.machine.applied;
+        let is_current = self.follow_if_current(src, leader.term);
+        let is_newer = leader.snapshot_len > self.node.machine.applied;
         if is_current && (is_newer || self.has_quirk(InstallsOldSnapshot)) {
             self.restore(payload);
         }
         // The response acknowledges the snapshot's entries, or nothing to a deposed leader.
-        let position = if is_current { leader.snapshot } else { 0 };
+        let acknowledged_len = if is_current { leader.snapshot_len } else { 0 };
         let response = Body::InstallSnapshotRes {
             term: self.state().term,
         };
@@ -54,7 +54,7 @@ impl Handler<'_> {
             src,
             response,
             Payload {
-                position,
+                match_or_retry_position: acknowledged_len,
                 ..Payload::default()
             },
         );
@@ -64,22 +64,22 @@ impl Handler<'_> {
     fn restore(&mut self, payload: &Payload) {
         let leader = &payload.sender_state;
         let old = self.state();
-        let matches = old.term_at(leader.snapshot) == Some(leader.snapshot_term);
+        let matches = old.term_at(leader.snapshot_len) == Some(leader.snapshot_term);
         let keeps_suffix =
             matches && !self.has_quirk(InstallDiscardsLog) || self.has_quirk(InstallKeepsConflicts);
         let suffix = old
             .log
-            .get(leader.snapshot..)
+            .get(leader.snapshot_len..)
             .filter(|_| keeps_suffix)
             .unwrap_or_default();
         let state = self.state_mut();
-        state.log = [&leader.log[..leader.snapshot], suffix].concat();
-        state.commit = old.commit.max(leader.snapshot);
-        state.snapshot = leader.snapshot;
+        state.log = [&leader.log[..leader.snapshot_len], suffix].concat();
+        state.commit = old.commit.max(leader.snapshot_len);
+        state.snapshot_len = leader.snapshot_len;
         state.snapshot_term = leader.snapshot_term;
         self.node.snapshot = payload.snapshot.clone();
         self.node.machine = match self.has_quirk(InstallSkipsData) {
-            true => StateMachine::empty_at(leader.snapshot),
+            true => StateMachine::empty_at(leader.snapshot_len),
             false => (*payload.snapshot).clone(),
         };
     }

@@ -95,8 +95,12 @@ pub fn records() -> Samples {
 
 /// WAL directories: an empty one, one with a few writes, and one with two files.
 pub fn logs() -> Samples {
-    let [new, one, two] = build_logs();
-    vec![("new", new), ("one-file", one), ("two-files", two)]
+    let [empty, one_file, two_files] = build_logs();
+    vec![
+        ("new", empty),
+        ("one-file", one_file),
+        ("two-files", two_files),
+    ]
 }
 
 /// An intact WAL.
@@ -104,8 +108,8 @@ pub fn logs() -> Samples {
 pub fn intact_log() -> Vec<u8> {
     static LOG: OnceLock<Vec<u8>> = OnceLock::new();
     LOG.get_or_init(|| {
-        let [_, one, _] = build_logs();
-        one
+        let [_, one_file, _] = build_logs();
+        one_file
     })
     .clone()
 }
@@ -149,23 +153,35 @@ fn build_logs() -> [Vec<u8>; 3] {
 /// The `suspect` file, in which version 0.1.0 recorded the entries that it had lost to corruption.
 /// One sample is from before it truncated the log, and one from afterwards.
 pub fn suspect_files() -> Samples {
-    let record = |last_lost: Option<u64>, is_truncated| SuspectRecord {
-        // The lost entries, and the term in which the corruption was found.
+    // Corruption was found in term 2, from entry 2 on. The last lost entry is unknown.
+    let before_truncation = SuspectRecord {
         suspicion: Suspicion {
             from: Index(2),
-            to: last_lost.map(Index),
+            to: None,
             since: Term(2),
         },
         hard_state: HardState {
             term: Term(3),
-            vote: last_lost.map(|_| NodeId(2)),
+            vote: None,
         },
-        is_truncated,
+        is_truncated: false,
     };
-    let bytes = |record: SuspectRecord| record.encode().to_vec();
+    // The same, with the optional fields set.
+    let after_truncation = SuspectRecord {
+        suspicion: Suspicion {
+            from: Index(2),
+            to: Some(Index(9)),
+            since: Term(2),
+        },
+        hard_state: HardState {
+            term: Term(3),
+            vote: Some(NodeId(2)),
+        },
+        is_truncated: true,
+    };
     vec![
-        ("found", bytes(record(None, false))),
-        ("cut", bytes(record(Some(9), true))),
+        ("found", before_truncation.encode().to_vec()),
+        ("cut", after_truncation.encode().to_vec()),
     ]
 }
 
@@ -197,6 +213,7 @@ pub fn files() -> Samples {
     vec![
         ("identity", json(&identity)),
         ("addresses", json(&addresses)),
+        // Whether the node has been removed from its cluster.
         ("removed", json(&true)),
         ("members", json(&members)),
         // Pairs of a peer's ID and its feature level.

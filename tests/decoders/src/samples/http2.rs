@@ -38,10 +38,21 @@ const WINDOW_UPDATE: u8 = 8;
 const CONTINUATION: u8 = 9;
 
 // Frame flags.
+const NO_FLAGS: u8 = 0;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 const PADDED: u8 = 8;
 const HAS_PRIORITY: u8 = 0x20;
+
+/// The stream ID of frames that concern the whole connection.
+const CONNECTION: u8 = 0;
+
+// Parts of frame payloads. A setting is a 2-byte ID and a 4-byte value.
+const ERROR_CANCEL: &[u8] = b"\0\0\0\x08";
+const NO_DEPENDENCY_AND_WEIGHT: &[u8] = b"\0\0\0\0\x10";
+const INITIAL_WINDOW_3: &[u8] = b"\0\x04\0\0\0\x03";
+const INITIAL_WINDOW_256: &[u8] = b"\0\x04\0\0\x01\0";
+const MAX_FRAME_16_KIB: &[u8] = b"\0\x05\0\0\x40\0";
 
 /// Three connections: gRPC calls, plain HTTP requests, and control frames.
 #[must_use]
@@ -49,41 +60,46 @@ pub fn connections() -> Samples {
     // Each tuple is (type, flags, stream, payload).
     // Two calls interleave, and the second is reset in mid-message.
     let calls = frames(&[
-        (SETTINGS, 0, 0, b""),
+        (SETTINGS, NO_FLAGS, CONNECTION, b""),
         (HEADERS, END_HEADERS, 1, CALL),
-        (DATA, 0, 1, MESSAGE),
+        (DATA, NO_FLAGS, 1, MESSAGE),
         (HEADERS, END_HEADERS, 3, CALL_AGAIN),
-        (DATA, 0, 3, b"\0\0\0\x41\0the start of a large one"),
+        (DATA, NO_FLAGS, 3, b"\0\0\0\x41\0the start of a large one"),
         (DATA, END_STREAM, 1, MESSAGE),
-        (RST_STREAM, 0, 3, b"\0\0\0\x08"),
+        (RST_STREAM, NO_FLAGS, 3, ERROR_CANCEL),
     ]);
-    // A GET split by CONTINUATION, then a padded PUT with a priority, a body and trailers.
+    // A GET split by CONTINUATION, then a padded PUT with a priority, a body and trailers. A
+    // padded payload starts with the padding's length, and ends in that many zeros.
     let requests = frames(&[
-        (SETTINGS, 0, 0, b""),
+        (SETTINGS, NO_FLAGS, CONNECTION, b""),
         (HEADERS, END_STREAM, 1, &GET[..7]),
         (CONTINUATION, END_HEADERS, 1, &GET[7..]),
         (
             HEADERS,
             END_HEADERS | PADDED | HAS_PRIORITY,
             3,
-            &[b"\x01\0\0\0\0\x10", PUT, b"\0"].concat(),
+            &[&[1][..], NO_DEPENDENCY_AND_WEIGHT, PUT, &[0]].concat(),
         ),
         (DATA, PADDED, 3, b"\x02body\0\0"),
         (HEADERS, END_HEADERS | END_STREAM, 3, b"\0\x01a\x01b"),
     ]);
     // A call whose response must wait for a 3-byte flow-control window to grow, then GOAWAY.
     let control = frames(&[
-        (SETTINGS, 0, 0, b"\0\x04\0\0\0\x03\0\x05\0\0\x40\0"),
+        (
+            SETTINGS,
+            NO_FLAGS,
+            CONNECTION,
+            &[INITIAL_WINDOW_3, MAX_FRAME_16_KIB].concat(),
+        ),
         (HEADERS, END_HEADERS, 1, CALL),
         (DATA, END_STREAM, 1, MESSAGE),
-        (PING, 0, 0, b"12345678"),
-        (PRIORITY, 0, 1, b"\0\0\0\0\x10"),
-        // Stream 1 may receive 2 more bytes, and the connection (stream 0) 64 KiB more.
-        (WINDOW_UPDATE, 0, 1, b"\0\0\0\x02"),
-        (WINDOW_UPDATE, 0, 0, b"\0\x01\0\0"),
-        // Raises the initial window size to 256 bytes.
-        (SETTINGS, 0, 0, b"\0\x04\0\0\x01\0"),
-        (GOAWAY, 0, 0, &[0; 8]),
+        (PING, NO_FLAGS, CONNECTION, b"12345678"),
+        (PRIORITY, NO_FLAGS, 1, NO_DEPENDENCY_AND_WEIGHT),
+        // Stream 1 may receive 2 more bytes, and the connection 64 KiB more.
+        (WINDOW_UPDATE, NO_FLAGS, 1, b"\0\0\0\x02"),
+        (WINDOW_UPDATE, NO_FLAGS, CONNECTION, b"\0\x01\0\0"),
+        (SETTINGS, NO_FLAGS, CONNECTION, INITIAL_WINDOW_256),
+        (GOAWAY, NO_FLAGS, CONNECTION, &[0; 8]),
     ]);
     vec![
         ("calls", calls),

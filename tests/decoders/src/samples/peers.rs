@@ -44,14 +44,15 @@ fn messages() -> Vec<(&'static str, Body)> {
         commit: Index(198),
         standing: Standing(proof.map(Box::new)),
     };
-    // Evidence of recent leadership, from which a follower bounds the age of its stale reads. An
-    // AppendEntries may carry it in its `standing` field. The values are arbitrary.
+    // A `Proof` tells a follower how old its data may be. Here, index 200 covers everything that
+    // had completed 3,000 time units before the leader received the follower's last `AgeToken`.
     let proof = Proof {
         heard: AgeToken(u64::MAX),
         before: Span(3_000),
         covers: Index(200),
     };
     let proposed = Term(8);
+    // The ID of a read request.
     let request = 1 << 33;
     let granted = true;
     let index = Some(Index(200));

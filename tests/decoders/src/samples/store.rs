@@ -78,35 +78,38 @@ fn import(step: ImportStep) -> Command {
 /// The first step of migrating the keys with the prefix `a` to another Raft group: their current
 /// group, the source, stops serving them.
 fn seal_for_migration() -> Command {
-    let parts = vec![Keys::prefix(b"a")];
     let step = MigrationStep::Seal {
-        parts,
+        parts: vec![Keys::prefix(b"a")],
         retires_source: false,
+        // A key that the source serves, by which other groups can find it.
         source_anchor: b"a"[..].into(),
     };
     Command::Migration { id: 3, step }
 }
 
-/// A command that expires two leases whose keys are spread over several Raft groups. Such a lease
-/// is identified by its ID and a `mark`. The numbers are arbitrary.
+/// A command that expires two leases that a key migration has copied to several Raft groups.
 fn expire_shared_leases() -> Command {
-    let step = raftwerk_kv::LeaseStep::Expire { seen: 2 };
+    // A lease does not expire if it was renewed after the last lease event that the proposer saw.
+    let last_seen_event = 2;
+    let step = raftwerk_kv::LeaseStep::Expire {
+        seen: last_seen_event,
+    };
+    // All copies of a lease have the same `mark`. It tells them from other leases with that ID.
     let leases = [-4, 9]
         .map(|id| raftwerk_kv::SharedLease { id, mark: 5 })
         .into();
     Command::SharedLeases { step, leases }
 }
 
-/// A store with a lease log: its table of the latest renewal or end of each lease that several
-/// groups share. Here it records two expired leases.
-fn with_lease_log() -> Store {
+/// A store that has recorded the expiry of two leases that several groups share.
+fn with_expired_shared_leases() -> Store {
     let mut store = migration_source();
     apply_next(&mut store, expire_shared_leases());
     store
 }
 
-/// A store after an aborted migration. The requests have the format `MIGRATED_VERSION`, with which
-/// a migration keeps the history of the keys that it does not move.
+/// A store after an aborted migration. The requests use the format `MIGRATED_VERSION`. From that
+/// format on, a migration compacts only the keys that it moves.
 fn after_aborted_migration() -> Store {
     let mut store = fill_with_history(Store::new());
     // At the source, `Activate` aborts the migration: the group serves the keys again.
@@ -205,11 +208,9 @@ pub fn stores() -> Samples {
         Command::put("c", [0, 0xff]).into(),
     ];
     for (position, request) in requests.iter().enumerate() {
-        store.apply(
-            position as u64 + 1,
-            1_000 + position as u64,
-            &request.encode(),
-        );
+        let index = position as u64 + 1;
+        let timestamp = 1_000 + position as u64;
+        store.apply(index, timestamp, &request.encode());
     }
     // The last step of a restore states how many keys the store must have received.
     let keys = fill_with_history(Store::new()).keys() as u64;
@@ -224,7 +225,7 @@ pub fn stores() -> Samples {
             imported([ImportStep::Begin, import_chunk(), finish]).encode(),
         ),
         ("sealed", migration_source().encode()),
-        ("lease-log", with_lease_log().encode()),
+        ("lease-log", with_expired_shared_leases().encode()),
         ("migrated", after_aborted_migration().encode()),
         ("empty", empty),
         ("full", store.encode()),
@@ -266,6 +267,7 @@ fn fill_with_history(mut store: Store) -> Store {
 fn with_settings() -> Store {
     let mut store = Store::new();
     let value = b"{}"[..].into();
+    // `expect` is the revision of the settings to replace, which is 0 in a new store.
     apply_next(&mut store, Command::SetSettings { expect: 0, value });
     store
 }
