@@ -296,7 +296,10 @@ fn read_mode(name: &str) -> Result<ReadMode, String> {
 /// The definition of all subcommands and flags.
 #[must_use]
 pub fn command_definition() -> Command {
-    help::with_headings(unused::with_range_help(Cli::command(), ""))
+    help::with_headings(unused::with_range_help(
+        Cli::command(),
+        /* command_name */ "",
+    ))
 }
 
 /// Parses a command line, rejecting flags that the subcommand would ignore.
@@ -338,10 +341,10 @@ pub fn main() -> ExitCode {
         // The `play` supervisor has already printed these warnings.
         CliCommand::Node(flags) if flags.exit_with_parent => {}
         CliCommand::Completion { .. } => {}
-        _ => variables::warn(matches!(
-            subcommand,
-            CliCommand::Node(_) | CliCommand::Config(_)
-        )),
+        _ => {
+            let is_node = matches!(subcommand, CliCommand::Node(_) | CliCommand::Config(_));
+            variables::warn_about_unknown(is_node);
+        }
     }
     match subcommand {
         CliCommand::Play(flags) => serve("play", play::run(flags)),
@@ -379,7 +382,7 @@ pub fn main() -> ExitCode {
             })
         }
         CliCommand::Lease(command) => lease::run(command),
-        CliCommand::Lock(flags) => lock::run(&flags.name, b"", &flags.hold),
+        CliCommand::Lock(flags) => lock::run(&flags.name, /* value */ b"", &flags.hold),
         CliCommand::Elect(flags) => elect::run(&flags),
         CliCommand::Register(flags) => register::run(&flags),
         CliCommand::Member { command } => {
@@ -427,6 +430,7 @@ pub fn main() -> ExitCode {
             print_checked(inspect::inspect(&flags), flags.json, flags.check)
         }
         CliCommand::Backup(flags) => {
+            // Like a write, a backup has an unknown outcome if its file cannot be synced.
             run_client(&flags.client_flags, CommandKind::Write, async |endpoints| {
                 backup::backup(endpoints, &flags).await
             })
@@ -476,7 +480,8 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Prints the result. With `--check`, the exit status says whether everything is healthy.
+/// Prints the output of `status` or `inspect`, which comes with a flag that is true if they found no
+/// problem. With `--check`, a problem makes the command fail.
 fn print_checked(result: Result<(Output, bool), Failure>, json: bool, check: bool) -> ExitCode {
     let unhealthy = matches!(result, Ok((_, false)));
     let printed = output::print(result.map(|(output, _)| output), json, CommandKind::Query);
@@ -502,7 +507,7 @@ fn report_usage_error(error: &clap::Error) -> ExitCode {
     };
     let failure = Failure::new("usage", error.render().to_string().trim());
     if std::env::args_os().any(|arg| arg == "--json") {
-        return output::print(Err(failure), true, kind);
+        return output::print(Err(failure), /* json */ true, kind);
     }
     let _ = error.print();
     ExitCode::from(failure.code(kind))

@@ -52,7 +52,7 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 /// How many times to try starting the nodes if another process takes one of their ports.
 const START_ATTEMPTS: usize = 3;
-/// A new cluster's node ports start at this offset from the supervisor's port.
+/// A new cluster's node ports start at this offset from the supervisor's port: by default, at 7901.
 const NODE_PORT_OFFSET: u16 = 23;
 
 /// Runs until Ctrl-C, SIGTERM or SIGHUP. When it returns, every process that it started is gone.
@@ -83,16 +83,16 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
     }
     relay::start(&hub);
     let routes = server::routes(&hub, &client);
-    let (phase, phase_receiver) = tokio::sync::watch::channel(ShutdownPhase::default());
+    let (shutdown, shutdown_receiver) = tokio::sync::watch::channel(ShutdownPhase::default());
     let listeners = vec![(listener, ListenerPolicy::OPEN)];
     let mut serving = tokio::spawn(listener::serve(
         listeners,
         routes,
-        None,
-        phase_receiver.clone(),
+        /* protocols */ None,
+        shutdown_receiver.clone(),
     ));
     print_line(&describe(&fleet, &dir, port, is_new));
-    // `--share` opens a second port, which serves only the poll example and its API.
+    // `--share` opens a second port, which serves only the demo voting app at `/poll` and its API.
     if let Some((listener, address)) = shared {
         let routes = server::shared_routes(&hub, &client, address.ip());
         let policy = ListenerPolicy {
@@ -102,8 +102,8 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
         tokio::spawn(listener::serve(
             vec![(listener, policy)],
             routes,
-            None,
-            phase_receiver,
+            /* protocols */ None,
+            shutdown_receiver,
         ));
         print_line(&format!(
             "The poll is at http://{address}/poll\nWARNING: that address has no TLS. Unless \
@@ -120,7 +120,7 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
         _ = signals.next() => None,
         served = &mut serving => Some(anyhow!("the server on port {port} stopped: {served:?}")),
     };
-    phase.send_replace(ShutdownPhase::Closing);
+    shutdown.send_replace(ShutdownPhase::Closing);
     print_line("Stopping all nodes.");
     fleet.stop(signals.next()).await;
     if failed.is_none() {
@@ -153,13 +153,13 @@ fn into_async(listener: std::net::TcpListener) -> Result<TcpListener> {
 fn launch(dir: &PlayDir, cluster: &Cluster) -> Result<Launch> {
     let program = std::env::current_exe()
         .map_err(|err| anyhow!("cannot locate the raftwerk binary: {err}"))?;
-    let data = (1..=cluster.nodes)
+    let data_dirs = (1..=cluster.nodes)
         .map(|node| (node, dir.node(node)))
         .collect();
     Ok(Launch {
         program,
         cluster: cluster.cluster.clone(),
-        data,
+        data_dirs,
     })
 }
 

@@ -318,7 +318,7 @@ mod tests {
         let file = EmbeddedFile {
             data: b"<p>hi".into(),
             metadata: Files::get(INDEX)
-                .map_or_else(|| Probe::get("lib.rs"), Some)
+                .map_or_else(|| SourceFiles::get("lib.rs"), Some)
                 .unwrap()
                 .metadata,
         };
@@ -361,7 +361,7 @@ mod tests {
     /// Supplies file metadata when the web UI has not been built.
     #[derive(rust_embed::RustEmbed)]
     #[folder = "src"]
-    struct Probe;
+    struct SourceFiles;
 
     #[test]
     fn unknown_paths_and_compressed_files_are_not_served() {

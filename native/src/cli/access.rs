@@ -148,6 +148,7 @@ pub async fn access(
         _ => endpoints,
     };
     let mut change = json!(change);
+    // The password `-` is read from standard input.
     if change["password"] == "-" {
         change["password"] = read_password()?.into();
     }
@@ -204,6 +205,7 @@ fn password_from(input: impl BufRead) -> Result<String, Failure> {
 pub async fn is_enabled(endpoints: &Endpoints) -> Result<bool, Failure> {
     match endpoints.request(Method::GET, PATH, Bytes::new()).await {
         Ok((_, response)) => Ok(parse_json::<AccessList>(&response)?.enabled),
+        // A request can be denied only if authentication is enabled.
         Err(failure) if failure.server_error == Some(ErrorKind::Denied) => Ok(true),
         Err(failure) => Err(failure),
     }
@@ -290,6 +292,8 @@ mod tests {
 
     #[test]
     fn unused_password_file_is_an_error_only_as_a_flag() {
+        // Neither user needs the file, so it is never opened. It is passed first as the environment
+        // variable, and then as the flag.
         let file = Some(Path::new("unread"));
         for (user, expected) in [("", None), ("ada:secret", Some("ada:secret"))] {
             assert_eq!(

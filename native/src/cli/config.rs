@@ -120,16 +120,16 @@ impl Settings {
         // Ignore errors for now: another source may still supply a required flag.
         let matches = program.ignore_errors(true).try_get_matches_from(&*args);
         let matches = matches.unwrap_or_default();
-        let Some((_, given)) = matches.subcommand() else {
+        let Some((_, node_matches)) = matches.subcommand() else {
             return Ok(Self::default());
         };
         let mut settings = Settings::default();
         for flag in flags() {
             let id = flag.get_id().as_str();
-            let value = given
+            let value = node_matches
                 .get_raw(id)
                 .map(|raw| raw.collect::<Vec<_>>().join(",".as_ref()));
-            let source = match given.value_source(id) {
+            let source = match node_matches.value_source(id) {
                 Some(ValueSource::CommandLine) => Source::Flag,
                 _ => Source::Default,
             };
@@ -145,7 +145,7 @@ impl Settings {
             }
             settings.all.push(setting);
         }
-        if let Some(path) = settings.find(CONFIG).and_then(|file| file.value.clone()) {
+        if let Some(path) = settings.get(CONFIG).and_then(|file| file.value.clone()) {
             let read = file::read(Path::new(&path), &mut settings);
             read.map_err(|err| anyhow!("{}: {err}", path.display()))?;
         }
@@ -157,7 +157,7 @@ impl Settings {
         self.all.iter().find(|entry| name(&entry.flag) == wanted)
     }
 
-    fn find(&mut self, wanted: &str) -> Option<&mut Setting> {
+    fn get_mut(&mut self, wanted: &str) -> Option<&mut Setting> {
         self.all
             .iter_mut()
             .find(|entry| name(&entry.flag) == wanted)
@@ -174,18 +174,18 @@ impl Settings {
 
     /// Validates the settings as `node` would and returns its warnings. Missing flags are allowed.
     fn check(&self) -> Result<Vec<String>> {
-        let given = self
+        let explicit = self
             .all
             .iter()
             .filter(|entry| entry.source != Source::Default);
         // `--data` is required, so a placeholder stands in for it if it is unset.
-        let lacks_data = !given.clone().any(|entry| name(&entry.flag) == "data");
+        let has_data_flag = explicit.clone().any(|entry| name(&entry.flag) == "data");
         let start = ["raftwerk", "node"].into_iter();
         let start = start
-            .chain(lacks_data.then_some("--data=."))
+            .chain((!has_data_flag).then_some("--data=."))
             .map(OsString::from);
-        match super::parse(start.chain(given.filter_map(Setting::to_arg))) {
-            Ok(CliCommand::Node(flags)) => flags.check(!lacks_data),
+        match super::parse(start.chain(explicit.filter_map(Setting::to_arg))) {
+            Ok(CliCommand::Node(flags)) => flags.check(has_data_flag),
             Ok(_) => Ok(Vec::new()),
             Err(err) => Err(err.into()),
         }

@@ -52,7 +52,7 @@ const NODE_ERRORS: [ErrorKind; 3] = [ErrorKind::Removed, ErrorKind::EmptyDisk, E
 pub struct Endpoints {
     urls: Vec<String>,
     /// The endpoint to try first, without probing.
-    preferring: Option<String>,
+    preferred_url: Option<String>,
     /// Applies to requests other than `GET`.
     effect: Effect,
     client: Client,
@@ -106,7 +106,7 @@ impl Endpoints {
             urls,
             request_headers: HeaderMap::new(),
             cluster: Arc::default(),
-            preferring: None,
+            preferred_url: None,
             effect: Effect::Write,
             client: Client::default(),
             limits,
@@ -127,11 +127,12 @@ impl Endpoints {
         Ok(Endpoints { client, ..self })
     }
 
-    /// Restricts requests to one URL, with a different timeout.
+    /// Restricts requests to one URL, with a different timeout. This undoes [`Self::idempotent`] and
+    /// [`Self::read_only`].
     pub fn only(&self, url: &str, total: Duration) -> Endpoints {
         Endpoints {
             urls: vec![url.to_string()],
-            preferring: None,
+            preferred_url: None,
             effect: Effect::Write,
             limits: Limits {
                 total,
@@ -166,7 +167,7 @@ impl Endpoints {
     /// Tries `url` first without probing, which speeds up a series of small requests.
     pub fn preferring(&self, url: &str) -> Endpoints {
         Endpoints {
-            preferring: Some(url.to_string()),
+            preferred_url: Some(url.to_string()),
             ..self.clone()
         }
     }
@@ -231,10 +232,11 @@ impl Endpoints {
             let mut failures = Failures::new(self, path);
             let mut has_reported_delay = false;
             loop {
-                // Probe only if there is a choice: several endpoints, and no untried preferred one.
-                let url = match (&self.urls[..], &self.preferring) {
+                // The first attempt goes to the preferred endpoint, if any. Otherwise, if there are
+                // several endpoints, probe them to find the best.
+                let url = match (&self.urls[..], &self.preferred_url) {
                     ([only], _) => only,
-                    (_, Some(first)) if failures.last_url.is_none() => first,
+                    (_, Some(preferred)) if failures.last_url.is_none() => preferred,
                     _ => match probe::choose(self, failures.last_url, last_attempt_start).await {
                         Ok(url) => url,
                         Err(reasons) => return Err(failures.timed_out(Some(reasons.to_string()))),
@@ -261,7 +263,7 @@ impl Endpoints {
                 }
                 failures.add(url, failure);
                 if is_last {
-                    return Err(failures.timed_out(None));
+                    return Err(failures.timed_out(/* probe_errors */ None));
                 }
                 sleep(RETRY_DELAY).await;
             }
@@ -311,7 +313,7 @@ impl Endpoints {
                 };
                 failures.add(url, failure);
                 if Instant::now() + RETRY_DELAY >= deadline {
-                    return Err(failures.timed_out(None));
+                    return Err(failures.timed_out(/* probe_errors */ None));
                 }
                 sleep(RETRY_DELAY).await;
             }
@@ -350,13 +352,16 @@ impl Endpoints {
                 may_have_executed(&response),
                 self.is_transient(&response),
             ),
-            // The connection failed, either before the request was sent or after.
-            Err(ClientError::NotSent(err)) => (Failure::new("unreachable", err), false, true),
-            Err(ClientError::Unknown(err)) => (Failure::new("unreachable", err), true, true),
-            // A retry would only repeat these two errors.
-            Err(ClientError::Invalid(err)) => (Failure::new("bad_answer", err), false, false),
-            Err(err @ ClientError::TooLarge { .. }) => {
-                (Failure::new("bad_answer", err.to_string()), true, false)
+            Err(err) => {
+                let may_have_executed =
+                    matches!(err, ClientError::Unknown(_) | ClientError::TooLarge { .. });
+                // A failed connection may work next time, but the other errors would only repeat.
+                let is_transient = matches!(err, ClientError::NotSent(_) | ClientError::Unknown(_));
+                (
+                    failure_from_client_error(err),
+                    may_have_executed,
+                    is_transient,
+                )
             }
         };
         failure.outcome_unknown = may_have_executed && effect != Effect::Read;
@@ -373,6 +378,7 @@ impl Endpoints {
         match problem(response).map(|problem| problem.error_kind()) {
             Some(kind) if PERMANENT_ERRORS.contains(&kind) => false,
             Some(kind) if NODE_ERRORS.contains(&kind) => self.urls.len() > 1,
+            // Another membership change is in progress, so wait for it to complete.
             Some(ErrorKind::ChangePending) => true,
             _ => had_no_effect(response.status) || response.status == StatusCode::GATEWAY_TIMEOUT,
         }
@@ -431,6 +437,17 @@ fn may_have_executed(response: &Response) -> bool {
 /// proxy.
 fn problem(response: &Response) -> Option<Problem> {
     serde_json::from_slice(&response.body).ok()
+}
+
+/// Converts the error of a request that got no usable response to a failure.
+fn failure_from_client_error(err: ClientError) -> Failure {
+    match err {
+        ClientError::NotSent(reason) | ClientError::Unknown(reason) => {
+            Failure::new("unreachable", reason)
+        }
+        ClientError::Invalid(reason) => Failure::new("bad_answer", reason),
+        err @ ClientError::TooLarge { .. } => Failure::new("bad_answer", err.to_string()),
+    }
 }
 
 /// Converts an error response to a failure.

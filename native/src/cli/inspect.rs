@@ -39,7 +39,9 @@ pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
             let message = "--entries needs a data directory: a backup has no log";
             return Err(Failure::new("usage", message));
         }
-        return Ok((backup(&BackupFile::open(&flags.dir)?), true));
+        // Opening a backup fails if it is corrupt.
+        let file = BackupFile::open(&flags.dir)?;
+        return Ok((backup(&file), /* is_intact */ true));
     }
     let report = inspect::inspect(&flags.dir, flags.entries.clone());
     let mut report = report.map_err(|err| Failure::new("unreadable", err.to_string()))?;
@@ -151,8 +153,8 @@ fn date(seconds: u64) -> Option<String> {
 fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
     let syntax_error = || "expected an interval such as 17..20, 17.. or ..20".to_string();
     let (from, to) = text.split_once("..").ok_or_else(syntax_error)?;
-    let number = |text: &str, other: u64| match text {
-        "" => Ok(other),
+    let number = |text: &str, if_omitted: u64| match text {
+        "" => Ok(if_omitted),
         text => text.parse().map_err(|_| syntax_error()),
     };
     let from = number(from, 0)?;

@@ -154,7 +154,8 @@ pub async fn put(endpoints: &Endpoints, flags: &PutFlags) -> Result<Output, Fail
     let (_, response) = endpoints
         .request(Method::PUT, &path, Bytes::from(value))
         .await?;
-    write_output("written", &parse_json(&response)?, flags.prev)
+    let result: WriteResult = parse_json(&response)?;
+    write_output(format!("revision {}", result.revision), &result, flags.prev)
 }
 
 /// `del KEY`.
@@ -181,17 +182,17 @@ pub async fn del(endpoints: &Endpoints, flags: &DelFlags) -> Result<Output, Fail
         Some(false) => "the key did not exist",
         _ => "deleted",
     };
-    write_output(action, &response, flags.prev)
+    let summary = format!("{action}, revision {}", response.revision);
+    write_output(summary, &response, flags.prev)
 }
 
-/// The output of a successful write.
-fn write_output(action: &str, response: &WriteResult, prev: bool) -> Result<Output, Failure> {
-    let revision = response.revision;
-    // A put prints only its revision. A delete also says whether the key existed.
-    let mut line = match action {
-        "written" => format!("revision {revision}"),
-        action => format!("{action}, revision {revision}"),
-    };
+/// The output of a successful write: `summary`, and the previous value if the user has asked for it.
+fn write_output(
+    summary: String,
+    response: &WriteResult,
+    wants_previous: bool,
+) -> Result<Output, Failure> {
+    let mut line = summary;
     match &response.previous {
         Some(item) => {
             let value = decode_json_bytes(&item.value, item.value_base64.as_deref());
@@ -206,7 +207,7 @@ fn write_output(action: &str, response: &WriteResult, prev: bool) -> Result<Outp
                 escape_bytes(&value)
             ));
         }
-        None if prev => line.push_str("\nprevious value: none"),
+        None if wants_previous => line.push_str("\nprevious value: none"),
         None => {}
     }
     Ok(Output::line(json!(response), line))
@@ -303,8 +304,10 @@ mod tests {
 
     #[test]
     fn newline_is_added_only_on_a_terminal() {
-        assert_eq!(format_value(b"Basel", false), b"Basel");
-        assert_eq!(format_value(b"Basel", true), b"Basel\n");
-        assert_eq!(format_value(b"Basel\n", true), b"Basel\n");
+        let piped = |value: &[u8]| format_value(value, false);
+        let on_terminal = |value: &[u8]| format_value(value, true);
+        assert_eq!(piped(b"Basel"), b"Basel");
+        assert_eq!(on_terminal(b"Basel"), b"Basel\n");
+        assert_eq!(on_terminal(b"Basel\n"), b"Basel\n");
     }
 }

@@ -56,17 +56,18 @@ pub fn alarm(command: AlarmCommand) -> ExitCode {
 }
 
 async fn disarm(endpoints: &Endpoints, alarm: &str) -> Result<Output, Failure> {
+    // The response lists all alarms that were active before the request.
     let before: AlarmList = request(
         endpoints,
         Method::DELETE,
         &format!("/v1/alarms?alarm={alarm}"),
     )
     .await?;
-    let (alarms, remaining) = before
+    let (disarmed, remaining) = before
         .alarms
         .into_iter()
         .partition(|entry| entry.alarm == alarm);
-    let mut output = format_alarms(&AlarmList { alarms });
+    let mut output = format_alarms(&AlarmList { alarms: disarmed });
     if let Some(other) = remaining.first() {
         output.note = Some(format!(
             "{} is still active; see `raftwerk status`",

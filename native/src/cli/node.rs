@@ -99,9 +99,9 @@ impl NodeCommand {
     ///
     /// # Errors
     /// A node would reject these flags.
-    pub fn check(self, has_data: bool) -> Result<Vec<String>> {
+    pub fn check(self, has_data_flag: bool) -> Result<Vec<String>> {
         let options = self.flag_options()?;
-        if has_data {
+        if has_data_flag {
             options.check_data()?;
         }
         let warnings = options.warnings();
@@ -126,18 +126,20 @@ impl NodeCommand {
         let previous = PreviousRun::read(data)?;
         // If nothing names a cluster, a joining node accepts whichever cluster responds.
         options.names.accepts_any_cluster = previous.is_none() && cluster_flag.is_none();
-        // This matters if the directory has a log but no identity file. With `JOINING_FILE`, an
-        // earlier join was interrupted and can be repeated. Without it, the log belongs to a member
-        // that has lost its identity file, and that must not join as a new node.
-        let has_log_without_join = data.join("log").exists() && !data.join(JOINING_FILE).exists();
+        // A log without an identity file is orphaned: a member has lost that file, and must not join
+        // as a new node. The exception is an interrupted join, which leaves `JOINING_FILE` behind and
+        // can be repeated.
+        let has_orphaned_log =
+            previous.is_none() && data.join("log").exists() && !data.join(JOINING_FILE).exists();
         // Flags override the stored identity.
         let (id, cluster) = match &previous {
             Some(previous) => (
                 id_flag.or(Some(previous.node)),
                 cluster_flag.or(Some(previous.cluster)),
             ),
-            // A new node joins. ID 0 is a placeholder until the cluster assigns an ID.
-            None if cluster_assigns_id && !has_log_without_join => (Some(0), Some(options.cluster)),
+            // A new node joins. Its node ID, and its cluster ID unless `--cluster` is set, remain the
+            // placeholder 0 until the cluster supplies them.
+            None if cluster_assigns_id && !has_orphaned_log => (Some(0), Some(options.cluster)),
             None => (id_flag, cluster_flag),
         };
         // Without --initial-cluster or --join, the data directory must describe an existing node.

@@ -187,7 +187,7 @@ pub fn finish(result: Result<u8, Failure>, json: bool, kind: CommandKind) -> Exi
             let _ = write(format!("{}\n", failure.json(kind)).as_bytes());
             ExitCode::from(failure.code(kind))
         }
-        Err(failure) => print(Err(failure), false, kind),
+        Err(failure) => print(Err(failure), json, kind),
     }
 }
 

@@ -165,6 +165,7 @@ fn prefix_bounds(prefix: &str) -> Result<(String, String), &'static str> {
     let last = end
         .pop()
         .ok_or("an empty prefix matches every key; use the bounds .. if that is intended")?;
+    // Append the character that follows `last`.
     end.push(
         (last..=char::MAX)
             .nth(1)
@@ -229,7 +230,7 @@ fn change(client_flags: &ClientFlags, change: &RangeChange) -> ExitCode {
                 view = next;
             }
         }
-        Ok(table(&view, &[]))
+        Ok(table(&view, /* metrics */ &[]))
     })
 }
 

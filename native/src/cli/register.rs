@@ -45,13 +45,13 @@ const MAX_NAME_BYTES: usize = 230;
 #[derive(Debug, Args)]
 pub struct RegisterFlags {
     /// Service name. A name without a dot is placed under raftwerk.internal.
-    #[arg(value_parser = service)]
+    #[arg(value_parser = parse_service_name)]
     name: String,
     /// Service port for the SRV record.
     #[arg(long, value_parser = value_parser!(u16).range(1..))]
     port: u16,
     /// Service address or host name [default: the local address that routes to the cluster].
-    #[arg(long, value_parser = host)]
+    #[arg(long, value_parser = parse_host)]
     host: Option<String>,
     /// TXT record content.
     #[arg(long)]
@@ -67,7 +67,7 @@ pub struct RegisterFlags {
     command: Vec<OsString>,
 }
 
-fn name(text: &str) -> Result<String, String> {
+fn parse_dns_name(text: &str) -> Result<String, String> {
     let text = text.strip_suffix('.').unwrap_or(text);
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())
@@ -85,15 +85,15 @@ fn name(text: &str) -> Result<String, String> {
     ))
 }
 
-fn service(text: &str) -> Result<String, String> {
+fn parse_service_name(text: &str) -> Result<String, String> {
     let matches_label = |word: &str, label: &str| label.eq_ignore_ascii_case(word);
     if matches_label("nodes", text) || text.split('.').any(|label| matches_label("any", label)) {
         return Err("`nodes` and `any` are reserved; choose another name".into());
     }
-    name(text)
+    parse_dns_name(text)
 }
 
-fn host(text: &str) -> Result<String, String> {
+fn parse_host(text: &str) -> Result<String, String> {
     // Otherwise a mistyped IP address would be accepted as a host name.
     if text
         .bytes()
@@ -103,7 +103,7 @@ fn host(text: &str) -> Result<String, String> {
     }
     text.parse::<IpAddr>()
         .map(|ip| ip.to_string())
-        .or_else(|_| name(text))
+        .or_else(|_| parse_dns_name(text))
 }
 
 /// Registers a service, runs it and removes the record.
@@ -120,28 +120,33 @@ async fn register(
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
     let endpoints = &endpoints.idempotent();
-    let record = tokio::select! {
-        record = Registration::new(endpoints, flags) => record?,
+    let registration = tokio::select! {
+        registration = Registration::new(endpoints, flags) => registration?,
         failure = signals.interruption() => return Err(failure),
     };
     let published = tokio::select! {
-        published = record.publish() => published.map_err(not_run),
+        published = registration.publish() => published.map_err(not_run),
         failure = signals.interruption() => Err(failure),
     };
     let status = match published {
         Ok(keeper) => tokio::select! {
-            status = serve(flags, &record.key, signals) => status,
-            never = record.keep_registered(keeper) => match never {},
+            status = run_service(flags, &registration.key, signals) => status,
+            never = registration.keep_registered(keeper) => match never {},
         },
         Err(failure) => Err(failure),
     };
-    if let Some(keeper) = record.lease.take() {
+    if let Some(keeper) = registration.lease.take() {
         signals.clean_up(keeper.release()).await;
     }
     status
 }
 
-async fn serve(flags: &RegisterFlags, key: &str, signals: &mut Signals) -> Result<u8, Failure> {
+/// Runs the user's command. Without a command, prints the record's key and waits for a signal.
+async fn run_service(
+    flags: &RegisterFlags,
+    key: &str,
+    signals: &mut Signals,
+) -> Result<u8, Failure> {
     terminal::prevent_suspension();
     let Some((program, arguments)) = flags.command.split_first() else {
         emit(
@@ -222,14 +227,15 @@ impl<'a> Registration<'a> {
     async fn keep_registered(&self, mut keeper: Rc<LeaseKeeper>) -> Infallible {
         loop {
             let mut failure = keeper.keep_alive().await;
-            let mut reported = String::new();
+            // Each kind of error is printed only once in a row.
+            let mut last_printed_kind = String::new();
             keeper = loop {
-                if failure.kind != reported {
+                if failure.kind != last_printed_kind {
                     print_stderr(&format!(
                         "raftwerk: registering {} again: {}",
                         self.key, failure.detail
                     ));
-                    reported = failure.kind;
+                    last_printed_kind = failure.kind;
                 }
                 sleep(RETRY_DELAY).await;
                 match self.publish().await {

@@ -87,13 +87,13 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
     let Some(path) = &flags.file else {
         return full::abort(endpoints).await;
     };
-    let below = flags.below.as_deref().unwrap_or_default();
-    if flags.overwrite && flags.below.is_some() && below.is_empty() {
+    let prefix = flags.below.as_deref().unwrap_or_default();
+    if flags.overwrite && flags.below.is_some() && prefix.is_empty() {
         let message = "--below is empty, so --overwrite would replace the original keys. Nothing was \
                    changed; omit --below if this is intended";
         return Err(Failure::new("usage", message));
     }
-    let below: Arc<[u8]> = encoding::bytes(below, flags.base64)?.into();
+    let prefix: Arc<[u8]> = encoding::bytes(prefix, flags.base64)?.into();
     // Verify the file before contacting the cluster, so that corruption is reported immediately.
     let file = BackupFile::open(path).map_err(|failure| Failure {
         detail: format!("{}. Nothing was changed", failure.detail),
@@ -101,12 +101,12 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
     })?;
     // Find out whether the backup's keys would become readable without authentication.
     let exposure = Exposure::of(endpoints, &file).await?;
-    let wants_keys_only = flags.keys_only || !below.is_empty();
+    let wants_keys_only = flags.keys_only || !prefix.is_empty();
     // A backup has one store (a set of keys and leases) per Raft group, and `--range` selects one.
-    // `is_matching_store` is false if the backup lacks that range and its first store is used
-    // instead. Only keys and values are restored in that case.
-    let (store, is_matching_store) = match flags.client_flags.range.as_deref() {
-        None => (&file, true),
+    // If the backup has no store for that range, only the keys and values of its first store are
+    // restored.
+    let matching_store = match flags.client_flags.range.as_deref() {
+        None => Some(&file),
         Some(name) => store_for(&file, name)?,
     };
     // Only a full restore of a whole cluster brings back the backup's users. After any other
@@ -117,13 +117,13 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
         let is_accepted = flags.keys_only || flags.allow_public;
         exposure.check(&file, is_accepted, CONSENT_FLAGS)?;
     }
-    let file = store;
-    let mut output = if is_matching_store && !wants_keys_only {
+    let file = matching_store.unwrap_or(&file);
+    let mut output = if matching_store.is_some() && !wants_keys_only {
         full_or_merge(endpoints, file, flags, exposure).await?
     } else {
         merge::merge(
             &targets(endpoints, file, flags).await?,
-            &below,
+            &prefix,
             flags.overwrite,
         )
         .await?
@@ -137,13 +137,12 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
     Ok(output)
 }
 
-/// Selects the store for `--range name` from a backup, and returns it with `true`. If the backup
-/// has no such range, its first store stands in, with `false`. The caller then merges that store's
-/// keys instead of doing a full restore.
-fn store_for<'a>(file: &'a BackupFile, name: &str) -> Result<(&'a BackupFile, bool), Failure> {
+/// Selects the store for `--range name` from a backup. Returns `None` if no store has that name but
+/// the first store can stand in: it belongs to `main`, or it is the backup's only store.
+fn store_for<'a>(file: &'a BackupFile, name: &str) -> Result<Option<&'a BackupFile>, Failure> {
     match file.of_range(name) {
-        Some(store) => Ok((store, true)),
-        None if name == MAIN || file.ranges.is_empty() => Ok((file, false)),
+        Some(store) => Ok(Some(store)),
+        None if name == MAIN || file.ranges.is_empty() => Ok(None),
         None => {
             let message = format!(
                 "{} has no range {name}; `raftwerk inspect` lists its ranges. Nothing was changed",
@@ -232,7 +231,8 @@ async fn full_or_merge(
         }
     };
     let targets = targets(endpoints, file, flags).await?;
-    let mut output = merge::merge(&targets, &Arc::default(), flags.overwrite).await?;
+    let no_prefix: Arc<[u8]> = Arc::default();
+    let mut output = merge::merge(&targets, &no_prefix, flags.overwrite).await?;
     output.note = output.note.or(warning.map(str::to_string));
     Ok(output)
 }
@@ -245,7 +245,7 @@ async fn begin(
     flags: &RestoreFlags,
 ) -> Result<Result<(Restore, BackupFile), FullRestoreBlocker>, Failure> {
     let attempt = async |file: BackupFile| {
-        let started = Restore::begin(endpoints, &file, None).await?;
+        let started = Restore::begin(endpoints, &file, /* migration_id */ None).await?;
         Ok::<_, Failure>(started.map(|restore| (restore, file)))
     };
     if let Some(name) = &flags.client_flags.range {

@@ -217,7 +217,7 @@ impl Overview {
     /// list further members, so those are queried too, until no new member appears.
     async fn gather(endpoints: &Endpoints, mut reports: BTreeMap<String, Report>) -> Overview {
         let member_url = |member: &MemberStatus| member.url.trim_end_matches('/').to_string();
-        let (mut freshest_url, mut freshest) = most_up_to_date(&reports, None);
+        let (mut freshest_url, mut freshest) = most_up_to_date(&reports, /* cluster */ None);
         loop {
             let member_urls = freshest.members.iter().map(member_url);
             let unqueried: Vec<String> = member_urls
@@ -272,15 +272,15 @@ impl Overview {
         // If node 3 is down, every other node also reports that it cannot reach node 3. Drop those
         // reports, because the row of node 3 already shows the cause.
         for report in self.rows.iter().flat_map(|row| &row.report) {
-            let explained = self.explained_by_rows(report);
-            all.retain(|problem| !explained.contains(problem));
+            let redundant = self.redundant_peer_problems(report);
+            all.retain(|problem| !redundant.contains(problem));
             all.extend(missing_leaders(report, &cluster_wide));
         }
         for (url, message) in &self.non_members {
             all.push(Severity::Degraded.problem(
                 "wrong_endpoint",
                 &format!("{url}: {message}"),
-                "",
+                /* remedy */ "",
             ));
         }
         all.sort();
@@ -288,9 +288,9 @@ impl Overview {
         all
     }
 
-    /// The problems that the node behind `report` has with other members, if the status table
-    /// already explains them.
-    fn explained_by_rows(&self, report: &Status) -> Vec<HealthProblem> {
+    /// Returns the problems in `report` that are redundant, because they concern another member and
+    /// the status table already shows their cause.
+    fn redundant_peer_problems(&self, report: &Status) -> Vec<HealthProblem> {
         // The table explains a problem with a member that is unreachable, has a replication error,
         // or has no row because it is no longer in the cluster.
         let is_explained = |member: &&MemberStatus| {

@@ -110,11 +110,18 @@ fn check_tls(matches: &ArgMatches) -> Result<()> {
     let client_flags = ClientFlags::from_arg_matches(matches)?;
     // The command itself reports invalid endpoints.
     match client_flags.configured_endpoints() {
-        Ok(to) if !to.urls().iter().any(|url| url.starts_with("https://")) => Err(anyhow!(
-            "--cacert and --cert have no effect because {} does not use TLS. Nothing was done; \
+        Ok(endpoints)
+            if !endpoints
+                .urls()
+                .iter()
+                .any(|url| url.starts_with("https://")) =>
+        {
+            Err(anyhow!(
+                "--cacert and --cert have no effect because {} does not use TLS. Nothing was done; \
              use an https:// endpoint",
-            to.urls().join(", ")
-        )),
+                endpoints.urls().join(", ")
+            ))
+        }
         _ => Ok(()),
     }
 }

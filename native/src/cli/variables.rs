@@ -15,8 +15,9 @@ const CLIENT_VARIABLES: [&str; 8] = ["ENDPOINT", "USER", "PASSWORD_FILE", "CACER
 #[rustfmt::skip]
 const BUILD_VARIABLES: [&str; 11] = ["AXE", "BASELINE", "BIN", "BLESS", "DIST", "NO_PAGE", "PAGE", "RELEASED", "SCHEMATHESIS", "TEST_INSIDE", "VERSION"];
 
-/// Prints the warnings.
-pub fn warn(is_node: bool) {
+/// Warns about each `RAFTWERK_` variable that is unknown. `is_node` selects the help page that
+/// the warning refers to.
+pub fn warn_about_unknown(is_node: bool) {
     for (name, _) in std::env::vars_os() {
         let name = name.to_string_lossy();
         let is_unknown = name

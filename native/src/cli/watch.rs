@@ -7,7 +7,7 @@ use super::encoding::{bytes, decode_json_bytes, escape_bytes};
 use super::endpoints::{Endpoints, percent_encode};
 use super::output::{Failure, Output, emit};
 use clap::Args;
-use feed::Feed;
+use feed::{FROM_NOW, Feed};
 use raftwerk_wire::client::Item;
 use raftwerk_wire::watch::{WatchChange, WatchUpdate};
 use serde_json::json;
@@ -67,7 +67,7 @@ pub async fn watch(endpoints: &Endpoints, flags: &WatchFlags) -> Result<u8, Fail
     if let Some(only) = &flags.only {
         query.push_str(&format!("&only={only}"));
     }
-    let mut feed = Feed::new(endpoints, query, flags.from.unwrap_or(0));
+    let mut feed = Feed::new(endpoints, query, flags.from.unwrap_or(FROM_NOW));
     let mut printed = 0;
     while Some(printed) != flags.count && !(flags.no_follow && feed.has_caught_up()) {
         let update = feed.next().await?;
@@ -85,7 +85,7 @@ pub async fn watch(endpoints: &Endpoints, flags: &WatchFlags) -> Result<u8, Fail
 fn lines(update: &WatchUpdate) -> Result<Output, Failure> {
     let mut lines = Vec::new();
     for change in &update.changes {
-        let (event_type, key, base64, items) = match change {
+        let (event_type, key, key_base64, new_and_previous) = match change {
             WatchChange::Put { item, previous } => (
                 "put",
                 &item.key,
@@ -98,7 +98,7 @@ fn lines(update: &WatchUpdate) -> Result<Output, Failure> {
                 previous,
             } => ("delete", key, key_base64, [None, previous.as_ref()]),
         };
-        let key = escape_bytes(&decode_json_bytes(key, base64.as_deref())?);
+        let key = escape_bytes(&decode_json_bytes(key, key_base64.as_deref())?);
         let range = update
             .range
             .as_ref()
@@ -108,7 +108,7 @@ fn lines(update: &WatchUpdate) -> Result<Output, Failure> {
             value,
             value_base64,
             ..
-        } in items.into_iter().flatten()
+        } in new_and_previous.into_iter().flatten()
         {
             line.push('\t');
             line.push_str(&escape_bytes(&decode_json_bytes(

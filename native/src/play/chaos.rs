@@ -4,7 +4,7 @@
 //! to the nodes. Link cuts are remembered, so a node that was down or frozen receives them once it
 //! responds again. The response lists completed and pending changes separately.
 
-use super::cuts::{Cuts, LinkChanges, PartitionError, partition};
+use super::cuts::{Cuts, LinkChanges, LinkState, PartitionError, partition};
 use super::fleet::{Fleet, FleetError};
 use super::print_line;
 use axum::body::Body;
@@ -37,6 +37,14 @@ pub struct FaultHandler {
     fleet: Arc<Fleet>,
     client: Client,
     cuts: Arc<Mutex<Cuts>>,
+}
+
+/// The result of sending link changes to one node.
+struct SyncOutcome {
+    node: u64,
+    /// The peers whose links the node has changed, each with the link's new state.
+    applied: Vec<(u64, LinkState)>,
+    error: Option<ApiError>,
 }
 
 /// The response body.
@@ -86,18 +94,18 @@ impl FaultHandler {
                 self.sync_links_when_up(node);
                 Ok(completed(format!("node {node}: process {pid} continues")))
             }
-            Chaos::Cut { from, to } => self.set_link(from, to, true).await,
-            Chaos::Restore { from, to } => self.set_link(from, to, false).await,
+            Chaos::Cut { from, to } => self.set_link(from, to, LinkState::Cut).await,
+            Chaos::Restore { from, to } => self.set_link(from, to, LinkState::Open).await,
             Chaos::Partition { groups } => {
                 let requested = partition(&self.fleet.ids(), &groups)?;
                 let description = format!(
                     "the network is split: {} directions are cut",
                     requested.len()
                 );
-                self.replace(requested, description).await
+                self.replace_cuts(requested, description).await
             }
             Chaos::Heal {} => {
-                self.replace(BTreeSet::new(), "every link is open".to_string())
+                self.replace_cuts(BTreeSet::new(), "every link is open".to_string())
                     .await
             }
             Chaos::TimeOut { node } => self.time_out(node).await,
@@ -135,10 +143,15 @@ impl FaultHandler {
     }
 
     /// Cuts or restores the link in one direction. The sending node applies the change.
-    async fn set_link(&self, from: u64, to: u64, cut: bool) -> Result<FaultReport, ApiError> {
+    async fn set_link(
+        &self,
+        from: u64,
+        to: u64,
+        state: LinkState,
+    ) -> Result<FaultReport, ApiError> {
         for node in [from, to] {
             self.fleet
-                .condition_and_url(node)
+                .condition(node)
                 .ok_or(FleetError::NoSuchNode(node))?;
         }
         if from == to {
@@ -146,20 +159,18 @@ impl FaultHandler {
             return Err(ApiError::new(ErrorKind::BadFault, detail));
         }
         let mut cuts = self.cuts.lock().await;
-        let has_changed = if cut {
-            cuts.cut((from, to))
-        } else {
-            cuts.restore((from, to))
+        let (has_changed, state_name) = match state {
+            LinkState::Cut => (cuts.cut((from, to)), "cut"),
+            LinkState::Open => (cuts.restore((from, to)), "open"),
         };
         let pending = self.sync_links(&mut cuts, &[from]).await?;
-        let state = if cut { "cut" } else { "open" };
         let verb = if has_changed { "is" } else { "was already" };
-        let done = vec![format!("the link from {from} to {to} {verb} {state}")];
+        let done = vec![format!("the link from {from} to {to} {verb} {state_name}")];
         Ok(FaultReport { done, pending })
     }
 
     /// Makes `requested` the complete set of cut links, and updates every node.
-    async fn replace(
+    async fn replace_cuts(
         &self,
         requested: BTreeSet<(u64, u64)>,
         description: String,
@@ -189,9 +200,8 @@ impl FaultHandler {
             }
             match self
                 .fleet
-                .condition_and_url(node)
+                .condition(node)
                 .ok_or(FleetError::NoSuchNode(node))?
-                .0
             {
                 NodeCondition::Up => {
                     let handler = self.clone();
@@ -206,61 +216,55 @@ impl FaultHandler {
                 )),
             }
         }
-        let mut failed = None;
+        let mut first_error = None;
         while let Some(joined) = tasks.join_next().await {
             // Tasks are never cancelled here, and a panic prints its own message.
-            let Ok((node, applied, error)) = joined else {
+            let Ok(outcome) = joined else {
                 continue;
             };
-            for (to, cut) in applied {
-                cuts.mark_applied(node, to, cut);
+            for (peer, state) in outcome.applied {
+                cuts.mark_applied(outcome.node, peer, state);
             }
-            failed = failed.or(error);
+            first_error = first_error.or(outcome.error);
         }
-        failed.map_or(Ok(pending), Err)
+        first_error.map_or(Ok(pending), Err)
     }
 
-    /// Sends one node its link changes. Returns the node, the applied changes as `(peer, is_cut)`,
-    /// and the first error.
-    async fn send_link_changes(
-        self,
-        node: u64,
-        changes: LinkChanges,
-    ) -> (u64, Vec<(u64, bool)>, Option<ApiError>) {
-        let mut applied = Vec::new();
+    /// Sends one node its link changes, and stops at the first error.
+    async fn send_link_changes(self, node: u64, changes: LinkChanges) -> SyncOutcome {
+        let mut outcome = SyncOutcome {
+            node,
+            applied: Vec::new(),
+            error: None,
+        };
         if !self.fleet.wait_until_responsive(node, FAULT_TIMEOUT).await {
             let detail =
                 format!("node {node} does not respond; its links are set when it restarts");
-            return (
-                node,
-                applied,
-                Some(ApiError::new(ErrorKind::NoAnswer, detail)),
-            );
+            outcome.error = Some(ApiError::new(ErrorKind::NoAnswer, detail));
+            return outcome;
         }
-        let cut = changes
-            .cut
-            .into_iter()
-            .map(|to| (to, true, Chaos::Cut { from: node, to }));
-        let restore = changes
-            .restore
-            .into_iter()
-            .map(|to| (to, false, Chaos::Restore { from: node, to }));
-        for (to, cut, fault) in cut.chain(restore) {
-            match self.send_fault(node, &fault).await {
-                Ok(()) => applied.push((to, cut)),
-                Err(error) => return (node, applied, Some(error)),
+        let cut = changes.cut.into_iter().map(|to| (to, LinkState::Cut));
+        let restore = changes.restore.into_iter().map(|to| (to, LinkState::Open));
+        for (to, state) in cut.chain(restore) {
+            let fault = match state {
+                LinkState::Cut => Chaos::Cut { from: node, to },
+                LinkState::Open => Chaos::Restore { from: node, to },
+            };
+            if let Err(error) = self.send_fault(node, &fault).await {
+                outcome.error = Some(error);
+                break;
             }
+            outcome.applied.push((to, state));
         }
-        (node, applied, None)
+        outcome
     }
 
     /// Fires a running node's election timer.
     async fn time_out(&self, node: u64) -> Result<FaultReport, ApiError> {
         match self
             .fleet
-            .condition_and_url(node)
+            .condition(node)
             .ok_or(FleetError::NoSuchNode(node))?
-            .0
         {
             NodeCondition::Up => {}
             NodeCondition::Frozen => {
@@ -280,10 +284,7 @@ impl FaultHandler {
 
     /// Forwards a fault to the node that applies it.
     async fn send_fault(&self, node: u64, fault: &Chaos) -> Result<(), ApiError> {
-        let (_, url) = self
-            .fleet
-            .condition_and_url(node)
-            .ok_or(FleetError::NoSuchNode(node))?;
+        let url = self.fleet.url(node).ok_or(FleetError::NoSuchNode(node))?;
         let content_type = HeaderValue::from_static("application/json");
         let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, content_type)]);
         raftwerk_api::auth::login::supervisor::sign(&mut headers);

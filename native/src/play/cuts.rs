@@ -8,10 +8,20 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A directed link: `(sender, receiver)`.
 pub type Direction = (u64, u64);
 
+/// Whether a directed link carries messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkState {
+    /// The sender drops its messages.
+    Cut,
+    /// The sender delivers its messages.
+    Open,
+}
+
 /// The desired cuts, and the cuts that each node has applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cuts {
     requested: BTreeSet<Direction>,
+    /// For each node, the peers that it has stopped sending to.
     applied: BTreeMap<u64, BTreeSet<u64>>,
 }
 
@@ -48,7 +58,7 @@ impl Cuts {
         let requested: BTreeSet<u64> = self
             .requested
             .range((node, 0)..=(node, u64::MAX))
-            .map(|link| link.1)
+            .map(|&(_, receiver)| receiver)
             .collect();
         LinkChanges {
             cut: requested.difference(applied).copied().collect(),
@@ -57,9 +67,9 @@ impl Cuts {
     }
 
     /// Records that `from` has cut or restored its link to `to`.
-    pub fn mark_applied(&mut self, from: u64, to: u64, cut: bool) {
+    pub fn mark_applied(&mut self, from: u64, to: u64, state: LinkState) {
         let applied = self.applied.entry(from).or_default();
-        if cut {
+        if state == LinkState::Cut {
             applied.insert(to);
         } else {
             applied.remove(&to);
@@ -138,9 +148,9 @@ mod tests {
         // Isolate node 1, which then cuts its links to nodes 2 and 3 one after the other.
         cuts.replace(partition(&[1, 2, 3], &[vec![1]]).unwrap());
         assert_eq!(cuts.pending_changes(1).cut, [2, 3]);
-        cuts.mark_applied(1, 2, true);
+        cuts.mark_applied(1, 2, LinkState::Cut);
         assert_eq!(cuts.pending_changes(1).cut, [3]);
-        cuts.mark_applied(1, 3, true);
+        cuts.mark_applied(1, 3, LinkState::Cut);
         // The user withdraws the cut from node 1 to node 2.
         cuts.restore((1, 2));
         assert_eq!(
@@ -151,7 +161,7 @@ mod tests {
             }
         );
         // Node 1 restores its link to node 2.
-        cuts.mark_applied(1, 2, false);
+        cuts.mark_applied(1, 2, LinkState::Open);
         assert_eq!(cuts.pending_changes(1), LinkChanges::default());
         // A restarted node has lost its cuts, so the remaining one is pending again.
         cuts.mark_restarted(1);

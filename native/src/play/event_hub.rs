@@ -20,7 +20,6 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::recording::Window;
-use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{broadcast, watch};
@@ -52,11 +51,25 @@ struct NodeRecord {
     boot: u64,
     /// The highest sequence number received from that process.
     last_number: u64,
-    /// The latest handshake, Raft state and list of cut links, each with its arrival time.
-    hello: Option<(Instant, Report)>,
-    view: Option<(Instant, Report)>,
-    cuts: Option<(Instant, Report)>,
+    /// The latest handshake.
+    hello: Option<CachedReport>,
+    /// The latest Raft state.
+    view: Option<CachedReport>,
+    /// The latest list of cut links.
+    cuts: Option<CachedReport>,
     history: EventHistory,
+}
+
+/// A report that is kept for clients that connect later.
+struct CachedReport {
+    received_at: Instant,
+    report: Report,
+}
+
+impl CachedReport {
+    fn age_micros(&self) -> u64 {
+        u64::try_from(self.received_at.elapsed().as_micros()).unwrap_or(u64::MAX)
+    }
 }
 
 impl EventHub {
@@ -89,12 +102,12 @@ impl EventHub {
             let connected = record.connected;
             initial_items.push(to_item(&SupervisorEvent::Stream { node, connected }));
             // Repeat the node's latest handshake, Raft state and list of cut links.
-            for (received_at, report) in [&record.hello, &record.view, &record.cuts]
+            for cached in [&record.hello, &record.view, &record.cuts]
                 .into_iter()
                 .flatten()
             {
-                let age_ms = u64::try_from(received_at.elapsed().as_millis()).unwrap_or(u64::MAX);
-                let report = Box::new(report.clone());
+                let age_ms = cached.age_micros() / 1_000;
+                let report = Box::new(cached.report.clone());
                 initial_items.push(to_item(&SupervisorEvent::Cached { age_ms, report }));
             }
         }
@@ -109,11 +122,9 @@ impl EventHub {
     pub fn publish_processes(&self) {
         let mut records = self.lock();
         for record in records.values_mut() {
-            if let Some((received_at, view)) = &record.view {
-                let age_micros =
-                    u64::try_from(received_at.elapsed().as_micros()).unwrap_or(u64::MAX);
-                let reported_at = clock::now().0.saturating_sub(age_micros);
-                record.history.before_fault(reported_at, view);
+            if let Some(view) = &record.view {
+                let reported_at = clock::now().0.saturating_sub(view.age_micros());
+                record.history.before_fault(reported_at, &view.report);
             }
         }
         let processes = self.processes();
@@ -159,7 +170,10 @@ impl EventHub {
             _ => None,
         };
         if let Some(slot) = slot {
-            *slot = Some((Instant::now(), report.clone()));
+            *slot = Some(CachedReport {
+                received_at: Instant::now(),
+                report: report.clone(),
+            });
         }
         // A new Raft state may name a new leader. Subscribers are woken only if it has changed.
         if matches!(report.kind, ReportKind::View(_)) {
@@ -196,12 +210,8 @@ impl EventHub {
     /// The term and leader according to the running node with the highest term. Within that term,
     /// the leader's own report is preferred. A leader that is down is omitted.
     fn newest_leadership(&self, records: &BTreeMap<u64, NodeRecord>) -> Leadership {
-        let running = |node: u64| {
-            let condition = self.fleet.condition_and_url(node);
-            condition.is_some_and(|(condition, _)| condition == NodeCondition::Up)
-        };
-        let views = records.iter().filter(|(node, _)| running(**node));
-        let views = views.filter_map(|(_, record)| match &record.view.as_ref()?.1.kind {
+        let views = records.iter().filter(|(node, _)| self.fleet.is_up(**node));
+        let views = views.filter_map(|(_, record)| match &record.view.as_ref()?.report.kind {
             ReportKind::View(view) => Some(view),
             _ => None,
         });
@@ -215,7 +225,7 @@ impl EventHub {
         };
         Leadership {
             term: newest_view.term,
-            leader: leader.filter(|&node| running(node)),
+            leader: leader.filter(|&node| self.fleet.is_up(node)),
         }
     }
 
@@ -228,17 +238,17 @@ impl EventHub {
     ) -> (String, Vec<(u64, Arc<SupervisorEvent>)>) {
         let records = self.lock();
         let mut cluster_id = String::new();
-        let mut items = self.lock_history().select(now, None);
+        // Start with the crashes, freezes and restarts, and add the history of each node.
+        let mut items = self.lock_history().select(now, /* window */ None);
         for record in records.values() {
             items.extend(record.history.select(now, window));
             // End each node's history with its latest state.
-            for (received_at, report) in [&record.hello, &record.view].into_iter().flatten() {
-                if let ReportKind::Hello { cluster: id, .. } = &report.kind {
+            for cached in [&record.hello, &record.view].into_iter().flatten() {
+                if let ReportKind::Hello { cluster: id, .. } = &cached.report.kind {
                     cluster_id.clone_from(id);
                 }
-                let age = u64::try_from(received_at.elapsed().as_micros()).unwrap_or(u64::MAX);
-                let report = SupervisorEvent::Node(Box::new(report.clone()));
-                items.push((age, Arc::new(report)));
+                let event = SupervisorEvent::Node(Box::new(cached.report.clone()));
+                items.push((cached.age_micros(), Arc::new(event)));
             }
         }
         (cluster_id, items)
@@ -283,7 +293,8 @@ pub async fn past(
     respond(text).await
 }
 
-/// Serializes an event once for all clients, and labels it with its class and timestamp.
+/// Serializes an event once for all clients, and labels it with its importance ([`Class`]) and its
+/// timestamp. A client that asks for only a sample of the events gets them selected by these labels.
 fn to_item(item: &SupervisorEvent) -> Item {
     let text = serde_json::to_string(item);
     let text = text.expect("the items of the stream have text keys only");

@@ -36,7 +36,7 @@ pub struct Launch {
     /// Id of the cluster in hexadecimal.
     pub cluster: String,
     /// Directory of each node, by id.
-    pub data: BTreeMap<u64, PathBuf>,
+    pub data_dirs: BTreeMap<u64, PathBuf>,
 }
 
 /// The node processes and their states.
@@ -94,7 +94,7 @@ impl Fleet {
     /// # Errors
     /// A node cannot be started. Earlier ones keep running.
     pub fn start(self: &Arc<Self>, ports: &[u16]) -> Result<(), FleetError> {
-        let nodes = self.launch.data.keys().copied();
+        let nodes = self.launch.data_dirs.keys().copied();
         let down = |(node, &port)| (node, Slot::down(port));
         *self.lock() = nodes.zip(ports).map(down).collect();
         for node in self.ids() {
@@ -106,7 +106,7 @@ impl Fleet {
     /// Ids of all nodes.
     #[must_use]
     pub fn ids(&self) -> Vec<u64> {
-        self.launch.data.keys().copied().collect()
+        self.launch.data_dirs.keys().copied().collect()
     }
 
     /// State of all processes.
@@ -125,12 +125,22 @@ impl Fleet {
         self.lock().iter().map(view).collect()
     }
 
-    /// State and URL of one node; `None` if there is no such node.
+    /// Whether a node is up, frozen or crashed. `None` if there is no such node.
     #[must_use]
-    pub fn condition_and_url(&self, node: u64) -> Option<(NodeCondition, String)> {
-        self.lock()
-            .get(&node)
-            .map(|slot| (slot.condition, slot.url()))
+    pub fn condition(&self, node: u64) -> Option<NodeCondition> {
+        self.lock().get(&node).map(|slot| slot.condition)
+    }
+
+    /// Whether a node's process is running and not frozen.
+    #[must_use]
+    pub fn is_up(&self, node: u64) -> bool {
+        self.condition(node) == Some(NodeCondition::Up)
+    }
+
+    /// URL of a node.
+    #[must_use]
+    pub fn url(&self, node: u64) -> Option<String> {
+        self.lock().get(&node).map(Slot::url)
     }
 
     /// Port of a node.
@@ -148,7 +158,7 @@ impl Fleet {
     /// Starts a stopped node and returns its PID.
     pub fn restart(self: &Arc<Self>, node: u64) -> Result<u32, FleetError> {
         let mut slots = self.lock();
-        let urls: Vec<String> = slots
+        let members: Vec<String> = slots
             .iter()
             .map(|(id, slot)| format!("{id}={}", slot.url()))
             .collect();
@@ -163,8 +173,8 @@ impl Fleet {
                 "node {node} is already running"
             )));
         }
-        let command = self.command(node, slot, &urls.join(","));
-        let log = self.launch.data[&node].join("log.txt");
+        let command = self.command(node, slot, &members.join(","));
+        let log = self.launch.data_dirs[&node].join("log.txt");
         let fleet = Arc::clone(self);
         // The process may exit before this returns. Its exit handler then waits for the lock held
         // here.
@@ -186,7 +196,7 @@ impl Fleet {
         Some(self.killed_at.swap(0, SeqCst)).filter(|time| *time > 0)
     }
 
-    fn command(&self, node: u64, slot: &Slot, urls: &str) -> Command {
+    fn command(&self, node: u64, slot: &Slot, initial_cluster: &str) -> Command {
         use std::os::unix::process::CommandExt;
         let mut command = Command::new(&self.launch.program);
         command
@@ -195,9 +205,9 @@ impl Fleet {
             .args(["--cluster", &self.launch.cluster])
             .args(["--listen", &format!("127.0.0.1:{}", slot.port)])
             .args(["--advertise", &slot.url()])
-            .args(["--initial-cluster", urls])
+            .args(["--initial-cluster", initial_cluster])
             .arg("--data")
-            .arg(&self.launch.data[&node])
+            .arg(&self.launch.data_dirs[&node])
             // Use a separate process group, so that Ctrl-C reaches only the supervisor, which stops
             // the nodes.
             .process_group(0);
@@ -255,7 +265,8 @@ impl Fleet {
         self.set_frozen(node, NodeCondition::Frozen, NodeCondition::Up)
     }
 
-    /// Freezes or resumes a node, provided that it is in the state `from`.
+    /// Moves a node from `Up` to `Frozen` or back, and returns its PID. Fails unless the node is in
+    /// the state `from`.
     fn set_frozen(
         &self,
         node: u64,
@@ -288,11 +299,13 @@ impl Fleet {
     pub async fn wait_until_responsive(&self, node: u64, limit: Duration) -> bool {
         let deadline = Instant::now() + limit;
         while Instant::now() < deadline {
-            match self.condition_and_url(node) {
-                Some((NodeCondition::Up, url)) if self.is_healthy(&url).await => return true,
-                Some((NodeCondition::Up, _)) => sleep(HEALTH_CHECK_INTERVAL).await,
-                _ => return false,
+            let Some(url) = self.url(node).filter(|_| self.is_up(node)) else {
+                return false;
+            };
+            if self.is_healthy(&url).await {
+                return true;
             }
+            sleep(HEALTH_CHECK_INTERVAL).await;
         }
         false
     }
@@ -313,7 +326,8 @@ impl Fleet {
             .is_ok_and(|response| response.status.is_success())
     }
 
-    /// Stops all processes gracefully. Kills them after a timeout, or as soon as `force` completes.
+    /// Stops all processes gracefully. Kills them after a timeout, or as soon as `force` completes,
+    /// as it does on a second Ctrl-C.
     pub async fn stop(&self, force: impl Future<Output = &'static str>) {
         {
             // This takes the lock, so that nothing is started between here and the signals.
@@ -366,7 +380,7 @@ impl Fleet {
             let pid = exit.pid;
             let status = &exit.status;
             let lines = exit.lines.join("\n    ");
-            let log = self.launch.data[&node].join("log.txt");
+            let log = self.launch.data_dirs[&node].join("log.txt");
             print_line(&format!(
                 "Node {node} (process {pid}) exited unexpectedly with {status}. It stays down \
                  until you restart it in the web UI.\n  Last lines of {}:\n    {lines}",

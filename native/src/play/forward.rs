@@ -44,8 +44,8 @@ pub async fn forward(State(forwarder): State<Forwarder>, request: Request) -> Re
     response.unwrap_or_else(IntoResponse::into_response)
 }
 
-/// Limits the number of proxied watches. The limit is lower than a node's, because each watch uses
-/// two sockets in this process: one to the client and one to the node.
+/// Limits the number of proxied watches. Each watch uses two sockets in this process, one to the
+/// client and one to the node, so watches can take at most half of the client sockets.
 static WATCHES: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new(SocketLimits::current().clients / 4));
 
@@ -117,10 +117,10 @@ impl Forwarder {
         let mut tried = Vec::new();
         let mut failure = None;
         while tried.len() < MAX_ATTEMPTS && Instant::now() < deadline {
-            // A request for a specific node gets one attempt. Any other moves on to the next
-            // untried node.
+            // A request with `?node=N` gets one attempt. Other requests move on to the next untried
+            // node.
             let node = match request.node {
-                Some(node) if tried.is_empty() => Some(self.pinned(node)?),
+                Some(node) if tried.is_empty() => Some(self.require_running(node)?),
                 Some(_) => None,
                 None => self
                     .candidates()
@@ -167,7 +167,7 @@ impl Forwarder {
         request: &ProxyRequest,
         deadline: Instant,
     ) -> Result<Response, ClientError> {
-        let Some((_, url)) = self.hub.fleet().condition_and_url(node) else {
+        let Some(url) = self.hub.fleet().url(node) else {
             return Err(ClientError::NotSent(format!("there is no node {node}")));
         };
         let timeout = deadline.saturating_duration_since(Instant::now());
@@ -196,8 +196,7 @@ impl Forwarder {
     async fn wait_until_down(&self, node: u64) {
         let fleet = self.hub.fleet();
         let mut changes = fleet.changes();
-        let up = || matches!(fleet.condition_and_url(node), Some((NodeCondition::Up, _)));
-        while up() {
+        while fleet.is_up(node) {
             if changes.changed().await.is_err() {
                 return;
             }
@@ -228,14 +227,14 @@ impl Forwarder {
     }
 
     /// Checks that the node selected with `?node=N` is running.
-    fn pinned(&self, node: u64) -> Result<u64, ApiError> {
-        let state = match self.hub.fleet().condition_and_url(node) {
+    fn require_running(&self, node: u64) -> Result<u64, ApiError> {
+        let state = match self.hub.fleet().condition(node) {
             None => {
                 let detail = format!("there is no node {node}");
                 return Err(ApiError::new(ErrorKind::NoSuchNode, detail));
             }
-            Some((NodeCondition::Up, _)) => return Ok(node),
-            Some((NodeCondition::Frozen, _)) => "frozen",
+            Some(NodeCondition::Up) => return Ok(node),
+            Some(NodeCondition::Frozen) => "frozen",
             Some(_) => "down",
         };
         let detail = format!("node {node} is {state}. Nothing was done; try another node");

@@ -45,6 +45,7 @@ mod tests {
 
     #[test]
     fn only_the_proxy_origin_is_allowed() {
+        // `passes` takes the method, and the `Host`, `X-Forwarded-Host` and `Origin` headers.
         let loopback = "127.0.0.1";
         let proxy = "localhost:8080";
         let foreign = "other.example:8080";

@@ -80,7 +80,8 @@ async fn serve_range(hub: &EventHub, query: &str, socket: &mut WebSocket) -> Clo
     raftwerk_api::console::relay::relay_messages(&mut upstream, socket).await
 }
 
-/// Sends items until the stream ends.
+/// Sends the cluster's events until the stream ends. The reason for closing the socket is returned
+/// as an error, so that `?` can end the stream.
 async fn serve(hub: &EventHub, socket: &mut WebSocket) -> Result<(), CloseReason> {
     let mut subscriber = Subscriber::new(socket);
     let (backlog, mut receiver) = hub.subscribe();

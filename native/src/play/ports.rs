@@ -43,6 +43,7 @@ pub fn is_free(port: u16) -> bool {
 }
 
 fn try_bind(port: u16) -> Option<TcpListener> {
+    // Binding port 0 would succeed with an ephemeral port instead.
     if port == 0 {
         return None;
     }
@@ -53,11 +54,13 @@ fn try_bind(port: u16) -> Option<TcpListener> {
 mod tests {
     use super::*;
 
+    const NO_PREVIOUS_PORTS: &[u16] = &[];
+
     #[test]
     fn ports_are_distinct_and_reused() {
-        // Start the search at any port that is free. `&[]` means that there are no previous ports.
-        let base = choose(1, &[], 0).unwrap()[0];
-        let first = choose(5, &[], base).unwrap();
+        // Start the search at any port that is free.
+        let base = choose(1, NO_PREVIOUS_PORTS, /* base */ 0).unwrap()[0];
+        let first = choose(5, NO_PREVIOUS_PORTS, base).unwrap();
         let mut sorted = first.clone();
         sorted.sort_unstable();
         sorted.dedup();
@@ -70,7 +73,7 @@ mod tests {
     /// On macOS, `--port 0` can give a port that is this high.
     #[test]
     fn the_search_ends_at_the_highest_port() {
-        assert_eq!(choose(3, &[], u16::MAX).unwrap().len(), 3);
+        assert_eq!(choose(3, NO_PREVIOUS_PORTS, u16::MAX).unwrap().len(), 3);
     }
 
     #[test]
@@ -78,7 +81,8 @@ mod tests {
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = taken.local_addr().unwrap().port();
         assert!(!is_free(port));
-        let chosen = choose(2, &[port, port], port).unwrap();
+        let previous = [port, port];
+        let chosen = choose(2, &previous, /* base */ port).unwrap();
         assert!(!chosen.contains(&port));
         assert_ne!(chosen[0], chosen[1]);
     }

@@ -12,7 +12,6 @@ use raftwerk_api::console::relay::{Position, Upstream, subscribe};
 use raftwerk_net::client::Client;
 use raftwerk_wire::observe::Report;
 use raftwerk_wire::peer_url::PeerUrl;
-use raftwerk_wire::view::NodeCondition;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -51,9 +50,9 @@ async fn relay_node(hub: &EventHub, node: u64) {
         let query = Position(hub.position(node)).query().unwrap_or_default();
         if let Some(stream) = dial(hub, node, &query).await {
             hub.set_connected(node, true);
-            let received = listen(hub, node, stream).await;
+            let has_received = publish_reports(hub, node, stream).await;
             hub.set_connected(node, false);
-            if received {
+            if has_received {
                 delay = MIN_BACKOFF;
             }
         }
@@ -63,8 +62,7 @@ async fn relay_node(hub: &EventHub, node: u64) {
 }
 
 async fn wait_until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u64>) {
-    let up = |fleet: &Fleet| matches!(fleet.condition_and_url(node), Some((NodeCondition::Up, _)));
-    while !up(fleet) {
+    while !fleet.is_up(node) {
         if changes.changed().await.is_err() {
             return;
         }
@@ -73,18 +71,13 @@ async fn wait_until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u
 
 /// Opens a range's event stream through any running node, which proxies it if it has no replica.
 pub async fn dial_range(hub: &EventHub, query: &str) -> Option<Upstream> {
-    let is_up = |node: &u64| {
-        matches!(
-            hub.fleet().condition_and_url(*node),
-            Some((NodeCondition::Up, _))
-        )
-    };
-    let node = hub.fleet().ids().into_iter().find(is_up)?;
+    let fleet = hub.fleet();
+    let node = fleet.ids().into_iter().find(|&node| fleet.is_up(node))?;
     dial(hub, node, query).await
 }
 
 async fn dial(hub: &EventHub, node: u64, query: &str) -> Option<Upstream> {
-    let url = PeerUrl::parse(&hub.fleet().condition_and_url(node)?.1).ok()?;
+    let url = PeerUrl::parse(&hub.fleet().url(node)?).ok()?;
     let mut credentials = HeaderMap::new();
     raftwerk_api::auth::login::supervisor::sign(&mut credentials);
     subscribe(&Client::default(), &url, query, credentials)
@@ -92,8 +85,8 @@ async fn dial(hub: &EventHub, node: u64, query: &str) -> Option<Upstream> {
         .ok()
 }
 
-/// Publishes items until the stream ends. Returns whether any were received.
-async fn listen(hub: &EventHub, node: u64, mut stream: Upstream) -> bool {
+/// Publishes a node's reports until the stream ends. Returns whether any were received.
+async fn publish_reports(hub: &EventHub, node: u64, mut stream: Upstream) -> bool {
     let mut received = false;
     while let Some(Ok(message)) = stream.next().await {
         let text = match message {

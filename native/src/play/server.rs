@@ -78,7 +78,7 @@ pub fn routes(hub: &Arc<EventHub>, client: &Client) -> Router {
 }
 
 /// The routes on the `--share` address. The supervisor does not authenticate clients, so it serves
-/// only the poll's static files itself.
+/// only the static files of the demo voting app (`/poll`) itself, and forwards that app's API calls.
 pub fn shared_routes(hub: &Arc<EventHub>, client: &Client, address: IpAddr) -> Router {
     let hub = Arc::clone(hub);
     let client = client.clone();
@@ -91,6 +91,7 @@ pub fn shared_routes(hub: &Arc<EventHub>, client: &Client, address: IpAddr) -> R
     )
 }
 
+/// The routes of the demo voting app: its static files, and the API paths that it calls.
 fn poll_routes() -> Router<Forwarder> {
     poll::API
         .iter()
@@ -136,8 +137,8 @@ async fn admit(
     let path = request.uri().path();
     let query = request.uri().query().unwrap_or_default();
     // `?node=N` sends a request to one node, but the supervisor serves these two routes itself.
-    // `take_node` extracts that parameter from the query.
-    if matches!(path, "/v1/chaos" | "/v1/past") && !matches!(take_node(query), Ok((None, _))) {
+    let has_node_parameter = || !matches!(take_node(query), Ok((None, _other_parameters)));
+    if matches!(path, "/v1/chaos" | "/v1/past") && has_node_parameter() {
         let message = "`raftwerk play` serves this route for all nodes. Nothing was done; omit the node \
              parameter";
         return ApiError::new(ErrorKind::BadParameter, message).into_response();

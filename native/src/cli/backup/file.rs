@@ -38,9 +38,9 @@ pub struct BackupFile {
     /// The source format.
     pub kind: Kind,
     /// How many of its keys have a lease.
-    pub leased: u64,
+    pub leased_keys: u64,
     /// The length of its longest key.
-    pub longest_key: usize,
+    pub longest_key_bytes: usize,
     /// The stores of the ranges, which follow this one in the file.
     pub ranges: Vec<BackupFile>,
     file: Arc<File>,
@@ -77,10 +77,10 @@ impl BackupFile {
         plan: &Plan<BackupFile>,
         copies: &LeaseCopies,
     ) -> Result<BackupFile, BackupError> {
-        // The plan may combine several saved stores. A restore derives its next revision from the
-        // wall clock, and uses `version`, `created` and `lead` (how far the revisions were ahead of
-        // that clock) to stay above all earlier revisions. So copy these fields from the store with
-        // the highest revisions. A `RevisionClock` that yields larger numbers ranks first.
+        // A restore must continue above all earlier revisions. It derives its revision from the wall
+        // clock and three header fields: `version`, `created` and `lead` (how far the revisions were
+        // ahead of the clock). The plan may combine several stores, so copy these fields from the
+        // store with the highest revisions. A store whose `RevisionClock` gives larger numbers wins.
         let headers = plan.stores().map(|store| &store.preamble.header);
         let newest =
             headers.max_by_key(|header| (RevisionClock::for_backup(header), header.revision));
@@ -180,11 +180,11 @@ impl BackupFile {
     /// Warnings about data that may be missing although the file is intact.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         // A copy of etcd's database file lacks the checksum that a snapshot ends with.
-        let is_copy = self.kind
+        let is_database_copy = self.kind
             == Kind::Etcd {
                 has_checksum: false,
             };
-        let copy = "warning: this is a copy of etcd's database, not a snapshot. It has no \
+        let copy_warning = "warning: this is a copy of etcd's database, not a snapshot. It has no \
                     checksum and may be missing recent writes; prefer `etcdctl snapshot save`";
         let omission = super::omission_warning(self.preamble.header.omitted_entries);
         // `suspect` describes acknowledged entries that the node lost to disk corruption.
@@ -194,7 +194,7 @@ impl BackupFile {
             .suspect
             .as_ref()
             .map(|lost| format!("warning: this backup comes from a damaged log: {lost}"));
-        let copy = is_copy.then(|| copy.to_string());
+        let copy = is_database_copy.then(|| copy_warning.to_string());
         [omission, lost, copy].into_iter().flatten()
     }
 
@@ -313,7 +313,7 @@ fn check(name: String, mut file: File) -> Result<BackupFile, BackupError> {
     file.rewind()?;
     let file = Arc::new(file);
     let mut reader = Reader::open(BufReader::new(Arc::clone(&file)))?;
-    let mut first = check_store(name.clone(), &file, 0, &mut reader)?;
+    let mut first = check_store(name.clone(), &file, /* start */ 0, &mut reader)?;
     let mut start = first.span.end;
     while let Some(next) = reader.next_store()? {
         reader = next;
@@ -333,8 +333,8 @@ fn check_store(
 ) -> Result<BackupFile, BackupError> {
     let mut progress = Progress::new("check", "keys", reader.preamble.header.keys);
     let mut keys = 0;
-    let mut leased = 0;
-    let mut longest_key = 0;
+    let mut leased_keys = 0;
+    let mut longest_key_bytes = 0;
     while let Some(item) = reader.next_key()? {
         if !item.can_be_imported() || item.mod_revision > reader.preamble.header.revision {
             return Err(BackupError::Corrupt("a key has invalid revisions"));
@@ -344,8 +344,8 @@ fn check_store(
             return Err(BackupError::Corrupt("a key refers to a missing lease"));
         }
         keys += 1;
-        leased += u64::from(has_lease);
-        longest_key = longest_key.max(item.key.len());
+        leased_keys += u64::from(has_lease);
+        longest_key_bytes = longest_key_bytes.max(item.key.len());
         progress.update(keys);
     }
     Ok(BackupFile {
@@ -353,8 +353,8 @@ fn check_store(
         users: users_of(&reader.preamble)?,
         kind: Kind::Raftwerk(reader.format),
         preamble: std::mem::take(&mut reader.preamble),
-        leased,
-        longest_key,
+        leased_keys,
+        longest_key_bytes,
         ranges: Vec::new(),
         file: Arc::clone(file),
         span: start..reader.position()?,

@@ -19,7 +19,9 @@ use table::{Handling, handling_of};
 
 /// The etcd settings passed to a node, keyed by their names in `table`.
 #[derive(Debug, Default)]
-pub struct EtcdSettings(BTreeMap<String, RawSetting>);
+pub struct EtcdSettings {
+    by_name: BTreeMap<String, RawSetting>,
+}
 
 #[derive(Debug)]
 struct RawSetting {
@@ -75,18 +77,19 @@ impl EtcdSettings {
             let next = rest.peek().and_then(|next| next.to_str());
             let is_value = |arg: &str| !arg.starts_with('-') || arg.parse::<i64>().is_ok();
             let next = next.filter(|next| is_value(next) && !flag.contains('='));
+            // A flag without a value is a boolean that is switched on.
             let (name, value) = flag
                 .split_once('=')
                 .unwrap_or((flag, next.unwrap_or("true")));
-            // Some flag names exist in both etcd and Raftwerk, with different syntax. Only etcd
-            // accepts an empty value.
+            // Some flag names exist in both etcd and Raftwerk, so the value must show which is meant.
+            // Only etcd accepts an empty value.
             let is_etcd_flag = match name {
                 // Raftwerk lists members as `ID=URL` with a numeric ID, and etcd as `NAME=URL`.
                 "initial-cluster" => !value
                     .split(',')
                     .any(|member| crate::cli::member(member).is_ok()),
-                // `--data-dir` shows that the command line was written for etcd, where the address
-                // `0.0.0.0` includes IPv6.
+                // `--data-dir` shows that the command line was written for etcd. The URLs then need
+                // translation, because in etcd the address `0.0.0.0` includes IPv6.
                 "listen-metrics-urls" => value.is_empty() || has_data_dir,
                 "cipher-suites" | "tls-min-version" | "tls-max-version" => value.is_empty(),
                 _ => handling_of(canonical_name(name)).is_some() && !is_flag(name),
@@ -96,7 +99,7 @@ impl EtcdSettings {
                 continue;
             }
             // As in etcd, the last occurrence wins.
-            taken.0.remove(canonical_name(name));
+            taken.by_name.remove(canonical_name(name));
             taken.add(name, value, format!("--{name}"));
             // The value was a separate argument, so consume it too.
             if next.is_some() {
@@ -121,24 +124,24 @@ impl EtcdSettings {
         }
         // Raftwerk retains history by time, so a number of revisions cannot be translated.
         if self.value("auto-compaction-mode") == Some("revision") {
-            self.0.remove("auto-compaction-retention");
+            self.by_name.remove("auto-compaction-retention");
         }
         // Every client listener serves both gRPC and HTTP, so the two URL lists are combined.
-        if let Some(mut urls) = self.0.remove("listen-client-http-urls") {
+        if let Some(mut urls) = self.by_name.remove("listen-client-http-urls") {
             let grpc = self.value("listen-client-urls").unwrap_or("localhost:2379");
             urls.value = format!("{grpc},{}", urls.value);
-            self.0.insert("listen-client-urls".to_string(), urls);
+            self.by_name.insert("listen-client-urls".to_string(), urls);
         }
-        let rejected = self.0.iter().filter_map(|(name, given)| {
-            let message = given.translate(name, settings).err()?;
-            Some(format!("{}: {message}", given.origin))
+        let rejected = self.by_name.iter().filter_map(|(name, raw)| {
+            let message = raw.translate(name, settings).err()?;
+            Some(format!("{}: {message}", raw.origin))
         });
         let rejected: Vec<String> = rejected.collect();
         if !rejected.is_empty() {
             bail!(rejected.join("\n"));
         }
         // A node that has etcd settings but no `--data` is a drop-in replacement for etcd.
-        let replaces_etcd = !has_own_data && !self.0.is_empty();
+        let replaces_etcd = !has_own_data && !self.by_name.is_empty();
         if replaces_etcd {
             self.apply_defaults(settings)?;
         }
@@ -155,7 +158,7 @@ impl EtcdSettings {
         if self.value("peer-cert-file").is_none() || listen.trim().starts_with("https://") {
             return Ok(());
         }
-        if let Some(required) = settings.find("require-peer-cert")
+        if let Some(required) = settings.get_mut("require-peer-cert")
             && required.source == Source::Etcd
         {
             required.value = Some("false".into());
@@ -191,14 +194,14 @@ impl EtcdSettings {
     fn add(&mut self, name: &str, value: &str, origin: String) {
         if !value.is_empty() {
             let value = value.to_string();
-            self.0
+            self.by_name
                 .entry(canonical_name(name).to_string())
                 .or_insert(RawSetting { value, origin });
         }
     }
 
     fn value(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(|given| given.value.as_str())
+        self.by_name.get(name).map(|raw| raw.value.as_str())
     }
 
     /// Reads the `ETCD_` environment variables. If Raftwerk's own `--data` is set (`has_own_data`),
@@ -227,10 +230,10 @@ impl EtcdSettings {
     /// set. etcd does the same, so that a stale variable cannot open a port that the file keeps
     /// closed.
     fn drop_for_file(&mut self, warnings: &mut Vec<String>) {
-        self.0.retain(|name, given| {
+        self.by_name.retain(|name, raw| {
             let names_file = name == "config-file";
             if !names_file {
-                warnings.push(given.overridden_by("config-file"));
+                warnings.push(raw.overridden_by("config-file"));
             }
             names_file
         });
@@ -254,10 +257,10 @@ impl EtcdSettings {
             .find(|native_flag| settings.is_set(native_flag))
         {
             let unused = self
-                .0
+                .by_name
                 .iter()
                 .filter(|(name, _)| name.starts_with("initial-cluster"));
-            let unused = unused.map(|(_, given)| given.overridden_by(native_flag));
+            let unused = unused.map(|(_, raw)| raw.overridden_by(native_flag));
             settings.warnings.extend(unused);
             return Ok(());
         }
@@ -276,8 +279,7 @@ impl EtcdSettings {
         let token = self
             .value("initial-cluster-token")
             .unwrap_or("etcd-cluster");
-        // The `(flag, value)` pairs for --id, --cluster, --initial-cluster and --advertise.
-        let bootstrap_flags = members::flags(member_list, token, &name);
+        let bootstrap_flags = members::bootstrap_flags(member_list, token, &name);
         let data = settings.text("data");
         let identity_file = data.map(|data| Path::new(&data).join("identity.json"));
         // A node that has an identity file is restarting. Its member list may be out of date, so it
@@ -288,10 +290,8 @@ impl EtcdSettings {
                 // Take only the node's own URL from the list. An explicit list is trusted.
                 // `single_node_list` is only a guess, which is right if the node was bootstrapped
                 // from it. In that case the ID derived from the list equals the stored ID.
-                Ok([(_, derived_id), .., (advertise_flag, own_url)])
-                    if has_explicit_list || has_id(&identity_file, &derived_id) =>
-                {
-                    settings.set_default(advertise_flag, &own_url)
+                Ok(derived) if has_explicit_list || has_id(&identity_file, &derived.node_id) => {
+                    settings.set_default("advertise", &derived.own_url)
                 }
                 _ => Ok(()),
             };
@@ -299,14 +299,16 @@ impl EtcdSettings {
         if name.contains([',', '=']) {
             bail!("the name {name:?} must not contain `,` or `=`");
         }
-        let bootstrap_flags = bootstrap_flags.map_err(|err| anyhow!("--initial-cluster: {err}"))?;
+        let derived = bootstrap_flags.map_err(|err| anyhow!("--initial-cluster: {err}"))?;
         match self.value("initial-cluster-state").unwrap_or("new") {
-            "new" => bootstrap_flags
-                .iter()
-                .try_for_each(|(flag, value)| settings.set_default(flag, value)),
+            "new" => {
+                settings.set_default("id", &derived.node_id)?;
+                settings.set_default("cluster", &derived.cluster_id)?;
+                settings.set_default("initial-cluster", &derived.initial_cluster)?;
+                settings.set_default("advertise", &derived.own_url)
+            }
             "existing" => {
-                let [.., (advertise_flag, own_url)] = bootstrap_flags;
-                settings.set_default(advertise_flag, &own_url)?;
+                settings.set_default("advertise", &derived.own_url)?;
                 settings.set_default("join", &members::other_urls(member_list, &name)?)
             }
             _ => Err(anyhow!(
@@ -433,7 +435,7 @@ impl Settings {
     /// Sets a flag with the lowest precedence: any other source's value is kept.
     fn set_default(&mut self, flag: &str, value: &str) -> Result<()> {
         let setting = self
-            .find(flag)
+            .get_mut(flag)
             .expect("the table names only flags of a node");
         setting.set_if_unset(value.into(), Source::Etcd)
     }

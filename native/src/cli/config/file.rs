@@ -54,7 +54,7 @@ pub fn text(path: &Path) -> Result<String> {
 
 /// Converts a TOML value to its command-line form, and sets the flag `name` unless it has a value.
 fn set(settings: &mut Settings, name: &str, value: &Value, file: &Path) -> Result<()> {
-    let Some(setting) = settings.find(name).filter(|_| name != CONFIG) else {
+    let Some(setting) = settings.get_mut(name).filter(|_| name != CONFIG) else {
         bail!("unknown setting {name:?}; `raftwerk help node` lists the flags");
     };
     let is_path = setting.flag.get_value_hint() == ValueHint::AnyPath;

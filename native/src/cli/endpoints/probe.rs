@@ -66,8 +66,8 @@ pub async fn choose<'a>(
         };
         let any_pending = health.iter().any(|state| matches!(state, Health::Pending));
         // A leader is chosen at once. With only a follower, wait for the endpoints that have not
-        // responded, since the leader may be among them. With only a leaderless or failed endpoint,
-        // wait briefly for a better choice. With no usable endpoint, wait until the deadline.
+        // responded, since the leader may be among them. If the best endpoint knows no leader or has
+        // rejected the previous attempt, wait briefly. With no usable endpoint, wait until the deadline.
         wait_until = match best(&health) {
             Some((_, Rank::Leader)) => break,
             Some((_, Rank::Follower)) if !any_pending => break,
@@ -75,6 +75,7 @@ pub async fn choose<'a>(
             Some(_) => wait_until.min(Instant::now() + LEADERLESS_WAIT),
             None => deadline,
         };
+        // Probe this endpoint again, because its state may improve during the wait.
         probes.spawn(probe(endpoints.clone(), index, RETRY_DELAY));
     }
     match best(&health) {

@@ -71,7 +71,7 @@ const TRUNCATED: &str = "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhi";
 /// Sends one request with failover, and returns the URL of the endpoint that served it.
 async fn send(urls: &[&str], method: Method) -> Result<String, Failure> {
     let urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
-    let endpoints = Endpoints::new(&urls, 5).unwrap();
+    let endpoints = Endpoints::new(&urls, /* seconds */ 5).unwrap();
     let result = endpoints.request(method, "/v1/kv/a", Bytes::new()).await;
     result.map(|(url, _)| url.to_string())
 }
@@ -102,11 +102,25 @@ async fn hanging_endpoint_is_skipped() {
 /// This is typical for the first command after a cluster starts.
 #[tokio::test]
 async fn retries_requests_that_had_no_effect() {
-    let late = node(NO_LEADER, |n| if n < 3 { LEADERLESS } else { OK_RESPONSE }).await;
+    let late = node(NO_LEADER, |request_number| {
+        if request_number < 3 {
+            LEADERLESS
+        } else {
+            OK_RESPONSE
+        }
+    })
+    .await;
     assert_eq!(send(&[&late.url], Method::PUT).await.unwrap(), late.url);
     assert_eq!(late.requests.load(SeqCst), 4);
     // The leader has not yet heard from any node that it could transfer leadership to.
-    let early = node(IS_LEADER, |n| if n < 1 { NO_TARGET } else { OK_RESPONSE }).await;
+    let early = node(IS_LEADER, |request_number| {
+        if request_number < 1 {
+            NO_TARGET
+        } else {
+            OK_RESPONSE
+        }
+    })
+    .await;
     assert_eq!(send(&[&early.url], Method::POST).await.unwrap(), early.url);
 }
 
@@ -118,15 +132,15 @@ async fn unknown_lease_is_confirmed_by_a_lookup() {
     const ALIVE: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{\"lease\":7,\"seconds\":9}";
     // The first renewal fails, but the lookup (request 1) and the next renewal (2) succeed. From
     // then on, the lease is really gone.
-    let old = node(IS_LEADER, |n| {
-        if matches!(n, 1 | 2) {
+    let old = node(IS_LEADER, |request_number| {
+        if matches!(request_number, 1 | 2) {
             ALIVE
         } else {
             UNKNOWN_LEASE
         }
     })
     .await;
-    let endpoints = Endpoints::new(&[old.url], 60).unwrap();
+    let endpoints = Endpoints::new(&[old.url], /* seconds */ 60).unwrap();
     let lease_id = 7;
     let keeper = LeaseKeeper::start(&endpoints, lease_id).await.unwrap();
     assert_eq!(keeper.lease.seconds, 9);
@@ -180,13 +194,13 @@ async fn a_write_with_an_unknown_outcome_is_not_repeated() {
 /// had no effect.
 #[tokio::test]
 async fn proxy_error_makes_write_outcome_unknown() {
-    let proxy = node(IS_LEADER, |n| {
+    let proxy = node(IS_LEADER, |request_number| {
         [
             "HTTP/1.1 500 x\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
             "HTTP/1.1 502 x\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
             "HTTP/1.1 503 x\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
             "HTTP/1.1 504 x\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
-        ][n]
+        ][request_number]
     });
     let proxy = proxy.await;
     for status in [500, 502, 503, 504] {
@@ -223,12 +237,15 @@ fn endpoint_shorthand_is_expanded() {
         ("[::1]:5/", "http://[::1]:5"),
         (" http://a:1/ ", "http://a:1"),
     ] {
-        let endpoints = Endpoints::new(&[text.to_string()], 1).unwrap();
+        let endpoints = Endpoints::new(&[text.to_string()], /* seconds */ 1).unwrap();
         assert_eq!(endpoints.urls(), [url]);
         assert_eq!(complete(url), url);
     }
     for bad in [" ", "ftp://a:1", "http://a:1/v1", "a b"] {
-        assert!(Endpoints::new(&[bad.to_string()], 1).is_err(), "{bad}");
+        assert!(
+            Endpoints::new(&[bad.to_string()], /* seconds */ 1).is_err(),
+            "{bad}"
+        );
     }
 }
 

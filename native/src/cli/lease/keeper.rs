@@ -104,7 +104,9 @@ impl LeaseKeeper {
 
     /// Renews an existing lease once.
     pub async fn start(endpoints: &Endpoints, lease: i64) -> Result<LeaseKeeper, Failure> {
-        let mut keeper = LeaseKeeper::new(endpoints, LeaseTime { lease, seconds: 0 }, clock::now());
+        // The TTL is unknown until the renewal reports it.
+        let placeholder = LeaseTime { lease, seconds: 0 };
+        let mut keeper = LeaseKeeper::new(endpoints, placeholder, clock::now());
         keeper.lease = keeper.renew().await?;
         Ok(keeper)
     }
@@ -166,12 +168,12 @@ impl LeaseKeeper {
     /// Renews the lease until it is gone. Other errors are retried, because a lease does not expire
     /// while there is no leader.
     pub async fn keep_alive(&self) -> Failure {
-        let limit = self
+        let renewal_timeout = self
             .percent_of_ttl(RENEW_AT_PERCENT)
             .max(MIN_RENEWAL_TIMEOUT);
         loop {
             self.wait_until_elapsed(RENEW_AT_PERCENT).await;
-            match timeout(limit, self.renew()).await {
+            match timeout(renewal_timeout, self.renew()).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(failure)) if is_gone(&failure) => return failure,
                 // The renewal failed or timed out. The lease's key may have migrated away from an

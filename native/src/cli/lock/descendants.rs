@@ -12,7 +12,7 @@ pub struct Process {
     is_zombie: bool,
 }
 
-/// Makes this process the parent of its orphaned descendants, so that [`find`] still sees them. A
+/// Makes this process the parent of its orphaned descendants, so that [`all`] still finds them. A
 /// container's init process may also never reap them.
 pub fn adopt_orphans() {
     #[cfg(target_os = "linux")]
@@ -25,14 +25,19 @@ pub fn exist() -> bool {
     process::waitid(WaitId::All, options).is_ok()
 }
 
-/// The live descendants of this process, parents first, except the `unrelated` ones and theirs.
-pub fn find(unrelated: &[Pid]) -> Vec<Process> {
+/// The live descendants of this process, parents first.
+pub fn all() -> Vec<Process> {
+    all_except(&[])
+}
+
+/// Like [`all`], but omits the `unrelated` processes and their descendants.
+fn all_except(unrelated: &[Pid]) -> Vec<Process> {
     if !exist() {
         return Vec::new();
     }
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let all = entries.filter_map(|entry| read(entry.file_name().to_str()?));
-    let mut others = Vec::from_iter(all.filter(|process| !unrelated.contains(&process.id)));
+    let processes = entries.filter_map(|entry| read(entry.file_name().to_str()?));
+    let mut others = Vec::from_iter(processes.filter(|process| !unrelated.contains(&process.id)));
     let mut found = Vec::new();
     let mut parents = vec![process::getpid()];
     while let Some(parent) = parents.pop() {
@@ -45,20 +50,22 @@ pub fn find(unrelated: &[Pid]) -> Vec<Process> {
     found
 }
 
-/// Sends SIGKILL to the processes that [`find`] returns. Returns whether it reached any.
-pub fn kill_all(unrelated: &[Pid]) -> bool {
+/// Sends SIGKILL to all descendants, except the `unrelated` processes and their descendants.
+/// Returns whether it reached any.
+pub fn kill_all_except(unrelated: &[Pid]) -> bool {
     let mut has_killed = false;
-    for descendant in find(unrelated) {
+    for descendant in all_except(unrelated) {
         has_killed |= process::kill_process(descendant.id, Signal::KILL).is_ok();
     }
     has_killed
 }
 
-/// The session of this process, as [`find`] reports it.
+/// The session of this process, as [`all`] reports it.
 pub fn own_session() -> Option<Pid> {
     read(&process::getpid().as_raw_pid().to_string())?.session
 }
 
+/// Reads `/proc/NAME/stat`. Returns `None` if `name` is not the ID of an existing process.
 fn read(name: &str) -> Option<Process> {
     // An exiting process reports a negative group.
     let pid = |text: &str| Pid::from_raw(text.parse().ok().filter(|id| *id > 0)?);

@@ -35,7 +35,7 @@ pub struct Job {
     /// longer part of the job.
     session: Option<Pid>,
     /// The child's exit status, once it has been reaped.
-    status: Option<u8>,
+    exit_status: Option<u8>,
     sigchld: unix::Signal,
     has_terminal: bool,
     /// Whether this process has suspended its own parent (the wrapper, which the shell waits for),
@@ -93,9 +93,10 @@ impl Job {
         }
         Ok(Job {
             child,
+            // On a terminal this group does not exist yet, but the command may create it.
             group: Some(child),
             session,
-            status: None,
+            exit_status: None,
             sigchld,
             has_terminal,
             is_suspended: false,
@@ -132,8 +133,9 @@ impl Job {
             return;
         }
         self.signal(signal);
+        // A stopped process cannot act on a signal that should end it, so resume the job. That is
+        // skipped if the job was started with the signal ignored or blocked, as under `nohup`.
         if matches!(signal, Signal::HUP | Signal::INT | Signal::TERM) && !received.is_suppressed() {
-            // A stopped process cannot act on the signal.
             self.signal(Signal::CONT);
         }
     }
@@ -146,7 +148,7 @@ impl Job {
         others.retain(|process| signaled_group.is_none() || process.group != signaled_group);
         let mut ids = Vec::from_iter(others.iter().map(|process| process.id));
         // The process list can lack the running child, for example on a system without `/proc`.
-        if self.status.is_none() && signaled_group.is_none() && !ids.contains(&self.child) {
+        if self.exit_status.is_none() && signaled_group.is_none() && !ids.contains(&self.child) {
             ids.push(self.child);
         }
         for id in ids {
@@ -168,7 +170,7 @@ impl Job {
         let mut interval = MIN_POLL_INTERVAL;
         loop {
             self.signal(Signal::KILL);
-            descendants::kill_all(&[]);
+            descendants::kill_all_except(&[]);
             if let Some(status) = self.poll().filter(|_| !descendants::exist()) {
                 return status;
             }
@@ -184,7 +186,7 @@ impl Job {
                 Some(status) => return status,
                 // The command has exited, but its descendants have not. They may exit without a
                 // SIGCHLD to this process, so poll them.
-                None if self.status.is_some() => self.back_off(&mut interval).await,
+                None if self.exit_status.is_some() => self.back_off(&mut interval).await,
                 // The command is still running, and a SIGCHLD will report its next change.
                 None => drop(self.sigchld.recv().await),
             }
@@ -201,7 +203,7 @@ impl Job {
     fn poll(&mut self) -> Option<u8> {
         let options = WaitOptions::NOHANG | WaitOptions::UNTRACED | WaitOptions::CONTINUED;
         while let Ok(Some((pid, status))) = process::wait(options) {
-            if pid != self.child || self.status.is_some() {
+            if pid != self.child || self.exit_status.is_some() {
                 continue;
             }
             self.mirror_suspension(status);
@@ -209,10 +211,10 @@ impl Job {
                 // Like a shell, report death by signal N as status 128 + N.
                 let signaled = status.terminating_signal().map(|signal| 128 + signal);
                 let code = status.exit_status().or(signaled);
-                self.status = code.and_then(|code| code.try_into().ok()).or(Some(u8::MAX));
+                self.exit_status = code.and_then(|code| code.try_into().ok()).or(Some(u8::MAX));
             }
         }
-        let status = self.status?;
+        let status = self.exit_status?;
         // Forget an empty process group, because its ID may be reused.
         self.group
             .take_if(|group| process::test_kill_process_group(*group) == Err(Errno::SRCH));
@@ -242,7 +244,7 @@ impl Job {
 
     /// The job's live processes: all descendants that have not started their own session.
     fn processes(&self) -> Vec<descendants::Process> {
-        let mut processes = descendants::find(&[]);
+        let mut processes = descendants::all();
         processes.retain(|process| process.session == self.session);
         processes
     }

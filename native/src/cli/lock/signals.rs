@@ -271,6 +271,7 @@ impl Signals {
                 byte = self.wrapper_receiver.read_u8() => byte.ok()?,
                 byte = self.holder_receiver.read_u8() => byte.ok()?,
             };
+            // The byte holds the signal's number minus one, and the signal's source.
             let index = byte & NUMBER_MASK;
             let source = Source::decode(byte);
             let signal = signal(c_int::from(index) + 1);
@@ -279,7 +280,8 @@ impl Signals {
             let witness = self.witness.as_mut();
             let has_reached_group = witness.is_some_and(|witness| witness.has_received(signal));
             let last_report = &mut self.last_reports[usize::from(index)];
-            // A report is a duplicate if the other process has just reported the same signal.
+            // A report is a duplicate if the wrapper and the holder have both just reported this
+            // signal, in either order.
             let is_duplicate = last_report.take().is_some_and(|(earlier_source, time)| {
                 (earlier_source == Source::Holder) != (source == Source::Holder)
                     && time.elapsed() < DELIVERY_WINDOW

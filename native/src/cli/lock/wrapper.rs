@@ -47,8 +47,7 @@ pub fn run(
         let (receiver, sender) = signals::catch().map_err(setup_failed)?;
         // Processes that already exist are not part of the job. A shell may have started them for a
         // redirection such as `> >(tee log)`.
-        let unrelated_pids =
-            Vec::from_iter(descendants::find(&[]).iter().map(|process| process.id));
+        let unrelated_pids = Vec::from_iter(descendants::all().iter().map(|process| process.id));
         // This guard makes the kernel kill the job if both the wrapper and the holder are killed.
         #[cfg(target_os = "linux")]
         let _tether = has_job.then(super::tether::WrapperGroup::tie);
@@ -129,7 +128,7 @@ fn await_holder(holder: Pid, unrelated_pids: &[Pid]) -> Result<u8, Failure> {
     }
     // The process that renews the lease is dead, so the job must not keep running. Repeat until no
     // process of the job is left to kill.
-    while descendants::kill_all(unrelated_pids) {
+    while descendants::kill_all_except(unrelated_pids) {
         std::thread::sleep(KILL_INTERVAL);
     }
     let detail = "the process that renews the lease was killed, so the command was stopped. The \

@@ -113,12 +113,14 @@ mod tests {
             disk: "5".to_string(),
             initial_members: vec![3],
         };
+        let old_cluster = identity("feed");
+        let new_cluster = identity("7");
         let dir = DataDir::lock(data).unwrap();
-        dir.write_identity(&identity("feed")).unwrap();
+        dir.write_identity(&old_cluster).unwrap();
         drop(dir);
         // A recovery prepares the files of a new cluster. They do not count until it commits.
-        let new = switch::begin(data).unwrap();
-        switch::write_identity(&new, &identity("7")).unwrap();
+        let staging_dir = switch::begin(data).unwrap();
+        switch::write_identity(&staging_dir, &new_cluster).unwrap();
         assert_eq!(
             PreviousRun::read(data).unwrap().unwrap().cluster,
             ClusterId(0xfeed)

@@ -56,7 +56,7 @@ pub fn run(
             // change has succeeded even if they do not arrive.
             let fresh = timeout(endpoints.timeout(), wait_for_fresh_view(endpoints, &change)).await;
             let fresh = fresh.ok().and_then(Result::ok);
-            return Ok(table(&fresh.unwrap_or(view), &[]));
+            return Ok(table(&fresh.unwrap_or(view), /* metrics */ &[]));
         }
         Err(aborted(&view.map))
     })
@@ -99,13 +99,13 @@ pub fn abort(client_flags: &ClientFlags) -> ExitCode {
             print_stderr("no key migration is in progress");
         }
         let view = request_and_wait(endpoints, &before, &RangeChange::Abort {}).await?;
-        Ok(table(&view, &[]))
+        Ok(table(&view, /* metrics */ &[]))
     })
 }
 
 /// The first unused name of the form `NAME-2`, `NAME-3` and so on.
 pub fn next_name(map: &RangeMap, name: &str) -> String {
-    // Truncate the name, to leave room for the suffix.
+    // A name has at most 32 bytes, so truncate it to 28 to leave room for the suffix.
     let mut names = (2..).map(|number| format!("{name:.28}-{number}"));
     names
         .find(|new| map.named(new).is_none())
@@ -114,21 +114,24 @@ pub fn next_name(map: &RangeMap, name: &str) -> String {
 
 /// Describes the migration in progress, if any.
 pub fn describe(map: &RangeMap) -> Option<String> {
-    let state = map.migration.as_ref()?;
-    let status = match state.phase {
-        MigrationPhase::Copying if state.keys == 0 => "copying".to_string(),
+    let migration = map.migration.as_ref()?;
+    let status = match migration.phase {
+        // 0 means that the number of keys is not known yet.
+        MigrationPhase::Copying if migration.keys == 0 => "copying".to_string(),
         MigrationPhase::Copying => format!(
             "copied {} of {}",
-            state.copied,
-            pluralize(state.keys, "key")
+            migration.copied,
+            pluralize(migration.keys, "key")
         ),
-        MigrationPhase::Switched => format!("copied {}, finishing", pluralize(state.keys, "key")),
+        MigrationPhase::Switched => {
+            format!("copied {}, finishing", pluralize(migration.keys, "key"))
+        }
         MigrationPhase::Aborting => "aborting".to_string(),
     };
-    let source = map.name_of(state.source);
-    let target = map.name_of(state.target);
-    let from = state.from.escape_debug();
-    let to = state.to.escape_debug();
+    let source = map.name_of(migration.source);
+    let target = map.name_of(migration.target);
+    let from = migration.from.escape_debug();
+    let to = migration.to.escape_debug();
     Some(format!(
         "Migrating {from}..{to} from {source} to {target}: {status}."
     ))
@@ -197,8 +200,8 @@ async fn wait_for_fresh_view(
         return fetch_ranges(endpoints).await;
     };
     let target = with_range(endpoints, name)?;
-    let first = target.request(Method::GET, "/v1/kv?limit=1", Bytes::new());
-    let page: ListPage = parse_json(&first.await?.1)?;
+    let any_read = target.request(Method::GET, "/v1/kv?limit=1", Bytes::new());
+    let page: ListPage = parse_json(&any_read.await?.1)?;
     loop {
         let view = fetch_ranges(endpoints).await?;
         let report = view

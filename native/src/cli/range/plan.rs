@@ -179,7 +179,7 @@ fn warnings(plan: &Migration, metrics: &ClusterMetrics) -> Vec<String> {
             format_size(LARGE_MIGRATION_BYTES)
         ));
     }
-    // Warn if the target would exceed 80% of the smallest quota.
+    // Warn if the target would exceed 80% of the smallest quota. A node without a quota reports 0.
     let quotas = metrics.nodes.iter().map(|node| node.quota);
     if let Some(quota) = quotas.filter(|quota| *quota > 0).min()
         && target_bytes_after > quota / 5 * 4
@@ -209,6 +209,7 @@ mod tests {
             )
             .concat()
         };
+        // `LARGE_MIGRATION_BYTES` lies between these two sizes.
         assert_eq!(warning(200), "");
         let text = warning(300);
         assert!(text.contains("up to 300 MiB") && text.contains("range split low AT"));

@@ -106,7 +106,7 @@ pub async fn recover(endpoints: &Endpoints, flags: &RecoverFlags) -> Result<Outp
         view: &view,
         range,
         data: &data,
-        cluster: Status::default(),
+        cluster_status: Status::default(),
         backup_name: None,
     };
     let result = range::recover(&mut recovery, &view, range, &data).await;
@@ -131,7 +131,7 @@ struct Recovery<'a> {
     range: &'a KeyRange,
     data: &'a RecoverySource<BackupFile>,
     /// The response to the last [`Driver::members`].
-    cluster: Status,
+    cluster_status: Status,
     /// The backup file that the keys are restored from. After an interruption, the error tells the
     /// user to rerun the command with this file.
     backup_name: Option<String>,
@@ -139,7 +139,11 @@ struct Recovery<'a> {
 
 impl Recovery<'_> {
     fn url(&self, node: u64) -> &str {
-        let member = self.cluster.members.iter().find(|member| member.id == node);
+        let member = self
+            .cluster_status
+            .members
+            .iter()
+            .find(|member| member.id == node);
         member.expect("it was listed").url.trim_end_matches('/')
     }
 
@@ -164,9 +168,9 @@ impl Driver for Recovery<'_> {
     type Error = Failure;
 
     async fn members(&mut self) -> Result<Vec<u64>, Failure> {
-        self.cluster = status(self.endpoints).await?;
+        self.cluster_status = status(self.endpoints).await?;
         Ok(self
-            .cluster
+            .cluster_status
             .members
             .iter()
             .map(|member| member.id)
@@ -183,7 +187,7 @@ impl Driver for Recovery<'_> {
             .and_then(|response| parse_json::<Status>(&response).ok());
         status.is_some_and(|status| {
             status.node == node
-                && status.cluster == self.cluster.cluster
+                && status.cluster == self.cluster_status.cluster
                 && status.exclusion.is_none()
         })
     }
@@ -256,7 +260,13 @@ impl Driver for Recovery<'_> {
         let at_node = |endpoints: &Endpoints| endpoints.only(self.url(node), endpoints.timeout());
         let Some(migration) = incoming_migration else {
             let file = file_for(&self.range.name, node, self.flags)?;
-            return Ok(save_replica(&at_node(&self.range_endpoints), node, "", file).await);
+            return Ok(save_replica(
+                &at_node(&self.range_endpoints),
+                node,
+                /* query */ "",
+                file,
+            )
+            .await);
         };
         let source_name = self.view.map.name_of(migration.source);
         let file = file_for(source_name, node, self.flags)?;
@@ -327,10 +337,10 @@ impl Driver for Recovery<'_> {
     async fn import(
         &mut self,
         store: BackupFile,
-        migration: Option<u64>,
+        migration_id: Option<u64>,
     ) -> Result<Output, Failure> {
         let interrupted = |failure: Failure| self.interrupted(&failure.detail);
-        let started = Restore::begin(&self.range_endpoints, &store, migration).await;
+        let started = Restore::begin(&self.range_endpoints, &store, migration_id).await;
         let Ok(restore) = started.map_err(interrupted)? else {
             let name = &self.range.name;
             let message =
@@ -482,7 +492,7 @@ fn add_stores<'a>(
     if !header.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) {
         // A prefix backup or an etcd snapshot is not known to hold any interval completely. With no
         // intervals, the plan does not use it, and the check below rejects it.
-        planner.add(Role::Partial, Vec::new(), file);
+        planner.add(Role::Partial, /* intervals */ Vec::new(), file);
     } else if lacks_recorded_bounds {
         // Assume that the backup had the range's current bounds.
         let role = match older_versions::has_all_keys_of(range) {

@@ -55,7 +55,7 @@ pub struct Restore {
     id: u64,
     /// A restored store continues at a revision that is derived from the wall clock. An earlier
     /// restore may have put the target cluster's revisions ahead of that clock, by this much.
-    lead: u64,
+    target_lead: u64,
 }
 
 /// Why a cluster cannot accept a full restore. Nothing was changed.
@@ -85,7 +85,7 @@ impl Restore {
         let mut restore = Restore {
             endpoints,
             id,
-            lead: 0,
+            target_lead: 0,
         };
         // The `begin` step sends only the list of ranges. `hand_over` is the API's name for a key
         // migration.
@@ -156,12 +156,12 @@ impl Restore {
         // 100,000 per second of wall-clock time. An earlier restore may have put the backed-up
         // cluster or the target ahead of that clock. The larger such distance, `lead`, is added.
         let header = &BackupHeader {
-            lead: file.preamble.header.lead.max(self.lead),
+            lead: file.preamble.header.lead.max(self.target_lead),
             ..file.preamble.header.clone()
         };
-        // There are two such clocks. The preferred one stays below 10^14, above which Lua clients
-        // round numbers. Version 0.1 used Unix microseconds, which are larger. `max` selects that
-        // older clock if the backup is from version 0.1, or if a known revision is that large.
+        // `RevisionClock::LuaSafe` is preferred, because it stays below 10^14, above which Lua clients
+        // round numbers. Version 0.1 used `UnixMicros`, which gives larger revisions. `max` selects
+        // `UnixMicros` if the backup is from version 0.1, or if a known revision has reached 10^14.
         let clock =
             RevisionClock::for_backup(header).max(RevisionClock::covering(highest_revision));
         let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
@@ -205,15 +205,15 @@ impl Restore {
                 pluralize(users, "user")
             ),
         );
+        // The revision that the clock alone gives now, without regard to any known revision.
+        let clock_reading = clock.after_loss(/* revision */ 0, header.lead);
         let warning = match start {
-            // `after_loss(0, lead)` is the revision that the wall clock alone would give now. The
-            // chosen revision is higher if the cluster's revisions had already overtaken the clock.
-            // A later restore from an older backup would not know that, and could reuse revisions.
-            NextRevision::Clock if clock_revision > clock.after_loss(0, header.lead) => {
-                Some(AHEAD_OF_CLOCK)
-            }
-            // The backup's revision would fit the clock that stays below 10^14, but the larger clock
-            // had to be used. Lua clients round such large revisions.
+            // The cluster's revisions had already overtaken the clock, so the new revision is above
+            // the clock's reading. A later restore from an older backup would not know that, and
+            // could reuse revisions.
+            NextRevision::Clock if clock_revision > clock_reading => Some(AHEAD_OF_CLOCK),
+            // The backup's revision is below 10^14, but `UnixMicros` had to be used. Lua clients
+            // will round the new revisions.
             NextRevision::Clock if clock > RevisionClock::covering(header.revision) => {
                 Some(LONG_REVISIONS)
             }
@@ -225,8 +225,8 @@ impl Restore {
     }
 
     /// The highest revision that is known to have been used. The file may not be the latest backup,
-    /// so the scheduled backups in its directory count too. If only one range is restored, so do
-    /// the cluster's other Raft groups, because migrating keys carry revisions between groups.
+    /// so the scheduled backups in its directory count too. If only one range is restored, the
+    /// cluster's other Raft groups also count, because migrating keys carry revisions between groups.
     async fn highest_known_revision(&self, file: &BackupFile) -> Result<u64, Failure> {
         let header = &file.preamble.header;
         let path = Path::new(&file.name).canonicalize().ok();
@@ -302,7 +302,9 @@ impl Restore {
                 .parse::<u64>()
                 .ok()
         };
-        self.lead = self.lead.max(number(HEADER_REVISION_LEAD).unwrap_or(0));
+        self.target_lead = self
+            .target_lead
+            .max(number(HEADER_REVISION_LEAD).unwrap_or(0));
         number(HEADER_REVISION).ok_or_else(|| invalid_response("it has no revision"))
     }
 }
@@ -311,7 +313,8 @@ impl Restore {
 /// counts only once.
 fn count_leases(file: &BackupFile) -> usize {
     let leases = || file.stores().flat_map(|store| &store.preamble.leases);
-    // The copies of one lease have the same ID and `mark`. A lease without copies has no mark.
+    // Unrelated leases in different groups can have the same ID, so the copies of one lease also
+    // share a second ID, the `mark`. A lease without copies has no mark.
     let shared = leases().filter_map(|lease| Some((lease.id, lease.mark()?)));
     let unshared = leases().filter(|lease| lease.copies.is_none());
     BTreeSet::from_iter(shared).len() + unshared.count()

@@ -58,7 +58,7 @@ pub async fn merge(
 ) -> Result<Output, Failure> {
     let mut plans = Vec::new();
     for (endpoints, file) in stores {
-        if key_prefix.len() + file.longest_key > MAX_KEY_BYTES {
+        if key_prefix.len() + file.longest_key_bytes > MAX_KEY_BYTES {
             let message = format!(
                 "{}: with the prefix \"{}\", a key has more than {MAX_KEY_BYTES} bytes. Nothing was \
                  changed",
@@ -153,7 +153,7 @@ fn join_failure(err: tokio::task::JoinError) -> Failure {
 
 /// Warns about the leases and users in the backup, which a merge does not restore.
 fn skipped_data_warning(stores: &[(Endpoints, &BackupFile)]) -> Option<String> {
-    let leased: u64 = stores.iter().map(|(_, file)| file.leased).sum();
+    let leased: u64 = stores.iter().map(|(_, file)| file.leased_keys).sum();
     // Only the first store of a backup has users.
     let (_, first_store) = &stores[0];
     let users = first_store.users.as_ref();
@@ -176,7 +176,7 @@ async fn compare_all(
     let path = format!("/v1/backup?prefix={}", percent_encode(key_prefix));
     match endpoints.open(&path).await {
         Err(rejection) if rejection.server_error == Some(ErrorKind::AcrossRanges) => {}
-        current => return compare(current?, file, key_prefix, |_| true).await,
+        current => return compare(current?, file, key_prefix, /* owns */ |_| true).await,
     }
     let map = range::fetch_ranges(endpoints).await?.map;
     let mut combined = Plan::default();
@@ -205,7 +205,8 @@ async fn compare_all(
     Ok(combined)
 }
 
-/// Compares the file with a streamed backup of the cluster's current keys.
+/// Compares the file with a streamed backup of the cluster's current keys. If that backup covers
+/// only one range, `owns` says which keys belong to it.
 async fn compare(
     mut current: ResponseStream,
     file: &BackupFile,
@@ -291,7 +292,8 @@ fn plan(
 struct Put {
     key: Vec<u8>,
     value: Payload,
-    revision: u64,
+    /// The key's `mod_revision` at the time of the comparison, or 0 if the key did not exist.
+    expected_revision: u64,
 }
 
 /// Writes the planned keys, and tracks progress and conflicts.
@@ -321,7 +323,8 @@ impl Writer {
             let item = reader
                 .next_key()
                 .and_then(|item| item.ok_or(BackupError::Truncated));
-            let (item, KeyAction::Write(revision)) = (item.map_err(unreadable)?, action) else {
+            let (item, KeyAction::Write(expected_revision)) = (item.map_err(unreadable)?, action)
+            else {
                 continue;
             };
             let key = [key_prefix, &item.key].concat();
@@ -336,7 +339,7 @@ impl Writer {
             batch.push(Put {
                 key,
                 value,
-                revision,
+                expected_revision,
             });
             batch_bytes += size;
         }
@@ -399,7 +402,7 @@ fn transaction(puts: &[Put]) -> Bytes {
         let value = BASE64_STANDARD.encode(&put.value[..]);
         json!({
             "do": "txn",
-            "if": [{ "key_base64": key, "mod_revision": put.revision }],
+            "if": [{ "key_base64": key, "mod_revision": put.expected_revision }],
             "then": [{ "do": "put", "key_base64": key, "value_base64": value }],
         })
     });

@@ -133,7 +133,8 @@ impl Row {
         all
     }
 
-    /// Notes for the member's table row. The role column already shows a node that does not participate.
+    /// Notes for the member's table row: its own problems, except for warnings and problems with
+    /// other members. That a node does not participate is omitted too, since the role column shows it.
     fn notes(&self) -> Vec<String> {
         let problems = self.problems().into_iter();
         problems
@@ -148,6 +149,7 @@ impl Row {
     fn cells(&self, is_terminal: bool) -> Vec<String> {
         let MemberStatus { id, url, kind, .. } = &self.member;
         let level = match self.member.level {
+            // The feature level is not known yet.
             0 => "-".to_string(),
             level => level.to_string(),
         };

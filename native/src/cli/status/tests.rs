@@ -9,6 +9,17 @@ const TERM: u64 = 7;
 /// The term of a removed node that has kept campaigning.
 const MUCH_HIGHER_TERM: u64 = 99;
 
+/// The `leader` argument of [`report`].
+const LED_BY_1: Option<u64> = Some(1);
+const LED_BY_2: Option<u64> = Some(2);
+const NO_LEADER: Option<u64> = None;
+
+/// The `is_terminal` argument of the rendering functions.
+const ON_TERMINAL: bool = true;
+const PIPED: bool = false;
+
+const TIMEOUT_SECONDS: i64 = 1;
+
 fn member(id: u64) -> MemberStatus {
     MemberStatus {
         id,
@@ -18,6 +29,7 @@ fn member(id: u64) -> MemberStatus {
     }
 }
 
+/// The status that `node` reports, in the cluster "c" of nodes 1 and 2.
 fn report(node: u64, term: u64, leader: Option<u64>) -> Status {
     Status {
         cluster: "c".to_string(),
@@ -44,14 +56,14 @@ fn unreachable_member_is_marked() {
     let rows = [
         Row {
             member: misconfigured,
-            report: Ok(report(1, TERM, Some(1))),
+            report: Ok(report(1, TERM, LED_BY_1)),
         },
         Row {
             member: member(2),
             report: Err(NoStatus::Other("refused".into())),
         },
     ];
-    let text = table(&rows, false);
+    let text = table(&rows, PIPED);
     let lines: Vec<&str> = text.lines().collect();
     assert!(lines[1].contains("voter  leader"), "{text}");
     assert!(lines[1].ends_with("http://h:1  (other flags)"), "{text}");
@@ -66,20 +78,20 @@ fn unreachable_member_is_marked() {
 async fn non_participating_node_shows_its_reason() {
     let excluded = Status {
         exclusion: Some("its data directory was empty".to_string()),
-        ..report(2, 0, None)
+        ..report(2, /* term */ 0, NO_LEADER)
     };
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
-    let endpoints = Endpoints::new(&urls, 1).unwrap();
-    let statuses = [report(1, TERM, Some(1)), excluded].map(Ok);
+    let endpoints = Endpoints::new(&urls, TIMEOUT_SECONDS).unwrap();
+    let statuses = [report(1, TERM, LED_BY_1), excluded].map(Ok);
     let overview = Overview::gather(&endpoints, urls.into_iter().zip(statuses).collect()).await;
-    let text = overview.render(false);
+    let text = overview.render(PIPED);
     // Piped output calls a node that does not participate "outside".
     assert!(text.contains("2     voter  outside"), "{text}");
     assert!(
         text.ends_with("node 2: its data directory was empty\n"),
         "{text}"
     );
-    let text = overview.render(true);
+    let text = overview.render(ON_TERMINAL);
     for part in [
         "the leader is node 1",
         "last index",
@@ -92,29 +104,30 @@ async fn non_participating_node_shows_its_reason() {
 /// A mixed-version cluster is not an error, but the nodes to upgrade are listed.
 #[tokio::test]
 async fn rolling_upgrade_is_reported() {
-    let endpoints = Endpoints::new(&["http://h:1".to_string()], 1).unwrap();
+    let endpoints = Endpoints::new(&["http://h:1".to_string()], TIMEOUT_SECONDS).unwrap();
     // Each case has the feature levels of nodes 1 and 2. Level 0 means unknown.
     for (levels, expects_notice) in [([2, 3], true), ([3, 3], false), ([0, 0], false)] {
-        let mut freshest = report(1, TERM, Some(1));
+        let mut freshest = report(1, TERM, LED_BY_1);
         freshest.level = levels[0].min(levels[1]);
         for (member, level) in freshest.members.iter_mut().zip(levels) {
             member.level = level;
         }
         let statuses = [("http://h:1".to_string(), Ok(freshest))].into();
         let overview = Overview::gather(&endpoints, statuses).await;
-        let text = overview.render(false);
+        let text = overview.render(PIPED);
+        // The notice ends with the nodes to upgrade, which is only node 1.
         let warned = text.contains("above feature level 2 is written") && text.ends_with(": 1\n");
         assert_eq!(warned, expects_notice, "{text}");
     }
 }
 
 /// Three nodes tolerate one full disk. With two, or with one while another node is down, the
-/// cluster stops once the reserves are exhausted.
+/// cluster stops once those nodes have used up the disk space that they keep in reserve.
 #[tokio::test]
 async fn warns_when_full_disks_threaten_quorum() {
     let urls = [1, 2, 3].map(|id| format!("http://h:{id}"));
-    let endpoints = Endpoints::new(&urls, 1).unwrap();
-    for (full, down, warns) in [
+    let endpoints = Endpoints::new(&urls, TIMEOUT_SECONDS).unwrap();
+    for (full_nodes, down_node, warns) in [
         (&[][..], None, false),
         (&[], Some(3), false),
         (&[2], None, false),
@@ -123,10 +136,10 @@ async fn warns_when_full_disks_threaten_quorum() {
         (&[1, 2, 3], None, true),
     ] {
         let statuses = (1..).zip(&urls).map(|(id, url)| {
-            let mut node_status = report(id, TERM, Some(1));
+            let mut node_status = report(id, TERM, LED_BY_1);
             node_status.members.push(member(3));
-            node_status.disk_full = full.contains(&id);
-            let response = if down == Some(id) {
+            node_status.disk_full = full_nodes.contains(&id);
+            let response = if down_node == Some(id) {
                 Err(NoStatus::Other("refused".into()))
             } else {
                 Ok(node_status)
@@ -135,10 +148,14 @@ async fn warns_when_full_disks_threaten_quorum() {
         });
         let text = Overview::gather(&endpoints, statuses.collect())
             .await
-            .render(false);
-        let ids: Vec<String> = full.iter().map(ToString::to_string).collect();
+            .render(PIPED);
+        let ids: Vec<String> = full_nodes.iter().map(ToString::to_string).collect();
         let warning = format!("disk reserves: {}. Free", ids.join(", "));
-        assert_eq!(text.contains(&warning), warns, "{full:?} {down:?}: {text}");
+        assert_eq!(
+            text.contains(&warning),
+            warns,
+            "{full_nodes:?} {down_node:?}: {text}"
+        );
     }
 }
 
@@ -147,12 +164,12 @@ async fn warns_when_full_disks_threaten_quorum() {
 #[tokio::test]
 async fn every_node_counts_toward_fault_tolerance() {
     let urls = [1, 2, 3].map(|id| format!("http://h:{id}"));
-    let endpoints = Endpoints::new(&urls, 1).unwrap();
+    let endpoints = Endpoints::new(&urls, TIMEOUT_SECONDS).unwrap();
     // Returns each problem's kind and node, after `change` edits node 2's status and the node
     // `down` stops responding.
-    let kinds = async |change: fn(&mut Status), down: Option<u64>| {
+    let problems_after = async |change: fn(&mut Status), down: Option<u64>| {
         let reports = (1..).zip(&urls).map(|(id, url)| {
-            let mut node_status = report(id, TERM, Some(1));
+            let mut node_status = report(id, TERM, LED_BY_1);
             node_status.members.push(member(3));
             if id == 2 {
                 change(&mut node_status);
@@ -174,15 +191,25 @@ async fn every_node_counts_toward_fault_tolerance() {
     // Node 2 cannot reach node 3. If node 3 is down, only that cause is reported.
     let broken_link =
         |node_status: &mut Status| node_status.members[2].last_error = Some("timed out".into());
-    assert_eq!(kinds(|_| (), None).await, "");
-    assert_eq!(kinds(broken_link, None).await, "peer_unreachable Some(2)");
-    assert_eq!(kinds(broken_link, Some(3)).await, "unreachable Some(3)");
+    assert_eq!(problems_after(|_| (), None).await, "");
     assert_eq!(
-        kinds(|node_status| node_status.leader = None, None).await,
+        problems_after(broken_link, None).await,
+        "peer_unreachable Some(2)"
+    );
+    assert_eq!(
+        problems_after(broken_link, Some(3)).await,
+        "unreachable Some(3)"
+    );
+    assert_eq!(
+        problems_after(|node_status| node_status.leader = None, None).await,
         "not_ready Some(2)"
     );
-    let silent_range = |node_status: &mut Status| node_status.leaderless_ranges.push("zoo".into());
-    assert_eq!(kinds(silent_range, None).await, "not_ready Some(2)");
+    let leaderless_range =
+        |node_status: &mut Status| node_status.leaderless_ranges.push("zoo".into());
+    assert_eq!(
+        problems_after(leaderless_range, None).await,
+        "not_ready Some(2)"
+    );
 }
 
 /// Endpoints outside the cluster are reported, and their view is ignored.
@@ -190,16 +217,16 @@ async fn every_node_counts_toward_fault_tolerance() {
 async fn most_up_to_date_node_is_trusted() {
     let removed = Status {
         removed: true,
-        ..report(3, MUCH_HIGHER_TERM, None)
+        ..report(3, MUCH_HIGHER_TERM, NO_LEADER)
     };
     let foreign = Status {
         cluster: "d".to_string(),
-        ..report(1, 0, None)
+        ..report(1, /* term */ 0, NO_LEADER)
     };
-    let stale = report(1, TERM - 1, Some(1));
+    let stale = report(1, TERM - 1, LED_BY_1);
     let urls = ["http://h:3", "http://h:1", "http://h:2", "http://h:4"];
-    let endpoints = Endpoints::new(&urls.map(str::to_string), 1).unwrap();
-    let statuses = [removed, stale, report(2, TERM, Some(2)), foreign].map(Ok);
+    let endpoints = Endpoints::new(&urls.map(str::to_string), TIMEOUT_SECONDS).unwrap();
+    let statuses = [removed, stale, report(2, TERM, LED_BY_2), foreign].map(Ok);
     let statuses = urls.map(str::to_string).into_iter().zip(statuses).collect();
     let overview = Overview::gather(&endpoints, statuses).await;
     assert_eq!(
@@ -207,7 +234,7 @@ async fn most_up_to_date_node_is_trusted() {
         ("http://h:2", Some(2))
     );
     assert_eq!(overview.rows.len(), 2);
-    let text = overview.render(false);
+    let text = overview.render(PIPED);
     assert!(text.contains("node 3 was removed"), "{text}");
     assert!(text.contains("node 1 belongs to cluster d"), "{text}");
     assert!(!overview.is_healthy());
@@ -218,15 +245,15 @@ async fn most_up_to_date_node_is_trusted() {
 async fn node_of_another_cluster_is_not_a_member() {
     let foreign = Status {
         cluster: "d".to_string(),
-        ..report(2, TERM + 2, Some(2))
+        ..report(2, TERM + 2, LED_BY_2)
     };
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
-    let endpoints = Endpoints::new(&urls[..1], 1).unwrap();
-    let statuses = [report(1, TERM + 3, Some(1)), foreign].map(Ok);
+    let endpoints = Endpoints::new(&urls[..1], TIMEOUT_SECONDS).unwrap();
+    let statuses = [report(1, TERM + 3, LED_BY_1), foreign].map(Ok);
     let overview = Overview::gather(&endpoints, urls.into_iter().zip(statuses).collect()).await;
     assert!(
         overview
-            .render(false)
+            .render(PIPED)
             .contains("belongs to node 2 of cluster d")
     );
 }
@@ -243,7 +270,8 @@ async fn members_are_discovered_through_a_removed_node() {
         }],
         ..status
     };
-    let leader_json = serde_json::to_string(&with_only_member_1(report(1, TERM, Some(1)))).unwrap();
+    let leader_json =
+        serde_json::to_string(&with_only_member_1(report(1, TERM, LED_BY_1))).unwrap();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let _ = stream.read(&mut [0; 1024]).await;
@@ -256,9 +284,9 @@ async fn members_are_discovered_through_a_removed_node() {
     });
     let excluded = with_only_member_1(Status {
         removed: true,
-        ..report(3, MUCH_HIGHER_TERM, None)
+        ..report(3, MUCH_HIGHER_TERM, NO_LEADER)
     });
-    let endpoints = Endpoints::new(&["http://h:3".to_string()], 5).unwrap();
+    let endpoints = Endpoints::new(&["http://h:3".to_string()], /* seconds */ 5).unwrap();
     let statuses = BTreeMap::from([("http://h:3".to_string(), Ok(excluded))]);
     let overview = Overview::gather(&endpoints, statuses).await;
     assert_eq!(

@@ -10,12 +10,15 @@ use raftwerk_wire::client::HEADER_REVISION;
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT, WatchUpdate};
 use tokio::time::sleep;
 
+/// The start revision that stands for the next revision, whichever that is.
+pub const FROM_NOW: u64 = 0;
+
 /// Yields a watch's revisions in order, each exactly once.
 pub struct Feed<'a> {
     endpoints: &'a Endpoints,
     /// All parameters except `from`.
     query: String,
-    /// The next revision, or 0 until a node reports the current one.
+    /// The next revision, or [`FROM_NOW`] until a node reports the current one.
     from: u64,
     /// The revision of the store when the watch was first opened.
     opening_revision: Option<u64>,
@@ -34,7 +37,7 @@ struct MultiRangePosition {
 }
 
 impl<'a> Feed<'a> {
-    /// Creates a watch from revision `from`. 0 means the next revision.
+    /// Creates a watch from revision `from`, which may be [`FROM_NOW`].
     pub fn new(endpoints: &'a Endpoints, query: String, from: u64) -> Feed<'a> {
         Feed {
             endpoints,
@@ -120,9 +123,8 @@ impl<'a> Feed<'a> {
         let revision = stream.headers.get(HEADER_REVISION);
         if let Some(revision) = revision.and_then(|text| text.to_str().ok()?.parse::<u64>().ok()) {
             self.opening_revision.get_or_insert(revision);
-            // 0 stands for the next revision. Resolve it now, so that a reconnection misses
-            // nothing.
-            if self.from == 0 {
+            // Fix the start revision now, so that a reconnection misses nothing.
+            if self.from == FROM_NOW {
                 self.from = revision.saturating_add(1);
             }
         }

@@ -29,11 +29,11 @@ fn fleet(nodes: u64) -> (Arc<Fleet>, TempDir) {
     input.write_all(SCRIPT.as_bytes()).unwrap();
     drop(input);
     assert!(shell.wait().unwrap().success());
-    let data = (1..=nodes).map(|node| (node, dir.path().join(format!("node-{node}"))));
+    let data_dirs = (1..=nodes).map(|node| (node, dir.path().join(format!("node-{node}"))));
     let launch = Launch {
         program,
         cluster: "1".to_string(),
-        data: data.collect(),
+        data_dirs: data_dirs.collect(),
     };
     let fleet = Fleet::new(launch, Client::default());
     let ports: Vec<u16> = (1..=nodes)
@@ -44,7 +44,7 @@ fn fleet(nodes: u64) -> (Arc<Fleet>, TempDir) {
 }
 
 fn condition(fleet: &Fleet, node: u64) -> NodeCondition {
-    fleet.condition_and_url(node).unwrap().0
+    fleet.condition(node).unwrap()
 }
 
 fn is_rejected<T: std::fmt::Debug>(result: Result<T, FleetError>) -> bool {
@@ -74,7 +74,7 @@ async fn faults_are_rejected_in_the_wrong_state() {
     assert_eq!(condition(&fleet, 2), NodeCondition::Up);
     assert_eq!(fleet.crash(9).await, Err(FleetError::NoSuchNode(9)));
     assert_eq!(fleet.restart(9), Err(FleetError::NoSuchNode(9)));
-    fleet.stop(std::future::pending()).await;
+    fleet.stop(/* force */ std::future::pending()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -92,7 +92,7 @@ async fn exited_node_is_not_restarted() {
     assert_eq!(condition(&fleet, 1), NodeCondition::Crashed);
     let log = std::fs::read_to_string(dir.path().join("node-1/log.txt")).unwrap();
     assert!(log.ends_with("broken\n"), "{log}");
-    fleet.stop(std::future::pending()).await;
+    fleet.stop(/* force */ std::future::pending()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,7 +105,7 @@ async fn stop_ends_all_nodes_and_prevents_restarts() {
         .filter_map(|process| process.pid)
         .collect();
     assert_eq!(pids.len(), 3);
-    fleet.stop(std::future::pending()).await;
+    fleet.stop(/* force */ std::future::pending()).await;
     for process in fleet.processes() {
         assert_eq!(
             (process.pid, process.condition),

@@ -7,9 +7,17 @@ use raftwerk_api::limits::MAX_NODE_ID;
 use sha1::{Digest, Sha1};
 use std::collections::BTreeMap;
 
-/// Returns the Raftwerk bootstrap flags for the initial member `name`. Callers rely on `id` being
-/// first and `advertise` last.
-pub fn flags(list: &str, token: &str, name: &str) -> Result<[(&'static str, String); 4]> {
+/// The values of the Raftwerk flags that bootstrap one member.
+pub struct BootstrapFlags {
+    pub node_id: String,
+    pub cluster_id: String,
+    /// All members, as `ID=URL,...`.
+    pub initial_cluster: String,
+    pub own_url: String,
+}
+
+/// Derives the flags for the member `name` from etcd's member `list` and cluster `token`.
+pub fn bootstrap_flags(list: &str, token: &str, name: &str) -> Result<BootstrapFlags> {
     let mut members = BTreeMap::new();
     for member in list.split(',') {
         let syntax_error = "a member must look like NAME=http://host:port or 1=http://host:port";
@@ -28,12 +36,12 @@ pub fn flags(list: &str, token: &str, name: &str) -> Result<[(&'static str, Stri
     let numbered = members
         .values()
         .map(|(id, url)| format!("{}={url}", id & MAX_NODE_ID));
-    Ok([
-        ("id", (own_id & MAX_NODE_ID).to_string()),
-        ("cluster", format!("{:x}", short_hash(&ids.concat()))),
-        ("initial-cluster", numbered.collect::<Vec<_>>().join(",")),
-        ("advertise", own_url.to_string()),
-    ])
+    Ok(BootstrapFlags {
+        node_id: (own_id & MAX_NODE_ID).to_string(),
+        cluster_id: format!("{:x}", short_hash(&ids.concat())),
+        initial_cluster: numbered.collect::<Vec<_>>().join(","),
+        own_url: own_url.to_string(),
+    })
 }
 
 /// The URLs through which the member with this name joins a running cluster.
@@ -67,9 +75,13 @@ mod tests {
     #[test]
     fn ids_match_a_default_etcd() {
         // The expected member ID and cluster ID are those of an etcd that is started without flags.
-        let [(_, node_id), (_, cluster_id), ..] =
-            flags("default=http://localhost:2380", "etcd-cluster", "default").unwrap();
-        assert_eq!(node_id, (0x8e9e_05c5_2164_694d & MAX_NODE_ID).to_string());
-        assert_eq!(cluster_id, "cdf818194e3a8c32");
+        let list = "default=http://localhost:2380";
+        let token = "etcd-cluster";
+        let flags = bootstrap_flags(list, token, "default").unwrap();
+        assert_eq!(
+            flags.node_id,
+            (0x8e9e_05c5_2164_694d & MAX_NODE_ID).to_string()
+        );
+        assert_eq!(flags.cluster_id, "cdf818194e3a8c32");
     }
 }

@@ -59,6 +59,7 @@ const TABLE: &[(&str, Handling)] = &[
     ("cipher-suites", Flag("cipher-suites")),
     ("tls-min-version", Flag("tls-min-version")),
     ("tls-max-version", Flag("tls-max-version")),
+    // `Ignored(values, reason)` prints a warning with `reason` unless the flag has one of `values`.
     ("auto-tls",
      Ignored(&["false"], "a node without a certificate generates one, signed by the CA in \
                            `--tls-dir`")),

@@ -47,6 +47,7 @@ pub fn read(text: &str) -> Result<Entries> {
                 continue;
             }
             (Event::MappingEnd, _) => {
+                // The mapping was the value of the last key, so that key is finished too.
                 depth -= 1;
                 keys.pop();
                 continue;
