@@ -42,6 +42,7 @@ const SIM_ARGS: [&str; 7] = [
 /// The options and environment of a benchmark run.
 struct Run<'a> {
     workspace: &'a Workspace,
+    /// A short run that writes nothing to the benchmarks page.
     quick: bool,
     /// A quick run with unoptimized binaries, whose numbers mean nothing.
     debug: bool,
@@ -50,6 +51,7 @@ struct Run<'a> {
     binary: Option<PathBuf>,
     /// Another Raftwerk server to compare with.
     baseline: Option<PathBuf>,
+    /// A description of the host and the commit.
     machine: Value,
 }
 
@@ -58,7 +60,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let (name, mut args) = args.split_first().map_or(("", Vec::new()), |(name, rest)| {
         (name.as_str(), rest.to_vec())
     });
-    // `rude`, `watched` and `page` are older names, which keep working because they were released.
+    // `rude`, `watched` and `page` are old names, which keep working for users' scripts.
     let benchmark = match name {
         "core" => core,
         "server" => server::run,
@@ -91,14 +93,15 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         }
     }
     let quick = debug || crate::has_flag(&args, "--quick");
-    let load = load();
+    let load = count_busy_cores();
     ensure!(
         quick || load <= MAX_LOAD,
         "the machine is busy (load {load}), so the tables would be wrong. Wait until the load is below \
          {MAX_LOAD}, or use --quick, which writes nothing"
     );
+    let status_outside_docs = ["status", "--porcelain", "--", ":/", ":/!docs"];
     ensure!(
-        quick || stdout_of("git", &["status", "--porcelain", "--", ":/", ":/!docs"]).is_empty(),
+        quick || stdout_of("git", &status_outside_docs).is_empty(),
         "the tables name the commit that was measured, and there are changes outside docs/. Commit \
          them, or use --quick, which writes nothing"
     );
@@ -109,7 +112,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         binary,
         baseline,
         debug,
-        machine: machine(load),
+        machine: describe_machine(load),
     })
 }
 
@@ -145,7 +148,7 @@ impl Run<'_> {
     /// Prints the result and, unless the run is quick, writes it below `heading` in the benchmarks
     /// page. `text` is appended to the description of the host.
     fn publish(&self, heading: &str, text: &str, mut result: Value) -> Result<()> {
-        let text = format!("{}{text}", describe(&self.machine));
+        let text = format!("{}{text}", machine_sentence(&self.machine));
         if !self.quick {
             let page = self.workspace.root.join("docs/internals/benchmarks.md");
             report::fill_section(&page, heading, &text)?;
@@ -188,8 +191,8 @@ fn core(run: &Run) -> Result<()> {
     ]);
     sim.args(SIM_ARGS);
     let result = json!({
-        "core": last_line(&mut bench)?,
-        "simulator": last_line(&mut sim)?,
+        "core": run_for_json(&mut bench)?,
+        "simulator": run_for_json(&mut sim)?,
     });
     if !run.quick {
         write_charts(workspace, &result)?;
@@ -199,7 +202,7 @@ fn core(run: &Run) -> Result<()> {
 
 /// Runs a program, and parses the last line of its output as JSON. All earlier lines are passed on
 /// to standard error.
-pub fn last_line(command: &mut Command) -> Result<Value> {
+pub fn run_for_json(command: &mut Command) -> Result<Value> {
     let line = command_line(command);
     eprintln!("$ {line}");
     let mut child = command
@@ -208,11 +211,11 @@ pub fn last_line(command: &mut Command) -> Result<Value> {
         .with_context(|| format!("cannot start `{line}`"))?;
     let output = child.stdout.take().context("stdout is not piped")?;
     let mut last = String::new();
-    for line in BufReader::new(output).lines() {
+    for next in BufReader::new(output).lines() {
         if !last.is_empty() {
             eprintln!("{last}");
         }
-        last = line?;
+        last = next?;
     }
     let status = child.wait()?;
     ensure!(status.success(), "`{line}` failed ({status})");
@@ -221,7 +224,7 @@ pub fn last_line(command: &mut Command) -> Result<Value> {
 
 /// Measures the number of busy cores over one second, or returns 0 without `/proc/stat`. The
 /// system's load average would still include the last build for minutes.
-fn load() -> f64 {
+fn count_busy_cores() -> f64 {
     let busy_ticks = || {
         let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
         // User, nice and system time, in hundredths of a second.
@@ -236,7 +239,7 @@ fn load() -> f64 {
 }
 
 /// Describes the host and the commit, as JSON.
-fn machine(load: f64) -> Value {
+fn describe_machine(load: f64) -> Value {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let cpu = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let name = cpu.lines().find_map(|line| line.strip_prefix("model name"));
@@ -252,8 +255,8 @@ fn machine(load: f64) -> Value {
     })
 }
 
-/// Formats the result of [`machine`] as a sentence.
-fn describe(machine: &Value) -> String {
+/// Formats the result of [`describe_machine`] as a sentence.
+fn machine_sentence(machine: &Value) -> String {
     let [cpu, system, architecture, date, commit, load] = [
         "cpu",
         "system",
@@ -332,6 +335,7 @@ fn empty_panel(title: String, axis: &Axis, contestants: &[Value]) -> Panel {
         title,
         x: Axis {
             label: "proposals per batch".to_owned(),
+            // Leave a margin around the first and last tick.
             range: (0.8, 320.0),
             logarithmic: true,
             ticks: ticks.to_vec(),
@@ -371,7 +375,7 @@ fn table(result: &Value) -> Result<String> {
                 .map(|contestant| number(&contestant[field]).map(format_cell));
             anyhow::Ok(values.collect::<Result<Vec<_>>>()?.join(" / "))
         };
-        let cells = [
+        let row = [
             cell["per_drain"].to_string(),
             column("per_second", &|speed| {
                 format!("{:.2}", raftwerk_speed / speed)
@@ -380,7 +384,7 @@ fn table(result: &Value) -> Result<String> {
             column("allocations", &|count| format!("{count:.2}"))?,
             column("messages", &|count| format!("{count:.2}"))?,
         ];
-        table.row(&cell["payload"], &cells);
+        table.row(&cell["payload"], &row);
     }
     let versions = list(&core["contestants"])?.iter();
     let versions = versions.map(|contestant| {

@@ -162,7 +162,7 @@ fn render_index(
         .iter()
         .filter(|directive| directive.kind == Kind::Css);
     let sheets = Vec::from_iter(sheets.map(|directive| sources[&directive.href].as_slice()));
-    let mut sheet = Some(sheets.concat());
+    let mut combined_sheet = Some(sheets.concat());
     for directive in directives {
         // Copy the HTML up to the directive, and then emit its replacement.
         rendered.push_str(&index_html[offset..directive.span.start]);
@@ -172,10 +172,10 @@ fn render_index(
             Kind::Rust => rendered.push_str(&start_tags(&js, &wasm)),
             Kind::Css | Kind::Icon => {
                 let (rel, content) = match directive.kind {
-                    Kind::Css => ("stylesheet", sheet.take()),
+                    Kind::Css => ("stylesheet", combined_sheet.take()),
                     _ => ("icon", Some(sources[&directive.href].clone())),
                 };
-                // The first style sheet has taken the content of all, so later ones get no tag.
+                // Only the first style sheet gets a tag, which links the combined sheet.
                 let Some(content) = content else { continue };
                 let (stem, extension) = name
                     .rsplit_once('.')
@@ -193,6 +193,7 @@ fn render_index(
             }
             Kind::CopyDir => {
                 let prefix = format!("{}/", directive.href);
+                // `sources` is sorted by path, so the directory's files are consecutive.
                 for (path, content) in sources.range(prefix.clone()..) {
                     let Some(inside) = path.strip_prefix(&prefix) else {
                         break;
@@ -308,6 +309,7 @@ fn stamp_of(input_hash: &str, dist: &Path) -> String {
 /// Hashes all inputs of the bundle.
 fn input_hash(index_html: &str, module: &[u8], sources: &Files) -> String {
     let mut hash = Fnv::new();
+    // A change to the bundler itself must also trigger a rebuild.
     hash.add(BUNDLER.as_bytes());
     hash.add(index_html.as_bytes());
     hash.add(module);
@@ -318,6 +320,7 @@ fn input_hash(index_html: &str, module: &[u8], sources: &Files) -> String {
     format!("{:016x}", hash.0)
 }
 
+/// A file name that includes a hash of the content, so that no cache serves an outdated copy.
 fn hashed(stem: &str, extension: &str, content: &[u8]) -> String {
     let mut hash = Fnv::new();
     hash.add(content);

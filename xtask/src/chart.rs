@@ -55,10 +55,10 @@ pub struct Point {
 // The size of a panel, and the margins around its plot area.
 const WIDTH: f64 = 760.0;
 const HEIGHT: f64 = 280.0;
-const LEFT: f64 = 74.0;
-const RIGHT: f64 = 166.0;
-const TOP: f64 = 34.0;
-const BOTTOM: f64 = 48.0;
+const LEFT_MARGIN: f64 = 74.0;
+const RIGHT_MARGIN: f64 = 166.0;
+const TOP_MARGIN: f64 = 34.0;
+const BOTTOM_MARGIN: f64 = 48.0;
 
 /// The style of each series: its color on light and on dark backgrounds, each with a contrast of at
 /// least 3:1, and a dash pattern for readers who cannot distinguish the colors.
@@ -163,24 +163,25 @@ fn style() -> String {
 
 impl Panel {
     /// Converts a value to its horizontal SVG coordinate.
-    fn x(&self, value: f64) -> f64 {
-        LEFT + self.x.fraction(value) * (WIDTH - LEFT - RIGHT)
+    fn svg_x(&self, value: f64) -> f64 {
+        LEFT_MARGIN + self.x.fraction(value) * (WIDTH - LEFT_MARGIN - RIGHT_MARGIN)
     }
 
     /// Converts a value to its vertical SVG coordinate, which grows downward.
-    fn y(&self, value: f64) -> f64 {
-        HEIGHT - BOTTOM - self.y.fraction(value) * (HEIGHT - TOP - BOTTOM)
+    fn svg_y(&self, value: f64) -> f64 {
+        HEIGHT - BOTTOM_MARGIN - self.y.fraction(value) * (HEIGHT - TOP_MARGIN - BOTTOM_MARGIN)
     }
 
     /// Draws the axes, each series with its legend entry, and the reference points.
     fn draw(&self, svg: &mut String) {
         self.draw_axes(svg);
         for (index, series) in self.series.iter().enumerate() {
+            // The CSS classes `cN` and `dN` give series N its color and its dashes.
             let index = index % STYLES.len();
             let vertices: Vec<String> = series
                 .points
                 .iter()
-                .map(|(x, y)| format!("{:.1} {:.1}", self.x(*x), self.y(*y)))
+                .map(|(x, y)| format!("{:.1} {:.1}", self.svg_x(*x), self.svg_y(*y)))
                 .collect();
             let path = vertices.join(" L ");
             let _ = writeln!(
@@ -188,14 +189,15 @@ impl Panel {
                 "<path class=\"curve c{index} d{index}\" d=\"M {path}\"/>"
             );
             for (x, y) in series.points.iter().filter(|_| series.marked) {
-                draw_marker(svg, index, self.x(*x), self.y(*y));
+                draw_marker(svg, index, self.svg_x(*x), self.svg_y(*y));
             }
             self.draw_legend(svg, index, series);
         }
         for point in &self.points {
-            let x = self.x(point.at.0);
-            let y = self.y(point.at.1);
+            let x = self.svg_x(point.at.0);
+            let y = self.svg_y(point.at.1);
             let index = point.series % STYLES.len();
+            // A diamond around the point, with a tooltip.
             let _ = writeln!(
                 svg,
                 "<path class=\"point c{index}\" d=\"M {x:.1} {:.1} l 6 6 l -6 6 l -6 -6 z\">\
@@ -208,23 +210,30 @@ impl Panel {
 
     /// Draws the title, the grid, and the tick and axis labels. Offsets are in pixels.
     fn draw_axes(&self, svg: &mut String) {
-        let right = WIDTH - RIGHT;
-        let bottom = HEIGHT - BOTTOM;
-        draw_text(svg, LEFT, TOP - 14.0, "start", "head", &self.title);
+        let right = WIDTH - RIGHT_MARGIN;
+        let bottom = HEIGHT - BOTTOM_MARGIN;
+        draw_text(
+            svg,
+            LEFT_MARGIN,
+            TOP_MARGIN - 14.0,
+            "start",
+            "head",
+            &self.title,
+        );
         for (value, label) in &self.x.ticks {
-            let x = self.x(*value);
-            draw_grid_line(svg, (x, TOP), (x, bottom));
+            let x = self.svg_x(*value);
+            draw_grid_line(svg, (x, TOP_MARGIN), (x, bottom));
             draw_text(svg, x, bottom + 16.0, "middle", "", label);
         }
         for (value, label) in &self.y.ticks {
-            let y = self.y(*value);
-            draw_grid_line(svg, (LEFT, y), (right, y));
-            draw_text(svg, LEFT - 8.0, y + 4.0, "end", "", label);
+            let y = self.svg_y(*value);
+            draw_grid_line(svg, (LEFT_MARGIN, y), (right, y));
+            draw_text(svg, LEFT_MARGIN - 8.0, y + 4.0, "end", "", label);
         }
-        let middle = (LEFT + right) / 2.0;
+        let middle = (LEFT_MARGIN + right) / 2.0;
         draw_text(svg, middle, bottom + 34.0, "middle", "", &self.x.label);
         let x = 16.0;
-        let y = (TOP + bottom) / 2.0;
+        let y = (TOP_MARGIN + bottom) / 2.0;
         let _ = writeln!(
             svg,
             "<text x=\"{x}\" y=\"{y}\" text-anchor=\"middle\" \
@@ -235,8 +244,8 @@ impl Panel {
 
     /// Draws one series' legend entry. The last is followed by an entry for the reference points.
     fn draw_legend(&self, svg: &mut String, index: usize, series: &Series) {
-        let x = WIDTH - RIGHT + 14.0;
-        let y = TOP + 12.0 + 20.0 * index as f64;
+        let x = WIDTH - RIGHT_MARGIN + 14.0;
+        let y = TOP_MARGIN + 12.0 + 20.0 * index as f64;
         let _ = writeln!(
             svg,
             "<path class=\"curve c{index} d{index}\" d=\"M {x} {y} h 30\"/>"

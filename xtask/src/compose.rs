@@ -68,6 +68,7 @@ fn run_scenario(project: &Project, binary: &Path, backup: &Path) -> Result<()> {
     client.wait_for_writes(1_000)?;
 
     let splits = [
+        // `..` means all keys. Each split then moves the keys from a letter on to a new range.
         "range add apps ..",
         "range split apps j --new jobs",
         "range split jobs o --new orders",
@@ -83,7 +84,7 @@ fn run_scenario(project: &Project, binary: &Path, backup: &Path) -> Result<()> {
     client.set_endpoints(endpoints(5));
     wait_until("all five nodes hold replicas, and none moves", || {
         let ranges = ranges(project)?;
-        let holders = BTreeSet::from_iter(ranges.iter().flat_map(nodes));
+        let holders = BTreeSet::from_iter(ranges.iter().flat_map(replica_nodes));
         let is_stable = ranges.iter().all(|range| range["moving"] == 0);
         Ok(holders.len() == 5 && is_stable)
     })?;
@@ -150,55 +151,58 @@ fn migrate_keys(project: &Project, client: &Client, commands: &[&str]) -> Result
 /// Destroys the leader of `orders` and one of its followers, and recovers each range that lost its
 /// quorum. Returns the acknowledged keys that the surviving replicas may not have received.
 fn lose_and_recover(project: &Project, client: &Client) -> Result<BTreeSet<String>> {
-    let mut lost = Vec::new();
-    let mut replicated = BTreeSet::new();
-    let mut unavailable = Vec::new();
+    let mut victims = Vec::new();
+    let mut safe_keys = BTreeSet::new();
+    let mut ranges_without_quorum = Vec::new();
+    let containers = project.containers()?;
     // Pick the nodes to destroy, and find the ranges that will have only one replica left. Start
     // over if the placement changes meanwhile.
-    let containers = project.containers()?;
     wait_until("no replica moves while the survivors are queried", || {
-        let before = ranges(project)?;
+        let placement = ranges(project)?;
         let leader = leader(project, "orders")?;
-        let orders = before.iter().find(|range| range["name"] == "orders");
-        lost = nodes(orders.context("there is no range orders")?);
-        // Put the leader first, and keep it and one follower.
-        lost.sort_by_key(|node| *node != leader);
-        lost.truncate(2);
-        replicated = client.acknowledged();
-        unavailable = Vec::new();
-        for range in &before {
-            let mut survivors = nodes(range);
-            survivors.retain(|node| !lost.contains(node));
+        let orders = placement.iter().find(|range| range["name"] == "orders");
+        victims = replica_nodes(orders.context("there is no range orders")?);
+        // The victims are the leader, which sorts first, and one follower.
+        victims.sort_by_key(|node| *node != leader);
+        victims.truncate(2);
+        safe_keys = client.acknowledged();
+        ranges_without_quorum = Vec::new();
+        for range in &placement {
+            let mut survivors = replica_nodes(range);
+            survivors.retain(|node| !victims.contains(node));
             if let ([survivor], Some(name)) = (&survivors[..], range["name"].as_str()) {
-                // Read from the sole survivor. A follower read completes only once the replica has
-                // all writes that were acknowledged before the read, so this proves that the
-                // survivor has this range's keys in `replicated`.
+                // Read from the sole survivor. A follower read waits until the replica has all
+                // writes that were acknowledged earlier, so none of `safe_keys` can be lost.
                 let read = format!("list --range {name} --read follower --limit 1");
                 project.exec_in(&containers[survivor], &read)?;
-                unavailable.push(name.to_string());
+                ranges_without_quorum.push(name.to_string());
             }
         }
-        Ok(before.iter().all(|range| range["moving"] == 0) && ranges(project)? == before)
+        Ok(placement.iter().all(|range| range["moving"] == 0) && ranges(project)? == placement)
     })?;
-    client.allow_failures_in(&unavailable);
-    project.destroy(lost.iter().map(|node| &containers[node]))?;
-    // A recovery may lose only the writes to those ranges that were acknowledged after the reads.
-    let mut at_risk = &client.acknowledged() - &replicated;
-    at_risk.retain(|key| unavailable.iter().any(|range| key.starts_with(range)));
+    client.allow_failures_in(&ranges_without_quorum);
+    project.destroy(victims.iter().map(|node| &containers[node]))?;
+    // A write may be lost only if it was acknowledged later, and its range has lost its quorum.
+    let mut at_risk = &client.acknowledged() - &safe_keys;
+    at_risk.retain(|key| {
+        ranges_without_quorum
+            .iter()
+            .any(|range| key.starts_with(range))
+    });
 
     wait_until("`status` suggests the recovery command", || {
         let status = project.status()?;
         let suggests_recovery = |range| status.contains(&format!("range recover {range}"));
-        Ok(unavailable.iter().all(suggests_recovery))
+        Ok(ranges_without_quorum.iter().all(suggests_recovery))
     })?;
     project.raftwerk("range list")?;
     // Groups that kept their quorum still accept writes.
     project.raftwerk("put /skydns/local/story {}")?;
-    for range in &unavailable {
+    for range in &ranges_without_quorum {
         project.raftwerk(&format!("range recover {range} --save-to /data --yes"))?;
     }
     client.allow_failures_in(&[]);
-    for node in lost {
+    for node in victims {
         project.raftwerk(&format!("drain {node}"))?;
         project.raftwerk(&format!("member remove {node}"))?;
     }
@@ -211,13 +215,14 @@ fn ranges(project: &Project) -> Result<Vec<Value>> {
     ranges.cloned().context("`range list` has no ranges")
 }
 
-fn nodes(range: &Value) -> Vec<u64> {
+fn replica_nodes(range: &Value) -> Vec<u64> {
     let replicas = range["replicas"].as_array().into_iter().flatten();
     Vec::from_iter(replicas.filter_map(|replica| replica["node"].as_u64()))
 }
 
 fn leader(project: &Project, name: &str) -> Result<u64> {
     let view = project.json("range list")?;
+    // `figures` has the statistics of each range. A leader of 0 means that there is none.
     let mut stats = view["figures"].as_array().into_iter().flatten();
     let range = stats.find(|range| range["name"] == name);
     let leader = range.and_then(|range| range["leader"].as_u64());

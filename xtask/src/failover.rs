@@ -48,6 +48,7 @@ pub fn run(workspace: &Workspace, program: Option<&Path>) -> Result<()> {
         retry(|| request(port, &format!("PUT /v1/kv/{key}"), value))?;
     }
     let old_leader = retry(|| leader(port))?;
+    // Let the writes settle, so that the recording starts with a quiet cluster.
     sleep(2 * MARGIN);
     let crashed_at = Instant::now();
     let crash = json!({"fault": "crash", "node": old_leader});

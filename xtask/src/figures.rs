@@ -9,7 +9,7 @@ use std::fs;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::bench::{last_line, list, number};
+use crate::bench::{list, number, run_for_json};
 use crate::chart::{Axis, Chart, Panel, Point, Series, grouped};
 use crate::report;
 use crate::workspace::Workspace;
@@ -54,7 +54,8 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     )?;
     let lab = workspace.root.join("lab");
     fs::create_dir_all(lab.join("figures"))?;
-    // Draw one chart for each set of election rules. `shipped` is Raftwerk's default.
+    // Draw one chart for each set of election rules. `paper` and `quick` are the paper's rules,
+    // with a slower and a faster network. `shipped` is Raftwerk's default.
     for (rules, title) in [
         (
             "paper",
@@ -85,7 +86,7 @@ fn run_experiment(workspace: &Workspace, features: &[&str], args: &[&str]) -> Re
     let mut figures = workspace.cargo();
     figures.args(["run", "--release", "--quiet", "-p", "raftwerk-lab"]);
     figures.args(features).args(["--bin", "figures", "--"]);
-    last_line(figures.args(args))
+    run_for_json(figures.args(args))
 }
 
 /// Plots the results for one set of election rules. The paper's values are omitted for `shipped`,
@@ -116,14 +117,15 @@ fn plot_panel(panel: &Value, with_published: bool) -> Result<Panel> {
     let percent = [0.0, 25.0, 50.0, 75.0, 100.0].map(|value| (value, format!("{value} %")));
     let mut series = Vec::new();
     let mut points = Vec::new();
-    for (index, line) in list(&panel["lines"])?.iter().enumerate() {
-        let min = number(&line["min"])?;
-        let max = number(&line["max"])?;
+    for (index, curve) in list(&panel["lines"])?.iter().enumerate() {
+        let min = number(&curve["min"])?;
+        let max = number(&curve["max"])?;
         series.push(Series {
             name: format!("{min}–{max} ms"),
-            points: cumulative(line, range.0)?,
+            points: cumulative(curve, range.0)?,
             marked: false,
         });
+        // Mark the values that the paper gives for the same range of election timeouts.
         for (low, high, time, percentile, label) in PUBLISHED {
             if with_published && (low as f64, high as f64) == (min, max) {
                 points.push(Point {
@@ -150,16 +152,18 @@ fn plot_panel(panel: &Value, with_published: bool) -> Result<Panel> {
     })
 }
 
-/// Samples the cumulative distribution of election times at about 200 points, starting at `left` ms.
-fn cumulative(line: &Value, left: f64) -> Result<Vec<(f64, f64)>> {
+/// Samples the cumulative distribution of election times at about 200 points, starting at
+/// `axis_start_ms`. Each point is a time, and the percentage of trials with a leader by then.
+fn cumulative(curve: &Value, axis_start_ms: f64) -> Result<Vec<(f64, f64)>> {
     // `times` is sorted, and omits the trials that elected no leader.
-    let times = list(&line["times"])?;
-    let trials = number(&line["trials"])?;
-    let mut points = vec![(left, 0.0)];
+    let times = list(&curve["times"])?;
+    let trials = number(&curve["trials"])?;
+    let mut points = vec![(axis_start_ms, 0.0)];
     let step = (times.len() / 200).max(1);
     for (index, time) in times.iter().enumerate() {
         // Convert microseconds to milliseconds.
         let time = number(time)? / 1_000.0;
+        // The curve stays at 0% until the fastest election.
         if index == 0 {
             points.push((time, 0.0));
         }
@@ -180,8 +184,8 @@ fn table(result: &Value) -> Result<String> {
         let rules = panel["rules"]
             .as_str()
             .context("a panel has no `rules` field")?;
-        for line in list(&panel["lines"])? {
-            writeln!(out, "| {rules} | {}", row(line))?;
+        for curve in list(&panel["lines"])? {
+            writeln!(out, "| {rules} | {}", row(curve))?;
         }
     }
     Ok(out)
@@ -193,9 +197,9 @@ fn variants_table(variants: &Value) -> Result<String> {
         "| changed assumption | election timeout | trials | with a new leader within 100 s | mean | \
          median | longest |\n|---|---|---:|---:|---:|---:|---:|\n",
     );
-    for line in list(&variants["lines"])? {
+    for curve in list(&variants["lines"])? {
         // `otherwise` describes what this series changes. It is empty for the baseline.
-        let assumption = line["otherwise"]
+        let assumption = curve["otherwise"]
             .as_str()
             .context("a series has no `otherwise` field")?;
         let assumption = if assumption.is_empty() {
@@ -203,23 +207,23 @@ fn variants_table(variants: &Value) -> Result<String> {
         } else {
             assumption
         };
-        writeln!(out, "| {assumption} | {}", row(line))?;
+        writeln!(out, "| {assumption} | {}", row(curve))?;
     }
     Ok(out)
 }
 
 /// Formats the cells that follow a row's label.
-fn row(line: &Value) -> String {
-    let millis = |field: &str| match line[field].as_u64() {
+fn row(curve: &Value) -> String {
+    let millis = |field: &str| match curve[field].as_u64() {
         Some(time) => format!("{} ms", grouped(time / 1_000)),
         None => "-".to_owned(),
     };
     format!(
         "{}–{} ms | {} | {} | {} | {} | {} |",
-        line["min"],
-        line["max"],
-        line["trials"],
-        line["elected"],
+        curve["min"],
+        curve["max"],
+        curve["trials"],
+        curve["elected"],
         millis("mean"),
         millis("median"),
         millis("longest"),

@@ -80,7 +80,8 @@ pub struct Server {
     address: SocketAddr,
     stop: Arc<AtomicBool>,
     accept_thread: Option<JoinHandle<()>>,
-    /// Disconnects when the last connection closes.
+    /// Nothing is sent on this channel. Each connection holds a sender, so the channel disconnects
+    /// when the last connection closes.
     connections: Receiver<()>,
 }
 
@@ -131,6 +132,7 @@ impl Drop for Server {
         if let Some(accept_thread) = self.accept_thread.take().filter(|_| woken) {
             let _ = accept_thread.join();
         }
+        // Wait until the open connections have closed.
         let _ = self.connections.recv_timeout(SHUTDOWN_TIMEOUT);
     }
 }
@@ -152,6 +154,7 @@ fn serve(mut stream: &TcpStream, handler: &impl Fn(&Request) -> Response) -> io:
     }
     let (method, rest) = request_line.split_once(' ').unwrap_or_default();
     let is_read = matches!(method, "GET" | "HEAD");
+    // Any other method gets an empty path, which matches no file.
     let path = rest.split([' ', '?']).next().filter(|_| is_read);
     let path = path.unwrap_or_default().to_owned();
     let Response {

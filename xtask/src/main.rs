@@ -126,7 +126,7 @@ fn run(args: &[String]) -> Result<()> {
     let mut workspace = Workspace::find()?;
     workspace.may_install |= has_flag(rest, INSTALL);
     let rest = &Vec::from_iter(rest.iter().filter(|arg| *arg != INSTALL).cloned())[..];
-    // `judges` and `pictures` are the released names of their commands.
+    // `judges` and `pictures` are old command names, which keep working for users' scripts.
     match command.as_str() {
         "play" => play::run(&workspace, rest),
         "test" => test::run(&workspace, rest),

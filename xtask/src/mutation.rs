@@ -11,20 +11,26 @@ use crate::steps::WITH_MUTANTS;
 use crate::workspace::{Workspace, command_line};
 
 /// The cargo arguments that build and run the tests of all crates with mutants, in one build.
-pub fn tests() -> String {
+pub fn cargo_test_args() -> String {
     format!("test {WITH_MUTANTS} --lib --bins --test all --test sweeps")
 }
 
 /// Part of a test's panic message if the build has no mutant with the requested name.
 const UNKNOWN_MUTANT: &str = "a rule of that name";
 
-/// A test's binary, and its path within that binary.
-type TestLocation = (String, String);
+/// The core's tests enable the mutant that this environment variable names.
+const MUTANT_VARIABLE: &str = "RAFTWERK_SABOTAGE";
+
+struct TestLocation {
+    binary: String,
+    /// The test's full name within the binary, such as `module::test`.
+    path: String,
+}
 
 /// Checks that the core's tests catch its mutants. A mutant is a deliberate bug that removes one
 /// Raft rule, and names one test. That test must pass without the mutant, and fail with it.
 pub fn run(workspace: &Workspace) -> Result<()> {
-    let tests = core_tests(workspace)?;
+    let tests_by_name = core_tests(workspace)?;
     let table = output(mutation_command(workspace).arg("--tests"))?;
     let rows: Vec<_> = table
         .lines()
@@ -35,7 +41,7 @@ pub fn run(workspace: &Workspace) -> Result<()> {
     let mut problems = Vec::new();
     let test_names: BTreeSet<&str> = rows.iter().map(|(_, test)| *test).collect();
     for test in test_names {
-        if let Some(location) = tests.get(test)
+        if let Some(location) = tests_by_name.get(test)
             && !test_command(location).output()?.status.success()
         {
             problems.push(format!("{test} fails without a mutant"));
@@ -43,12 +49,11 @@ pub fn run(workspace: &Workspace) -> Result<()> {
     }
     // Then each test must fail with its mutant enabled.
     for (mutant, test) in &rows {
-        let location = tests.get(*test);
-        let reason = location.map_or_else(
-            || Ok(Some("is not a test of the core")),
-            |location| survival_reason(mutant, location),
-        );
-        if let Some(reason) = reason? {
+        let problem = match tests_by_name.get(*test) {
+            Some(location) => survival_reason(mutant, location)?,
+            None => Some("is not a test of the core"),
+        };
+        if let Some(reason) = problem {
             problems.push(format!("{mutant}: {test} {reason}"));
         }
     }
@@ -60,8 +65,8 @@ pub fn run(workspace: &Workspace) -> Result<()> {
     }
 }
 
-/// The lab's `mutation` binary, which the [`tests`] build produces. An optimized build would take
-/// longer than it saves.
+/// The lab's `mutation` binary, which cargo builds along with the tests. An optimized build would
+/// take longer than it saves.
 pub fn mutation_command(workspace: &Workspace) -> Command {
     let name = format!("debug/mutation{}", std::env::consts::EXE_SUFFIX);
     workspace.command(workspace.target.join(name))
@@ -69,14 +74,16 @@ pub fn mutation_command(workspace: &Workspace) -> Command {
 
 /// Builds the core's tests, and indexes them by function name.
 fn core_tests(workspace: &Workspace) -> Result<BTreeMap<String, TestLocation>> {
-    let list = ["--no-run", "--message-format=json"];
+    let build_only = ["--no-run", "--message-format=json"];
     let built = output(
         workspace
             .cargo()
-            .args(tests().split_whitespace())
-            .args(list),
+            .args(cargo_test_args().split_whitespace())
+            .args(build_only),
     )?;
-    let mut tests = BTreeMap::new();
+    let mut tests_by_name = BTreeMap::new();
+    // Cargo prints one JSON message per artifact. Ask each of the core's test binaries for its
+    // tests.
     for line in built.lines() {
         let message: serde_json::Value =
             serde_json::from_str(line).context("invalid JSON from cargo")?;
@@ -91,24 +98,27 @@ fn core_tests(workspace: &Workspace) -> Result<BTreeMap<String, TestLocation>> {
             .filter_map(|line| line.strip_suffix(": test"))
         {
             let name = path.rsplit("::").next().unwrap_or(path);
-            tests.insert(name.to_string(), (binary.to_string(), path.to_string()));
+            let location = TestLocation {
+                binary: binary.to_string(),
+                path: path.to_string(),
+            };
+            tests_by_name.insert(name.to_string(), location);
         }
     }
-    Ok(tests)
+    Ok(tests_by_name)
 }
 
 /// The command that runs exactly one test.
-fn test_command((binary, path): &TestLocation) -> Command {
-    let mut command = Command::new(binary);
-    command.args(["--exact", path]);
+fn test_command(test: &TestLocation) -> Command {
+    let mut command = Command::new(&test.binary);
+    command.arg("--exact").arg(&test.path);
     command
 }
 
 /// Runs a test with a mutant. Returns `None` if the test catches it, and otherwise the reason.
 fn survival_reason(mutant: &str, location: &TestLocation) -> Result<Option<&'static str>> {
     let mut command = test_command(location);
-    // The core's tests enable the mutant that this variable names.
-    command.env("RAFTWERK_SABOTAGE", mutant);
+    command.env(MUTANT_VARIABLE, mutant);
     let result = command.output().with_context(|| command_line(&command))?;
     let printed = String::from_utf8_lossy(&result.stdout) + String::from_utf8_lossy(&result.stderr);
     Ok(if result.status.success() {

@@ -49,6 +49,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let flags = parse(args)?;
     // Bind the ports first, so that a conflict is reported before the long build.
     let listener = flags.listen()?;
+    // The `--share` address is only tested here. The server binds it again.
     flags.listen_shared()?;
     let playground =
         Playground::start(listener.try_clone()?, Profile::Quick.output_dir(workspace))?;
@@ -68,10 +69,12 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
             "\nThe playground is at {url}\n{}\n",
             status.message()
         ));
-        if !std::mem::replace(&mut is_announced, true) && !flags.no_open {
+        if !is_announced && !flags.no_open {
             browser::open(&url);
         }
+        is_announced = true;
     };
+    // There is no server build on Windows.
     let Some(build) = build else {
         announce(BuildStatus::Unsupported);
         serve_forever();

@@ -50,7 +50,7 @@ pub fn release(workspace: &Workspace, target: Option<&str>) -> Result<PathBuf> {
     ui::run(workspace, Profile::Release)?;
     let mut build = workspace.cargo();
     build.args(["build", "--release", "-p", "raftwerk-native"]);
-    // See `native/build/page.rs`.
+    // This variable would override which web UI the build script embeds (`native/build/page.rs`).
     build.env_remove("RAFTWERK_PAGE");
     let mut directory = workspace.target.clone();
     if let Some(target) = target {

@@ -26,18 +26,31 @@ pub use python::dir as venv_dir;
 pub enum Need {
     /// How to detect the tool, and the Debian packages that provide it.
     Debian(Probe, &'static [&'static str]),
-    /// A program from crates.io: the crate, its version, and the command that prints the version.
-    Crate(&'static str, &'static str, &'static str),
-    /// A package of conda-forge, its version, and its programs, the last of which prints that version.
-    Conda(&'static str, &'static str, &'static [&'static str]),
+    /// A program from crates.io.
+    Crate {
+        name: &'static str,
+        version: &'static str,
+        /// The command line that prints the installed version.
+        version_command: &'static str,
+    },
+    /// A package from conda-forge.
+    Conda {
+        name: &'static str,
+        version: &'static str,
+        /// The programs to install. The last one must be able to print the version.
+        programs: &'static [&'static str],
+    },
     /// etcd, etcdctl and etcdutl, 3.5 or newer.
     Etcd,
     /// The Python packages that `tests/NAME/requirements.txt` pins.
     Python(&'static str),
     /// Rust's standard library for a target.
     Target(&'static str),
-    /// A rustup component, and the cargo subcommand it provides.
-    Component(&'static str, &'static str),
+    /// A rustup component.
+    Component {
+        name: &'static str,
+        cargo_subcommand: &'static str,
+    },
     /// An operating system feature.
     System(System),
 }
@@ -49,13 +62,14 @@ pub enum Probe {
     Program(&'static str),
     /// An environment variable that holds the program's path, or else one of these programs on the
     /// PATH.
-    Named(&'static str, &'static [&'static str]),
+    VariableOrProgram(&'static str, &'static [&'static str]),
     /// A file or directory.
     Path(&'static str),
     /// A module that Python can import.
     Module(&'static str),
 }
 
+/// A program on the PATH, which these Debian packages provide.
 const fn program(name: &'static str, packages: &'static [&'static str]) -> Need {
     Need::Debian(Probe::Program(name), packages)
 }
@@ -66,13 +80,19 @@ pub const NAMESPACES: Need = Need::System(System::Namespaces);
 pub const BROWSER_SANDBOX: Need = Need::System(System::BrowserSandbox);
 pub const DEBIAN_12: Need = Need::System(System::Debian12);
 
-pub const CLIPPY: Need = Need::Component("clippy", "clippy");
-pub const RUSTFMT: Need = Need::Component("rustfmt", "fmt");
+pub const CLIPPY: Need = Need::Component {
+    name: "clippy",
+    cargo_subcommand: "clippy",
+};
+pub const RUSTFMT: Need = Need::Component {
+    name: "rustfmt",
+    cargo_subcommand: "fmt",
+};
 pub const WASM: Need = Need::Target(ui::TARGET);
 
 /// Includes a font, because a minimal system may have none.
 pub const CHROMIUM: Need = Need::Debian(
-    Probe::Named(
+    Probe::VariableOrProgram(
         "CHROMIUM",
         &[
             "chromium",
@@ -84,7 +104,7 @@ pub const CHROMIUM: Need = Need::Debian(
     &["chromium", "fonts-dejavu-core"],
 );
 pub const CHROMEDRIVER: Need = Need::Debian(
-    Probe::Named("CHROMEDRIVER", &["chromedriver"]),
+    Probe::VariableOrProgram("CHROMEDRIVER", &["chromedriver"]),
     &["chromium-driver"],
 );
 pub const CURL: Need = program("curl", &["curl"]);
@@ -118,24 +138,48 @@ const SCRIPT: Need = program("script", &["bsdutils"]);
 pub const UNSHARE: Need = program("unshare", &["util-linux"]);
 const PYTHON: Need = Need::Debian(Probe::Module("ensurepip"), &["python3", "python3-venv"]);
 
-pub const MUTANTS: Need = Need::Crate("cargo-mutants", "27.1.0", "cargo-mutants mutants --version");
-pub const TRUNK: Need = Need::Crate("trunk", "0.22.1", "trunk --version");
+pub const MUTANTS: Need = Need::Crate {
+    name: "cargo-mutants",
+    version: "27.1.0",
+    version_command: "cargo-mutants mutants --version",
+};
+pub const TRUNK: Need = Need::Crate {
+    name: "trunk",
+    version: "0.22.1",
+    version_command: "trunk --version",
+};
 /// Trunk needs the CLI to have exactly the same version as the library.
-pub const WASM_BINDGEN: Need = Need::Crate("wasm-bindgen-cli", "0.2.129", "wasm-bindgen --version");
+pub const WASM_BINDGEN: Need = Need::Crate {
+    name: "wasm-bindgen-cli",
+    version: "0.2.129",
+    version_command: "wasm-bindgen --version",
+};
 
-pub const ACTIONLINT: Need = Need::Conda("actionlint", "1.7.12", &["actionlint"]);
-pub const KUBERNETES: Need = Need::Conda(
-    "kubernetes-server",
-    "1.34.3",
-    &[
+pub const ACTIONLINT: Need = Need::Conda {
+    name: "actionlint",
+    version: "1.7.12",
+    programs: &["actionlint"],
+};
+pub const KUBERNETES: Need = Need::Conda {
+    name: "kubernetes-server",
+    version: "1.34.3",
+    programs: &[
         "kubeadm",
         "kube-apiserver",
         "kube-controller-manager",
         "kube-scheduler",
     ],
-);
-pub const TRAEFIK: Need = Need::Conda("traefik", "3.7.1", &["traefik"]);
-pub const VAULT: Need = Need::Conda("vault", "2.0.1", &["vault"]);
+};
+pub const TRAEFIK: Need = Need::Conda {
+    name: "traefik",
+    version: "3.7.1",
+    programs: &["traefik"],
+};
+pub const VAULT: Need = Need::Conda {
+    name: "vault",
+    version: "2.0.1",
+    programs: &["vault"],
+};
 
 /// Installs whatever is missing. The error names everything that is still unavailable, and how to get it.
 pub fn require(workspace: &Workspace, needs: &[Need]) -> Result<()> {
@@ -185,8 +229,12 @@ impl Need {
         }
         match *self {
             Need::Debian(_, packages) => debian::install(workspace, packages)?,
-            Need::Crate(name, version, _) => install_crate(workspace, name, version)?,
-            Need::Conda(name, version, programs) => {
+            Need::Crate { name, version, .. } => install_crate(workspace, name, version)?,
+            Need::Conda {
+                name,
+                version,
+                programs,
+            } => {
                 install_conda_package(workspace, name, version, programs)?;
             }
             Need::Etcd => etcd::install(workspace)?,
@@ -195,7 +243,7 @@ impl Need {
                 python::install(workspace, name)?;
             }
             Need::Target(name) => rust::add(workspace, "target", name)?,
-            Need::Component(name, _) => rust::add(workspace, "component", name)?,
+            Need::Component { name, .. } => rust::add(workspace, "component", name)?,
             Need::System(system) => bail!(system.remedy()),
         }
         ensure!(
@@ -208,7 +256,7 @@ impl Need {
     fn is_installed(&self, workspace: &Workspace) -> bool {
         match *self {
             Need::Debian(Probe::Program(name), _) => tools::find(name).is_some(),
-            Need::Debian(Probe::Named(variable, names), _) => {
+            Need::Debian(Probe::VariableOrProgram(variable, names), _) => {
                 // On Ubuntu, Chromium and its driver are stubs that fail without snapd. So run the
                 // program, because finding it is not enough.
                 let found = names.iter().find(|name| tools::find(name).is_some());
@@ -220,33 +268,40 @@ impl Need {
             Need::Debian(Probe::Module(module), _) => {
                 try_output(workspace, &["python3", "-c", &format!("import {module}")]).is_some()
             }
-            Need::Crate(_, version, command) => {
-                let words: Vec<&str> = command.split(' ').collect();
+            Need::Crate {
+                version,
+                version_command,
+                ..
+            } => {
+                let words: Vec<&str> = version_command.split(' ').collect();
                 try_output(workspace, &words).is_some_and(|text| has_word(&text, version))
             }
-            Need::Conda(_, version, programs) => ["version", "--version"].iter().any(|flag| {
+            // Programs differ in whether they take `version` or `--version`.
+            Need::Conda {
+                version, programs, ..
+            } => ["version", "--version"].iter().any(|flag| {
                 let last = programs[programs.len() - 1];
                 try_output(workspace, &[last, flag]).is_some_and(|text| has_word(&text, version))
             }),
             Need::Etcd => etcd::is_installed(workspace),
             Need::Python(name) => python::is_installed(workspace, name),
             Need::Target(name) => rust::has_target(workspace, name),
-            Need::Component(_, subcommand) => {
-                try_output(workspace, &["cargo", subcommand, "--version"]).is_some()
-            }
+            Need::Component {
+                cargo_subcommand, ..
+            } => try_output(workspace, &["cargo", cargo_subcommand, "--version"]).is_some(),
             Need::System(system) => system.is_available(workspace),
         }
     }
 
     fn name(&self) -> String {
         match *self {
-            Need::Debian(Probe::Named(variable, names), _) => {
+            Need::Debian(Probe::VariableOrProgram(variable, names), _) => {
                 format!("{} on the PATH or in ${variable}", names[0])
             }
             Need::Debian(Probe::Program(name) | Probe::Path(name) | Probe::Module(name), _)
             | Need::Target(name)
-            | Need::Component(name, _) => name.into(),
-            Need::Crate(name, version, _) | Need::Conda(name, version, _) => {
+            | Need::Component { name, .. } => name.into(),
+            Need::Crate { name, version, .. } | Need::Conda { name, version, .. } => {
                 format!("{name} {version}")
             }
             Need::Etcd => "etcd 3.5 or newer".into(),
@@ -314,7 +369,7 @@ mod tests {
 
     #[test]
     fn wasm_bindgen_matches_lock_file() {
-        let Need::Crate(_, version, _) = WASM_BINDGEN else {
+        let Need::Crate { version, .. } = WASM_BINDGEN else {
             panic!("wasm-bindgen must be installed from crates.io");
         };
         let locked = include_str!("../../Cargo.lock").replace('\r', "");

@@ -20,7 +20,7 @@ struct File {
     /// The transfer size if the browser accepts only gzip.
     gzip: u64,
     /// The transfer size if the browser accepts Brotli, as all do over HTTPS and from localhost.
-    compressed: u64,
+    brotli: u64,
 }
 
 /// The sizes of all files in the bundle.
@@ -42,8 +42,8 @@ impl Sizes {
     }
 
     /// The total transfer size with Brotli.
-    pub fn compressed_bytes(&self) -> u64 {
-        self.0.iter().map(|file| file.compressed).sum()
+    pub fn brotli_bytes(&self) -> u64 {
+        self.0.iter().map(|file| file.brotli).sum()
     }
 }
 
@@ -54,12 +54,12 @@ impl fmt::Display for Sizes {
             writeln!(
                 f,
                 "{:>10} {:>10} {:>10}  {}",
-                file.bytes, file.gzip, file.compressed, file.name
+                file.bytes, file.gzip, file.brotli, file.name
             )?;
         }
         let total: u64 = self.0.iter().map(|file| file.bytes).sum();
         let gzip = self.gzip_bytes();
-        let brotli = self.compressed_bytes();
+        let brotli = self.brotli_bytes();
         writeln!(f, "{total:>10} {gzip:>10} {brotli:>10}  total")
     }
 }
@@ -78,13 +78,14 @@ pub fn measure(dist: &Path) -> Result<Sizes> {
             Some(variant) => variant.metadata().map(|metadata| metadata.len()),
             None => Ok(fallback),
         };
+        // A file without a compressed variant is transferred in its next best form.
         let gzip = variant_size(".gz", bytes)?;
-        let compressed = variant_size(".br", gzip)?;
+        let brotli = variant_size(".br", gzip)?;
         sizes.push(File {
             name: name.clone(),
             bytes,
             gzip,
-            compressed,
+            brotli,
         });
     }
     ensure!(!sizes.is_empty(), "{} is empty", dist.display());
@@ -100,12 +101,12 @@ pub fn run(workspace: &Workspace, as_json: bool) -> Result<()> {
             .0
             .iter()
             .map(|file| {
-                json!({"name": file.name, "bytes": file.bytes, "gzip_bytes": file.gzip, "compressed_bytes": file.compressed})
+                json!({"name": file.name, "bytes": file.bytes, "gzip_bytes": file.gzip, "compressed_bytes": file.brotli})
             })
             .collect();
         let summary = json!({
             "wasm_bytes": sizes.wasm_bytes(),
-            "compressed_bytes": sizes.compressed_bytes(),
+            "compressed_bytes": sizes.brotli_bytes(),
             "gzip_bytes": sizes.gzip_bytes(),
             "files": files,
         });

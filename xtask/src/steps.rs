@@ -58,7 +58,7 @@ pub struct Step {
     pub about: &'static str,
     pub when: When,
     /// Whether it runs clusters or browsers with real timeouts, which a concurrent build could trigger.
-    pub uses_timers: bool,
+    pub is_timing_sensitive: bool,
     /// The test targets that it runs. Their requirements are also the step's.
     suites: &'static [Suite],
     needs: &'static [&'static [Need]],
@@ -80,10 +80,10 @@ impl Step {
         Step { build, ..self }
     }
 
-    /// Marks a step that depends on real timeouts, which a concurrent build could trigger.
-    const fn with_timers(self) -> Step {
+    /// Makes the step run alone, after all builds.
+    const fn timing_sensitive(self) -> Step {
         Step {
-            uses_timers: true,
+            is_timing_sensitive: true,
             ..self
         }
     }
@@ -120,7 +120,7 @@ const fn step(
         name,
         about,
         when,
-        uses_timers: false,
+        is_timing_sensitive: false,
         suites: &[],
         needs: &[],
         build: |_| Ok(()),
@@ -128,8 +128,8 @@ const fn step(
     }
 }
 
-/// Old step names, each with the step that now runs its tests. The old names keep working because
-/// they were released, but `--list` omits them.
+/// Old step names, each with the step that now runs its tests. Users' scripts may rely on the old
+/// names, so they keep working, but `--list` omits them.
 pub const ALIASES: &[(&str, &str)] = &[
     ("clients", "processes"),
     ("cluster", "unit"),
@@ -154,18 +154,18 @@ pub const STEPS: &[Step] = &[
     })
     .needing(&[&[setup::RUSTFMT]]),
     step("docs", When::Fast, "source file headers and terminology, and links in the documentation", |workspace| passed(tidy::run(workspace))),
-    step("unit", When::Fast, "`cargo test`", rust::unit).building(rust::build_unit).with_timers(),
+    step("unit", When::Fast, "`cargo test`", rust::unit).building(rust::build_unit).timing_sensitive(),
     // The web UI has its own build directory, so it compiles in parallel with the next steps.
-    step("browser", When::Default, "each view of the web UI, in Chromium", browser::views)
-        .running(&[BROWSER]).building(browser::build).with_timers(),
+    step("browser", When::Default, "each view of the web UI, in Chromium", browser::test_each_view)
+        .running(&[BROWSER]).building(browser::build).timing_sensitive(),
     step("core-package", When::Default, "the core can be published, and its rustdoc has no warnings", core_crate::package),
     step("python", When::Default, "ruff and mypy", python::run).needing(&[&[setup::UNIX, Need::Python("lint")]]),
     step("processes", When::Default, "the CLI, real nodes with curl and etcdctl, the tutorials, and released data",
-        |workspace| passed(PROCESSES.run(workspace, &[]))).running(&[PROCESSES]).with_timers(),
+        |workspace| passed(PROCESSES.run(workspace, &[]))).running(&[PROCESSES]).timing_sensitive(),
     step("network", When::Default, "DNS and discovery, in network namespaces",
-        |workspace| passed(NETWORK.run(workspace, &[]))).running(&[NETWORK]).with_timers(),
+        |workspace| passed(NETWORK.run(workspace, &[]))).running(&[NETWORK]).timing_sensitive(),
     step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[]))
-        .needing(&[etcd::NEEDS]).building(build_server).with_timers(),
+        .needing(&[etcd::NEEDS]).building(build_server).timing_sensitive(),
     step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs",
         |workspace| passed(CHECKER.run(workspace, &[]))).running(&[CHECKER]),
     step("sweeps", When::Default, "the core's property tests, and the simulator tests that run many seeds",
@@ -178,17 +178,17 @@ pub const STEPS: &[Step] = &[
     step("web", When::Fast, "the web UI's unit tests", |workspace| cargo(workspace, "test -p raftwerk-web")),
     step("tools", When::Fast, "the tests of xtask and the test harnesses, and the decoders' samples", rust::tools),
     step("chaos", When::All, "real nodes under random faults and load",
-        |workspace| passed(CHAOS.run(workspace, &[]))).running(&[CHAOS]).with_timers(),
+        |workspace| passed(CHAOS.run(workspace, &[]))).running(&[CHAOS]).timing_sensitive(),
     step("checker-all", When::All, "`raftwerk check` with every starter, and 1,000 runs of each legal Raft variant",
         |workspace| passed(CHECKER.run(workspace, &["--ignored"]))).running(&[CHECKER]).needing(&[&[setup::NODEJS, setup::GO]]),
     step("fuzz", When::All, "every decoder with mutated input",
         |workspace| cargo(workspace, "test -p raftwerk-decoders --test bounded -- --ignored")).needing(&[&[setup::UNIX]]),
-    step("browser-full", When::All, "the remaining browser tests: every panel and lesson", browser::details)
-        .running(&[BROWSER]).building(browser::build).with_timers(),
-    step("ui-release", When::All, "the release web UI builds and starts", browser::release)
-        .running(&[BROWSER]).building(browser::build_release).with_timers(),
+    step("browser-full", When::All, "the remaining browser tests: every panel and lesson", browser::test_remaining)
+        .running(&[BROWSER]).building(browser::build).timing_sensitive(),
+    step("ui-release", When::All, "the release web UI builds and starts", browser::test_release_build)
+        .running(&[BROWSER]).building(browser::build_release).timing_sensitive(),
     step("simulator", When::All, "the core, simulator and lab tests, built with mutants",
-        |workspace| cargo(workspace, &format!("{} --no-fail-fast", mutation::tests()))).needing(&[&[setup::UNIX]]),
+        |workspace| cargo(workspace, &format!("{} --no-fail-fast", mutation::cargo_test_args()))).needing(&[&[setup::UNIX]]),
     step("mutation", When::All, "mutation tests: the core's tests and the simulator catch every mutant",
         |workspace| {
             mutation::run(workspace)?;
@@ -205,16 +205,16 @@ pub const STEPS: &[Step] = &[
             simulate(workspace, "--profile all --first 200 --seeds 30 --linearizability 10")
         },
     ).needing(&[&[setup::UNIX]]),
-    step("axe", When::All, "accessibility of the web UI", browser::axe)
-        .running(&[BROWSER]).needing(&[&[Need::Python("axe")]]).building(browser::build).with_timers(),
+    step("axe", When::All, "accessibility of the web UI", browser::test_accessibility)
+        .running(&[BROWSER]).needing(&[&[Need::Python("axe")]]).building(browser::build).timing_sensitive(),
     step("schemathesis", When::All, "requests generated from the OpenAPI description", schemathesis::run)
-        .needing(&[&[setup::UNIX, Need::Python("schemathesis")]]).with_timers(),
+        .needing(&[&[setup::UNIX, Need::Python("schemathesis")]]).timing_sensitive(),
     step("proto", When::All, "the generated etcd API types are current", proto::run),
     step("cross-check", When::All, "the server compiles for macOS, and xtask for Windows", cross_check::run).needing(&[cross_check::NEEDS]),
     step("conformance", When::All, "part of etcd's end-to-end suite, and Patroni's etcd client",
-        |workspace| conformance::step(workspace, &["--quick", "--only=raftwerk"])).needing(&[conformance::QUICK]).with_timers(),
+        |workspace| conformance::step(workspace, &["--quick", "--only=raftwerk"])).needing(&[conformance::QUICK]).timing_sensitive(),
     step("examples", When::All, "the manual's Python, Go and Rust programs", examples::run)
-        .needing(&[examples::NEEDS]).building(build_server).with_timers(),
+        .needing(&[examples::NEEDS]).building(build_server).timing_sensitive(),
     step(
         "mutants",
         When::Soak,
@@ -239,13 +239,13 @@ pub const STEPS: &[Step] = &[
         When::Soak,
         "five real nodes under faults for an hour, with and without ranges",
         |workspace| passed(run_checked(CHAOS.command(workspace)?.env("RAFTWERK_SECONDS", "3600"))),
-    ).running(&[CHAOS]).with_timers(),
+    ).running(&[CHAOS]).timing_sensitive(),
     step(
         "upgrade",
         When::Soak,
         "a rolling upgrade from each release",
         upgrade::run,
-    ).running(&[PROCESSES]).needing(&[&[setup::GIT]]).with_timers(),
+    ).running(&[PROCESSES]).needing(&[&[setup::GIT]]).timing_sensitive(),
     step(
         "etcd-random",
         When::Soak,
@@ -253,7 +253,7 @@ pub const STEPS: &[Step] = &[
         |workspace| etcd::run(workspace, &["-k=random", "--seeds=30", "--dist=load"]),
     )
     .needing(&[etcd::NEEDS])
-    .with_timers(),
+    .timing_sensitive(),
     step(
         "conformance-all",
         When::Soak,
@@ -261,7 +261,7 @@ pub const STEPS: &[Step] = &[
         |workspace| conformance::step(workspace, &["--only=raftwerk"]),
     )
     .needing(&[conformance::QUICK, conformance::OTHERS])
-    .with_timers(),
+    .timing_sensitive(),
     step(
         "bench",
         When::Soak,
@@ -293,11 +293,11 @@ pub const STEPS: &[Step] = &[
     )
     .running(&[BROWSER])
     .needing(&[&[setup::LINUX, setup::GIT, setup::MUSL, setup::DPKG]])
-    .with_timers(),
+    .timing_sensitive(),
     step("trunk", When::Soak, "`trunk serve`, with Live", trunk::run)
         .running(&[BROWSER])
         .needing(&[&[setup::TRUNK, setup::WASM_BINDGEN]])
-        .with_timers(),
+        .timing_sensitive(),
     step(
         "image",
         When::Soak,
@@ -312,7 +312,7 @@ pub const STEPS: &[Step] = &[
         compose::check,
     )
     .needing(&[&[setup::MUSL]])
-    .with_timers(),
+    .timing_sensitive(),
     step(
         "compose-sequences",
         When::Soak,
@@ -320,7 +320,7 @@ pub const STEPS: &[Step] = &[
         compose::check_sequences,
     )
     .needing(&[&[setup::MUSL, setup::PYTHON3, setup::NODEJS]])
-    .with_timers(),
+    .timing_sensitive(),
     step(
         "workflow",
         When::Soak,

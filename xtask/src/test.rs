@@ -23,10 +23,10 @@ use crate::{setup, tools};
 
 const PARALLEL_STEPS: usize = 2;
 /// Internal flags that make a child process build or check a single step.
-const BUILD: &str = "--build-step";
-const CHECK: &str = "--check-step";
+const BUILD_FLAG: &str = "--build-step";
+const CHECK_FLAG: &str = "--check-step";
 /// The exit status of a step that was skipped, as in Automake.
-const SKIPPED: i32 = 77;
+const SKIPPED_STATUS: i32 = 77;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
@@ -38,8 +38,8 @@ enum Verdict {
 /// Runs the steps that the arguments select.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     match args {
-        [flag, name] if flag == BUILD => return find_step(name)?.build(workspace),
-        [flag, name] if flag == CHECK => return check(workspace, find_step(name)?),
+        [flag, name] if flag == BUILD_FLAG => return find_step(name)?.build(workspace),
+        [flag, name] if flag == CHECK_FLAG => return check(workspace, find_step(name)?),
         _ => {}
     }
     if args == ["--list"] {
@@ -59,7 +59,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let verdicts: Vec<Verdict> = results.iter().map(|(verdict, _)| *verdict).collect();
     println!("{}", format_counts(&verdicts));
     if verdicts.contains(&Verdict::Failed) {
-        // An error would be printed, and the count must stay the last line.
+        // Returning an error would print it, but the counts must stay the last line.
         process::exit(1);
     }
     Ok(())
@@ -79,7 +79,7 @@ fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, Strin
     let queue = Mutex::new(steps.iter());
     let next = || queue.lock().ok()?.next();
     // Each worker takes steps from the queue and builds them. It runs a step at once, unless the
-    // step depends on timers.
+    // step is timing-sensitive.
     let first_phase = || {
         let mut results = Vec::new();
         let mut deferred = Vec::new();
@@ -87,7 +87,7 @@ fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, Strin
             eprintln!("  started           {}: {}", step.name, step.about);
             let start = Instant::now();
             match runner.build(step) {
-                (Verdict::Passed, _) if step.uses_timers => {
+                (Verdict::Passed, _) if step.is_timing_sensitive => {
                     eprintln!(
                         "  built  {:>9}  {}",
                         format_duration(start.elapsed()),
@@ -95,7 +95,9 @@ fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, Strin
                     );
                     deferred.push(step);
                 }
-                (Verdict::Passed, _) => results.push(report(step, runner.run(CHECK, step), start)),
+                (Verdict::Passed, _) => {
+                    results.push(report(step, runner.run(CHECK_FLAG, step), start))
+                }
                 result => results.push(report(step, result, start)),
             }
         }
@@ -111,7 +113,7 @@ fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, Strin
     for step in deferred.concat() {
         eprintln!("  running           {}", step.name);
         let start = Instant::now();
-        results.push(report(step, runner.run(CHECK, step), start));
+        results.push(report(step, runner.run(CHECK_FLAG, step), start));
     }
     Ok(results)
 }
@@ -143,11 +145,12 @@ impl Runner<'_> {
             Err(error) => return (Verdict::Failed, format!("{error:#}")),
         };
         match setup::require(self.workspace, &needs) {
-            Ok(()) => self.run(BUILD, step),
+            Ok(()) => self.run(BUILD_FLAG, step),
             Err(error) => (Verdict::Skipped, format!("{error:#}")),
         }
     }
 
+    /// Builds or checks a step in a child process. `flag` is [`BUILD_FLAG`] or [`CHECK_FLAG`].
     fn run(&self, flag: &str, step: &Step) -> (Verdict, String) {
         let result = self.try_run(flag, step);
         result.unwrap_or_else(|error| (Verdict::Failed, format!("{error:#}")))
@@ -162,7 +165,8 @@ impl Runner<'_> {
         let logs = self.logs.as_ref();
         let log = logs.map(|logs| logs.join(format!("{}.log", step.name)));
         if let Some(log) = &log {
-            if flag == BUILD {
+            // The build starts an empty log, and the check appends to it.
+            if flag == BUILD_FLAG {
                 File::create(log)?;
             }
             let file = File::options().append(true).open(log)?;
@@ -170,7 +174,7 @@ impl Runner<'_> {
         }
         let verdict = match command.status()?.code() {
             Some(0) => return Ok((Verdict::Passed, String::new())),
-            Some(SKIPPED) => Verdict::Skipped,
+            Some(SKIPPED_STATUS) => Verdict::Skipped,
             _ => Verdict::Failed,
         };
         let output = log.as_ref().map(fs::read).transpose()?.unwrap_or_default();
@@ -178,6 +182,7 @@ impl Runner<'_> {
         if verdict == Verdict::Failed && log.is_some() {
             eprintln!("\n== the log of {}\n{output}", step.name);
         }
+        // The last line of the log gives the reason.
         let last = output.lines().last().unwrap_or_default();
         Ok((verdict, last.trim_start_matches("xtask: ").to_string()))
     }
@@ -187,29 +192,29 @@ impl Runner<'_> {
 fn check(workspace: &Workspace, step: &Step) -> Result<()> {
     if let Outcome::Skipped(reason) = step.check(workspace)? {
         eprintln!("{reason}");
-        process::exit(SKIPPED);
+        process::exit(SKIPPED_STATUS);
     }
     Ok(())
 }
 
 /// Returns the steps that the arguments select, in their defined order.
 fn select_steps(args: &[String]) -> Result<Vec<&'static Step>> {
-    let mut sets = Vec::new();
+    let mut set_flags = Vec::new();
     let mut names = Vec::new();
     let mut skipped = Vec::new();
     let mut args = args.iter().map(String::as_str);
     while let Some(arg) = args.next() {
         match arg {
-            "--fast" | "--all" | "--soak" => sets.push(arg),
+            "--fast" | "--all" | "--soak" => set_flags.push(arg),
             "--skip" => skipped.push(find_step(args.next().context("--skip needs a step")?)?.name),
             name => names.push(find_step(name)?.name),
         }
     }
     ensure!(
-        sets.is_empty() || (sets.len() == 1 && names.is_empty()),
+        set_flags.is_empty() || (set_flags.len() == 1 && names.is_empty()),
         "give one of --fast, --all and --soak, or the names of steps"
     );
-    let is_selected = |step: &&Step| match sets[..] {
+    let is_selected = |step: &&Step| match set_flags[..] {
         _ if skipped.contains(&step.name) => false,
         _ if !names.is_empty() => names.contains(&step.name),
         ["--fast"] => step.when == When::Fast,
@@ -283,14 +288,16 @@ mod tests {
         assert!(!names("").contains(&"trunk"));
         assert!(names("--soak").contains(&"trunk"));
         assert!(!names("--soak").contains(&"browser"));
+        // Steps run in their defined order, not in the order of the arguments.
         assert_eq!(names("ui-release format"), ["format", "ui-release"]);
+        // `cluster`, `clients` and `page` are old names of `unit`, `processes` and `ui-release`.
         assert_eq!(names("cluster clients"), ["unit", "processes"]);
         assert_eq!(names("ui-release format --skip page"), ["format"]);
         assert_eq!(names("--skip unit").len(), names("").len() - 1);
     }
 
     #[test]
-    fn released_names_select_their_steps() {
+    fn old_names_select_their_steps() {
         for (alias, name) in ALIASES {
             assert_eq!(names(alias), [*name]);
         }
@@ -316,7 +323,11 @@ mod tests {
         let workspace = Workspace::find().unwrap();
         for step in steps("--fast").unwrap() {
             for need in step.needs(&workspace).unwrap() {
-                assert!(matches!(need, setup::Need::Component(..)), "{}", step.name);
+                assert!(
+                    matches!(need, setup::Need::Component { .. }),
+                    "{}",
+                    step.name
+                );
             }
         }
     }
@@ -341,7 +352,7 @@ mod tests {
         let results = ["exit 0", "exit 1", "kill -9 $$", "exit 77", "exit 0"].map(|ending| {
             let script = format!("echo first; echo because >&2; {ending}");
             fs::write(dir.join("test"), script).unwrap();
-            runner.run(BUILD, &STEPS[0])
+            runner.run(BUILD_FLAG, &STEPS[0])
         });
         fs::remove_dir_all(&dir).unwrap();
         // Status 77 skips the step, and the last line of its output is the reason.

@@ -44,7 +44,8 @@ pub const TARGET: &str = "wasm32-unknown-unknown";
 /// Compiles and bundles the web UI unless it is up to date, and prints the result.
 pub fn run(workspace: &Workspace, profile: Profile) -> Result<()> {
     let dir = profile.output_dir(workspace);
-    if !build(workspace, profile)? {
+    let has_changed = build(workspace, profile)?;
+    if !has_changed {
         eprintln!("{} is up to date", dir.display());
     } else if profile == Profile::Release {
         eprint!("{}", size::measure(&dir)?);

@@ -43,7 +43,7 @@ pub struct Disk {
     pub main: GroupDisk,
     /// The URLs of the peers, from the options and from earlier runs.
     pub urls: BTreeMap<u64, PeerUrl>,
-    /// URLs from earlier runs that differ from the options.
+    /// The stored URL of each peer for which the options give a different one.
     pub moved: BTreeMap<u64, PeerUrl>,
     /// An earlier run learned that the node was removed from the cluster.
     pub removed: bool,
@@ -65,19 +65,20 @@ impl Disk {
         if let Some(stored) = &stored {
             dir.check(stored, &expected)?;
         }
-        let (urls, moved) = urls(&dir, checked)?;
+        let (urls, moved) = merge_urls(&dir, checked)?;
         if stored.is_some() {
             info!("reading the WAL in {}", dir.log_path().display());
         }
         let (mut identity, mut wal, torn) = open_log(options, stored, expected, &dir)?;
+        // If the log is corrupt, the repair must know whether another node could restore the lost
+        // entries.
         let others = OtherNodes {
             me: NodeId(options.id),
-            // Decides whether another node could repair a corrupt log.
             recorded_membership: dir.members(),
             has_peer_addresses: urls.len() > 1,
         };
         let log = wal.group(MAIN).clone();
-        let repair = |how| wal.repair(MAIN, how);
+        let repair = |method| wal.repair(MAIN, method);
         let main = GroupDisk::load(options, MAIN, log, torn, &others, repair);
         // Record in `identity.json` that the directory now has the current layout. The only effect
         // is a clearer error if the first Raftwerk release is started on this directory. So a
@@ -103,7 +104,7 @@ impl Disk {
         // If a peer has reported that this node lost its data, the node only looks new, and must
         // not bootstrap a cluster.
         if start.is_new && dir.data_loss_reports()?.is_empty() {
-            start_bootstrap(options, &identity, &mut start)?;
+            configure_bootstrap(options, &identity, &mut start)?;
         }
         Ok(Disk {
             removed: dir.removed()?,
@@ -145,7 +146,7 @@ impl Disk {
         info!(
             "raftwerk {}: {snapshot}, {entries} log entries, term {term}; log: {}",
             env!("CARGO_PKG_VERSION"),
-            self.main.condition
+            self.main.log_health
         );
         self.dir
             .permission_warning
@@ -154,8 +155,10 @@ impl Disk {
     }
 }
 
-/// Applies `--bootstrap-members` to a new initial member, and logs what the node waits for.
-fn start_bootstrap(
+/// Decides which peers a new initial member waits for before it takes part in Raft, and logs that.
+/// By default it waits for all other initial members. `--bootstrap-members` narrows that to a
+/// majority.
+fn configure_bootstrap(
     options: &NodeOptions,
     identity: &Identity,
     start: &mut StartState,
@@ -177,8 +180,9 @@ fn start_bootstrap(
         "{}",
         bootstrap_message(&options.data, &start.required_peers)
     );
-    // An operator needs this ID for `--bootstrap-members`, which starts a cluster with only a
-    // majority of its initial members. With fewer than three, a majority is all of them.
+    // `--bootstrap-members` lists nodes by bootstrap ID: the node ID, and the random ID of its data
+    // directory. The flag is useless with fewer than three members, where a majority is all of
+    // them.
     if identity.initial_members.len() >= 3 {
         info!(
             "the bootstrap ID of this data directory is {}={}",
@@ -192,8 +196,9 @@ fn data_error(path: &Path, error: &dyn Display) -> NodeError {
     NodeError::Data(format!("{}: {error}", path.display()))
 }
 
-/// Opens the WAL, or bootstraps it in a new directory. Also returns the node's identity, and any
-/// torn tail that was truncated.
+/// Opens the WAL, and returns it with the node's identity and any torn tail that was truncated.
+/// `stored` is the content of `identity.json`. A new directory has none, and is initialized with
+/// `expected`, the identity that the options describe.
 fn open_log(
     options: &NodeOptions,
     stored: Option<Identity>,
@@ -219,8 +224,9 @@ fn open_log(
         opened => opened,
     };
     let (mut wal, torn) = opened.map_err(|error| data_error(&path, &error))?;
+    let is_log_empty = *wal.group(MAIN) == State::default();
     let identity = match stored {
-        Some(_) if *wal.group(MAIN) == State::default() => {
+        Some(_) if is_log_empty => {
             return Err(data_error(
                 &path,
                 &"the log is empty, although this node has run before: its files were deleted. \
@@ -247,16 +253,16 @@ type Urls = BTreeMap<u64, PeerUrl>;
 ///
 /// The first result has a URL for every known node, and prefers the options. The second has the
 /// stored URL of each node for which the two sources disagree, because that node has moved.
-fn urls(dir: &DataDir, checked: &ValidOptions) -> Result<(Urls, Urls), NodeError> {
+fn merge_urls(dir: &DataDir, checked: &ValidOptions) -> Result<(Urls, Urls), NodeError> {
     let mut urls = checked.urls.clone();
     let mut moved = Urls::new();
-    let tls = urls.values().any(|url| url.tls);
+    let cluster_uses_tls = urls.values().any(|url| url.tls);
     for (id, text) in dir.addresses()? {
         let mut url = PeerUrl::parse(&text).map_err(|err| {
             NodeError::Data(format!("addresses.json cannot be used: node {id}: {err}"))
         })?;
         // The URL may have been stored before the cluster switched to TLS.
-        url.tls |= tls;
+        url.tls |= cluster_uses_tls;
         match urls.get(&id) {
             Some(configured) if *configured != url => drop(moved.insert(id, url)),
             Some(_) => {}

@@ -60,6 +60,9 @@ const YIELD_AFTER: Span = Span::millis(1);
 /// The position of `main` in `EventLoop::groups`.
 const MAIN_POSITION: usize = 0;
 
+/// A due time that has always passed.
+const IMMEDIATELY: Time = Time(0);
+
 /// The event loop's connections to the rest of the node.
 pub struct Channels {
     /// The handle that request handlers share with the loop. They queue input in its inbox, and the
@@ -149,11 +152,11 @@ impl EventLoop {
         }
     }
 
-    /// When the loop must run next. A replica with pending input makes that a time in the past.
+    /// When the loop must run next.
     fn deadline(&self) -> Time {
         let due = |driver: &GroupDriver| {
             if driver.inbox.has_input() {
-                Time(0)
+                IMMEDIATELY
             } else {
                 driver.due
             }
@@ -167,10 +170,12 @@ impl EventLoop {
     /// Runs `main` and every range replica that is due. Returns `Some` if the node must stop.
     async fn run_once(&mut self) -> Option<Result<(), NodeError>> {
         let mut position = MAIN_POSITION + 1;
+        // This also stands in for the current time, which saves reading the clock per idle replica.
         let mut last_yield = clock::now();
         self.serve_main(last_yield);
-        // Serving `main` inside this loop may add or remove replicas, which shifts their positions.
-        // A replica that is skipped as a result runs in the next iteration.
+        // Visit each range replica, unless `main` has decided to exit. Serving `main` inside this
+        // loop may add or remove replicas, which shifts their positions. A replica that is skipped
+        // as a result runs in the next iteration.
         while let Some(driver) = self
             .groups
             .get(position)
@@ -179,8 +184,8 @@ impl EventLoop {
             if driver.inbox.has_input() || driver.due <= last_yield {
                 let batch = driver.inbox.take().events;
                 self.run_replica(position, batch);
-                if let Some(end) = self.groups[position].exit.take() {
-                    return Some(end);
+                if let Some(result) = self.groups[position].exit.take() {
+                    return Some(result);
                 }
                 if clock::now().since(last_yield) >= YIELD_AFTER {
                     yield_now().await;
@@ -190,7 +195,7 @@ impl EventLoop {
             }
             position += 1;
         }
-        self.advance();
+        self.run_node();
         self.groups[MAIN_POSITION].exit.take()
     }
 
@@ -202,9 +207,9 @@ impl EventLoop {
             let input_batch = self.groups[MAIN_POSITION].inbox.take();
             for event in input_batch.events {
                 match event {
-                    PriorityEvent::Node(input) => self.input(now, input),
+                    PriorityEvent::Node(input) => self.handle_node_input(now, input),
                     PriorityEvent::Forwarded(attempt, peer, result) => {
-                        self.forwarded(attempt, peer, result)
+                        self.on_forward_result(attempt, peer, result)
                     }
                     event => replica_events.push_back(event),
                 }
@@ -216,7 +221,7 @@ impl EventLoop {
                 );
             }
         }
-        self.advance();
+        self.run_node();
 
         if !replica_events.is_empty() || self.groups[MAIN_POSITION].due <= now {
             self.run_replica(MAIN_POSITION, replica_events);
@@ -236,10 +241,10 @@ impl EventLoop {
             settings: &self.channels.settings,
         };
         iteration.run(batch);
-        // A replica that hit its limit of keys per iteration has more to apply, so it gets a due
-        // time in the past and runs again immediately.
+        // A replica that hit its limit of keys per iteration has more to apply, so it runs again.
+        // Otherwise it waits for its next timer, or until subscribers are due a view of its state.
         driver.due = match driver.host.budget.is_exhausted() {
-            true => Time(0),
+            true => IMMEDIATELY,
             false => self.node[group].deadline().min(driver.publisher.view_due()),
         };
     }

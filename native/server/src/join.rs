@@ -28,7 +28,7 @@ use raftwerk_peers::Peers;
 use raftwerk_peers::seeds::{self, Seed};
 use raftwerk_wire::client::{MemberChange, Problem, Status};
 use raftwerk_wire::problem::ErrorKind;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -63,9 +63,9 @@ pub async fn fetch_cluster_info(
             let client = client.clone();
             requests.spawn(async move { (seed.status(&client).await, seed.to_string()) });
         }
-        while let Some(joined) = requests.join_next().await {
-            match joined {
-                Ok((Ok(status), url)) => match deciding_status(options, client, status).await {
+        while let Some(task_result) = requests.join_next().await {
+            match task_result {
+                Ok((Ok(status), url)) => match trustworthy_status(options, client, status).await {
                     Ok(status) => return cluster_info(options, &url, status).map(Some),
                     Err(err) => failures.push(format!("{url}: {err}")),
                 },
@@ -105,10 +105,9 @@ fn other_join_urls(options: &NodeOptions) -> Vec<String> {
 #[error("no leader confirms whether {} still belongs to member {}", .0.url, .0.owner)]
 struct UnconfirmedOwner(UrlTaken);
 
-/// Returns the status by which to decide whether this node may join. That is `status`, unless it
-/// lists another member with this node's URL. A lagging follower may still list a member that was
-/// removed, so in that case the leader's status is fetched instead.
-async fn deciding_status(
+/// Returns `status`, unless it lists another member with this node's URL. A lagging follower may
+/// still list a member that was removed, so in that case this fetches the leader's status instead.
+async fn trustworthy_status(
     options: &NodeOptions,
     client: &Client,
     status: Status,
@@ -185,8 +184,9 @@ pub async fn join_cluster(
     joining: JoinRequest,
 ) -> Result<(), NodeError> {
     let client = &peers.client;
-    // The last failure for each URL, so that repeated failures are logged once.
-    let mut logged = BTreeMap::new();
+    // These remember what was logged, so that a repeated failure is logged only once.
+    let mut logged_resolve_errors = BTreeSet::new();
+    let mut last_error_by_url = BTreeMap::new();
     let change = MemberChange::Add {
         id: options.id,
         url: options.advertise.clone().unwrap_or_default(),
@@ -204,10 +204,10 @@ pub async fn join_cluster(
         let mut requests = JoinSet::new();
         let (mut seeds, failures) =
             seeds::resolve(&other_join_urls(&options), options.listen_tls).await;
+        // A host name may also resolve to this node's own address.
         seeds.retain(|seed| Some(seed.to_string()) != options.advertise);
-        // Log each name that cannot be resolved only once.
         for reason in failures {
-            if logged.insert(reason.clone(), String::new()).is_none() {
+            if logged_resolve_errors.insert(reason.clone()) {
                 info!("{reason}");
             }
         }
@@ -227,44 +227,37 @@ pub async fn join_cluster(
                 (added.await, seed.to_string())
             });
         }
-        while let Some(joined) = requests.join_next().await {
-            match joined {
-                Ok((Ok(()), _)) => {
+        while let Some(task_result) = requests.join_next().await {
+            let Ok((added, url)) = task_result else {
+                continue;
+            };
+            let retry_reason = match added {
+                Ok(()) => {
                     info!("joined the cluster");
                     return wait_for_leader(&options, peers).await;
                 }
                 // The cluster knows this ID, so the request from before the restart did succeed.
                 // The node has since changed its URL or was removed, and asking again cannot help.
-                Ok((Err(AddError::IdTaken(_)), _)) if may_be_member => {
-                    return Ok(());
-                }
-                // Another member has this node's URL. That is fatal, except with --expect, where
-                // the leader eventually removes the dead member and a retry succeeds.
-                Ok((Err(AddError::UrlInUse(err)), _)) if options.placement.expect.is_none() => {
-                    return Err(NodeError::Options(vec![format!("cannot join: {err}")]));
-                }
-                // The operator has chosen an `--id` that another node has, or once had.
-                Ok((Err(AddError::IdTaken(reason)), _)) if !options.names.cluster_assigns_id => {
-                    return Err(NodeError::Data(format!("cannot join: {reason}")));
-                }
-                // Log the reason once per URL, and retry. `IdTaken` gets here only if the cluster
-                // assigned the ID, so the node that has taken the ID is this one. Either the
+                Err(AddError::IdTaken(_)) if may_be_member => return Ok(()),
+                // The cluster assigned this ID, so only this node can have taken it. Either the
                 // cluster has not learned this node's new address yet, or it has removed this node,
                 // which `removal::wait` detects.
-                Ok((
-                    Err(
-                        AddError::Temporary(reason)
-                        | AddError::IdTaken(reason)
-                        | AddError::UrlInUse(reason),
-                    ),
-                    url,
-                )) => {
-                    let line = format!("asked {url} to add this node: {reason}");
-                    if logged.insert(url, reason.clone()) != Some(reason) {
-                        info!("{line}");
-                    }
+                Err(AddError::IdTaken(reason)) if options.names.cluster_assigns_id => reason,
+                // The operator has chosen an `--id` that another node has, or once had.
+                Err(AddError::IdTaken(reason)) => {
+                    return Err(NodeError::Data(format!("cannot join: {reason}")));
                 }
-                Err(_) => {}
+                // A dead member has this node's URL. With --expect, the leader removes dead members
+                // automatically, so a retry eventually succeeds.
+                Err(AddError::UrlInUse(reason)) if options.placement.expect.is_some() => reason,
+                Err(AddError::UrlInUse(reason)) => {
+                    return Err(NodeError::Options(vec![format!("cannot join: {reason}")]));
+                }
+                Err(AddError::Temporary(reason)) => reason,
+            };
+            if last_error_by_url.get(&url) != Some(&retry_reason) {
+                info!("asked {url} to add this node: {retry_reason}");
+                last_error_by_url.insert(url, retry_reason);
             }
         }
         sleep(JOIN_RETRY_DELAY).await;
@@ -349,7 +342,9 @@ async fn wait_for_leader(options: &NodeOptions, peers: &Peers) -> Result<(), Nod
             warn!("no leader has reached this node yet. Peers connect to {url}; check --advertise");
             warned = true;
         }
-        if let Some(reason) = records.not_admitted().filter(|_| records.has_lost_data()) {
+        if let Some(reason) = records.not_admitted()
+            && records.has_lost_data()
+        {
             return Err(NodeError::Data(reason.to_string()));
         }
         sleep(JOIN_RETRY_DELAY).await;

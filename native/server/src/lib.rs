@@ -80,7 +80,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
     if let Some(warning) = file_limit_warning {
         warn!(parent: &span, "{warning}");
     }
-    let ended = tokio::select! {
+    let exit = tokio::select! {
         ended = node.ended() => ended.map(|()| ExitReason::Stopped),
         // A node whose ID the cluster assigned can get a new ID after its removal. It exits, and
         // its next start archives the old data and joins again.
@@ -93,7 +93,8 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
             Ok(ExitReason::Stopped)
         }
     };
-    let should_leave = options.placement.leave && matches!(ended, Ok(ExitReason::Stopped));
+    // With `--leave`, a node that is told to stop first removes itself from the cluster.
+    let should_leave = options.placement.leave && matches!(exit, Ok(ExitReason::Stopped));
     let stop = async {
         if should_leave {
             node.leave().await;
@@ -101,10 +102,11 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
         node.stop().await;
     };
     tokio::select! {
-        () = stop => ended,
+        () = stop => exit,
         signal = signals.next() => {
             info!(parent: &span, "received {signal}; exiting immediately");
-            ended.map(|_| ExitReason::Stopped)
+            // A second signal also cancels the restart that would follow a removal.
+            exit.map(|_| ExitReason::Stopped)
         }
     }
 }

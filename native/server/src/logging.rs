@@ -87,19 +87,23 @@ pub fn replica(node: u64, range: &str, replica: u64) -> Span {
 /// Counts queued and dropped lines.
 #[derive(Default)]
 struct Backlog {
-    waiting: AtomicU64,
-    lost: AtomicU64,
+    /// Lines that are not written yet.
+    queued: AtomicU64,
+    /// Lines that did not fit into the queue, since the last note about that.
+    dropped: AtomicU64,
 }
 
 impl Backlog {
     fn wait(&self, timeout: Duration) {
         let started = Instant::now();
-        while self.waiting.load(SeqCst) > 0 && started.elapsed() < timeout {
+        while self.queued.load(SeqCst) > 0 && started.elapsed() < timeout {
             std::thread::sleep(Duration::from_millis(1));
         }
     }
 }
 
+/// Creates a subscriber that queues lines, and starts a thread that writes them to `out`. A slow
+/// output therefore never blocks the node.
 fn subscriber(
     options: LogOptions,
     mut out: impl Write + Send + 'static,
@@ -107,21 +111,21 @@ fn subscriber(
     let (lines, queue) = sync_channel::<Line>(LOG_LINES);
     let backlog = Arc::new(Backlog::default());
     let writer_backlog = Arc::clone(&backlog);
-    let write = move || {
+    let write_lines = move || {
         // Nothing can be done about a closed standard error.
         let mut write =
             |line: Line| drop(out.write_all(line.format(options.log_format).as_bytes()));
         for line in queue {
             write(line);
-            let lost = writer_backlog.lost.swap(0, SeqCst);
-            if lost > 0 {
-                write(Line::dropped_lines(lost));
+            let dropped = writer_backlog.dropped.swap(0, SeqCst);
+            if dropped > 0 {
+                write(Line::dropped_lines(dropped));
             }
-            writer_backlog.waiting.fetch_sub(1, SeqCst);
+            writer_backlog.queued.fetch_sub(1, SeqCst);
         }
     };
     let thread = std::thread::Builder::new().name("log lines".to_string());
-    thread.spawn(write).expect("a thread for log lines");
+    thread.spawn(write_lines).expect("a thread for log lines");
     let level = match options.log_level {
         LogLevel::Error => Level::ERROR,
         LogLevel::Warn => Level::WARN,
@@ -155,10 +159,10 @@ impl Layer<Registry> for Queue {
         let span = context.event_span(event);
         let source = span.and_then(|span| span.extensions().get::<LogSource>().cloned());
         let line = Line::from_event(event, source.unwrap_or_default());
-        self.backlog.waiting.fetch_add(1, SeqCst);
+        self.backlog.queued.fetch_add(1, SeqCst);
         if self.lines.try_send(line).is_err() {
-            self.backlog.lost.fetch_add(1, SeqCst);
-            self.backlog.waiting.fetch_sub(1, SeqCst);
+            self.backlog.dropped.fetch_add(1, SeqCst);
+            self.backlog.queued.fetch_sub(1, SeqCst);
         }
     }
 }

@@ -166,6 +166,9 @@ pub const DEFAULT_LISTEN: SocketAddr =
 /// by at most 10%; chrony uses up to 83,333 parts per million.
 pub(crate) const CLOCK_DRIFT_PPM: u64 = 100_000;
 
+/// The seed in a configuration that is only validated, or gets its real seed later.
+const PLACEHOLDER_SEED: u64 = 0;
+
 /// The maximum number of initial members.
 const MAX_INITIAL_MEMBERS: usize = 9;
 
@@ -196,7 +199,8 @@ impl NodeOptions {
         if self.id == 0 || self.initial_cluster.iter().any(|(id, _)| *id == 0) {
             errors.push("0 is not a valid node ID; IDs start at 1".to_string());
         }
-        let mut urls = if self.join.is_empty() && self.cluster_info.is_none() {
+        let uses_initial_cluster = self.join.is_empty() && self.cluster_info.is_none();
+        let mut urls = if uses_initial_cluster {
             self.check_initial_member(&mut errors)
         } else {
             self.check_joining(&mut errors)
@@ -209,7 +213,7 @@ impl NodeOptions {
         }
         errors.extend(self.value_errors());
         if errors.is_empty() {
-            let config = self.config(0);
+            let config = self.config(PLACEHOLDER_SEED);
             Ok(ValidOptions { config, urls })
         } else {
             Err(errors)
@@ -218,12 +222,13 @@ impl NodeOptions {
 
     /// Validates the options that do not depend on cluster membership.
     fn value_errors(&self) -> Vec<String> {
-        let config = self.config(0);
+        let config = self.config(PLACEHOLDER_SEED);
         let mut errors = Vec::new();
         if let Err(reasons) = config.validate() {
             errors.extend(reasons.iter().map(|reason| with_flags(reason)));
         }
-        // A leader could exhaust a smaller reserve before it notices that the disk is full.
+        // The reserve is disk space for when the disk fills up. A leader notices that only after a
+        // delay, so the reserve must hold all the writes that it may have accepted by then.
         let reserve = self.disk_reserve.unwrap_or(RESERVE_BYTES);
         let minimum = config.limits.uncommitted_bytes + RESERVE_RECORDS;
         if reserve != 0 && reserve < minimum {
@@ -355,6 +360,7 @@ impl NodeOptions {
         if let Some(ms) = self.election_ms_max {
             timing.election_max = millis(ms);
         }
+        // A leadership transfer is abandoned after one election timeout.
         timing.transfer_limit = timing.election_max;
         timing.drift_ppm = self.clock_drift_ppm.unwrap_or(CLOCK_DRIFT_PPM);
         self.snapshot_limits(&mut config.limits);
@@ -369,8 +375,8 @@ impl NodeOptions {
         let entries = self.snapshot_entries.unwrap_or(limits.snapshot_entries);
         limits.snapshot_entries = entries;
         limits.snapshot_bytes = self.snapshot_bytes.unwrap_or(limits.snapshot_bytes);
-        let keep = limits.retained_entries.min(entries / 10);
-        limits.retained_entries = self.snapshot_keep.unwrap_or(keep);
+        let default_retained = limits.retained_entries.min(entries / 10);
+        limits.retained_entries = self.snapshot_keep.unwrap_or(default_retained);
     }
 
     /// The autopilot policy for `target` voters.
@@ -391,7 +397,8 @@ impl NodeOptions {
     }
 }
 
-/// Maps field names in the core's error messages to the flags of `raftwerk node`.
+/// Maps field names in the core's error messages to the flags of `raftwerk node`. Some patterns
+/// include the next word, so that the same word in prose ("two heartbeats") is left alone.
 const FLAGS: [(&str, &str); 10] = [
     ("election_min", "--election-ms-min"),
     ("election_max", "--election-ms-max"),
@@ -431,7 +438,7 @@ fn millis(ms: u64) -> Span {
 /// Options that passed all checks.
 #[derive(Clone, Debug)]
 pub struct ValidOptions {
-    /// The core's configuration; its seed is still 0.
+    /// The core's configuration. Its random seed is still a placeholder.
     pub config: Config,
     /// The URL of each member, including this node.
     pub urls: BTreeMap<u64, PeerUrl>,
@@ -489,6 +496,7 @@ mod tests {
         autopilot.autopilot = Some(3);
         autopilot.autopilot_dead_ms = Some(100);
         assert!(error_of(autopilot).contains("--autopilot-dead-ms"));
+        // The disk reserve must be 0 (disabled), or at least 20 MiB.
         let mut reserving = options(1, &[(1, "http://a:1")]);
         for (bytes, is_valid) in [(0, true), (1, false), (20 << 20, true), (8 << 20, false)] {
             reserving.disk_reserve = Some(bytes);
@@ -507,10 +515,12 @@ mod tests {
             drift > 83_333,
             "as fast as chrony corrects a clock: {drift}"
         );
+        // A drift of 50% leaves no time in which a lease would be safe.
         lease_reads.clock_drift_ppm = Some(500_000);
         assert!(error_of(lease_reads).contains("nothing of --election-ms-min for a lease"));
-        let mut fast = options(1, &[(1, "http://a:1")]);
-        fast.heartbeat_ms = Some(400);
-        assert!(error_of(fast).contains("two heartbeats"));
+        // Two heartbeats must fit into the minimum election timeout, which is 500 ms by default.
+        let mut slow_heartbeat = options(1, &[(1, "http://a:1")]);
+        slow_heartbeat.heartbeat_ms = Some(400);
+        assert!(error_of(slow_heartbeat).contains("two heartbeats"));
     }
 }

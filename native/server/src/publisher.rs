@@ -29,31 +29,34 @@ use std::sync::Arc;
 /// The maximum number of pending writes or applies whose cause is remembered.
 const MAX_PENDING_CAUSES: usize = 64;
 
+/// The serial number of a message that its sender's sampling has omitted. Others start at 1.
+const OMITTED_SERIAL: u64 = 0;
+
 /// Publishes one replica's trace events, messages and views (copies of its Raft state) to its
 /// [`Observer`]. The observer keeps a history of them, and streams them to subscribers such as the
 /// web UI.
 pub struct Publisher {
     observer: Arc<Observer>,
     /// Whether the node had subscribers at the start of this iteration.
-    is_observed: bool,
+    has_subscribers: bool,
     sampler: Sampler,
     /// The boot event and its ID, until the first subscriber gets it.
     boot_event: Option<(u64, Event)>,
     /// The serial number of the last message sent.
-    serial: u64,
+    last_serial: u64,
     /// Counts all events, including those that sampling omits. The first event has ID 1.
     last_event_id: u64,
-    /// The cause of the last published event. If the next event has the same cause, both come from
-    /// the same input, and the next event is reported as caused by the last.
-    last_cause: Option<Cause>,
+    /// The input that produced the last published event. Consecutive events from one input are
+    /// reported as a chain, in which each event causes the next.
+    last_input: Option<Cause>,
     /// Writes that are not yet durable, each with the ID of the event that caused it.
-    writes: VecDeque<(WriteSeq, u64)>,
+    write_causes: VecDeque<(WriteSeq, u64)>,
     /// The last index of each batch of entries that is being applied, with the ID of the event that
     /// caused the batch.
-    applies: VecDeque<(Index, u64)>,
+    apply_causes: VecDeque<(Index, u64)>,
     /// Whether the state may have changed since the last published view.
-    has_state_changed: bool,
-    last_view: Time,
+    is_view_outdated: bool,
+    last_view_at: Time,
     /// Why this node is not admitted to the cluster, if it is not.
     admission_error: Option<String>,
 }
@@ -64,28 +67,28 @@ impl Publisher {
     pub fn new(observer: Arc<Observer>) -> Publisher {
         Publisher {
             observer,
-            is_observed: false,
+            has_subscribers: false,
             sampler: Sampler::default(),
             boot_event: None,
-            serial: 0,
+            last_serial: 0,
             last_event_id: 0,
-            last_cause: None,
-            writes: VecDeque::new(),
-            applies: VecDeque::new(),
-            has_state_changed: false,
-            last_view: Time(0),
+            last_input: None,
+            write_causes: VecDeque::new(),
+            apply_causes: VecDeque::new(),
+            is_view_outdated: false,
+            last_view_at: Time(0),
             admission_error: None,
         }
     }
 
-    /// Enables the core's trace events, and publishes those from its boot. The first of them is
-    /// also kept for the first subscriber, because it shows the term and log that the node started
-    /// with.
-    pub fn booted(&mut self, raft: &mut Raft) {
+    /// Enables the core's trace events, and publishes the events from its boot. The first event is
+    /// also kept for the first subscriber, because it shows the node's initial term and log.
+    pub fn on_boot(&mut self, raft: &mut Raft) {
         raft.listen(true);
         while let Some(event) = raft.poll_event() {
+            let event_id = self.last_event_id + 1;
             self.boot_event
-                .get_or_insert_with(|| (self.last_event_id + 1, event.clone()));
+                .get_or_insert_with(|| (event_id, event.clone()));
             self.publish(event);
         }
     }
@@ -93,35 +96,35 @@ impl Publisher {
     /// Starts or stops publishing, depending on whether there are subscribers.
     pub fn start_iteration(&mut self, now: Time) {
         self.sampler.advance(now);
-        let is_observed = self.observer.is_observed(now);
-        if is_observed != self.is_observed {
-            self.is_observed = is_observed;
+        let has_subscribers = self.observer.is_observed(now);
+        if has_subscribers != self.has_subscribers {
+            self.has_subscribers = has_subscribers;
             // Causes are tracked only while there are subscribers, so these would be incomplete.
-            self.writes.clear();
-            self.applies.clear();
-            if is_observed && let Some((id, boot_event)) = self.boot_event.take() {
+            self.write_causes.clear();
+            self.apply_causes.clear();
+            if has_subscribers && let Some((id, boot_event)) = self.boot_event.take() {
                 let cause = None;
                 self.observer.push(event_report(id, cause, boot_event));
             }
         }
     }
 
-    /// Captures the node's state (a view) for the event history if that needs one, and for
-    /// subscribers if one is due. Then wakes the subscribers.
+    /// Takes a view (a copy of the node's state) for the event history and for the subscribers,
+    /// whenever their next one is due. Then wakes the subscribers.
     pub fn end_iteration(&mut self, raft: &Raft, store: &Store, now: Time) {
         if self.observer.wants_state(now) {
             let view = Box::new(self.view(raft, store, now));
             self.observer.record(ReportKind::View(view));
         }
-        if !self.is_observed {
+        if !self.has_subscribers {
             return;
         }
-        // Any iteration may have changed the state. If it is too early for another view, the flag
-        // stays set, and `view_due` makes the event loop come back for it.
-        self.has_state_changed = true;
+        // Any iteration may have changed the state. If it is too early for another view, the event
+        // loop runs this replica again at `view_due`.
+        self.is_view_outdated = true;
         if now >= self.view_due() {
-            self.has_state_changed = false;
-            self.last_view = now;
+            self.is_view_outdated = false;
+            self.last_view_at = now;
             self.observer
                 .publish_view(ReportKind::View(Box::new(self.view(raft, store, now))));
         }
@@ -131,13 +134,13 @@ impl Publisher {
     /// When the next view is to be published.
     #[must_use]
     pub fn view_due(&self) -> Time {
-        if !self.is_observed || !self.has_state_changed {
+        if !self.has_subscribers || !self.is_view_outdated {
             return Time::NEVER;
         }
         let interval = u64::try_from(OBSERVE_VIEW_INTERVAL.as_micros()).unwrap_or(u64::MAX);
         // A busy node publishes views less often.
         let slowdown = if self.sampler.busy { 4 } else { 1 };
-        self.last_view + Span(slowdown * interval)
+        self.last_view_at + Span(slowdown * interval)
     }
 
     /// The whole state of the node.
@@ -157,11 +160,11 @@ impl Publisher {
     /// Must be called before each input to the core, so that the input's first event is not
     /// reported as caused by the previous input's last event.
     pub fn begin_input(&mut self) {
-        self.last_cause = None;
+        self.last_input = None;
     }
 
-    /// Suspends sampling for a while, because a peer has probably stopped. If that peer was the
-    /// leader, an election follows, and its recording then also shows how long the detection took.
+    /// Starts recording everything, as for an election, because a peer has probably stopped. If
+    /// that peer was the leader, the recording of the election then begins with the failure.
     pub fn on_peer_stopped(&mut self) {
         self.sampler.on_election();
     }
@@ -174,28 +177,31 @@ impl Publisher {
         }
         self.last_event_id += 1;
         if priority(&event.kind) == EventPriority::Routine
-            && !self.sampler.should_record(self.is_observed)
+            && !self.sampler.should_record(self.has_subscribers)
         {
-            self.last_cause = None;
+            // The next event must not name this omitted one as its cause.
+            self.last_input = None;
             return;
         }
-        // Events with the same cause come from one input, so each is linked to its predecessor.
-        let causing_event_id = if self.last_cause == Some(event.cause) {
+        // `event.cause` is the input to the core that produced the event. The events of one input
+        // form a chain, in which each event causes the next.
+        let causing_event_id = if self.last_input == Some(event.cause) {
             Some(self.last_event_id - 1)
         } else {
             self.causing_event(event.cause)
         };
-        self.last_cause = Some(event.cause);
+        self.last_input = Some(event.cause);
         self.record(event_report(self.last_event_id, causing_event_id, event));
     }
 
-    /// Adds a report to the event history, and publishes it if there are subscribers. `report`
-    /// receives the report's number in the subscribers' stream, or 0 if there are none.
-    fn record(&self, report: impl FnOnce(u64) -> ReportKind) {
-        if self.is_observed {
-            self.observer.push_and_record(report);
+    /// Adds a report to the event history, and publishes it if there are subscribers.
+    /// `build_report` receives the report's number in the subscribers' stream.
+    fn record(&self, build_report: impl FnOnce(u64) -> ReportKind) {
+        if self.has_subscribers {
+            self.observer.push_and_record(build_report);
         } else {
-            self.observer.record(report(0));
+            let not_in_stream = 0;
+            self.observer.record(build_report(not_in_stream));
         }
     }
 
@@ -203,12 +209,12 @@ impl Publisher {
     fn causing_event(&self, cause: Cause) -> Option<u64> {
         match cause {
             Cause::Disk(seq) => self
-                .writes
+                .write_causes
                 .iter()
                 .find(|(write_seq, _)| *write_seq == seq)
                 .map(|(_, event_id)| *event_id),
             Cause::Applied(index) => self
-                .applies
+                .apply_causes
                 .iter()
                 .find(|(applied_to, _)| *applied_to == index)
                 .map(|(_, event_id)| *event_id),
@@ -216,40 +222,44 @@ impl Publisher {
         }
     }
 
+    /// Whether there is a latest event, and subscribers still get routine events in this period.
+    fn is_tracking_causes(&self) -> bool {
+        self.has_subscribers && self.sampler.has_capacity() && self.last_event_id > 0
+    }
+
     /// Remembers the latest event as the cause of a write that was just passed to the disk.
     pub fn on_write(&mut self, seq: WriteSeq) {
-        if self.is_observed && self.sampler.has_capacity() && self.last_event_id > 0 {
-            push_bounded(&mut self.writes, (seq, self.last_event_id));
+        if self.is_tracking_causes() {
+            push_bounded(&mut self.write_causes, (seq, self.last_event_id));
         }
     }
 
     /// Remembers the latest event as the cause of applying the entries up to index `to`.
     pub fn on_apply(&mut self, to: Index) {
-        if self.is_observed && self.sampler.has_capacity() && self.last_event_id > 0 {
-            push_bounded(&mut self.applies, (to, self.last_event_id));
+        if self.is_tracking_causes() {
+            push_bounded(&mut self.apply_causes, (to, self.last_event_id));
         }
     }
 
     /// Records an outgoing message, unless sampling omits it.
     ///
     /// Returns a serial number to send with the message. The receiving node records the same
-    /// number, so that a viewer can match the two records. The number 0 asks the receiving node not
-    /// to record the message.
-    pub fn sent(&mut self, message: &Message) -> u64 {
+    /// number, so that a viewer can match the two records.
+    pub fn on_send(&mut self, message: &Message) -> u64 {
         // Subscribers see a sample of the routine messages (appends and reads), and all others.
-        let is_in_sample = self.sampler.should_record(self.is_observed);
-        let is_recorded = is_in_sample || (self.is_observed && !is_routine(&message.body));
-        // Only a node with subscribers returns 0. A node without any records almost nothing, but
-        // the receiving node may have subscribers of its own that want to see the message.
-        if self.is_observed && !is_recorded {
-            return 0;
+        let is_in_sample = self.sampler.should_record(self.has_subscribers);
+        let is_recorded = is_in_sample || (self.has_subscribers && !is_routine(&message.body));
+        // If sampling hides the message from this node's subscribers, the receiver omits it too. A
+        // node without subscribers numbers every message, because the receiver may have some.
+        if self.has_subscribers && !is_recorded {
+            return OMITTED_SERIAL;
         }
-        self.serial += 1;
-        let serial = self.serial;
+        self.last_serial += 1;
+        let serial = self.last_serial;
         let to = message.to.0;
         if is_recorded {
             // For the history alone, an outline of the message is enough.
-            let content = if self.is_observed {
+            let content = if self.has_subscribers {
                 MessageView::from(message)
             } else {
                 MessageView::outline(message)
@@ -263,8 +273,8 @@ impl Publisher {
         serial
     }
 
-    /// Records an incoming message, unless its sender's sampling omitted it and gave it serial 0.
-    pub fn received(&mut self, frame: &Frame) {
+    /// Records an incoming message, unless its sender's sampling omitted it.
+    pub fn on_receive(&mut self, frame: &Frame) {
         // Elections are recorded in full. A vote request arrives before any of this node's own
         // election events, so the request itself must suspend sampling.
         if matches!(frame.message.body, Body::PreVote { .. } | Body::Vote { .. }) {
@@ -272,8 +282,10 @@ impl Publisher {
         }
         // With subscribers, record every message that the sender's sampling has kept. Without
         // subscribers, the sampler selects only the messages around an election.
-        let is_kept_by_sender = frame.serial > 0;
-        if is_kept_by_sender && (self.is_observed || self.sampler.should_record(self.is_observed)) {
+        let is_kept_by_sender = frame.serial != OMITTED_SERIAL;
+        if is_kept_by_sender
+            && (self.has_subscribers || self.sampler.should_record(self.has_subscribers))
+        {
             let serial = frame.serial;
             let from = frame.message.from.0;
             let boot = frame.boot;

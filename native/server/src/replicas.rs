@@ -97,6 +97,7 @@ impl Replicas {
         let config = Config {
             id: NodeId(id),
             cluster: group_cluster_id(self.options.cluster, range.group),
+            // The autopilot manages only `main`. The range map decides the members of a range.
             autopilot: None,
             ..self.options.config(generate_id()?)
         };
@@ -138,7 +139,7 @@ impl Replicas {
         let torn_tail = None;
         let disk = GroupDisk::load(&self.options, group, state, torn_tail, &others, repair)?;
         if disk.loaded.durable.condition != Condition::Clean {
-            warn!("log: {}", disk.condition);
+            warn!("log: {}", disk.log_health);
         }
         Ok(disk)
     }

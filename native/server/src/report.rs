@@ -99,6 +99,7 @@ pub fn gauges(metrics: &Metrics, raft: &Raft, store: &Store, waiting: usize) {
         (&metrics.role, role),
         (&metrics.members, members as u64),
         (&metrics.term, view.term().0),
+        // 0 means that there is no known leader.
         (&metrics.leader, view.leader().map_or(0, |node| node.0)),
         (&metrics.last, view.last().index.0),
         (&metrics.durable, view.durable().0),

@@ -50,8 +50,7 @@ use tracing::{Instrument, Span, info, warn};
 pub struct RunningNode {
     listen_urls: Vec<ListenUrl>,
     inbox: Arc<Inbox>,
-    /// The event loop's result.
-    end: LoopResult,
+    loop_result: LoopResult,
     event_loop: JoinHandle<()>,
     peers: Arc<Peers>,
     handle: Arc<NodeHandle>,
@@ -64,7 +63,8 @@ pub struct RunningNode {
     /// The task that creates and destroys replicas on disk. It ends after the event loop, once the
     /// WAL thread has finished.
     helper: JoinHandle<()>,
-    phase: watch::Sender<ShutdownPhase>,
+    /// Tells the listeners and request handlers how far a graceful shutdown has got.
+    shutdown_phase: watch::Sender<ShutdownPhase>,
     span: Span,
 }
 
@@ -105,7 +105,8 @@ impl RunningNode {
         if let Some(tls) = &tls {
             tls.watch_files();
         }
-        let ranges = replicas_in_log(&options, &disk)?;
+        let stored_replicas = replicas_in_log(&disk);
+        remove_leftover_snapshots(&options, &stored_replicas)?;
         let state = SharedState::new(&options, boot, Client::for_node(tls));
         let status = constant_status(&options, &disk);
         let hello = disk.hello(&options, &checked, boot);
@@ -119,10 +120,10 @@ impl RunningNode {
         admission.start(clock::now(), &disk.start);
         records.publish(&admission);
         let peers = state.peers(&checked, hello, urls, disk.moved, records);
-        // Some entries take effect as soon as they are written: they enable authentication, or have
-        // a newer format, which `identity.json` records to keep older versions out of this
-        // directory. The previous process may have crashed between writing such an entry and acting
-        // on it, so examine the whole log again.
+        // Two kinds of entry take effect as soon as they are written. An entry may enable
+        // authentication. Or it may have a newer format, which `identity.json` must record to keep
+        // older versions out of this directory. The previous process may have crashed between
+        // writing such an entry and acting on it, so examine the whole log again.
         let entries = &disk.main.loaded.durable.entries;
         state.settings.on_entries_written(entries);
         let recorded = peers.levels.on_entries_written(entries);
@@ -137,10 +138,11 @@ impl RunningNode {
         let main = disk
             .main
             .boot(config, &writers, &state.inbox, &peers, &state.settings)?;
-        // With `--join`, the node asks to be added unless its log shows that it need not.
+        // With `--join`, the node asks to be added, unless it is a committed member or was removed.
         let pending_join = join_request(&main.raft, removed).filter(|_| !options.join.is_empty());
-        // The event loop asks a helper task to boot range replicas on disk, and gets them back
-        // through the second channel.
+        // Booting a range replica blocks on the disk, so a helper task does it. The event loop
+        // sends its requests through the first channel, and receives the replicas through the
+        // second.
         let (helper_sender, helper_receiver) = mpsc::unbounded_channel();
         let (booted_sender, booted_receiver) = mpsc::unbounded_channel();
         let replicas = state.replicas(&options, boot, &peers, writers, booted_sender);
@@ -154,14 +156,14 @@ impl RunningNode {
             helper: helper_sender,
             booted: booted_receiver,
         };
-        // Start connecting to the peers. This must come before the event loop starts: it also gives
-        // `peers` the Tokio runtime, which the loop's first writes to the data directory need.
+        // Connect to the peers before the event loop starts. `dial_all` also gives `peers` the
+        // Tokio runtime, on which it saves files in the background when the loop asks it to.
         peers.dial_all(options.seeds());
         let node_config = options.node_options(&checked, admission);
-        let event_loop = EventLoop::new(node_config, main_replica, ranges, channels);
-        let (event_loop, end) = start_loop(event_loop);
+        let event_loop = EventLoop::new(node_config, main_replica, stored_replicas, channels);
+        let (event_loop, loop_result) = start_loop(event_loop);
         // Serve clients, and ask to join the cluster if necessary.
-        let (phase, phase_receiver) = watch::channel(ShutdownPhase::default());
+        let (shutdown_phase, phase_receiver) = watch::channel(ShutdownPhase::default());
         let api_channels = state.api_channels(&peers, leader_receiver, phase_receiver);
         let node_info = options.node_info(&checked);
         let api = Arc::new(Api::new(&options.api, node_info, api_channels));
@@ -170,6 +172,7 @@ impl RunningNode {
         let server = serve(api, listeners, dns, Arc::clone(&state.inbox));
         let server = tokio::spawn(server.in_current_span());
         let inbox = Arc::clone(&state.inbox);
+        // Warn the operator about risky flags, and about missing TLS or authentication.
         tokio::spawn(warning::warn(options.clone(), inbox, state.settings).in_current_span());
         let (join_error_sender, join_error) = oneshot::channel();
         let join_peers = Arc::clone(&peers);
@@ -188,7 +191,7 @@ impl RunningNode {
         Ok(RunningNode {
             listen_urls,
             inbox: state.inbox,
-            end,
+            loop_result,
             event_loop,
             peers,
             handle: state.node,
@@ -196,7 +199,7 @@ impl RunningNode {
             join_error,
             server,
             helper,
-            phase,
+            shutdown_phase,
             span,
         })
     }
@@ -214,7 +217,7 @@ impl RunningNode {
     pub async fn ended(&mut self) -> Result<(), NodeError> {
         let end = tokio::select! {
             Ok(err) = &mut self.join_error => return Err(err),
-            end = &mut self.end => end,
+            end = &mut self.loop_result => end,
         };
         end.unwrap_or_else(|_| Err(internal_error()))
     }
@@ -229,10 +232,12 @@ struct SharedState {
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
     activity: Arc<Activity>,
+    /// How much key history the stores keep.
     retention: Retention,
 }
 
 impl SharedState {
+    /// `boot` is the random ID of this run of the process.
     fn new(options: &NodeOptions, boot: u64, client: Client) -> SharedState {
         let metrics = Arc::new(Metrics::default());
         let node = NodeHandle::default();
@@ -289,7 +294,8 @@ impl SharedState {
         }
     }
 
-    /// The dependencies of the range replicas.
+    /// What the helper task needs to create, boot and destroy range replicas. It returns each
+    /// booted replica to the event loop through `booted`.
     fn replicas(
         &self,
         options: &NodeOptions,
@@ -331,15 +337,21 @@ impl SharedState {
     }
 }
 
-/// Lists the range replicas that the WAL records, by group number. A crash may have interrupted the
-/// removal of a destroyed replica's snapshots, so this also removes those.
-fn replicas_in_log(options: &NodeOptions, disk: &Disk) -> Result<Vec<(u32, Replica)>, NodeError> {
+/// Lists the range replicas that the WAL records, by group number.
+fn replicas_in_log(disk: &Disk) -> Vec<(u32, Replica)> {
     let ranges = disk.wal.groups().filter(|(group, _)| *group != MAIN);
-    let replicas: Vec<_> = ranges.map(|(group, log)| (group, log.replica)).collect();
+    ranges.map(|(group, log)| (group, log.replica)).collect()
+}
+
+/// Removes the snapshots of destroyed replicas, because a crash may have interrupted their removal.
+fn remove_leftover_snapshots(
+    options: &NodeOptions,
+    replicas: &[(u32, Replica)],
+) -> Result<(), NodeError> {
     for (group, _) in replicas.iter().filter(|(_, replica)| replica.destroyed) {
         remove_snapshots(&options.data, *group)?;
     }
-    Ok(replicas)
+    Ok(())
 }
 
 /// Serves clients until the node stops. If serving panics, the whole node is stopped, because it
@@ -384,7 +396,7 @@ fn constant_status(options: &NodeOptions, disk: &Disk) -> Status {
         cluster: options.cluster.to_string(),
         node: options.id,
         version: options.version.to_string(),
-        disk: disk.main.condition.clone(),
+        disk: disk.main.log_health.clone(),
         initial_members: disk.identity.initial_members.clone(),
         removed: disk.removed,
         ..Status::default()

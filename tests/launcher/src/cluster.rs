@@ -9,12 +9,19 @@ use std::process::Command;
 use crate::ports::Port;
 use crate::process::Process;
 
+/// The server that a cluster's nodes run.
+enum Product {
+    Raftwerk,
+    Etcd,
+}
+
 /// A test cluster. Changes to its public fields apply to nodes that are started afterward.
 pub struct Cluster {
+    product: Product,
     processes: BTreeMap<u64, Process>,
     ports: Vec<Port>,
     /// The peer ports of etcd members. Empty for Raftwerk.
-    etcd_ports: Vec<Port>,
+    etcd_peer_ports: Vec<Port>,
     temp_dir: tempfile::TempDir,
     program: String,
     /// The number of initial members. Nodes with higher IDs join.
@@ -41,20 +48,26 @@ impl Cluster {
     /// Starts `count` nodes of `program` with additional flags.
     pub fn start(program: &str, count: usize, flags: &[&str]) -> Cluster {
         let mut cluster = Cluster::stopped(program, count, flags);
-        cluster.ids().into_iter().for_each(|id| cluster.restart(id));
+        cluster
+            .ids()
+            .into_iter()
+            .for_each(|id| cluster.start_node(id));
         cluster
     }
 
     /// Creates a cluster without starting its nodes.
     pub fn stopped(program: &str, count: usize, flags: &[&str]) -> Cluster {
         let ports = Vec::from_iter((0..count).map(|_| Port::for_node()));
+        // The process ID and a reserved port make the cluster ID unique among concurrent tests.
+        let cluster_id = format!("{:x}{:04x}", std::process::id(), ports[0].number);
         Cluster {
+            product: Product::Raftwerk,
             processes: BTreeMap::new(),
             temp_dir: tempfile::tempdir().expect("the data directory should be created"),
             program: program.to_string(),
             initial_members: count,
             join_urls: String::new(),
-            cluster: format!("{:x}{:04x}", std::process::id(), ports[0].number),
+            cluster: cluster_id,
             programs: BTreeMap::new(),
             proxy_urls: BTreeMap::new(),
             file_limit: None,
@@ -62,14 +75,15 @@ impl Cluster {
             flags: flags.iter().map(ToString::to_string).collect(),
             removed: Vec::new(),
             ports,
-            etcd_ports: Vec::new(),
+            etcd_peer_ports: Vec::new(),
         }
     }
 
     /// Creates an etcd cluster without starting its members.
     pub fn etcd(program: &str, count: usize) -> Cluster {
         let mut cluster = Cluster::stopped(program, count, &[]);
-        cluster.etcd_ports = Vec::from_iter((0..count).map(|_| Port::for_node()));
+        cluster.product = Product::Etcd;
+        cluster.etcd_peer_ports = Vec::from_iter((0..count).map(|_| Port::for_node()));
         cluster
     }
 
@@ -118,34 +132,38 @@ impl Cluster {
         self.join_urls = self.url(through);
         self.ports.push(Port::for_node());
         let id = self.ports.len() as u64;
-        self.restart(id);
+        self.start_node(id);
         id
     }
 
-    /// Starts a stopped node on its existing data.
+    /// Starts a stopped node again, on its existing data.
     pub fn restart(&mut self, id: u64) {
+        self.start_node(id);
+    }
+
+    /// Starts a node's process. The first start creates its data directory.
+    pub fn start_node(&mut self, id: u64) {
         assert!(!self.is_running(id), "node {id} is still running");
         let mut command = match &self.file_limit {
             None => Command::new(self.program(id)),
-            Some(files) => {
+            Some(ulimit_args) => {
+                // The shell sets the limit, and then replaces itself with the program (`$0`).
                 let mut shell = Command::new("sh");
-                let limited = format!("ulimit {files} && exec \"$0\" \"$@\"");
+                let limited = format!("ulimit {ulimit_args} && exec \"$0\" \"$@\"");
                 shell.args(["-c", &limited, self.program(id)]);
                 shell
             }
         };
-        let is_raftwerk = self.etcd_ports.is_empty();
-        if is_raftwerk {
-            self.add_flags(id, &mut command);
-        } else {
-            self.add_etcd_flags(id, &mut command);
+        match self.product {
+            Product::Raftwerk => self.add_raftwerk_flags(id, &mut command),
+            Product::Etcd => self.add_etcd_flags(id, &mut command),
         }
         command.args(&self.flags);
         let process = Process::start(command, &self.data(id).with_extension("log"));
         self.processes.insert(id, process.expect("the node starts"));
     }
 
-    fn add_flags(&self, id: u64, command: &mut Command) {
+    fn add_raftwerk_flags(&self, id: u64, command: &mut Command) {
         command
             .args(["node", "--exit-with-parent", "--cluster", &self.cluster])
             .args(["--id", &id.to_string()])
@@ -166,7 +184,7 @@ impl Cluster {
             format!(
                 "{}://127.0.0.1:{}",
                 self.scheme,
-                self.etcd_ports[id as usize - 1].number
+                self.etcd_peer_ports[id as usize - 1].number
             )
         };
         let members = Vec::from_iter(

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use anyhow::{Context, Result};
 
-/// Cluster nodes use the ports `FIRST..FIRST + COUNT`.
-const FIRST: u16 = 21_000;
-const COUNT: u16 = 9_000;
+/// The range of ports for cluster nodes: its start and its length.
+const FIRST_NODE_PORT: u16 = 21_000;
+const NODE_PORTS: u16 = 9_000;
 
 /// A reserved TCP port. The server has to bind it, so the UDP port with the same number is held
 /// instead, as a lock that other test processes also see.
@@ -32,8 +32,10 @@ impl Port {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         // Processes with consecutive IDs start their search far apart, so that they rarely collide.
         let start = std::process::id().wrapping_mul(997) as u16;
-        let next = |_| FIRST + start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % COUNT;
-        let found = (0..COUNT).map(next).find_map(Port::claim);
+        let next = |_| {
+            FIRST_NODE_PORT + start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % NODE_PORTS
+        };
+        let found = (0..NODE_PORTS).map(next).find_map(Port::claim);
         found.expect("a free port")
     }
 }
@@ -55,6 +57,6 @@ fn stop_listening(_: TcpListener) {}
 /// play` uses some of them for its nodes.
 pub fn free_port() -> Result<u16> {
     // Browsers block port 10080.
-    let found = (10_120..FIRST).step_by(40).find_map(Port::claim);
+    let found = (10_120..FIRST_NODE_PORT).step_by(40).find_map(Port::claim);
     Ok(Box::leak(Box::new(found.context("no free port")?)).number)
 }

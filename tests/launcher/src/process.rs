@@ -12,7 +12,7 @@ pub struct Process {
     pub(crate) name: String,
     log: PathBuf,
     /// The offset in the log file at which its output starts.
-    offset: usize,
+    log_offset: usize,
     /// Set once the process has been reaped, after which its PID may be reused.
     pub(crate) status: Option<ExitStatus>,
 }
@@ -23,7 +23,7 @@ impl Process {
         let name = command.get_program().to_string_lossy().into_owned();
         let file = File::options().create(true).append(true).open(log);
         let file = file.with_context(|| format!("cannot write {}", log.display()))?;
-        let offset = usize::try_from(file.metadata()?.len())?;
+        let log_offset = usize::try_from(file.metadata()?.len())?;
         let child = command
             .stdin(Stdio::piped())
             .stdout(file.try_clone()?)
@@ -34,7 +34,7 @@ impl Process {
             child,
             name,
             log: log.to_path_buf(),
-            offset,
+            log_offset,
             status: None,
         })
     }
@@ -47,7 +47,7 @@ impl Process {
     /// The process's output so far.
     pub fn output(&self) -> String {
         let bytes = std::fs::read(&self.log).unwrap_or_default();
-        String::from_utf8_lossy(bytes.get(self.offset..).unwrap_or_default()).into_owned()
+        String::from_utf8_lossy(bytes.get(self.log_offset..).unwrap_or_default()).into_owned()
     }
 
     /// The exit status, or `None` if the process is still running.

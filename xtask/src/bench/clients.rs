@@ -36,12 +36,12 @@ impl Clients {
 }
 
 /// Runs a load generator (these clients or `raftwerk bench`), and returns its JSON report.
-pub fn drive(mut driver: Command) -> Result<Value> {
-    let output = driver.output()?;
+pub fn run_load_generator(mut generator: Command) -> Result<Value> {
+    let output = generator.output()?;
     ensure!(
         output.status.success(),
         "`{}` failed: {}{}",
-        command_line(&driver),
+        command_line(&generator),
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );

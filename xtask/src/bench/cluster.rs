@@ -21,6 +21,11 @@ use crate::workspace::Workspace;
 const UTIME_FIELD: usize = 14;
 const CUTIME_FIELD: usize = 16;
 
+// Memory fields of `/proc/PID/status`.
+pub const RESIDENT: &str = "VmRSS:";
+pub const PEAK_RESIDENT: &str = "VmHWM:";
+pub const RESIDENT_WITHOUT_FILES: &str = "RssAnon:";
+
 /// The system under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum System {
@@ -35,7 +40,7 @@ pub struct Cluster {
     /// The client address of each node.
     pub addresses: Vec<SocketAddr>,
     /// Where each node serves its metrics without TLS.
-    metrics: Vec<SocketAddr>,
+    metrics_addresses: Vec<SocketAddr>,
     nodes: Nodes,
     extra_ports: Vec<Port>,
 }
@@ -68,6 +73,7 @@ impl<'a> Servers<'a> {
             .arg("--version")
             .output()?;
         let text = String::from_utf8_lossy(&output.stdout);
+        // The output starts like `etcd Version: 3.5.16`.
         let version = text.split_whitespace().nth(2);
         Ok(version.context("etcd printed no version")?.to_owned())
     }
@@ -106,7 +112,7 @@ impl<'a> Servers<'a> {
     ) -> Result<Cluster> {
         let mut cluster = Cluster {
             addresses: Vec::new(),
-            metrics: Vec::new(),
+            metrics_addresses: Vec::new(),
             nodes: self.stopped(system, nodes),
             extra_ports: Vec::new(),
         };
@@ -117,9 +123,9 @@ impl<'a> Servers<'a> {
                 Some(tls) => cluster.configure_tls(system, tls),
                 None => address,
             };
-            cluster.nodes.restart(id);
+            cluster.nodes.start_node(id);
             cluster.addresses.push(address);
-            cluster.metrics.push(metrics);
+            cluster.metrics_addresses.push(metrics);
         }
         // Poll for up to ten seconds, until every node reports a leader.
         for _ in 0..100 {
@@ -175,17 +181,18 @@ impl Cluster {
                 .with_context(|| format!("there is no metric {name}"))?
                 .parse()?)
         };
-        self.metrics.iter().map(read_metric).collect()
+        self.metrics_addresses.iter().map(read_metric).collect()
     }
 
     /// The total CPU time of all nodes, in microseconds.
-    pub fn cpu(&self) -> Result<f64> {
+    pub fn cpu_micros(&self) -> Result<f64> {
         let ids = self.nodes.ids().into_iter();
-        ids.map(|id| cpu(self.nodes.pid(id), UTIME_FIELD)).sum()
+        ids.map(|id| cpu_micros(self.nodes.pid(id), UTIME_FIELD))
+            .sum()
     }
 
     /// The largest value of a `/proc/PID/status` field among the nodes, in MiB.
-    pub fn memory(&self, name: &str) -> Result<f64> {
+    pub fn memory_mib(&self, name: &str) -> Result<f64> {
         self.nodes.ids().into_iter().try_fold(0.0_f64, |max, id| {
             let status = fs::read_to_string(format!("/proc/{}/status", self.nodes.pid(id)))?;
             let mut words = status.split_whitespace().skip_while(|word| *word != name);
@@ -194,8 +201,8 @@ impl Cluster {
         })
     }
 
-    /// Opens the WebSocket feeds that a console on the first node would, and drains them until the
-    /// result is dropped.
+    /// Imitates a browser that shows the web console of the first node. Opens one WebSocket feed
+    /// for each of the three nodes, and discards what they send until the result is dropped.
     pub fn open_console(&self) -> Result<ConsoleFeeds> {
         let mut feeds = ConsoleFeeds(Vec::new());
         for node in 1..=3 {
@@ -267,13 +274,13 @@ pub fn request(address: &SocketAddr, line: &str, body: &str) -> Result<String> {
 }
 
 /// The CPU time of this process's terminated children, in microseconds.
-pub fn children_cpu() -> Result<f64> {
-    cpu(std::process::id(), CUTIME_FIELD)
+pub fn children_cpu_micros() -> Result<f64> {
+    cpu_micros(std::process::id(), CUTIME_FIELD)
 }
 
 /// Adds the user time in `field` of `/proc/PID/stat` to the system time in the next field, and
 /// returns microseconds.
-fn cpu(pid: u32, field: usize) -> Result<f64> {
+fn cpu_micros(pid: u32, field: usize) -> Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     // The second field is the command name in parentheses, and may contain spaces.
     let (_, from_third) = stat.rsplit_once(") ").context("malformed stat file")?;

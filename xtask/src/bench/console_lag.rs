@@ -4,7 +4,7 @@
 use anyhow::Result;
 use serde_json::json;
 
-use super::{Run, last_line, list, number};
+use super::{Run, list, number, run_for_json};
 use crate::chart::grouped;
 use crate::report::Table;
 
@@ -13,7 +13,7 @@ pub fn run(run: &Run) -> Result<()> {
     browser_driver.env("RAFTWERK_BIN", run.raftwerk()?);
     // This binary only drives the browser, so a debug build is enough.
     browser_driver.args("run --quiet -p raftwerk-tests --bin pace --".split(' '));
-    let rows = last_line(browser_driver.arg(if run.quick { "5" } else { "30" }))?;
+    let rows = run_for_json(browser_driver.arg(if run.quick { "5" } else { "30" }))?;
     let columns = [
         ("writes/s", "writes_per_second"),
         ("median lag, ms", "median_age_ms"),

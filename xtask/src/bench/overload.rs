@@ -6,8 +6,8 @@
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::clients::{Clients, drive};
-use super::cluster::{Servers, System};
+use super::clients::{Clients, run_load_generator};
+use super::cluster::{PEAK_RESIDENT, Servers, System};
 use super::{Run, number};
 use crate::chart::grouped;
 use crate::report::Table;
@@ -59,7 +59,7 @@ pub fn run(run: &Run) -> Result<()> {
             .join(" / "))
         });
         table.row(name, &Result::<Vec<_>>::from_iter(cells)?);
-        // `rude` is the released name of the field for the abusive workload.
+        // The field `rude` names the abusive workload. Users' scripts may rely on that name.
         let row = json!({"rude": name, "raftwerk": raftwerk_result, "etcd": etcd_result});
         eprintln!("{row}");
         rows.push(row);
@@ -88,13 +88,12 @@ fn measure(
         anyhow::Ok(counts.into_iter().fold(0.0, f64::max) as u64)
     };
     let before = leader_changes()?;
-    let mut result = drive(clients.command(
+    let mut result = run_load_generator(clients.command(
         &cluster.endpoints(),
         &format!("overload {workloads} {apis} {seconds}"),
     ))?;
     result["elections"] = (leader_changes()? - before).into();
-    // `VmHWM` is the peak resident memory.
-    result["peak_mib"] = (cluster.memory("VmHWM:")? as u64).into();
+    result["peak_mib"] = (cluster.memory_mib(PEAK_RESIDENT)? as u64).into();
     Ok(result)
 }
 

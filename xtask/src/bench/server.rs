@@ -14,8 +14,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::clients::{Clients, drive};
-use super::cluster::{Cluster, Servers, System, children_cpu};
+use super::clients::{Clients, run_load_generator};
+use super::cluster::{
+    Cluster, RESIDENT, RESIDENT_WITHOUT_FILES, Servers, System, children_cpu_micros,
+};
 use super::tls::Certificates;
 use super::{Run, number};
 
@@ -47,12 +49,18 @@ const LOADS: [(&str, Load); 11] = [
     ("Kubernetes: 3 listers", Load::ThirdParty("pages 3")),
 ];
 
-/// Workloads of `bench/clients` that also run with TLS, as a non-root user.
+/// Workloads that also run with TLS, as a non-root user. Each has a name, and the arguments for
+/// `bench/clients`: `writes CLIENTS VALUE_BYTES` or `reads CLIENTS`.
 const SECURE_LOADS: [(&str, &str); 3] = [
     ("64 writers, TLS and authentication", "writes 64 256"),
     ("256 writers, TLS and authentication", "writes 256 256"),
     ("64 readers, TLS and authentication", "reads 64"),
 ];
+
+/// The names under which two more measurements are recorded, like workloads: the write pause after
+/// killing the leader, and the memory of a cluster that was filled with keys.
+const LEADER_KILLED: &str = "killed";
+const FILLED: &str = "filled";
 
 /// The result of each round, keyed by `"SYSTEM WORKLOAD"`.
 type Results = BTreeMap<String, Vec<Value>>;
@@ -67,18 +75,20 @@ struct Comparison<'a> {
 }
 
 pub fn run(run: &Run) -> Result<()> {
-    let (rounds, seconds, keys) = match run.quick {
+    let (rounds, seconds_per_workload, keys_to_fill) = match run.quick {
         true => (1, 1, 100_000),
         false => (3, 3, 1_000_000),
     };
     let mut comparison = Comparison {
         clients: Clients::build(run)?,
         servers: Servers::new(run)?,
-        seconds,
+        seconds: seconds_per_workload,
         results: Results::new(),
     };
     let mut systems = vec![System::Etcd, System::Raftwerk];
-    systems.extend(run.baseline.as_ref().map(|_| System::Baseline));
+    if run.baseline.is_some() {
+        systems.push(System::Baseline);
+    }
     let certificates = comparison.servers.certificates()?;
     for _ in 0..rounds {
         comparison.round(&systems)?;
@@ -87,7 +97,7 @@ pub fn run(run: &Run) -> Result<()> {
         systems.reverse();
     }
     for system in systems {
-        comparison.fill(system, keys)?;
+        comparison.fill(system, keys_to_fill)?;
     }
     let etcd = comparison.servers.etcd_version()?;
     let results = comparison.results;
@@ -108,17 +118,18 @@ impl Comparison<'_> {
         for &system in systems {
             let cluster = self.servers.start(system, 3)?;
             // Store 10,000 keys for the readers, and the objects for the Kubernetes workloads.
-            drive(self.clients.command(&cluster.endpoints(), "fill 10000"))?;
-            drive(self.clients.command(&cluster.endpoints(), "objects"))?;
+            run_load_generator(self.clients.command(&cluster.endpoints(), "fill 10000"))?;
+            run_load_generator(self.clients.command(&cluster.endpoints(), "objects"))?;
             clusters.push((system, cluster));
         }
         for (name, load) in LOADS {
             for (system, cluster) in &clusters {
                 let seconds = self.seconds;
-                let driver = match load {
+                let generator = match load {
                     Load::ThirdParty(load) => self
                         .clients
                         .command(&cluster.endpoints(), &format!("{load} {seconds}")),
+                    // etcd lacks Raftwerk's HTTP API.
                     Load::Http(..) if *system == System::Etcd => continue,
                     Load::Shared(flags) | Load::Http(flags, _) => bench(
                         &self.servers,
@@ -126,20 +137,21 @@ impl Comparison<'_> {
                         &format!("{flags} --seconds {seconds}"),
                     ),
                 };
-                self.record(*system, name, measure(cluster, driver)?);
+                self.record(*system, name, measure(cluster, generator)?);
             }
         }
+        // Finally, kill each leader half a second into a write workload.
         for (system, mut cluster) in clusters {
             // Without a short timeout, a write that etcd forwarded to its dead leader blocks for 7
             // seconds.
             let flags = "--seconds 4 --clients 16 --give-up-ms 100";
-            let driver = bench(&self.servers, &cluster, flags);
-            let load_thread = std::thread::spawn(move || drive(driver));
+            let generator = bench(&self.servers, &cluster, flags);
+            let load_thread = std::thread::spawn(move || run_load_generator(generator));
             std::thread::sleep(Duration::from_millis(500));
             cluster.kill_leader()?;
             self.record(
                 system,
-                "killed",
+                LEADER_KILLED,
                 load_thread.join().expect("the load thread panicked")?,
             );
         }
@@ -156,24 +168,24 @@ impl Comparison<'_> {
         };
         for &system in systems {
             let cluster = self.servers.start_with(system, 3, Some(tls))?;
-            drive(command(&self.clients, &cluster, "fill 10000"))?;
+            run_load_generator(command(&self.clients, &cluster, "fill 10000"))?;
             // The `user` workload enables authentication, and returns an ordinary user's token.
-            let user = drive(command(&self.clients, &cluster, "user"))?;
-            let anonymous = drive(command(&self.clients, &cluster, "fill 1"));
+            let user = run_load_generator(command(&self.clients, &cluster, "user"))?;
+            let anonymous = run_load_generator(command(&self.clients, &cluster, "fill 1"));
             ensure!(anonymous.is_err(), "{system:?} accepts anonymous writes");
             clusters.push((system, cluster, user));
         }
         for (name, load) in SECURE_LOADS {
             for (system, cluster, user) in &clusters {
-                let mut driver =
+                let mut generator =
                     command(&self.clients, cluster, &format!("{load} {}", self.seconds));
-                driver.env(
+                generator.env(
                     "BENCH_TOKEN",
                     user["token"]
                         .as_str()
                         .context("the login returned no token")?,
                 );
-                self.record(*system, name, measure(cluster, driver)?);
+                self.record(*system, name, measure(cluster, generator)?);
             }
         }
         Ok(())
@@ -182,14 +194,13 @@ impl Comparison<'_> {
     /// Loads `keys` keys into a new cluster, and records its memory usage.
     fn fill(&mut self, system: System, keys: u32) -> Result<()> {
         let cluster = self.servers.start(system, 3)?;
-        let mut result = drive(
+        let mut result = run_load_generator(
             self.clients
                 .command(&cluster.endpoints(), &format!("fill {keys}")),
         )?;
-        // All resident memory, and then only the part that is not mapped files.
-        result["resident"] = cluster.memory("VmRSS:")?.into();
-        result["without_files"] = cluster.memory("RssAnon:")?.into();
-        self.record(system, "filled", result);
+        result["resident"] = cluster.memory_mib(RESIDENT)?.into();
+        result["without_files"] = cluster.memory_mib(RESIDENT_WITHOUT_FILES)?.into();
+        self.record(system, FILLED, result);
         Ok(())
     }
 
@@ -202,27 +213,27 @@ impl Comparison<'_> {
 
 /// Builds a `raftwerk bench` command. It uses gRPC unless `flags` selects another API.
 fn bench(servers: &Servers, cluster: &Cluster, flags: &str) -> Command {
-    let mut driver = Command::new(&servers.raftwerk);
-    driver.args(["bench", "--json", "--endpoint", &cluster.endpoints()]);
+    let mut generator = Command::new(&servers.raftwerk);
+    generator.args(["bench", "--json", "--endpoint", &cluster.endpoints()]);
     if !flags.contains("--api") {
-        driver.args(["--api", "etcd"]);
+        generator.args(["--api", "etcd"]);
     }
-    driver.args(flags.split_whitespace());
-    driver
+    generator.args(flags.split_whitespace());
+    generator
 }
 
 /// Runs a load generator, and adds the fsyncs and CPU time per request to its report.
-fn measure(cluster: &Cluster, driver: Command) -> Result<Value> {
+fn measure(cluster: &Cluster, generator: Command) -> Result<Value> {
     let costs = || {
         let syncs = cluster.metric("etcd_disk_wal_fsync_duration_seconds_count")?;
         anyhow::Ok([
             ("syncs", syncs.iter().sum()),
-            ("server_us", cluster.cpu()?),
-            ("driver_us", children_cpu()?),
+            ("server_us", cluster.cpu_micros()?),
+            ("driver_us", children_cpu_micros()?),
         ])
     };
     let before = costs()?;
-    let mut result = drive(driver)?;
+    let mut result = run_load_generator(generator)?;
     // The third-party clients exit on their first error, so they report no error count.
     let errors = result["errors"].as_u64().unwrap_or_default();
     ensure!(errors == 0, "requests failed: {result}");

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::clients::{Clients, drive};
+use super::clients::{Clients, run_load_generator};
+use super::cluster::{PEAK_RESIDENT, RESIDENT};
 use super::{Run, overload};
 use crate::chart::grouped;
 use crate::report::Table;
@@ -20,6 +21,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The minimum duration of the write measurement.
 const MIN_DURATION: Duration = Duration::from_secs(20);
+
+/// A write rate without a limit.
+const FULL_SPEED: Option<u32> = None;
 
 const MIB: f64 = (1 << 20) as f64;
 
@@ -94,11 +98,11 @@ struct Checkpoint {
     disk_bytes: f64,
 }
 
-/// Waits until the node finishes a snapshot. Appends a sample to `resident` at each poll.
-fn next_snapshot(node: &Node, resident: &mut Vec<f64>) -> Result<Checkpoint> {
+/// Waits until the node finishes a snapshot. Samples its resident memory at each poll.
+fn next_snapshot(node: &Node, memory_samples: &mut Vec<f64>) -> Result<Checkpoint> {
     let before = node.metric("snapshots_taken_total")?;
     while node.metric("snapshots_taken_total")? == before {
-        resident.push(node.memory("VmRSS:")?);
+        memory_samples.push(node.memory_bytes(RESIDENT)?);
         sleep(POLL_INTERVAL);
     }
     Ok(Checkpoint {
@@ -110,7 +114,7 @@ fn next_snapshot(node: &Node, resident: &mut Vec<f64>) -> Result<Checkpoint> {
 
 /// Measures throughput, write amplification and memory while existing keys are overwritten.
 fn overwrite(nodes: &mut Nodes, keys: f64) -> Result<Column> {
-    let load = nodes.load(None)?;
+    let load = nodes.start_writes(FULL_SPEED)?;
     let node = &nodes.all[0];
     // Measure whole snapshot cycles, so that infrequent snapshots get their true weight.
     let first = next_snapshot(node, &mut Vec::new())?;
@@ -123,9 +127,9 @@ fn overwrite(nodes: &mut Nodes, keys: f64) -> Result<Column> {
     sleep(Duration::from_secs(3));
     let pause = load.longest_pause()?;
     samples.sort_by(f64::total_cmp);
+    // The median.
     let resident = samples[samples.len() / 2];
-    // `VmHWM` is the peak of the resident memory, `VmRSS`.
-    let peak = node.memory("VmHWM:")?;
+    let peak = node.memory_bytes(PEAK_RESIDENT)?;
     let writes = last.writes - first.writes;
     let seconds = (last.at - first.at).as_secs_f64();
     let disk_bytes = last.disk_bytes - first.disk_bytes;
@@ -164,7 +168,7 @@ fn restart_after_bulk_load(nodes: &mut Nodes, keys: f64) -> Result<Column> {
 
 /// Kills the node under load, just before a snapshot would let it trim its log.
 fn restart_with_longest_log(nodes: &mut Nodes, keys: f64) -> Result<Column> {
-    let load = nodes.load(None)?;
+    let load = nodes.start_writes(FULL_SPEED)?;
     let started = Instant::now();
     next_snapshot(&nodes.all[0], &mut Vec::new())?;
     while !nodes.is_finishing_snapshot()? {
@@ -190,9 +194,8 @@ fn measure_restart(nodes: &mut Nodes, keys: f64) -> Result<[String; 4]> {
     let entries = node.metric("log_last_index")? - node.metric("snapshot_index")?;
     let seconds = nodes.restart()?.as_secs_f64();
     let node = &nodes.all[0];
-    // `VmRSS` is the process's current resident memory, and `VmHWM` is its peak.
-    let resident = node.memory("VmRSS:")?;
-    let peak = node.memory("VmHWM:")?;
+    let resident = node.memory_bytes(RESIDENT)?;
+    let peak = node.memory_bytes(PEAK_RESIDENT)?;
     Ok([
         format!("{seconds:.1}"),
         rounded(entries),
@@ -202,15 +205,15 @@ fn measure_restart(nodes: &mut Nodes, keys: f64) -> Result<[String; 4]> {
 }
 
 /// Adds a node under load, and measures how long it takes to catch up.
-fn catch_up(nodes: &mut Nodes, _: f64) -> Result<Column> {
+fn catch_up(nodes: &mut Nodes, _keys: f64) -> Result<Column> {
     let writes_per_second = 5_000;
-    let load = nodes.load(Some(writes_per_second))?;
+    let load = nodes.start_writes(Some(writes_per_second))?;
     let started = Instant::now();
     nodes.join();
     let leader = &nodes.all[0];
     let learner = &nodes.all[1];
-    let term = leader.metric("term")?;
-    let resident = leader.memory("VmRSS:")?;
+    let term_before = leader.metric("term")?;
+    let leader_resident_before = leader.memory_bytes(RESIDENT)?;
     let mut committed = leader.metric("commit_index")?;
     // The node has caught up once it has applied the commit index of the previous poll.
     while !learner
@@ -226,8 +229,10 @@ fn catch_up(nodes: &mut Nodes, _: f64) -> Result<Column> {
     }
     let seconds = started.elapsed().as_secs_f64();
     let pause = load.longest_pause()?;
-    // `VmHWM` is a process's peak resident memory, and `VmRSS` is its current one.
-    let learner_peak = ratio(learner.memory("VmHWM:")?, learner.memory("VmRSS:")?);
+    let learner_peak = ratio(
+        learner.memory_bytes(PEAK_RESIDENT)?,
+        learner.memory_bytes(RESIDENT)?,
+    );
     Ok(vec![
         ("new node: time to catch up, s", format!("{seconds:.1}")),
         (
@@ -236,26 +241,26 @@ fn catch_up(nodes: &mut Nodes, _: f64) -> Result<Column> {
         ),
         (
             "new node: elections",
-            rounded(leader.metric("term")? - term),
+            rounded(leader.metric("term")? - term_before),
         ),
         ("new node: peak / resident memory", learner_peak),
         (
             "new node: leader's peak / prior memory",
-            ratio(leader.memory("VmHWM:")?, resident),
+            ratio(leader.memory_bytes(PEAK_RESIDENT)?, leader_resident_before),
         ),
     ])
 }
 
 /// Pauses the learner until the leader has compacted past it, and measures its memory while it
 /// installs a snapshot.
-fn fall_behind(nodes: &mut Nodes, _: f64) -> Result<Column> {
+fn fall_behind(nodes: &mut Nodes, _keys: f64) -> Result<Column> {
     let leader = &nodes.all[0];
     let learner = &nodes.all[1];
-    let installed = learner.metric("snapshots_installed_total")?;
-    let resident = learner.memory("VmRSS:")?;
+    let installed_before = learner.metric("snapshots_installed_total")?;
+    let resident_before = learner.memory_bytes(RESIDENT)?;
     let applied = learner.metric("applied_index")?;
     learner.signal("STOP")?;
-    let load = nodes.load(None)?;
+    let load = nodes.start_writes(FULL_SPEED)?;
     let started = Instant::now();
     // The leader's snapshot must be well past the paused learner's applied index. Otherwise the
     // learner could catch up from entries that are still in socket buffers, or from those that the
@@ -269,12 +274,12 @@ fn fall_behind(nodes: &mut Nodes, _: f64) -> Result<Column> {
     learner.signal("CONT")?;
     while !learner
         .metric("snapshots_installed_total")
-        .is_ok_and(|now| now > installed)
+        .is_ok_and(|installed| installed > installed_before)
     {
         ensure!(started.elapsed() < TIMEOUT, "the node gets no snapshot");
         sleep(POLL_INTERVAL);
     }
-    let peak = ratio(learner.memory("VmHWM:")?, resident);
+    let peak = ratio(learner.memory_bytes(PEAK_RESIDENT)?, resident_before);
     Ok(vec![("lagging node: peak / prior memory", peak)])
 }
 
@@ -288,7 +293,7 @@ fn measure_overload(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
     let apis = "grpc,gateway,http";
     let seconds = 8;
     let load = format!("overload {workloads} {apis} {seconds}");
-    let result = drive(clients.command(&nodes.all[0].address.to_string(), &load))?;
+    let result = run_load_generator(clients.command(&nodes.all[0].address.to_string(), &load))?;
     // The report has a well-behaved client's results without (`alone`) and with (`beside`) the
     // abuse.
     let rows = [

@@ -89,6 +89,7 @@ fn write(binary: &Path, shared: &Weak<Mutex<State>>) {
         let endpoints = client.state().endpoints.clone();
         match put(binary, &key, &endpoints) {
             Ok(()) => drop(client.state().acknowledged.insert(key)),
+            // The range was allowed to fail when the put started, or when it ended.
             Err(_) if was_unavailable || is_unavailable() => {}
             Err(err) => client.state().failures.push(format!("{key}: {err:#}")),
         }

@@ -49,7 +49,8 @@ fn mirrors(workspace: &Workspace) -> Result<Vec<String>> {
     let field = |name| system.lines().find_map(|line| line.strip_prefix(name));
     let codename = field("VERSION_CODENAME=").filter(|_| field("ID=") == Some("debian"));
     let found = codename.and_then(|codename| {
-        // This works before the first `apt-get update`, too.
+        // List the URLs of the `main` package indexes for this Debian release. This works before
+        // the first `apt-get update`, too.
         let list = ["apt-get", "indextargets", "--no-release-info"];
         let format = "--format=$(REPO_URI)";
         let release = format!("Release: {codename}");

@@ -9,7 +9,7 @@ use crate::ui::{self, Profile};
 use crate::workspace::{Workspace, run_checked};
 
 /// The default set: at least one test for each view.
-const VIEWS: &[&str] = &[
+const VIEW_TESTS: &[&str] = &[
     "first_visit::",
     "page::starts_without",
     "start::live_becomes_available",
@@ -42,14 +42,15 @@ pub fn build_release(workspace: &Workspace) -> Result<()> {
     ui::run(workspace, Profile::Release)
 }
 
-/// Runs the tests in [`VIEWS`], a quick check of each view.
-pub fn views(workspace: &Workspace) -> Result<Outcome> {
-    passed(BROWSER.run_matching(workspace, VIEWS))
+/// Runs the tests in [`VIEW_TESTS`], a quick check of each view.
+pub fn test_each_view(workspace: &Workspace) -> Result<Outcome> {
+    passed(BROWSER.run_matching(workspace, VIEW_TESTS))
 }
 
-/// Runs all other browser tests, and then the link tests with the mutants compiled in.
-pub fn details(workspace: &Workspace) -> Result<Outcome> {
-    let skips = Vec::from_iter(VIEWS.iter().flat_map(|filter| ["--skip", filter]));
+/// Runs all other browser tests. Then repeats the tests of the replay URLs that failing simulations
+/// print (`link::`), with the mutants compiled in, because such a URL may name a mutant.
+pub fn test_remaining(workspace: &Workspace) -> Result<Outcome> {
+    let skips = Vec::from_iter(VIEW_TESTS.iter().flat_map(|filter| ["--skip", filter]));
     BROWSER.run(workspace, &skips)?;
     cargo(
         workspace,
@@ -58,8 +59,9 @@ pub fn details(workspace: &Workspace) -> Result<Outcome> {
 }
 
 /// Checks that the optimized UI starts, and simulates the same runs as native code.
-pub fn release(workspace: &Workspace) -> Result<Outcome> {
+pub fn test_release_build(workspace: &Workspace) -> Result<Outcome> {
     let mut tests = BROWSER.command(workspace)?;
+    // This directory holds the release build of the web UI.
     tests.env("RAFTWERK_DIST", &workspace.dist);
     passed(run_checked(
         tests.args(["page::", "playground::native_and_wasm"]),
@@ -67,7 +69,7 @@ pub fn release(workspace: &Workspace) -> Result<Outcome> {
 }
 
 /// Runs axe-core, taken from a Python package, on every view.
-pub fn axe(workspace: &Workspace) -> Result<Outcome> {
+pub fn test_accessibility(workspace: &Workspace) -> Result<Outcome> {
     let mut tests = BROWSER.command(workspace)?;
     tests.env("RAFTWERK_AXE", setup::venv_dir(workspace, "axe"));
     passed(run_checked(tests.args(["--ignored", "axe::"])))

@@ -35,9 +35,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let names_suites = args.first().is_some_and(|arg| !arg.starts_with('-'));
     needs.retain(|need| match need {
         // A Conda package is named after its suite, except for `kubernetes-server`.
-        Need::Conda(package, ..) if names_suites => args
+        Need::Conda { name, .. } if names_suites => args
             .iter()
-            .any(|arg| arg == package.trim_end_matches("-server")),
+            .any(|arg| arg == name.trim_end_matches("-server")),
         // Only etcd's end-to-end suite needs Debian 12.
         &setup::DEBIAN_12 if names_suites => args.iter().any(|arg| arg == "e2e"),
         _ => true,

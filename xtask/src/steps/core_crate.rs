@@ -105,6 +105,7 @@ fn describe(index: &Value, id: &Value, parent: &str, api: &mut BTreeSet<String>)
     let mut path = format!("{parent}::{}", item["name"].as_str().unwrap_or_default());
     let mut children = Vec::new();
     match kind.as_str() {
+        // A re-export is described as the item that it refers to.
         "use" => return describe(index, &inner["id"], parent, api),
         "module" => children.extend(ids(&inner["items"])),
         // The methods of an inherent impl are listed under their type.
@@ -135,8 +136,8 @@ fn describe(index: &Value, id: &Value, parent: &str, api: &mut BTreeSet<String>)
             let has_private_fields = shape["plain"]["has_stripped_fields"] == true;
             let members = children.iter().filter(|_| !has_private_fields);
             let names = Vec::from_iter(members.map(|id| &index[id.to_string()]["name"]));
-            let is_open = item["attrs"].to_string().contains("non_exhaustive");
-            let details = json!([names, is_open, normalize(&inner["generics"])]);
+            let is_non_exhaustive = item["attrs"].to_string().contains("non_exhaustive");
+            let details = json!([names, is_non_exhaustive, normalize(&inner["generics"])]);
             api.insert(format!("{path} {kind} {details}"));
             children.extend(ids(&inner["impls"]));
         }
@@ -183,8 +184,12 @@ fn normalize(value: &Value) -> Value {
 mod tests {
     use super::*;
 
+    const ALL_PUBLIC: bool = false;
+    const SOME_PRIVATE: bool = true;
+
     /// The API of a crate with one struct, whose public fields all have the type `primitive`.
     fn api(fields: &[&str], primitive: &str, has_private_fields: bool) -> BTreeSet<String> {
+        // Item 0 is the crate, item 1 is the struct, and the fields follow.
         let ids = Vec::from_iter(2..2 + fields.len());
         let shape = json!({"plain": {"fields": ids, "has_stripped_fields": has_private_fields}});
         let mut index = json!({
@@ -200,14 +205,18 @@ mod tests {
 
     #[test]
     fn detects_breaking_field_changes() {
-        // A change is compatible if the released API is a subset of the new one. The last argument
-        // says whether the struct has private fields; only then may a field be added.
-        let released = api(&["id"], "u64", false);
-        assert!(released.is_subset(&api(&["id"], "u64", false)));
-        assert!(!released.is_subset(&api(&[], "u64", false)));
-        assert!(!released.is_subset(&api(&["id"], "u32", false)));
-        assert!(!released.is_subset(&api(&["id"], "u64", true)));
-        assert!(!released.is_subset(&api(&["id", "seed"], "u64", false)));
-        assert!(api(&["id"], "u64", true).is_subset(&api(&["id", "seed"], "u64", true)));
+        // A change is compatible if the released API is a subset of the new one.
+        let released = api(&["id"], "u64", ALL_PUBLIC);
+        assert!(released.is_subset(&api(&["id"], "u64", ALL_PUBLIC)));
+        assert!(!released.is_subset(&api(&[], "u64", ALL_PUBLIC)));
+        assert!(!released.is_subset(&api(&["id"], "u32", ALL_PUBLIC)));
+        assert!(!released.is_subset(&api(&["id"], "u64", SOME_PRIVATE)));
+        assert!(!released.is_subset(&api(&["id", "seed"], "u64", ALL_PUBLIC)));
+        // A field may be added only to a struct that already has private fields.
+        assert!(api(&["id"], "u64", SOME_PRIVATE).is_subset(&api(
+            &["id", "seed"],
+            "u64",
+            SOME_PRIVATE
+        )));
     }
 }

@@ -51,8 +51,8 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         }
         let mut tests = PROCESSES.command(workspace)?;
         tests.arg("--ignored").args(filters);
-        // The tests upgrade from `RAFTWERK_RELEASED`. A release that is too old for a direct
-        // upgrade goes through `RAFTWERK_PREVIOUS`.
+        // The tests upgrade from the binary in `RAFTWERK_RELEASED`. If that is too old for a direct
+        // upgrade, they first upgrade to the intermediate release in `RAFTWERK_PREVIOUS`.
         tests.env("RAFTWERK_PREVIOUS", &intermediate);
         run_checked(tests.env("RAFTWERK_RELEASED", released))?;
     }

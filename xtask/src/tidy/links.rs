@@ -83,21 +83,23 @@ fn manual_paths(text: &str) -> impl Iterator<Item = &str> {
         })
 }
 
-/// Finds the source paths that a page mentions in backticks but that do not exist. If a path is
-/// followed by a colon and a name in backticks, the file must also define a function of that name.
+/// Finds the source paths that a page mentions in backticks but that do not exist. A page may also
+/// mention a function, as in "`src/a.rs`: `run`". The file must then define that function.
 fn missing_sources(files: &Files, page: &str, is_guide: bool) -> Vec<String> {
     let prose = markdown::prose(page);
     let segments: Vec<&str> = prose.split('`').collect();
     let mut missing = Vec::new();
     // Every second segment is inside backticks.
     for (index, path) in segments.iter().enumerate().skip(1).step_by(2) {
-        let Some((top, _)) = path.split_once('/') else {
+        let Some((top_dir, _)) = path.split_once('/') else {
             continue;
         };
         // In a guide for contributors, every path is a source path. Other pages also show keys and
         // data files, so there a path counts only if its first directory exists in the repository.
-        let is_source = is_guide || exists(files, top);
-        if !is_source || path.contains(' ') || ["", "target"].contains(&top) {
+        let is_source = is_guide || exists(files, top_dir);
+        let is_command = path.contains(' ');
+        let is_absolute_or_built = top_dir.is_empty() || top_dir == "target";
+        if !is_source || is_command || is_absolute_or_built {
             continue;
         }
         if !exists(files, path) {
@@ -106,6 +108,7 @@ fn missing_sources(files: &Files, page: &str, is_guide: bool) -> Vec<String> {
             && between.trim() == ":"
             && !name.contains('/')
         {
+            // The path is followed by a function name, as in "`src/a.rs`: `run`".
             let source = files.get(*path).map_or("", String::as_str);
             if !['(', '<']
                 .iter()

@@ -47,8 +47,9 @@ fn problems(list: &str, candidates: &str) -> Vec<String> {
             continue;
         };
         let mut text = text.to_string();
-        for released_name in list.lines().filter_map(|line| line.strip_prefix("allow ")) {
-            text = text.replace(released_name, " ");
+        // `allow` lines exempt names that users rely on, and that therefore cannot change.
+        for allowed in list.lines().filter_map(|line| line.strip_prefix("allow ")) {
+            text = text.replace(allowed, " ");
         }
         let words = lowercase_words(&text);
         for (word, advice) in rejected_words(list) {
@@ -122,11 +123,11 @@ mod tests {
     }
 
     #[test]
-    fn longer_words_and_released_names_pass() {
+    fn longer_words_and_allowed_names_pass() {
         for text in ["let snapshot = 1;", "#[serde(rename = \"nap\")]"] {
             assert!(check_line(text).is_empty(), "{text}");
         }
-        // A released name does not exempt the rest of its line.
+        // An allowed name does not exempt the rest of its line.
         assert_eq!(check_line("#[serde(rename = \"nap\")] nap: u64").len(), 1);
     }
 }

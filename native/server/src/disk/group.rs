@@ -66,8 +66,8 @@ pub struct GroupDisk {
     snapshots: SnapshotDisk<DirFiles>,
     /// The state that the core boots from.
     pub loaded: LoadedGroup,
-    /// A description of the log's condition.
-    pub condition: String,
+    /// Tells operators whether the log was intact, had a torn tail, or has lost entries.
+    pub log_health: String,
 }
 
 /// A booted core with its store and disk handles, ready for the event loop.
@@ -94,8 +94,10 @@ impl GroupDisk {
         let path = options.data.join(snapshot_dir_name(group));
         let files = DirFiles::new(&path).map_err(|error| data_error(&path, &error))?;
         let snapshot_dir = SnapshotDir::new(files, group_cluster_id(options.cluster, group));
+        // The first index that a torn tail would have held.
         let cut_at = log.last_index().next();
-        let loading = progress::logged("loading the snapshot", 0, "bytes");
+        let first_byte = 0;
+        let loading = progress::logged("loading the snapshot", first_byte, "bytes");
         let loaded = boot::load(
             log,
             &snapshot_dir.clone().with_progress(loading),
@@ -103,13 +105,14 @@ impl GroupDisk {
             repair,
         );
         let mut loaded = loaded.map_err(|err| data_error(&options.data, &err))?;
+        // Report a torn tail, unless the loader has found worse damage.
         if torn.is_some() && loaded.durable.condition == Condition::Clean {
             loaded.durable.condition = Condition::TornTail { cut_at };
         }
         Ok(GroupDisk {
             group,
             data: options.data.clone(),
-            condition: describe(loaded.durable.condition, torn),
+            log_health: describe(loaded.durable.condition, torn),
             snapshots: SnapshotDisk {
                 dir: snapshot_dir,
                 path,
@@ -134,15 +137,16 @@ impl GroupDisk {
             .map_err(|error| NodeError::Data(error.to_string()))?;
         // A suspect log has lost acknowledged entries, which only another voter can restore.
         if raft.view().suspect().is_some() {
-            // The loader has checked for other voters before it truncated the log, and the core
-            // checks the membership that remains.
-            if loaded.is_sole_voter || raft.view().suspect_alone() {
-                return Err(unrecoverable_error(&self.data, &self.condition));
+            // Truncating the damaged log may have changed the membership, so check both versions.
+            let was_sole_voter = loaded.is_sole_voter;
+            let is_sole_voter_now = raft.view().suspect_alone();
+            if was_sole_voter || is_sole_voter_now {
+                return Err(unrecoverable_error(&self.data, &self.log_health));
             }
             warn!("not voting until the lost log entries are recovered");
         }
         let snapshot_dir = self.snapshots.dir.clone();
-        let levels = Arc::clone(&peers.levels);
+        let feature_levels = Arc::clone(&peers.levels);
         let settings = Arc::clone(settings);
         // Runs on the WAL thread for each write, before the write is acknowledged.
         let on_write = move |write: &Write| {
@@ -151,10 +155,10 @@ impl GroupDisk {
             if group == MAIN {
                 // If the entries have a newer format, keep older versions of Raftwerk out of this
                 // directory.
-                levels.on_entries_written(&write.append)?;
+                feature_levels.on_entries_written(&write.append)?;
             } else if write.install.is_some() {
-                // The entries that a range's snapshot replaces may have announced that
-                // authentication is enabled. Assume so until `main` confirms the settings.
+                // A range's snapshot may skip the entry that announces authentication. So assume
+                // that authentication is enabled, until `main` confirms this node's settings.
                 settings.on_range_snapshot();
             }
             let installed = write.install.as_ref();
@@ -167,7 +171,8 @@ impl GroupDisk {
             links: Arc::clone(&peers.links),
         };
         let replaying = progress::logged("replaying the log", raft.view().applied().0, "entries");
-        // Tell the core what the previous run had applied, so that it can replay without a leader.
+        // The last entry that the previous run applied is committed. `recall` restores the commit
+        // index to that entry, so that the log can be replayed without a leader.
         let applied = writers.applied.tracker(group, |entry| raft.recall(entry));
         Ok(Booted {
             applied: applied.with_progress(replaying),

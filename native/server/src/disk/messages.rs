@@ -49,9 +49,9 @@ pub fn bootstrap_message(data: &Path, peers: &[u64]) -> String {
 }
 
 /// The error for a corrupt log that no other voter can repair.
-pub fn unrecoverable_error(data: &Path, condition: &str) -> NodeError {
+pub fn unrecoverable_error(data: &Path, log_health: &str) -> NodeError {
     NodeError::Data(format!(
-        "{condition}. {NO_OTHER_VOTER}. Restore the data directory from an intact copy. The \
+        "{log_health}. {NO_OTHER_VOTER}. Restore the data directory from an intact copy. The \
          damaged log is kept in {}, in files whose names begin with damaged-",
         data.join("log").display()
     ))

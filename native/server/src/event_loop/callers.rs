@@ -72,8 +72,8 @@ impl Iteration<'_> {
         match query {
             // A barrier only waits until the replica is up to date.
             ReadQuery::Barrier => QueryResult::Nothing,
-            // Listing keys at a past revision may scan much of the history, which would stall the
-            // event loop. So the request handler gets a copy of the store, and reads that itself.
+            // Listing keys at a past revision (0 is the current one) may scan much of the history,
+            // and stall the event loop. So the request handler gets a copy of the store to read.
             ReadQuery::Range(range)
                 if range.revision > 0 && !matches!(range.keys, Keys::One(_)) =>
             {
@@ -86,8 +86,8 @@ impl Iteration<'_> {
             ReadQuery::LeaseToChange(_) if store.is_importing() => {
                 QueryResult::Undecided(raftwerk_kv::StoreError::Importing)
             }
-            // It is also too early if the lease is moving here from another group, along with its
-            // keys. `check_lease` fails for a lease that such an unfinished migration has brought.
+            // It is also too early if an unfinished key migration is bringing the lease here from
+            // another group. `check_lease` then fails with `Sealed`, which means "migrating".
             ReadQuery::KeepAlive(id)
             | ReadQuery::LeaseToChange(id)
             | ReadQuery::Lease(id)

@@ -95,7 +95,7 @@ impl Iteration<'_> {
             }
             self.driver.members_with_data_loss = with_data_loss;
         }
-        if !self.driver.status.disk_gone && self.driver.applied.is_data_dir_missing() {
+        if !self.driver.status.disk_gone && self.driver.applied_tracker.is_data_dir_missing() {
             self.driver.status.disk_gone = true;
             warn!("{DATA_DIR_MISSING}");
         }

@@ -49,22 +49,23 @@ pub struct GroupDriver {
     pub(super) group: u32,
     pub(super) host: ServerHost,
     pub(super) inbox: Arc<Inbox>,
-    pub(super) flusher: Box<dyn LogQueue>,
+    /// Queues this group's writes for the WAL thread.
+    pub(super) log: Box<dyn LogQueue>,
     pub(super) snapshots: Snapshots,
     pub(super) publisher: Publisher,
     /// Persists the applied index.
-    pub(super) applied: applied::AppliedTracker,
+    pub(super) applied_tracker: applied::AppliedTracker,
     pub(super) metrics: Arc<Metrics>,
     pub(super) status: Status,
     pub(super) span: Span,
     /// When the replica must next run, even without input.
     pub(super) due: Time,
-    /// Whether the log was suspect at startup: corruption had destroyed some of its entries.
-    pub(super) was_suspect: bool,
+    /// A log is suspect if corruption has destroyed entries that it may have acknowledged.
+    pub(super) was_suspect_at_boot: bool,
     /// Received snapshots that the core has neither installed nor discarded yet.
-    pub(super) staged: Vec<(SnapshotMeta, Store)>,
-    /// The last entry and store of a snapshot that the core has asked to install. It replaces the
-    /// current store once the core's pending outputs are handled.
+    pub(super) staged_snapshots: Vec<(SnapshotMeta, Store)>,
+    /// The snapshot that the core has asked to install: its last entry and its store. That store
+    /// replaces the current one once the core's pending outputs are handled.
     pub(super) installing: Option<(LogId, Store)>,
     /// The last term whose leader this node has seen.
     pub(super) last_leader_term: u64,
@@ -95,19 +96,19 @@ impl GroupDriver {
             applied,
         } = parts.booted;
         let mut publisher = Publisher::new(Arc::clone(&parts.observer));
-        publisher.booted(&mut raft);
+        publisher.on_boot(&mut raft);
         // Nothing is sent on this channel. It closes when the driver is dropped.
         let (running, stopped) = watch::channel(());
         let id = raft.view().id().0;
-        let was_suspect = raft.view().suspect().is_some();
+        let was_suspect_at_boot = raft.view().suspect().is_some();
         let options = ReplicaOptions {
             node: parts.status.node,
             group,
             // A range replica pauses unless `main` has recently confirmed that this node's map of
             // the ranges is current.
             needs_confirmed_map: group != MAIN,
-            // If the replica cannot replay its log up to where it was before the restart, it
-            // rejects stale reads until it has caught up with a leader.
+            // A `starting` replica rejects stale reads until it has caught up with a leader. That
+            // is needed if its own log cannot bring the store back to its state before the restart.
             starting: !applied.can_catch_up,
             retention: Some(parts.retention),
             ..ReplicaOptions::server()
@@ -136,17 +137,17 @@ impl GroupDriver {
             group,
             host,
             inbox: parts.inbox,
-            flusher: log,
+            log,
             snapshots,
             publisher,
-            applied,
+            applied_tracker: applied,
             metrics: parts.metrics,
             status: parts.status,
             span: parts.span,
             // The first iteration publishes the initial state, and handles the boot outputs.
-            due: Time(0),
-            was_suspect,
-            staged: Vec::new(),
+            due: super::IMMEDIATELY,
+            was_suspect_at_boot,
+            staged_snapshots: Vec::new(),
             installing: None,
             last_leader_term: 0,
             members_with_data_loss: Vec::new(),

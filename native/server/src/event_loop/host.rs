@@ -38,11 +38,10 @@ pub(super) struct ServerHost {
     pub large_command: LargeCommand,
     /// A pending request for a copy of the store as of a given log index. Replicas use such copies
     /// to check that their stores are identical.
-    pub capture: Capture<oneshot::Sender<Box<Store>>>,
+    pub store_request: Capture<oneshot::Sender<Box<Store>>>,
     pub disk_full: bool,
-
-    /// The store revision before the current command.
-    pub revision: u64,
+    /// The metrics have counted the store's changes up to this revision.
+    pub counted_revision: u64,
     /// When the last warning about forced compaction was logged.
     last_warning_at: Option<Instant>,
 }
@@ -57,22 +56,21 @@ impl ServerHost {
             inbox: Arc::clone(&parts.inbox),
             budget: ApplyBudget::new(KEYS_PER_ITERATION),
             large_command: LargeCommand::None,
-            capture: Capture::default(),
+            store_request: Capture::default(),
             disk_full: false,
-
-            revision: parts.booted.store.revision(),
+            counted_revision: parts.booted.store.revision(),
             last_warning_at: None,
         }
     }
 
-    /// Replies to the request in `capture` with a copy of `store`, if the store has reached the
-    /// requested log index. `applied` is the last applied log index.
-    pub fn offer_store(&mut self, store: &Store, applied: u64) {
-        if let Some(reply) = self.capture.poll(store, applied) {
+    /// Sends a copy of `store`, if there is a pending request for the store as of `applied_index`.
+    pub fn send_requested_store(&mut self, store: &Store, applied_index: u64) {
+        if let Some(reply) = self.store_request.poll(store, applied_index) {
             let _ = reply.send(Box::new(store.clone()));
         }
     }
 
+    /// Reports that memory has run short, so the history was compacted earlier than configured.
     fn on_forced_compaction(&mut self) {
         self.metrics.forced_compactions.inc();
         if self
@@ -102,16 +100,18 @@ impl Host for ServerHost {
         is_connected
     }
 
+    /// Whether a current or former member has had this node ID.
     fn is_used(&self, id: u64) -> bool {
         self.peers.roster.used_ids().contains(id)
     }
 
+    /// Whether the node runs a Raftwerk version that cannot read the entries in the log.
     fn is_too_old(&self, node: NodeId) -> bool {
         self.peers.levels.is_too_old(node)
     }
 
-    /// Encodes a command in a format that every node that may apply it can read. During a rolling
-    /// upgrade there may be no such format, and then the error is the ID of the oldest member.
+    /// Encodes a command in a format that all its future readers support. During a rolling upgrade
+    /// there may be no such format. The error is then the ID of the node with the oldest version.
     fn negotiate_format(
         &mut self,
         command: Payload,
@@ -119,24 +119,21 @@ impl Host for ServerHost {
         store: &Store,
     ) -> Result<Payload, u64> {
         let store_format = store.request_version();
-        // Every node of a cluster with ranges can read the formats up to `SETTINGS_VERSION`.
-        let uses_newer_format = Request::version_of(&command) > SETTINGS_VERSION;
-        // `encode_for_members` may also re-encode a command in a newer format, to upgrade the
-        // store. Any command can upgrade it to `IMPORT_VERSION`, and a compaction can upgrade it
-        // further.
-        let may_upgrade_store = store_format < IMPORT_VERSION || Request::is_compaction(&command);
-        // A range's replicas can move to any node. So all nodes must support a newer format, not
-        // only the range's current members.
-        if self.group != MAIN && (uses_newer_format || may_upgrade_store) {
-            let nodes = self.peers.nodes();
-            return self
-                .peers
-                .levels
-                .encode_for_members(command, &nodes, store_format);
+        // Formats are numbered. Every node of a cluster with ranges supports those up to
+        // `SETTINGS_VERSION`.
+        let has_newer_format = Request::version_of(&command) > SETTINGS_VERSION;
+        // `encode_for_members` may itself give the command a newer format, which enables that
+        // format's features in the store. Any command can enable `IMPORT_VERSION`, and a compaction
+        // can enable the next format.
+        let may_get_newer_format =
+            store_format < IMPORT_VERSION || Request::is_compaction(&command);
+        let levels = &self.peers.levels;
+        if self.group != MAIN && (has_newer_format || may_get_newer_format) {
+            // A range's replicas can move to any node, so all nodes must support the format.
+            let all_nodes = self.peers.nodes();
+            return levels.encode_for_members(command, &all_nodes, store_format);
         }
-        self.peers
-            .levels
-            .encode_for_members(command, members, store_format)
+        levels.encode_for_members(command, members, store_format)
     }
 
     /// Whether the entry can be applied now. If its command touches too many keys for the event
@@ -159,9 +156,8 @@ impl Host for ServerHost {
     }
 
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
-        // A copy of the store may have been requested as of the previous index. This is the last
-        // chance to make it.
-        self.offer_store(store, index - 1);
+        // This is the last chance to serve a request for the store as of the previous index.
+        self.send_requested_store(store, index - 1);
         // If this is a large command, it has already been executed on another thread.
         let background_result = self.large_command.finish(store, index);
         // The server does not timestamp commands.
@@ -169,6 +165,7 @@ impl Host for ServerHost {
         background_result.unwrap_or_else(|| store.apply_decoded(index, timestamp, entry))
     }
 
+    /// Updates the metrics after the Raft core has accepted a request.
     fn accepted(&mut self, _: &Raft, _: Ticket, accepted: Accepted) {
         if accepted == Accepted::Write {
             self.metrics.proposals.inc();
@@ -191,15 +188,14 @@ impl Host for ServerHost {
     }
 
     fn applied(&mut self, store: &Store, command: &[u8], result: &CommandResult) {
-        // When authentication is enabled, a notice is written to the log of each range, and a node
-        // that sees the notice must stop serving anonymous requests. The WAL thread looks for the
-        // notice in each write. But a follower may apply a command before it is written, so
-        // `on_applied` looks for the notice too.
+        // Enabling authentication writes a notice to the log of each range. A node that sees the
+        // notice must stop serving anonymous requests. The WAL thread looks for it in each write,
+        // but a follower may apply an entry before writing it. So `on_applied` looks for it too.
         if self.group != MAIN {
             self.peers.levels.on_applied(command);
         }
-        if store.revision() > self.revision {
-            self.revision = store.revision();
+        if store.revision() > self.counted_revision {
+            self.counted_revision = store.revision();
             self.metrics.count_changes(result);
         }
     }

@@ -36,19 +36,21 @@ impl Iteration<'_> {
         }
         // Pass the queued requests to the replica, one at a time.
         while self.step(now, ReplicaWork::Queued) {
-            self.drain(now);
+            self.handle_outputs(now);
         }
 
-        if now >= self.node[self.group].timer() {
+        let timer_deadline = self.node[self.group].timer();
+        if now >= timer_deadline {
             self.input(now, Input::Deadline);
         }
         // End the batch of inputs, so that the replica produces its outputs for all of them.
         self.step(now, ReplicaWork::Flush);
         self.driver.host.budget.reset();
-        self.drain(now);
-        // A large command runs on a copy of the store, which then replaces the original. Open
-        // watches may share the original until `drain` has run. Release it only now, so that the
-        // last reference is dropped on a background thread, where slow freeing does no harm.
+        self.handle_outputs(now);
+        // A large command runs on a copy of the store, which then replaces the original. Freeing
+        // the original is slow, so its last reference must be dropped on a background thread. That
+        // is possible only now: until `handle_outputs` has run, open watches may share the
+        // original.
         self.driver
             .host
             .large_command
@@ -56,7 +58,7 @@ impl Iteration<'_> {
         let replica = &self.node[self.group];
         self.driver
             .host
-            .offer_store(replica.store(), replica.applied().0);
+            .send_requested_store(replica.store(), replica.applied().0);
         // The snapshot thread skips incoming snapshots that end at or before the commit index.
         let commit = replica.raft().view().commit();
         self.driver.snapshots.set_commit_index(commit.0);
@@ -98,8 +100,8 @@ impl Iteration<'_> {
         let raft = self.node[self.group].raft();
         let store = self.node[self.group].store();
         match event {
-            // This node accepts no Raft messages: it still waits for the other initial members, or
-            // it has lost its data. `self.input` will discard the message, so count it as dropped.
+            // This node is not admitted to Raft: it still waits for the other initial members, or
+            // it has lost its data. The node will discard the message, so count it as dropped.
             PriorityEvent::Message(frame) if !self.node.admission().is_open() => {
                 self.driver
                     .metrics
@@ -109,7 +111,7 @@ impl Iteration<'_> {
             }
             PriorityEvent::Message(frame) => {
                 self.driver.metrics.received.count(&frame.message.body);
-                self.driver.publisher.received(&frame);
+                self.driver.publisher.on_receive(&frame);
                 self.input(now, Input::Message(frame.message));
             }
             PriorityEvent::Disk(DiskReport::Synced(seq)) => {
@@ -166,13 +168,19 @@ impl Iteration<'_> {
                 let _ = reply.send(Box::new(self.driver.publisher.view(raft, store, now)));
             }
             PriorityEvent::Status(reply) => {
-                let status =
-                    report::status(&self.driver.status, self.driver.was_suspect, raft, store);
+                let status = report::status(
+                    &self.driver.status,
+                    self.driver.was_suspect_at_boot,
+                    raft,
+                    store,
+                );
                 let _ = reply.send(Box::new(status));
             }
             PriorityEvent::Members(reply) => _ = reply.send(report::group_members(raft)),
-            // `offer_store` replies with a copy of the store once `index` is applied.
-            PriorityEvent::StoreAt(index, reply) => self.driver.host.capture.request(index, reply),
+            // `send_requested_store` replies with a copy of the store once `index` is applied.
+            PriorityEvent::StoreAt(index, reply) => {
+                self.driver.host.store_request.request(index, reply)
+            }
             // Makes the election timer expire now.
             PriorityEvent::TimeOut => self.input(now, Input::Fire(Timer::Election)),
             PriorityEvent::Node(_) | PriorityEvent::Forwarded(..) => {
@@ -202,7 +210,7 @@ impl Iteration<'_> {
     }
 
     /// Handles the replica's outputs. After a fatal error, only replies are delivered.
-    fn drain(&mut self, mut now: Time) {
+    fn handle_outputs(&mut self, mut now: Time) {
         while let Some(output) = self
             .node
             .poll_replica(now, self.group, &mut self.driver.host)
@@ -215,17 +223,18 @@ impl Iteration<'_> {
                     self.track_membership(&output);
                     self.output(output);
                 }
-                // The core has no more output for now, so apply the committed entries, unless an
-                // entry that cannot be applied has halted the replica. Applying may produce more
-                // output, and in `main` it may change the cluster settings.
+                // The core has no more output for now, so apply the committed entries. That may
+                // produce more output, and in `main` it may change the cluster settings. A replica
+                // is halted if it has met an entry that it cannot apply.
                 ReplicaOutput::Drained => {
                     self.driver.publisher.begin_input();
                     if let Some(halt) = self.node[self.group].halted() {
                         self.on_halted(halt);
-                    } else if self.apply(now)
-                        && let Some(settings) = self.node[self.group].settings()
-                    {
-                        super::publish_settings(settings, self.settings, self.peers);
+                    } else {
+                        let has_applied = self.apply(now);
+                        if has_applied && let Some(settings) = self.node[self.group].settings() {
+                            super::publish_settings(settings, self.settings, self.peers);
+                        }
                     }
                     // Reads are served next. Applying may have taken so long that the leader lease
                     // has expired, so they need the current time.
@@ -258,21 +267,25 @@ impl Iteration<'_> {
             self.install(now, last, store);
             return true;
         }
-        let to = self.node[self.group].applicable();
-        let before = self.node[self.group].applied();
-        let is_in_background = matches!(self.driver.host.large_command, LargeCommand::Running);
-        if to <= before || is_in_background || self.driver.host.budget.is_exhausted() {
+        let last_applicable = self.node[self.group].applicable();
+        let applied_before = self.node[self.group].applied();
+        let awaits_large_command = matches!(self.driver.host.large_command, LargeCommand::Running);
+        if last_applicable <= applied_before
+            || awaits_large_command
+            || self.driver.host.budget.is_exhausted()
+        {
             return false;
         }
-        self.step(now, ReplicaWork::Apply(to));
+        self.step(now, ReplicaWork::Apply(last_applicable));
         let reached = self.node[self.group].applied();
-        if reached > before {
+        if reached > applied_before {
+            // Persist the new position, so that a restart can replay the log up to it.
             let last = self.node[self.group]
                 .raft()
                 .entries(reached, reached)
                 .next();
             self.driver
-                .applied
+                .applied_tracker
                 .set_applied(last.expect("an applied entry is in the log").id);
         }
         true
@@ -284,11 +297,11 @@ impl Iteration<'_> {
             Output::Write(write) => {
                 self.driver.publisher.on_write(write.seq);
                 self.driver.inbox.progress().set_written(write.seq);
-                self.driver.flusher.write(write);
+                self.driver.log.write(write);
             }
             Output::Send(message) => {
                 // The serial number lets observers match this message with its receipt.
-                let serial = self.driver.publisher.sent(&message);
+                let serial = self.driver.publisher.on_send(&message);
                 self.peers.links.send(self.group, serial, message);
             }
             Output::Apply { to, .. } => self.driver.publisher.on_apply(to),
@@ -305,9 +318,9 @@ impl Iteration<'_> {
             // The replica has left its group's membership. The event loop need not react: the node
             // destroys a range replica when the range map stops listing it.
             Output::Removed => {}
-            // The log had lost entries to corruption, and has now recovered them.
+            // The log was suspect, because corruption had destroyed entries. It has recovered them.
             Output::Trusted => {
-                self.driver.flusher.clear_suspicion();
+                self.driver.log.clear_suspicion();
                 info!(
                     "recovered all lost log entries and is no longer suspect; voting and quorum \
                      reads have resumed"

@@ -67,14 +67,17 @@ impl LargeCommand {
         None
     }
 
-    /// Frees the store that a large command has left over, on another thread because that is slow.
-    /// It is normally the original, which the clone has replaced. It is the unused clone if a
-    /// snapshot has moved the applied index past the command meanwhile.
-    pub fn free_obsolete(&mut self, applied: u64) {
+    /// Frees the store that is held here, once the replica's own store has applied at least as
+    /// much. Freeing is slow, so it runs on another thread.
+    pub fn free_obsolete(&mut self, replica_applied: u64) {
         let is_obsolete = match self {
             LargeCommand::None | LargeCommand::Running => false,
-            LargeCommand::Done(done) => done.0.applied() <= applied,
-            LargeCommand::Replaced(old) => old.applied() <= applied,
+            // The clone is obsolete if a snapshot has moved the replica past the command meanwhile.
+            LargeCommand::Done(done) => {
+                let (clone, _result) = &**done;
+                clone.applied() <= replica_applied
+            }
+            LargeCommand::Replaced(original) => original.applied() <= replica_applied,
         };
         if is_obsolete {
             let obsolete = std::mem::take(self);

@@ -48,9 +48,10 @@ impl Environment for Server<'_> {
 
 impl EventLoop {
     /// Passes a node-wide input to the `Node` state machine.
-    pub(super) fn input(&mut self, now: Time, input: NodeInput) {
-        // The helper task has finished creating, booting or destroying a replica. If it has booted
-        // one, that replica waits in `booted`, and must be running before the node hears of it.
+    pub(super) fn handle_node_input(&mut self, now: Time, input: NodeInput) {
+        // The helper task has finished creating, booting or destroying a replica. A booted replica
+        // waits in the `booted` channel. Add it first, because the node will expect it to be
+        // running.
         if let NodeInput::ReplicaStepDone = input
             && let Ok(parts) = self.channels.booted.try_recv()
         {
@@ -65,11 +66,16 @@ impl EventLoop {
 
     /// Handles the result of one attempt to forward a request to `peer`. The request is either a
     /// client's, which has a waiting caller, or an internal write that this node made itself.
-    pub(super) fn forwarded(&mut self, attempt: AttemptId, peer: u64, result: ForwardResult) {
+    pub(super) fn on_forward_result(
+        &mut self,
+        attempt: AttemptId,
+        peer: u64,
+        result: ForwardResult,
+    ) {
         // Declared here, because `AttemptResult::Replied` borrows it.
         let written;
         let result = match result {
-            // A client is waiting, and gets the peer's response without decoding.
+            // A client is waiting. Pass it the peer's response without decoding it.
             Ok(reply) if self.node.caller(attempt).is_some() => {
                 if let Some(ReplyChannel::Call(pending)) =
                     self.node.complete(attempt, AttemptResult::Succeeded)
@@ -94,8 +100,8 @@ impl EventLoop {
                 let (outcome, problem) = *failure;
                 match self.node.caller(attempt) {
                     // Reads are first forwarded over a connection that allows only small responses.
-                    // This response was too large, so send the read again over the connection for
-                    // large reads.
+                    // This response was too large, so switch the read to the connection for large
+                    // reads, if it is not there yet, and send it again.
                     Some(ReplyChannel::Call(pending))
                         if problem.error_kind() == ErrorKind::AnswerTooLarge
                             && pending.switch_to_large_reads() =>
@@ -111,7 +117,7 @@ impl EventLoop {
     }
 
     /// Runs the node's timers and pending work, and handles its outputs.
-    pub(super) fn advance(&mut self) {
+    pub(super) fn run_node(&mut self) {
         let server = Server {
             peers: &self.channels.peers,
             groups: &self.groups,
@@ -129,9 +135,8 @@ impl EventLoop {
         match output {
             Output::Run(group) => {
                 let driver = self.groups.iter_mut().find(|driver| driver.group == group);
-                // A due time in the past makes the replica run immediately.
                 if let Some(driver) = driver {
-                    driver.due = Time(0);
+                    driver.due = super::IMMEDIATELY;
                 }
             }
             Output::Forward(attempt) => self.forward(attempt),

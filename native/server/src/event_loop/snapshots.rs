@@ -32,14 +32,14 @@ impl Iteration<'_> {
             SnapshotEvent::Staged { lane, meta, store } => {
                 if let Some(store) = store {
                     self.drop_staged(&meta);
-                    self.driver.staged.push(((*meta).clone(), *store));
+                    self.driver.staged_snapshots.push(((*meta).clone(), *store));
                 }
                 // If the leader sends the same snapshot again, this event is repeated without the
                 // store. The core may have installed or discarded the snapshot since, and must not
                 // be offered a snapshot whose store is gone.
                 let has_store = self
                     .driver
-                    .staged
+                    .staged_snapshots
                     .iter()
                     .any(|(staged, _)| *staged == *meta);
                 if has_store {
@@ -54,7 +54,7 @@ impl Iteration<'_> {
     pub(super) fn drop_staged(&mut self, meta: &SnapshotMeta) {
         for (_, store) in self
             .driver
-            .staged
+            .staged_snapshots
             .extract_if(.., |(staged, _)| staged == meta)
         {
             self.driver.snapshots.drop_in_background(store);
@@ -65,11 +65,14 @@ impl Iteration<'_> {
     pub(super) fn take_staged(&mut self, meta: &SnapshotMeta) -> (LogId, Store) {
         let position = self
             .driver
-            .staged
+            .staged_snapshots
             .iter()
             .position(|(staged, _)| staged == meta);
         let position = position.expect("the core installs only what was staged");
-        (meta.last, self.driver.staged.swap_remove(position).1)
+        (
+            meta.last,
+            self.driver.staged_snapshots.swap_remove(position).1,
+        )
     }
 
     /// Replaces the store with a snapshot that is now durable on disk.
@@ -82,10 +85,10 @@ impl Iteration<'_> {
             self.peers.roster.reset_id_reports();
         }
         let revision = store.revision();
-        self.driver.host.revision = revision;
+        self.driver.host.counted_revision = revision;
         self.step(now, ReplicaWork::Install(store.into()));
         self.driver.snapshots.set_active(last);
-        self.driver.applied.set_applied(last);
+        self.driver.applied_tracker.set_applied(last);
         self.driver.metrics.snapshots_installed.inc();
         info!("installed a snapshot up to {last}, revision {revision}");
     }

@@ -31,8 +31,8 @@ pub async fn advertised_url(
 async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
     // Fall back to stored addresses: a restart must work while DNS is down, and this cluster may
     // itself be the DNS server.
-    let known = read_json::<Addresses>(&options.data.join("addresses.json"));
-    let known: Vec<String> = known
+    let stored = read_json::<Addresses>(&options.data.join("addresses.json"));
+    let stored_urls: Vec<String> = stored
         .ok()
         .flatten()
         .unwrap_or_default()
@@ -45,7 +45,7 @@ async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
             Ok(ip) => return Ok(ip),
             Err(reason) => reason,
         };
-        if let Ok(ip) = route(options, &known).await {
+        if let Ok(ip) = route(options, &stored_urls).await {
             return Ok(ip);
         }
         if Instant::now() >= deadline {
@@ -77,6 +77,7 @@ enum RouteError {
 /// The local IP address from which one of the URLs in `to` can be reached.
 async fn route(options: &NodeOptions, to: &[String]) -> Result<IpAddr, RouteError> {
     let (mut seeds, mut failures) = seeds::resolve(to, options.listen_tls).await;
+    // An IPv4 listener cannot advertise an IPv6 address.
     seeds.retain(|seed| seed.address.is_ipv4() || options.listen.is_ipv6());
     seeds::local_address(&seeds).ok_or_else(|| match failures.pop() {
         Some(failure) => RouteError::Unresolved(failure),

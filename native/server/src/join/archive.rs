@@ -25,24 +25,29 @@ pub fn schedule(data: &Path) -> Result<(), NodeError> {
 }
 
 /// If the node was removed from its cluster, moves its data into an archive directory so that it
-/// can join as a new node, and returns the archive's path. The files in `needed` stay, because
-/// flags refer to them.
+/// can join as a new node, and returns the archive's path. The files in `files_to_keep` stay,
+/// because flags refer to them.
 ///
 /// The files first go to a staging directory, which is renamed last. So if that directory exists,
 /// archiving was scheduled or interrupted, and this call finishes it.
 ///
 /// # Errors
 /// The directory is in use, or cannot be changed.
-pub fn archive_if_removed(data: &Path, needed: &[&PathBuf]) -> Result<Option<PathBuf>, NodeError> {
+pub fn archive_if_removed(
+    data: &Path,
+    files_to_keep: &[&PathBuf],
+) -> Result<Option<PathBuf>, NodeError> {
     if !data.join(STAGING_DIR).exists()
         && !matches!(read_json(&data.join("removed.json")), Ok(Some(true)))
     {
         return Ok(None);
     }
     let _locked = DataDir::lock(data)?;
+    // Do not touch a directory that a newer Raftwerk version has written.
     check_layout(data).map_err(NodeError::Newer)?;
+    // This creates the staging directory, so that the next start resumes an interrupted move.
     schedule(data)?;
-    move_all(data, needed).map_err(|err| archive_error(data, &err))?;
+    move_all(data, files_to_keep).map_err(|err| archive_error(data, &err))?;
     // Remember that a cluster exists, so that the emptied node never bootstraps a second one.
     let was_member = true;
     record::write(&record::new(was_member)?, data)?;
@@ -53,18 +58,22 @@ pub fn archive_if_removed(data: &Path, needed: &[&PathBuf]) -> Result<Option<Pat
 }
 
 /// Deletes any previous archive, and moves the data into the staging directory.
-fn move_all(data: &Path, needed: &[&PathBuf]) -> io::Result<()> {
+fn move_all(data: &Path, files_to_keep: &[&PathBuf]) -> io::Result<()> {
     if data.join(ARCHIVE_DIR).exists() {
         fs::remove_dir_all(data.join(ARCHIVE_DIR))?;
     }
-    let needed: Vec<PathBuf> = needed.iter().flat_map(|path| path.canonicalize()).collect();
+    let files_to_keep: Vec<PathBuf> = files_to_keep
+        .iter()
+        .flat_map(|path| path.canonicalize())
+        .collect();
     for entry in fs::read_dir(data)?.collect::<io::Result<Vec<_>>>()? {
         let name = entry.file_name();
         let path = entry.path();
-        let is_needed = path
+        // A directory stays if it contains a file to keep.
+        let must_stay = path
             .canonicalize()
-            .is_ok_and(|real| needed.iter().any(|file| file.starts_with(&real)));
-        if !is_needed && !PRESERVED.iter().any(|preserved| name == *preserved) {
+            .is_ok_and(|real| files_to_keep.iter().any(|file| file.starts_with(&real)));
+        if !must_stay && !PRESERVED.iter().any(|preserved| name == *preserved) {
             fs::rename(path, data.join(STAGING_DIR).join(name))?;
         }
     }
@@ -96,24 +105,25 @@ mod tests {
             fs::create_dir_all(data.join(name).parent().unwrap()).unwrap();
             fs::write(data.join(name), "true").unwrap();
         };
-        let run = || archive_if_removed(data, &[&config]).unwrap();
+        let archive = || archive_if_removed(data, &[&config]).unwrap();
         ["ranges/1", "tls/ca.pem", "node.toml"]
             .into_iter()
             .for_each(write);
         // Nothing is archived until `removed.json` records the removal, and then only once.
-        assert_eq!(run(), None);
+        assert_eq!(archive(), None);
         write("removed.json");
-        assert!(run().unwrap().join("ranges/1").exists() && !data.join("ranges").exists());
-        assert_eq!(run(), None);
-        // A second move was interrupted. Finishing it replaces the first archive.
+        assert!(archive().unwrap().join("ranges/1").exists() && !data.join("ranges").exists());
+        assert_eq!(archive(), None);
+        // The node was removed again, and archiving was interrupted: `removed.json` is already in
+        // the staging directory, but the log is not. Finishing replaces the first archive.
         ["before-removal.new/removed.json", "log/1"]
             .into_iter()
             .for_each(write);
-        let old = run().unwrap();
+        let second_archive = archive().unwrap();
         assert!(
-            old.join("log/1").exists()
-                && !old.join("ranges").exists()
-                && !old.join(ARCHIVE_DIR).exists()
+            second_archive.join("log/1").exists()
+                && !second_archive.join("ranges").exists()
+                && !second_archive.join(ARCHIVE_DIR).exists()
         );
         assert!(config.exists() && data.join("tls/ca.pem").exists());
         assert!(record::read(data).unwrap().unwrap().was_member);

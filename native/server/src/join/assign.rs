@@ -23,8 +23,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
+/// Stands for the ID of a node that has none yet. Real IDs start at 1.
+const NO_ID: u64 = 0;
+
 /// The delay between discovery rounds.
-const PAUSE: Duration = Duration::from_millis(200);
+const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Fills in the node ID, the cluster ID and the members for a node that was started without `--id`.
 /// These make up its assignment, which it obtains on its first start and then reads from
@@ -34,7 +37,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The data directory cannot be used, or a node without `--expect` finds no cluster in time.
 pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result<(), NodeError> {
     // The ID is already known if the data directory has an identity from an earlier run.
-    let needs_id = options.id == 0;
+    let needs_id = options.id == NO_ID;
     let assignment = match record::read(&options.data)?.and_then(|record| record.assignment) {
         Some(assignment) => assignment,
         None if needs_id => obtain(options, socket).await?,
@@ -47,6 +50,7 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
         urls,
     } = assignment;
     if needs_id {
+        // The assignment has the cluster ID in hexadecimal.
         let number = u128::from_str_radix(&cluster, 16);
         let number = number
             .map_err(|_| NodeError::Data(format!("{cluster:?} is not a valid cluster ID")))?;
@@ -62,7 +66,7 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
     if initial_members.contains(&id) {
         options.names.bootstrap_seeds = std::mem::take(&mut options.join);
     }
-    // The URLs that the node has learned since are newer than those in the assignment.
+    // Any URLs in `addresses.json` are newer than those in the assignment, so they take precedence.
     let has_stored_urls = options.data.join("addresses.json").exists();
     let urls = if has_stored_urls { Vec::new() } else { urls };
     options.cluster_info = Some(ClusterInfo {
@@ -83,18 +87,18 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     let checked = with_id.check().map_err(NodeError::Options)?;
     let dir = DataDir::lock(&options.data)?;
     if let Some(note) = &dir.permission_warning {
-        warn!(parent: &logging::node(0), "{note}");
+        warn!(parent: &logging::node(NO_ID), "{note}");
     }
     let tls = with_id.certificates(&checked)?;
     // The wait for an ID may take so long that certificates are renewed meanwhile, so start the
-    // task that reloads them. That task also frees the records of closed connections.
+    // task that reloads them. That task also frees what `tls` remembers about closed connections.
     if let Some(tls) = &tls {
-        logging::node(0).in_scope(|| tls.watch_files());
+        logging::node(NO_ID).in_scope(|| tls.watch_files());
     }
     let probes = open_for_probes(&mut options.listen_metrics_urls.clone(), tls.as_ref())?;
     // The certificates may be needed only for other listeners, while `--listen` is plaintext.
     let tls = tls.filter(|_| options.listen_tls);
-    // Resume from the state that an earlier attempt saved, or else start as a new node.
+    // Resume from the `joining.json` of an earlier attempt, or else start as a new node.
     let was_member = false;
     let record = record::read(&options.data)?.map_or_else(|| record::new(was_member), Ok)?;
     record::write(&record, &options.data)?;
@@ -102,20 +106,21 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     // may be started only after systemd has reported this one as ready, so notify systemd now.
     // Without --expect, the wait has a deadline, and missing it must count as a failed start.
     if options.placement.expect.is_some() {
-        systemd::notify_ready(&logging::node(0));
+        systemd::notify_ready(&logging::node(NO_ID));
     }
-    let search = Discovery {
+    let discovery = Discovery {
         state: record,
         url: options.advertise.clone().unwrap_or_default(),
         expect: options.placement.expect,
+        // If `--cluster` or the data directory names a cluster, only that one is acceptable.
         cluster: (!options.names.accepts_any_cluster).then_some(options.cluster),
     };
     // The temporary server shows this state to other nodes that are also looking for a cluster.
-    let (published, state) = watch::channel(search.published_state());
+    let (published, state) = watch::channel(discovery.published_state());
     let driver = Driver {
         options,
         client: Client::for_node(tls.clone()),
-        search,
+        discovery,
         published,
     };
     discovery::serve(socket, tls, probes, state, driver.run())
@@ -127,7 +132,7 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
 struct Driver<'a> {
     options: &'a NodeOptions,
     client: Client,
-    search: Discovery,
+    discovery: Discovery,
     published: watch::Sender<UnassignedNode>,
 }
 
@@ -136,8 +141,8 @@ struct Driver<'a> {
 #[error("{0}")]
 struct Waiting(String);
 
-/// The result of a discovery round.
-type Round = Result<Assignment, Waiting>;
+/// A discovery round either assigns this node an ID, or makes it wait for the next round.
+type RoundOutcome = Result<Assignment, Waiting>;
 
 /// Why a member did not reserve a node ID.
 #[derive(Debug, thiserror::Error)]
@@ -155,16 +160,17 @@ enum ReserveError {
 impl Driver<'_> {
     async fn run(mut self) -> Result<Assignment, NodeError> {
         let deadline = Instant::now() + JOIN_TIMEOUT;
-        let mut logged = String::new();
+        let mut last_logged = String::new();
         loop {
             match self.round().await? {
                 Ok(assignment) => {
-                    self.search.state.assignment = Some(assignment.clone());
-                    record::write(&self.search.state, &self.options.data)?;
+                    self.discovery.state.assignment = Some(assignment.clone());
+                    record::write(&self.discovery.state, &self.options.data)?;
                     let span = logging::node(assignment.id);
                     info!(parent: &span, "assigned a node ID by cluster {}", assignment.cluster);
                     return Ok(assignment);
                 }
+                // With --expect, the node waits indefinitely for the others to be started.
                 Err(waiting_for)
                     if self.options.placement.expect.is_none() && Instant::now() >= deadline =>
                 {
@@ -172,34 +178,36 @@ impl Driver<'_> {
                         "cannot join: this node {waiting_for}"
                     )]));
                 }
-                Err(Waiting(waiting_for)) if waiting_for != logged => {
-                    info!(parent: &logging::node(0), "{waiting_for}");
-                    logged = waiting_for;
+                Err(Waiting(waiting_for)) if waiting_for != last_logged => {
+                    info!(parent: &logging::node(NO_ID), "{waiting_for}");
+                    last_logged = waiting_for;
                 }
                 Err(_) => {}
             }
-            sleep(PAUSE).await;
+            sleep(ROUND_INTERVAL).await;
         }
     }
 
     /// Polls the `--join` addresses once, and acts on the result.
-    async fn round(&mut self) -> Result<Round, NodeError> {
-        let (survey, seeds) = discovery::survey(self.options, &self.client).await;
-        let random_id = ClusterId(generate_id()?.into());
-        Ok(match self.search.decide(&survey, random_id) {
+    async fn round(&mut self) -> Result<RoundOutcome, NodeError> {
+        let (survey, member_addresses) = discovery::survey(self.options, &self.client).await;
+        // Used only if this node ends up proposing a new cluster.
+        let new_cluster_id = ClusterId(generate_id()?.into());
+        Ok(match self.discovery.decide(&survey, new_cluster_id) {
             JoinDecision::Wait(waiting_for) => Err(Waiting(waiting_for)),
-            // No cluster exists yet, and this node has adopted or withdrawn a plan for
-            // bootstrapping one. Other nodes will rely on the plan, so save it before publishing
-            // it.
+            // No cluster exists yet. This node has adopted or withdrawn a plan, which lists the
+            // initial members of a new one. Other nodes will rely on the plan, so save it first.
             JoinDecision::Plan(plan, log_message) => {
-                self.search.state.plan = plan;
-                record::write(&self.search.state, &self.options.data)?;
-                self.published.send_replace(self.search.published_state());
+                self.discovery.state.plan = plan;
+                record::write(&self.discovery.state, &self.options.data)?;
+                self.published
+                    .send_replace(self.discovery.published_state());
                 Err(Waiting(log_message.to_string()))
             }
-            // A cluster exists. The indexes select its members among the nodes that responded.
+            // A cluster exists. `indexes` are the positions of its members in `survey.members`.
             JoinDecision::RequestId(indexes) => {
-                let address_and_status = |index: usize| (&seeds[index], &survey.members[index]);
+                let address_and_status =
+                    |index: usize| (&member_addresses[index], &survey.members[index]);
                 let members = Vec::from_iter(indexes.into_iter().map(address_and_status));
                 match self.registered_assignment(&members) {
                     Ok(Some(assignment)) => Ok(assignment),
@@ -209,6 +217,7 @@ impl Driver<'_> {
                     }
                 }
             }
+            // The initial members have agreed on a plan, which gives this node its ID.
             JoinDecision::Start(assignment) => Ok(assignment),
         })
     }
@@ -222,28 +231,28 @@ impl Driver<'_> {
     ) -> Result<Option<Assignment>, UrlTaken> {
         // With --expect, nodes add themselves, so a member with this URL is a dead node whose
         // address was reused. Its ID must not be taken over.
-        if self.search.expect.is_some() {
+        if self.discovery.expect.is_some() {
             return Ok(None);
         }
         // This node may take a registered ID only if no process has ever run with that ID. Such a
         // process may have voted, and this node's empty disk would not remember the vote.
         //
-        // A status shows whether its node has ever seen a member running: `member.level` is the
-        // feature level that the member announced on connecting, and 0 if it never connected.
+        // A status records the feature level that each member announced when it first connected.
+        let never_connected = 0;
         let registered_id = |status: &Status| {
             let mut unstarted = status
                 .members
                 .iter()
-                .filter(|member| member.kind == "learner" && member.level == 0);
+                .filter(|member| member.kind == "learner" && member.level == never_connected);
             unstarted
-                .find(|member| member.url == self.search.url.trim_end_matches('/'))
+                .find(|member| member.url == self.discovery.url.trim_end_matches('/'))
                 .map(|member| member.id)
         };
         let has_seen = |status: &Status, id| {
             status
                 .members
                 .iter()
-                .any(|member| member.id == id && member.level > 0)
+                .any(|member| member.id == id && member.level != never_connected)
         };
         for (_, status) in members {
             if let Some(id) = registered_id(status)
@@ -252,17 +261,18 @@ impl Driver<'_> {
                 return Ok(Some(Assignment::new(id, status)));
             }
         }
-        // A lagging node may still list a removed member, so the newest status decides.
+        // No ID is available, so no member may have this URL. A lagging node may still list a
+        // removed member, so check the status with the highest term and last log index.
         let statuses = members.iter().map(|(_, status)| status);
         if let Some(newest) = statuses.max_by_key(|status| (status.term, status.last)) {
             let own_id = None;
-            check_url(own_id, &self.search.url, &newest.members)?;
+            check_url(own_id, &self.discovery.url, &newest.members)?;
         }
         Ok(None)
     }
 
     /// Reserves a new ID.
-    async fn request_id(&self, members: Vec<(&Seed, &Status)>) -> Round {
+    async fn request_id(&self, members: Vec<(&Seed, &Status)>) -> RoundOutcome {
         let mut last_failure = String::new();
         for (seed, status) in members {
             match self.reserve_id(seed).await {

@@ -64,8 +64,8 @@ async fn statuses(options: &NodeOptions, client: &Client, urls: &[String]) -> Ve
         .collect()
 }
 
-/// Whether `leader` still has a quorum, and has committed the whole log that it reported in
-/// `before`.
+/// Whether `leader` still has a quorum, and has committed the removal. Its status `before` shows
+/// the removal but not the index of that entry, so the whole log as of `before` must be committed.
 async fn is_removal_committed(leader: &Seed, client: &Client, before: &Status) -> bool {
     let ready = leader.request(client, Method::GET, "/readyz", &[]).await;
     if !ready.is_ok_and(|response| response.status.is_success()) {

@@ -20,7 +20,7 @@ impl NodeOptions {
             // Authentication can be enabled at run time, so prepare the warning for both cases.
             exposure_warnings: [false, true].map(|has_auth| self.exposure_warning(has_auth)),
             page: self.page,
-            confirmed_for: checked.confirmed_for(),
+            confirmed_for: checked.map_confirmation_ttl(),
             autoscales: self.placement.expect.is_some(),
         }
     }
@@ -46,6 +46,7 @@ impl NodeOptions {
             // The listener is not bound yet.
             (_, 0) => None,
             (_, port) if serves_only_one_range(port) => None,
+            // The node serves other machines, and their clients cannot reach a loopback address.
             (ip, _) if ip.is_loopback() && !self.listen.ip().is_loopback() => None,
             // Clients cannot connect to 0.0.0.0, so use the host by which peers reach this node.
             (ip, port) if ip.is_unspecified() => {
@@ -70,6 +71,7 @@ mod tests {
     fn client_urls_omit_unreachable_listeners() {
         let mut options = NodeOptions::new(1, "data".into(), ClusterId(1), Vec::new());
         options.listen = "0.0.0.0:7001".parse().unwrap();
+        // The first is a loopback address, and the last has no port yet.
         for address in ["127.0.0.1:1", "0.0.0.0:2", "192.0.2.1:3", "0.0.0.0:0"] {
             let address = address.parse().unwrap();
             options.etcd_listen.push(ListenUrl {

@@ -40,9 +40,9 @@ pub struct PlacementOptions {
 }
 
 impl ValidOptions {
-    /// How long range replicas may rely on this node's copy of the range map, after the leader of
-    /// `main` has confirmed that the copy is current.
-    pub(crate) fn confirmed_for(&self) -> Span {
+    /// The leader of `main` periodically confirms that this node's copy of the range map is
+    /// current. Returns how long the range replicas may rely on one such confirmation.
+    pub(crate) fn map_confirmation_ttl(&self) -> Span {
         let election = self.config.timing.election_max.0;
         let elections = election.saturating_mul(MAP_CONFIRMATION_ELECTIONS);
         Span(elections.max(MAP_CONFIRMATION_TTL.as_micros() as u64))
@@ -57,16 +57,17 @@ impl NodeOptions {
         admission: Admission,
     ) -> node::NodeConfig {
         node::NodeConfig {
-            placement: self.for_placement(checked),
+            placement: self.placement_config(checked),
             admission,
-            confirmation_ttl: Some(checked.confirmed_for()),
+            confirmation_ttl: Some(checked.map_confirmation_ttl()),
             chunk_bytes: MIGRATION_CHUNK_BYTES,
         }
     }
 
-    fn for_placement(&self, checked: &ValidOptions) -> PlacementConfig {
+    fn placement_config(&self, checked: &ValidOptions) -> PlacementConfig {
         let span = |duration: Duration| Span(duration.as_micros() as u64);
         let timing = &checked.config.timing;
+        // Ranges use the same timeouts as the autopilot.
         let policy = self.policy(REPLICAS as u64, timing);
         PlacementConfig {
             id: self.id,
@@ -78,17 +79,19 @@ impl NodeOptions {
             max_replica_id: None,
             timing: Timing {
                 round: span(RANGE_REPORT_INTERVAL),
-                // A node's report of the ranges that it leads stays valid for at least four
-                // intervals, so that a few lost reports do no harm.
+                // Once per round, each node reports the ranges that it leads. A report stays valid
+                // for at least four rounds, so that a few lost reports do no harm.
                 report_lifetime: timing.election_min.max(span(4 * RANGE_REPORT_INTERVAL)),
                 stable_after: policy.stable_after,
                 dead_after: policy.dead_after,
-                // A node may have given up a leadership in order to stop, so wait this long before
-                // giving the leadership back.
+                // The delay before leadership returns to a range's preferred leader. That node may
+                // have given it up in order to stop.
                 return_after: span(TRANSFER_TIMEOUT),
                 // How long a change of the range map is retried after conflicts.
                 retry: span(REQUEST_TIMEOUT),
+                // How long a node that leaves the cluster waits for one of its replicas to move.
                 leave: span(LEAVE_MOVE_TIMEOUT),
+                // How long it waits for a leader, or for enough reachable nodes.
                 leave_blocked: span(LEAVE_BLOCKED_TIMEOUT),
             },
         }

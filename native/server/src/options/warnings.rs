@@ -65,6 +65,7 @@ mod tests {
     }
 
     fn range_list(count: usize) -> String {
+        // All numbers have three digits, so that the keys sort in numeric order.
         let ranges = (100..100 + count).map(|key| format!("r{key}=k{key}..k{}", key + 1));
         Vec::from_iter(ranges).join(",")
     }
@@ -76,6 +77,7 @@ mod tests {
         for (flag, within, past) in [
             ("--quota-bytes", "8GiB", "9GiB"),
             ("--memory-bytes", "64MiB", "63MiB"),
+            // 0 disables the limit, so it needs no warning.
             ("--memory-bytes", "0", "6"),
             ("--ranges", most_ranges.as_str(), too_many_ranges.as_str()),
         ] {

@@ -45,12 +45,13 @@ impl Sampler {
         self.election_items = ELECTION_ITEMS;
     }
 
-    /// Counts an item, and returns whether to record it. `is_observed` says whether the node has
-    /// subscribers. Without any, only the items around an election are recorded.
-    pub fn should_record(&mut self, is_observed: bool) -> bool {
-        let is_recorded = self.election_items > 0 || (is_observed && self.has_capacity());
+    /// Counts an item, and returns whether to record it. Without subscribers, only the items around
+    /// an election are recorded.
+    pub fn should_record(&mut self, has_subscribers: bool) -> bool {
+        let is_recorded = self.election_items > 0 || (has_subscribers && self.has_capacity());
         self.election_items = self.election_items.saturating_sub(1);
-        self.count += u64::from(is_observed);
+        // The limit per period applies only while there are subscribers.
+        self.count += u64::from(has_subscribers);
         is_recorded
     }
 }
@@ -63,28 +64,32 @@ mod tests {
     fn busy_node_samples_until_its_load_drops() {
         let mut sampler = Sampler::default();
         let mut now = Time(0);
-        let reported = [900, 9_000, 9_000, 900, 900].map(|items| {
+        let has_subscribers = true;
+        let recorded_per_period = [900, 9_000, 9_000, 900, 900].map(|items| {
             now = now + PERIOD;
             sampler.advance(now);
-            (0..items).filter(|_| sampler.should_record(true)).count()
+            (0..items)
+                .filter(|_| sampler.should_record(has_subscribers))
+                .count()
         });
         // A period records up to 1,000 items, but only 100 if the previous period exceeded 1,000.
-        assert_eq!(reported, [900, 1_000, 100, 100, 900]);
+        assert_eq!(recorded_per_period, [900, 1_000, 100, 100, 900]);
     }
 
     #[test]
     fn an_election_is_recorded_in_full_for_a_bounded_number_of_items() {
-        for is_observed in [false, true] {
+        for has_subscribers in [false, true] {
             let mut sampler = Sampler::default();
-            let taken = |sampler: &mut Sampler| {
+            let count_recorded = |sampler: &mut Sampler| {
                 (0..9_000)
-                    .filter(|_| sampler.should_record(is_observed))
+                    .filter(|_| sampler.should_record(has_subscribers))
                     .count()
             };
-            taken(&mut sampler);
-            assert_eq!(taken(&mut sampler), 0);
+            // Use up this period's limit.
+            count_recorded(&mut sampler);
+            assert_eq!(count_recorded(&mut sampler), 0);
             sampler.on_election();
-            assert_eq!(taken(&mut sampler), ELECTION_ITEMS);
+            assert_eq!(count_recorded(&mut sampler), ELECTION_ITEMS);
         }
     }
 }

@@ -47,15 +47,15 @@ impl RunningNode {
     /// Stops the node gracefully. It transfers its leaderships, lets client requests finish, closes
     /// the peer connections, and finally waits for the event loop and the disk.
     pub async fn stop(mut self) {
-        self.phase.send_replace(ShutdownPhase::Draining);
+        self.shutdown_phase.send_replace(ShutdownPhase::Draining);
         self.transfer_all().await;
-        self.phase.send_replace(ShutdownPhase::Closing);
+        self.shutdown_phase.send_replace(ShutdownPhase::Closing);
         // No request outlasts the request timeout.
         let _ = timeout(REQUEST_TIMEOUT, &mut self.server).await;
         self.server.abort();
         // The node may have been elected again while the requests finished.
         self.transfer_all().await;
-        self.phase.send_replace(ShutdownPhase::Stopped);
+        self.shutdown_phase.send_replace(ShutdownPhase::Stopped);
         for task in self
             .peers
             .shut_down()

@@ -52,11 +52,15 @@ fn round(servers: &Servers, samples: usize) -> Result<f64> {
             .open_console()
             .and_then(|_feeds| rate(&with_console))
     };
-    // Alternate the order of the two measurements to cancel out drift.
-    // Both arms compute the same ratio.
-    let percentages = (0..samples).map(|sample| match sample % 2 {
-        0 => Ok(100.0 * console_rate()? / rate(&baseline)?),
-        _ => Ok(100.0 / rate(&baseline)? * console_rate()?),
+    // Alternate the order of the two measurements, to cancel out drift in the host's speed.
+    let percentages = (0..samples).map(|sample: usize| {
+        if sample.is_multiple_of(2) {
+            let observed = console_rate()?;
+            Ok(100.0 * observed / rate(&baseline)?)
+        } else {
+            let unobserved = rate(&baseline)?;
+            Ok(100.0 * console_rate()? / unobserved)
+        }
     });
     Ok(mean(&percentages.collect::<Result<Vec<_>>>()?))
 }

@@ -1,7 +1,7 @@
 //! `cargo xtask bench ranges`: measures the cost of additional ranges and nodes.
 
 use super::{bench, measure};
-use crate::bench::cluster::{Cluster, Servers, System, request};
+use crate::bench::cluster::{Cluster, RESIDENT, Servers, System, request};
 use crate::bench::{Run, number};
 use crate::report::Table;
 use anyhow::{Result, ensure};
@@ -49,20 +49,26 @@ fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
         let add = json!({"do": "add", "name": format!("r{index}"), "from": bound(index), "to": bound(index + 1)});
         request(&cluster.addresses[0], "POST /v1/ranges", &add.to_string())?;
     }
-    // Leaders are rebalanced once the cluster has been stable for ten seconds.
+    // Wait until the ranges' leaders are rebalanced. That starts once the cluster has been stable
+    // for ten seconds.
     sleep(Duration::from_secs(if ranges == 0 { 0 } else { 14 }));
-    let before = cluster.cpu()?;
+    let cpu_before = cluster.cpu_micros()?;
     sleep(Duration::from_secs(3));
     // Convert microseconds in three seconds to milliseconds per second and node.
-    let idle = (cluster.cpu()? - before) / 3e3 / nodes as f64;
-    let memory = cluster.memory("VmRSS:")?;
+    let idle_cpu = (cluster.cpu_micros()? - cpu_before) / 3e3 / nodes as f64;
+    let idle_memory = cluster.memory_mib(RESIDENT)?;
     let flags = "--seconds 4 --clients 256 --api http";
-    let load = measure(&cluster, bench(servers, &cluster, flags))?;
+    let report = measure(&cluster, bench(servers, &cluster, flags))?;
 
     // Kill the node that leads the most groups, and wait until each group has a new leader.
-    let leader_ids = leaders(&cluster, 0)?;
-    let count = |node: &u64| leader_ids.iter().filter(|leader| *leader == node).count();
-    let victim = leader_ids.iter().copied().max_by_key(count).unwrap_or(1);
+    let first_node = 0;
+    let leader_ids = leaders(&cluster, first_node)?;
+    let groups_led = |node: &u64| leader_ids.iter().filter(|leader| *leader == node).count();
+    let victim = leader_ids
+        .iter()
+        .copied()
+        .max_by_key(groups_led)
+        .unwrap_or(1);
     cluster.kill(victim as usize - 1)?;
     let killed_at = Instant::now();
     // Node IDs start at 1 and indexes at 0, so this is the index of the node after the victim.
@@ -78,15 +84,16 @@ fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
         );
         sleep(Duration::from_millis(10));
     }
-    let writes = number(&load["per_second"])?;
-    let syncs_per_thousand_writes = 1e3 * number(&load["syncs"])?;
+    let writes = number(&report["per_second"])?;
+    // `measure` reports fsyncs per request.
+    let syncs_per_thousand_writes = 1e3 * number(&report["syncs"])?;
     Ok([
         nodes as f64,
         ranges as f64,
         writes,
         syncs_per_thousand_writes,
-        idle,
-        memory,
+        idle_cpu,
+        idle_memory,
         killed_at.elapsed().as_secs_f64() * 1e3,
     ])
 }
@@ -113,7 +120,8 @@ fn leaders(cluster: &Cluster, index: usize) -> Result<Vec<u64>> {
         .into_iter()
         .flatten()
         .map(leader);
-    Ok([view["leader"].as_u64()]
+    let main_leader = view["leader"].as_u64();
+    Ok([main_leader]
         .into_iter()
         .chain(ranges)
         .map(Option::unwrap_or_default)

@@ -2,7 +2,7 @@
 
 use std::iter::zip;
 
-use super::{LOADS, Load, Results, SECURE_LOADS, System};
+use super::{FILLED, LEADER_KILLED, LOADS, Load, Results, SECURE_LOADS, System};
 use crate::chart::grouped;
 use crate::report::Table;
 
@@ -26,12 +26,12 @@ pub fn write(results: &Results, other: System) -> String {
         .chain(SECURE_LOADS.map(|(load, _)| load));
     // Ratios are taken within each round, so that drift between rounds cancels out.
     let ratio = |load: &str, field: &str| {
-        let [ours, theirs] = rounds(results, other, load, field);
+        let [ours, theirs] = values_of_both(results, other, load, field);
         let ratios = zip(ours, theirs).map(|(ours, theirs)| ours / theirs);
         rounded(median(ratios.collect()))
     };
     let both_medians = |load: &str, field: &str| {
-        let medians = rounds(results, other, load, field).map(median);
+        let medians = values_of_both(results, other, load, field).map(median);
         medians.map(rounded).join(" / ")
     };
     let ratio_heading = format!("ratio to {name}");
@@ -43,8 +43,9 @@ pub fn write(results: &Results, other: System) -> String {
         ratios.row(load, &fields.map(|field| ratio(load, field)));
         medians.row(load, &COLUMNS.map(|(_, field)| both_medians(load, field)));
     }
-    // The `filled` workload writes one key per completed (`answered`) request.
-    let keys = rounded(median(values(results, "Raftwerk filled", "answered")));
+    // Filling writes one key per completed (`answered`) request.
+    let filled = format!("Raftwerk {FILLED}");
+    let keys = rounded(median(values(results, &filled, "answered")));
     let memory = format!("resident memory of a node with {keys} keys, MiB");
     let mut others = Table::new("measurement", &[both_heading, ratio_heading]);
     // Each row has a label, the workload that measured it, and the JSON field.
@@ -56,13 +57,13 @@ pub fn write(results: &Results, other: System) -> String {
         ),
         (
             "write pause after killing the leader, ms",
-            "killed",
+            LEADER_KILLED,
             "longest_gap_ms",
         ),
-        (&memory, "filled", "resident"),
+        (&memory, FILLED, "resident"),
         (
             "resident memory excluding mapped files, MiB",
-            "filled",
+            FILLED,
             "without_files",
         ),
     ] {
@@ -72,16 +73,20 @@ pub fn write(results: &Results, other: System) -> String {
 }
 
 /// The value of `field` in each round, for Raftwerk and for the other system.
-fn rounds(results: &Results, other: System, load: &str, field: &str) -> [Vec<f64>; 2] {
+fn values_of_both(results: &Results, other: System, load: &str, field: &str) -> [Vec<f64>; 2] {
     // etcd does not serve our HTTP API, so that workload is compared with its gRPC counterpart.
-    let theirs = match LOADS.iter().find(|(name, _)| *name == load) {
+    let other_load = match LOADS.iter().find(|(name, _)| *name == load) {
         Some((_, Load::Http(_, grpc))) if other == System::Etcd => grpc,
         _ => load,
     };
-    [format!("Raftwerk {load}"), format!("{other:?} {theirs}")]
-        .map(|name| values(results, &name, field))
+    [
+        format!("Raftwerk {load}"),
+        format!("{other:?} {other_load}"),
+    ]
+    .map(|name| values(results, &name, field))
 }
 
+/// The value of `field` in each round of the results called `name`.
 fn values(results: &Results, name: &str, field: &str) -> Vec<f64> {
     let rounds = results[name].iter();
     rounds.filter_map(|round| round[field].as_f64()).collect()

@@ -18,8 +18,8 @@ use crate::bench::cluster::{Servers, System, address, request};
 pub const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The number of clients that fill the store, and the keys per transaction.
-const FILLERS: u64 = 8;
-const BATCH: u64 = 128;
+const FILL_CLIENTS: u64 = 8;
+const KEYS_PER_BATCH: u64 = 128;
 
 /// The order in which keys are inserted.
 #[derive(Clone, Copy)]
@@ -42,7 +42,7 @@ impl Node {
     }
 
     /// A field of `/proc/PID/status`, in bytes.
-    pub fn memory(&self, name: &str) -> Result<f64> {
+    pub fn memory_bytes(&self, name: &str) -> Result<f64> {
         Ok(1024.0 * self.proc_field("status", name)?)
     }
 
@@ -85,8 +85,10 @@ impl Nodes {
         let all = Vec::new();
         let cluster = Servers::new(run)?.stopped(System::Raftwerk, 1);
         let mut nodes = Nodes { all, cluster };
-        nodes.cluster.restart(1);
-        retry_request(&nodes.register(1), "PUT /v1/kv/probe", "")?;
+        nodes.cluster.start_node(1);
+        let address = nodes.register(1);
+        // Wait until the node accepts writes.
+        retry_request(&address, "PUT /v1/kv/probe", "")?;
         Ok(nodes)
     }
 
@@ -100,7 +102,8 @@ impl Nodes {
 
     /// Starts one more node, which joins as a learner.
     pub fn join(&mut self) {
-        let id = self.cluster.join(1);
+        let through_node = 1;
+        let id = self.cluster.join(through_node);
         self.register(id);
     }
 
@@ -129,7 +132,9 @@ impl Nodes {
             // The node may have renamed or removed it since it was listed.
             let bytes = path.metadata().map_or(0, |file| file.len());
             match path.extension().and_then(|extension| extension.to_str()) {
+                // A finished snapshot.
                 Some("snap") => previous = bytes.max(previous),
+                // The snapshot that is being written.
                 Some("new") => written = bytes,
                 _ => {}
             }
@@ -150,19 +155,21 @@ impl Nodes {
             };
             format!(r#"{{"do":"put","key":"key/{key:011}","value":"{value}"}}"#)
         };
-        // The clients take turns: each writes every `FILLERS`-th batch of keys.
-        let fill = |filler| {
-            for first in (filler * BATCH..keys).step_by((FILLERS * BATCH) as usize) {
-                let puts = Vec::from_iter((first..keys.min(first + BATCH)).map(put));
+        // The clients take turns: each writes every `FILL_CLIENTS`-th batch of keys.
+        let fill = |client| {
+            for first in
+                (client * KEYS_PER_BATCH..keys).step_by((FILL_CLIENTS * KEYS_PER_BATCH) as usize)
+            {
+                let puts = Vec::from_iter((first..keys.min(first + KEYS_PER_BATCH)).map(put));
                 let body = format!(r#"{{"then":[{}]}}"#, puts.join(","));
                 retry_request(&address, "POST /v1/txn", &body)?;
             }
             anyhow::Ok(())
         };
         thread::scope(|scope| {
-            let fillers =
-                Vec::from_iter((0..FILLERS).map(|filler| scope.spawn(move || fill(filler))));
-            fillers
+            let clients =
+                Vec::from_iter((0..FILL_CLIENTS).map(|client| scope.spawn(move || fill(client))));
+            clients
                 .into_iter()
                 .try_for_each(|handle| handle.join().map_err(|_| anyhow!("a client panicked"))?)
         })?;
@@ -170,8 +177,9 @@ impl Nodes {
         Ok(())
     }
 
-    /// Starts overwriting 10,000 other keys, at `rate` writes per second or as fast as possible.
-    pub fn load(&self, rate: Option<u32>) -> Result<Load> {
+    /// Starts overwriting 10,000 keys outside those of [`Self::fill`], at `rate` writes per second,
+    /// or else as fast as possible.
+    pub fn start_writes(&self, rate: Option<u32>) -> Result<Load> {
         let address = self.all[0].address;
         let mut bench = Command::new(self.cluster.program(1));
         bench.args(

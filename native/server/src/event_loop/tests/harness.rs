@@ -62,11 +62,11 @@ pub struct Harness {
     pub observer: Arc<Observer>,
     pub files: MemFiles,
     pub snapshot_dir: SnapshotDir<MemFiles>,
-    end: Join,
+    loop_thread: LoopThread,
     path: std::path::PathBuf,
 }
 
-type Join = std::thread::JoinHandle<Result<(), NodeError>>;
+type LoopThread = std::thread::JoinHandle<Result<(), NodeError>>;
 
 fn block_on<T>(work: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -130,7 +130,6 @@ pub fn start_with(command: Option<Payload>) -> Harness {
     let settings = Arc::default();
     let peers = Arc::new(Peers::new(raftwerk_peers::PeersConfig {
         settings: Arc::clone(&settings),
-
         client: raftwerk_net::client::Client::default(),
         hello,
         timing: config.timing,
@@ -152,13 +151,12 @@ pub fn start_with(command: Option<Payload>) -> Harness {
         let installed = write.install.as_ref();
         installed.map_or(Ok(()), |meta| wal_snapshot_dir.install(meta.last))
     };
-    // The node has never run, so it has no earlier applied index to catch up with. Treat it as
-    // caught up, which lets it serve stale reads from the start.
     let applied_recorder = applied::AppliedRecorder::start(&path.join("applied"));
-    let mut applied = applied_recorder.tracker(MAIN, |_| true);
+    let mut applied = applied_recorder.tracker(MAIN, |_last_applied| true);
+    // A new node rejects stale reads until it has caught up with a leader. Skip that wait.
     applied.can_catch_up = true;
     let reserve_bytes = 0;
-    let wal_thread = Flusher::start(wal, reserve_bytes, |_, _| ());
+    let wal_thread = Flusher::start(wal, reserve_bytes, |_sync_time, _writes| ());
     let reporter = SnapshotReporter(Arc::clone(&inbox));
     let snapshots = SnapshotDisk {
         dir: snapshot_dir,
@@ -197,7 +195,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
         observer,
         files,
         snapshot_dir: harness_snapshot_dir,
-        end: std::thread::spawn(move || block_on(event_loop.run())),
+        loop_thread: std::thread::spawn(move || block_on(event_loop.run())),
         path,
     }
 }
@@ -215,6 +213,7 @@ impl Harness {
 
     /// Submits an entry. The returned closure waits for its outcome.
     pub fn propose(&self, entry: Payload) -> impl FnOnce() -> WriteOutcome + use<> {
+        // A write reads nothing, so its query is a placeholder.
         let result = self.submit(Request::Write(entry), ReadQuery::Barrier);
         move || match result.blocking_recv().expect("a result") {
             Ok(Completion::Written(write)) => WriteOutcome::Applied(write),
@@ -251,9 +250,9 @@ impl Harness {
 
     /// Waits for the event loop to exit, and removes the data directory.
     pub fn end(self) -> Result<(), NodeError> {
-        let end = self.end.join().expect("no panic");
+        let result = self.loop_thread.join().expect("no panic");
         std::fs::remove_dir_all(self.path).expect("clean up");
-        end
+        result
     }
 }
 

@@ -5,6 +5,8 @@ use super::*;
 use crate::limits::KEYS_PER_ITERATION;
 use raftwerk_kv::{Command, Keys, Operation, Put, Range, Transaction};
 
+const BATCH_KEYS: u64 = 128;
+
 fn transaction(success: Vec<Operation>) -> Command {
     Command::Transaction(Transaction {
         compares: Vec::new(),
@@ -13,7 +15,7 @@ fn transaction(success: Vec<Operation>) -> Command {
     })
 }
 
-/// Writes batches of 128 keys.
+/// Writes `batches` transactions of `BATCH_KEYS` new keys each.
 fn fill(harness: &Harness, batches: u64) {
     let put = |key: u64| {
         Operation::Put(Put {
@@ -25,7 +27,9 @@ fn fill(harness: &Harness, batches: u64) {
     };
     for batch in 0..batches {
         harness.write(transaction(
-            (128 * batch..128 * (batch + 1)).map(put).collect(),
+            (BATCH_KEYS * batch..BATCH_KEYS * (batch + 1))
+                .map(put)
+                .collect(),
         ));
     }
 }
@@ -47,7 +51,7 @@ fn execute<const N: usize>(harness: &Harness, commands: [Command; N]) -> [Comman
 #[test]
 fn commands_near_the_iteration_budget_all_execute() {
     let harness = start();
-    let batches = KEYS_PER_ITERATION / 128 - 1;
+    let batches = KEYS_PER_ITERATION / BATCH_KEYS - 1;
     fill(&harness, batches);
     let read = || transaction(vec![Operation::Range(Range::of(Keys::all()))]);
     let [.., last] = execute(
@@ -66,25 +70,27 @@ fn commands_near_the_iteration_budget_all_execute() {
 #[test]
 fn large_commands_execute_once_and_in_order() {
     let harness = start();
-    let batches = KEYS_PER_ITERATION / 128 + 1;
+    let batches = KEYS_PER_ITERATION / BATCH_KEYS + 1;
     fill(&harness, batches);
-    let keys = Keys::all();
-    let previous = false;
-    // The store starts at revision 1, and each batch adds one.
-    let filled = batches + 1;
+    let delete_all = Operation::Delete {
+        keys: Keys::all(),
+        previous: false,
+    };
+    // The store starts at revision 1. Each batch adds one, and so do the first put and the delete.
+    let delete_revision = 1 + batches + 2;
     let commands = [
         Command::put("x", "before"),
-        transaction(vec![Operation::Delete { keys, previous }]),
+        transaction(vec![delete_all]),
         Command::Compact {
-            revision: filled + 2,
+            revision: delete_revision,
         },
         Command::put("x", "after"),
     ];
     let results = execute(&harness, commands);
-    // The first put has revision `filled + 1`. The delete follows it, and removes its key too.
+    // The delete follows the first put, so it removes `x` too.
     let deleted = raftwerk_kv::OperationResult::Deleted {
-        revision: filled + 2,
-        count: 128 * batches + 1,
+        revision: delete_revision,
+        count: BATCH_KEYS * batches + 1,
         previous: Vec::new(),
     };
     assert!(
@@ -93,10 +99,10 @@ fn large_commands_execute_once_and_in_order() {
     assert_eq!(
         results[2],
         CommandResult::Compacted {
-            revision: filled + 2
+            revision: delete_revision
         }
     );
-    let revision = filled + 3;
+    let revision = delete_revision + 1;
     let previous = None;
     assert_eq!(results[3], CommandResult::Put { revision, previous });
     harness.inbox.push_event(PriorityEvent::Stop);
