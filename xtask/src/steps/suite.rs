@@ -60,12 +60,10 @@ impl Suite {
     /// The command that runs the tests. Further arguments go to the test binary.
     pub fn command(self, workspace: &Workspace) -> Result<Command> {
         let mut cargo = self.cargo_test(workspace);
-        if let Some(per_core) = self.metadata(workspace)?["threads-per-core"].as_u64()
-            && std::env::var_os("RUST_TEST_THREADS").is_none()
-        {
-            let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-            cargo.env("RUST_TEST_THREADS", (cores as u64 * per_core).to_string());
-        }
+        let per_core = self.metadata(workspace)?["threads-per-core"].as_u64();
+        let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+        let threads = cores as u64 * per_core.unwrap_or(1);
+        cargo.env("RUST_TEST_THREADS", threads.to_string());
         cargo.arg("--");
         Ok(cargo)
     }
