@@ -10,8 +10,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// The revision of an empty store.
-pub const EMPTY: u64 = 1;
+pub const EMPTY_STORE_REVISION: u64 = 1;
 
 /// The change at one revision: a put, or a delete if `value` is `None`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,7 +123,7 @@ impl History {
 /// first violation.
 pub fn check(events: &[Event], operations: &[Operation]) -> Result<(), String> {
     let mut history = History(BTreeMap::new());
-    for (expected_revision, Event { change, .. }) in (EMPTY + 1..).zip(events) {
+    for (expected_revision, Event { change, .. }) in (EMPTY_STORE_REVISION + 1..).zip(events) {
         if change.revision != expected_revision {
             return Err(format!(
                 "the watch delivered {change:?} instead of revision {expected_revision}"
@@ -142,8 +141,8 @@ pub fn check(events: &[Event], operations: &[Operation]) -> Result<(), String> {
     // observed before the current operation was sent.
     let delivered = |event: &Event| (event.at, event.change.revision);
     let mut observations = std::collections::BTreeSet::from_iter(events.iter().map(delivered));
-    let mut min_revision = EMPTY;
-    let last_revision = EMPTY + events.len() as u64;
+    let mut min_revision = EMPTY_STORE_REVISION;
+    let last_revision = EMPTY_STORE_REVISION + events.len() as u64;
     for (op, created_revision) in operations.iter().zip(created_revisions) {
         while let Some(&(_, revision)) = observations.first().filter(|(at, _)| *at < op.sent) {
             min_revision = min_revision.max(revision);

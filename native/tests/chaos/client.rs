@@ -2,7 +2,7 @@
 
 use super::check::{Action, Operation, Outcome, Reply};
 use super::{grpc, http};
-use crate::common::{TIMEOUT, Worker, random_delay};
+use crate::common::{TIMEOUT, Worker, sleep_up_to_ms};
 use std::time::{Duration, Instant};
 
 /// Keys and values are numbers. There are few keys, so that requests collide.
@@ -61,10 +61,11 @@ impl Recorder {
                 5 => self.execute(key, Action::Delete).await,
                 _ => self.execute(key, Action::Get).await,
             };
+            // Switch nodes after a failure, and now and then without one.
             if !has_response || self.worker.random.below(30) == 0 {
                 self.worker.fail_over().await;
             }
-            random_delay(&mut self.worker.random, 10).await;
+            sleep_up_to_ms(&mut self.worker.random, 10).await;
         }
         self.operations
     }
@@ -81,12 +82,13 @@ impl Recorder {
     async fn put_in_session(&mut self, key: u64, value: u64) -> bool {
         // The first call only opens the session.
         let Some((_, sequence)) = &mut self.session else {
+            let last_sequence = 0;
             self.session = self
                 .worker
                 .client
                 .try_open_session()
                 .await
-                .map(|id| (id, 0));
+                .map(|id| (id, last_sequence));
             return self.session.is_some();
         };
         *sequence += 1;
@@ -132,6 +134,7 @@ impl Recorder {
         match response {
             Reply::Changed(revision) => {
                 self.worker.workload.acknowledge();
+                // A key that does not exist has revision 0.
                 *known_revision = if action == Action::Delete {
                     0
                 } else {

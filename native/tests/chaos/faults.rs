@@ -2,8 +2,8 @@
 //! agree on a leader after each fault.
 
 use super::torn;
-use crate::common::members::{members, of_kind, wait_for_members};
-use crate::common::{Cluster, Workload, random_delay, wait_for};
+use crate::common::members::{Learners, Voters, members, of_kind, wait_for_members};
+use crate::common::{Cluster, Workload, sleep_up_to_ms, wait_for};
 use raftwerk_core::rng::Rng;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -17,29 +17,35 @@ pub enum Fault {
     Kill(usize),
     Pause(usize),
     Partition(usize),
-    /// Cuts the node's outgoing links only.
-    Mute,
+    CutOutgoingLinks,
     /// Transfers leadership to the node.
     Transfer,
     /// Replaces the node with a new one, while briefly pausing another.
     Replace,
 }
 
-/// The faults in one round, each with whether it affects the leader.
-const ROUND: [(Fault, bool); 13] = [
-    (Fault::Kill(1), true),
-    (Fault::Kill(2), false),
-    (Fault::Kill(3), false),
-    (Fault::Kill(3), true),
-    (Fault::Kill(5), true),
-    (Fault::Pause(1), true),
-    (Fault::Pause(2), false),
-    (Fault::Partition(1), false),
-    (Fault::Partition(2), true),
-    (Fault::Mute, true),
-    (Fault::Transfer, false),
-    (Fault::Replace, false),
-    (Fault::Replace, true),
+/// The nodes that a fault affects.
+#[derive(Clone, Copy)]
+pub enum Victims {
+    IncludeLeader,
+    FollowersOnly,
+}
+
+/// The faults in one round.
+const ROUND: [(Fault, Victims); 13] = [
+    (Fault::Kill(1), Victims::IncludeLeader),
+    (Fault::Kill(2), Victims::FollowersOnly),
+    (Fault::Kill(3), Victims::FollowersOnly),
+    (Fault::Kill(3), Victims::IncludeLeader),
+    (Fault::Kill(5), Victims::IncludeLeader),
+    (Fault::Pause(1), Victims::IncludeLeader),
+    (Fault::Pause(2), Victims::FollowersOnly),
+    (Fault::Partition(1), Victims::FollowersOnly),
+    (Fault::Partition(2), Victims::IncludeLeader),
+    (Fault::CutOutgoingLinks, Victims::IncludeLeader),
+    (Fault::Transfer, Victims::FollowersOnly),
+    (Fault::Replace, Victims::FollowersOnly),
+    (Fault::Replace, Victims::IncludeLeader),
 ];
 
 fn shuffle<T>(items: &mut [T], random: &mut Rng) {
@@ -49,7 +55,7 @@ fn shuffle<T>(items: &mut [T], random: &mut Rng) {
 }
 
 /// Each fault once, in a random order.
-pub fn shuffled(random: &mut Rng) -> Vec<(Fault, bool)> {
+pub fn shuffled(random: &mut Rng) -> Vec<(Fault, Victims)> {
     let mut faults = ROUND.to_vec();
     shuffle(&mut faults, random);
     faults
@@ -60,7 +66,7 @@ pub async fn inject(
     cluster: &mut Cluster,
     workload: &Workload,
     random: &mut Rng,
-    (fault, hits_leader): (Fault, bool),
+    (fault, victims): (Fault, Victims),
     has_ranges: bool,
 ) {
     let mut nodes = cluster.ids();
@@ -68,10 +74,9 @@ pub async fn inject(
     shuffle(&mut nodes, random);
     // Faults hit the first nodes of the list, so the leader goes first or last.
     nodes.retain(|id| *id != leader);
-    if hits_leader {
-        nodes.insert(0, leader);
-    } else {
-        nodes.push(leader);
+    match victims {
+        Victims::IncludeLeader => nodes.insert(0, leader),
+        Victims::FollowersOnly => nodes.push(leader),
     }
     println!("{fault:?} from the front of {nodes:?}; node {leader} leads");
     apply_and_repair(cluster, workload, random, fault, &nodes, has_ranges).await;
@@ -82,7 +87,7 @@ pub async fn inject(
     cluster.leader().await;
 }
 
-/// Applies the fault to the leading entries of `nodes`, then repairs it.
+/// Applies the fault to the first nodes in `nodes`, then repairs it.
 async fn apply_and_repair(
     cluster: &mut Cluster,
     workload: &Workload,
@@ -95,7 +100,7 @@ async fn apply_and_repair(
     match fault {
         Fault::Kill(count) => {
             nodes[..count].iter().for_each(|id| cluster.kill(*id));
-            random_delay(random, 120).await;
+            sleep_up_to_ms(random, 120).await;
             // Writes can continue only if a majority is left.
             if 2 * count < nodes.len() {
                 workload.wait_for_writes(WRITES).await;
@@ -125,7 +130,7 @@ async fn apply_and_repair(
             )
             .await;
         }
-        Fault::Mute => {
+        Fault::CutOutgoingLinks => {
             let link = |to| (first, json!({"fault": "cut", "from": first, "to": to}));
             cut_links_temporarily(cluster, workload, nodes[1..].iter().map(link)).await;
         }
@@ -169,7 +174,7 @@ async fn replace(
     let mut voters = cluster.ids();
     let new = cluster.join(via);
     workload.set_endpoints(cluster);
-    wait_for_members(cluster, via, &voters, &[new]).await;
+    wait_for_members(cluster, via, Voters(&voters), Learners(&[new])).await;
     voters.retain(|id| *id != old);
     voters.push(new);
     // A retry fails if an earlier attempt succeeded unnoticed, so check the member list instead of
@@ -186,9 +191,9 @@ async fn replace(
         of_kind(&list, "voter") == voters && list.members.len() == voters.len()
     };
     let pause_briefly = async {
-        random_delay(random, 30).await;
+        sleep_up_to_ms(random, 30).await;
         cluster.signal(paused, Signal::STOP);
-        random_delay(random, 500).await;
+        sleep_up_to_ms(random, 500).await;
         cluster.signal(paused, Signal::CONT);
     };
     tokio::join!(wait_for("a voter is replaced", is_replaced), pause_briefly);

@@ -97,7 +97,7 @@ async fn run_single_group(cluster: &mut Cluster, random: &mut Rng, duration: Dur
     operations.extend(read_everything(cluster, &workload).await);
 
     // A write with an unknown outcome may still commit, so the two watches can differ in length.
-    let (_, revision) = cluster.digests().await[0];
+    let revision = cluster.digests().await[0].revision;
     let mut histories = Vec::new();
     for watcher in watchers {
         histories.push(watcher.finish(revision).await);
@@ -118,7 +118,8 @@ async fn run_single_group(cluster: &mut Cluster, random: &mut Rng, duration: Dur
 
 /// Reads every key through every node, so that the checker detects a write that any node lost.
 async fn read_everything(cluster: &Cluster, workload: &Arc<Workload>) -> Vec<Operation> {
-    let mut client = Recorder::new(workload.worker(0), Api::Grpc);
+    let seed = 0;
+    let mut client = Recorder::new(workload.worker(seed), Api::Grpc);
     for id in cluster.ids() {
         client.worker.client = cluster.client(id);
         for key in 0..KEYS {

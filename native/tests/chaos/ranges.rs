@@ -87,11 +87,11 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
     }
     let mut caller = || Caller::new(&shared, random.bits());
     let lease = lease::grant(&mut caller()).await;
-    let keys = cluster.all_keys(node).await.len();
+    let key_count = cluster.all_keys(node).await.len();
     // Start the background tasks, each with its own client.
     let mut tasks = vec![
         tokio::spawn(lease::keep_alive(caller(), lease)),
-        tokio::spawn(backups::take_and_verify(caller(), keys)),
+        tokio::spawn(backups::take_and_verify(caller(), key_count)),
         tokio::spawn(operator::run(caller())),
     ];
     let writer_indexes = 0..shared.progress.writers.len();
@@ -136,11 +136,11 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
     for node in cluster.ids() {
         assert_eq!(cluster.all_keys(node).await, before, "at node {node}");
     }
-    assert_eq!(before.len(), keys);
+    assert_eq!(before.len(), key_count);
     // The lease has one key under each prefix.
     lease::revoke(&mut final_caller, lease).await;
     let remaining = cluster.all_keys(cluster.ids()[0]).await;
-    assert_eq!(remaining.len(), keys - PREFIXES.len());
+    assert_eq!(remaining.len(), key_count - PREFIXES.len());
     let digests = cluster.digests().await;
     assert!(
         digests.iter().all(|digest| *digest == digests[0]),

@@ -1,6 +1,6 @@
 //! A watch of all keys, which resumes at another node whenever it ends, and at least once a second.
 
-use super::check::{Change, EMPTY, Event};
+use super::check::{Change, EMPTY_STORE_REVISION, Event};
 use super::client::Api;
 use super::{grpc, http};
 use crate::common::{Worker, wait_for};
@@ -36,7 +36,9 @@ impl Watcher {
 
 fn last(events: &Events) -> u64 {
     let events = events.lock().unwrap();
-    events.last().map_or(EMPTY, |event| event.change.revision)
+    events
+        .last()
+        .map_or(EMPTY_STORE_REVISION, |event| event.change.revision)
 }
 
 async fn run(mut worker: Worker, api: Api, events: Events) {

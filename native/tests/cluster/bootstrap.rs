@@ -2,7 +2,7 @@
 //! the one whose data it lost. These tests cover connections, files and responses; the simulator's
 //! `joining` profile covers the rules.
 
-use super::corruption::{joining_options, options};
+use super::corruption::{NO_REPLY_FROM_SEED, options_to_join_via, options_with_initial_members};
 use crate::common::{Cluster, problem, wait_until};
 use crate::launcher::with_stable_leader;
 use axum::http::Method;
@@ -71,6 +71,7 @@ pub async fn assert_rejects_all_requests(cluster: &Cluster, id: u64, kind: &str,
         assert_eq!(message.kind, kind, "{path}: {}", message.detail);
         assert!(message.detail.contains(expected), "{}", message.detail);
     }
+    // The status also reports why the node is excluded from its cluster.
     let exclusion = cluster.status(id).await.exclusion;
     assert!(exclusion.is_some_and(|message| message.contains(expected)));
 }
@@ -138,14 +139,16 @@ async fn wiped_majority_does_not_bootstrap_again() {
 /// Returns a cluster of three voters with one key. Node 1 bootstrapped it, and the others joined.
 async fn grown_cluster() -> Cluster {
     let mut cluster = Cluster::new(3);
-    cluster.start_with(with_stable_leader(options(&cluster, 1, &[1])));
+    let first = options_with_initial_members(&cluster, 1, &[1]);
+    cluster.start_with(with_stable_leader(first));
     cluster.leader_of(&[1]).await;
     for id in [2, 3] {
         let cluster_info = ClusterInfo {
             initial_members: vec![1],
             urls: cluster.urls[..id as usize - 1].to_vec(),
         };
-        let options = joining_options(&cluster, id, &[1], Some(cluster_info));
+        let seed = 1;
+        let options = options_to_join_via(&cluster, id, seed, Some(cluster_info));
         cluster.start_with(with_stable_leader(options));
         let promote = format!("{{\"do\":\"promote\",\"id\":{id}}}");
         super::members::change(&cluster, 1, &promote).await;
@@ -159,7 +162,7 @@ async fn grown_cluster() -> Cluster {
 async fn wiped_sole_initial_member_does_not_bootstrap_again() {
     let mut cluster = grown_cluster().await;
     wipe(&mut cluster, 1).await;
-    cluster.start_with(options(&cluster, 1, &[1]));
+    cluster.start_with(options_with_initial_members(&cluster, 1, &[1]));
     // Nodes 2 and 3 know node 1 by the ID of its old data directory. When they report that, node 1
     // stops serving requests, and records the data loss in `forgot.json`.
     wait_until_reads_are_rejected(&cluster, 1, "met it with other data").await;
@@ -179,17 +182,19 @@ async fn second_cluster_stops_when_the_original_returns() {
         cluster.stop(id).await;
     }
     wipe(&mut cluster, 1).await;
+    // Node 1 bootstraps a second cluster, which accepts writes before and after a restart.
     for _ in 0..2 {
-        cluster.start_with(options(&cluster, 1, &[1]));
+        cluster.start_with(options_with_initial_members(&cluster, 1, &[1]));
         cluster.leader_of(&[1]).await;
         assert_eq!(cluster.put(1, "second", b"1").await.status, 200);
         cluster.stop(1).await;
     }
-    cluster.start_with(options(&cluster, 1, &[1]));
+    cluster.start_with(options_with_initial_members(&cluster, 1, &[1]));
     cluster.leader_of(&[1]).await;
     // The original members return, and report that node 1 used to have another data directory.
     for id in [2, 3] {
-        let rejoining = joining_options(&cluster, id, &[1], None);
+        let seed = 1;
+        let rejoining = options_to_join_via(&cluster, id, seed, NO_REPLY_FROM_SEED);
         cluster.start_with(rejoining);
     }
     wait_until_reads_are_rejected(&cluster, 1, "met it with other data").await;
@@ -207,7 +212,7 @@ async fn second_cluster_stops_when_the_original_returns() {
     }
     // `forgot.json` records the data loss. Deleting it is the operator's override.
     std::fs::remove_file(cluster.data(1).join("forgot.json")).expect("the path should exist");
-    cluster.start_with(options(&cluster, 1, &[1]));
+    cluster.start_with(options_with_initial_members(&cluster, 1, &[1]));
     cluster.leader_of(&[1]).await;
     assert_eq!(cluster.get(1, "second").await.body, "1");
 }
@@ -220,7 +225,7 @@ async fn wiped_nodes_cannot_bootstrap_with_new_member_list() {
         wipe(&mut cluster, id).await;
     }
     for id in [2, 3] {
-        cluster.start_with(options(&cluster, id, &[2, 3]));
+        cluster.start_with(options_with_initial_members(&cluster, id, &[2, 3]));
     }
     for id in [2, 3] {
         // Node 1 still connects, and reports that it knew this node with another data directory.
@@ -237,7 +242,8 @@ async fn member_list_is_unavailable_before_joining() {
         initial_members: vec![1],
         urls: cluster.urls[..1].to_vec(),
     };
-    let second = joining_options(&cluster, 2, &[1], Some(cluster_info));
+    let seed = 1;
+    let second = options_to_join_via(&cluster, 2, seed, Some(cluster_info));
     cluster.start_with(second);
     let path = "/v1/cluster/members";
     let response = cluster.client(2).get(path).await;

@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Reserves addresses for `all` nodes, and starts only the initial members. They snapshot every few
-/// entries.
-async fn with_snapshots(initial_members: &[u64], all: usize) -> Cluster {
-    let mut cluster = Cluster::new(all);
+/// Reserves addresses for `node_count` nodes, and starts only the initial members. They snapshot
+/// every few entries.
+async fn with_snapshots(initial_members: &[u64], node_count: usize) -> Cluster {
+    let mut cluster = Cluster::new(node_count);
     for id in initial_members {
-        let mut node_options = options(&cluster, *id, initial_members);
+        let mut node_options = options_with_initial_members(&cluster, *id, initial_members);
         // A sole voter cannot lose its leadership.
         if initial_members.len() > 1 {
             node_options = with_stable_leader(node_options);
@@ -33,7 +33,11 @@ async fn with_snapshots(initial_members: &[u64], all: usize) -> Cluster {
 
 /// The options of an initial member that snapshots every 20 entries, and keeps no entries behind a
 /// snapshot.
-pub fn options(cluster: &Cluster, id: u64, initial_members: &[u64]) -> NodeOptions {
+pub fn options_with_initial_members(
+    cluster: &Cluster,
+    id: u64,
+    initial_members: &[u64],
+) -> NodeOptions {
     let mut options = cluster.options(id);
     options
         .initial_cluster
@@ -43,17 +47,18 @@ pub fn options(cluster: &Cluster, id: u64, initial_members: &[u64]) -> NodeOptio
     options
 }
 
-/// The options of a joining node. `cluster_info` is the cluster's reply, or `None` if no seed
-/// responded.
-pub fn joining_options(
+pub const NO_REPLY_FROM_SEED: Option<ClusterInfo> = None;
+
+/// The options of node `id` if it joins through node `seed`. `cluster_info` is the seed's reply.
+pub fn options_to_join_via(
     cluster: &Cluster,
     id: u64,
-    initial_members: &[u64],
+    seed: u64,
     cluster_info: Option<ClusterInfo>,
 ) -> NodeOptions {
-    let mut options = options(cluster, id, initial_members);
+    let mut options = options_with_initial_members(cluster, id, &[seed]);
     options.initial_cluster.clear();
-    options.join = vec![cluster.url(initial_members[0]).to_string()];
+    options.join = vec![cluster.url(seed).to_string()];
     options.advertise = Some(cluster.url(id).to_string());
     options.cluster_info = cluster_info;
     options
@@ -133,14 +138,15 @@ pub fn corrupt_snapshots(cluster: &Cluster, id: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn voter_recovers_lost_snapshot_without_peer_addresses() {
     let initial_members = [1, 2, 3];
-    let mut cluster = with_snapshots(&initial_members, 3).await;
+    let mut cluster = with_snapshots(&initial_members, initial_members.len()).await;
     let victim = cluster.leader().await % 3 + 1;
     fill_until_snapshot(&cluster, victim, &large_value()).await;
     write_until_trimmed(&cluster, victim).await;
     cluster.stop(victim).await;
     corrupt_snapshots(&cluster, victim);
     // Restart the node with `--join` instead of the initial members' addresses.
-    let rejoining = joining_options(&cluster, victim, &[victim % 3 + 1], None);
+    let seed = victim % 3 + 1;
+    let rejoining = options_to_join_via(&cluster, victim, seed, NO_REPLY_FROM_SEED);
     cluster.start_with(with_stable_leader(rejoining));
     // The node is "suspect" (it may have lost acknowledged entries) until it has caught up.
     let status = cluster.status(victim).await;
@@ -156,19 +162,23 @@ async fn voter_recovers_lost_snapshot_without_peer_addresses() {
     let is_quarantined = |path: &str| path.contains("damaged-");
     wait_for_file(&cluster.data(victim).join("snapshots"), is_quarantined).await;
     cluster.stop(victim).await;
-    cluster.start_with(options(&cluster, victim, &initial_members));
+    let usual_options = options_with_initial_members(&cluster, victim, &initial_members);
+    cluster.start_with(usual_options);
     assert_eq!(cluster.status(victim).await.disk, "clean");
 }
 
 /// The node knows a learner's address, but only a voter can restore its data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sole_voter_cannot_recover_from_a_learner() {
-    let mut cluster = with_snapshots(&[1], 2).await;
+    let initial_members = [1];
+    let node_count = 2;
+    let mut cluster = with_snapshots(&initial_members, node_count).await;
     let cluster_info = ClusterInfo {
         initial_members: vec![1],
         urls: cluster.urls[..1].to_vec(),
     };
-    let second = joining_options(&cluster, 2, &[1], Some(cluster_info));
+    let seed = 1;
+    let second = options_to_join_via(&cluster, 2, seed, Some(cluster_info));
     cluster.start_with(second);
     let is_learner = |status: &Status| status.members.iter().any(|member| member.kind == "learner");
     cluster.wait_for_status(1, "a learner", is_learner).await;
@@ -193,7 +203,7 @@ const LOST_COMMAND: &[&str] = &["failed its checksum"];
 fn assert_startup_fails(cluster: &mut Cluster, expected: &[&str]) {
     let before = contents(&cluster.data(1));
     for _ in 0..2 {
-        let again = options(cluster, 1, &[1]);
+        let again = options_with_initial_members(cluster, 1, &[1]);
         let message = cluster
             .try_start_with(again)
             .expect_err("it does not start")
@@ -264,9 +274,9 @@ async fn corrupt_command_is_refetched_from_peers() {
         );
     }
     let victim = cluster.leader().await % 3 + 1;
-    let until_applied = cluster.status(cluster.leader().await).await.commit;
+    let leader_commit = cluster.status(cluster.leader().await).await.commit;
     cluster
-        .wait_for_status(victim, "applied", |status| status.applied >= until_applied)
+        .wait_for_status(victim, "applied", |status| status.applied >= leader_commit)
         .await;
     for id in 1..=3 {
         cluster.stop(id).await;
@@ -367,7 +377,9 @@ async fn voter_added_after_corrupt_command_is_not_trusted() {
 /// Likewise, a voter that is added only after a lost snapshot may have no data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn voter_added_after_lost_snapshot_is_not_trusted() {
-    let mut cluster = with_snapshots(&[1], 1).await;
+    let initial_members = [1];
+    let node_count = 1;
+    let mut cluster = with_snapshots(&initial_members, node_count).await;
     fill_until_snapshot(&cluster, 1, &large_value()).await;
     write_until_trimmed(&cluster, 1).await;
     cluster.stop(1).await;
@@ -380,7 +392,7 @@ async fn voter_added_after_lost_snapshot_is_not_trusted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corrupt_command_covered_by_snapshot_is_harmless() {
     let mut cluster = Cluster::new(1);
-    let mut node_options = options(&cluster, 1, &[1]);
+    let mut node_options = options_with_initial_members(&cluster, 1, &[1]);
     node_options.snapshot_keep = Some(19);
     cluster.start_with(node_options.clone());
     cluster.leader().await;

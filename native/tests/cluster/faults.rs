@@ -283,7 +283,8 @@ async fn node_with_corrupt_log_does_not_vote_until_recovered() {
             cluster.put(1 + n % 3, &format!("k{n}"), b"v").await.status,
             200
         );
-        // A write commits without the victim, whose log must get one record for each.
+        // A write can commit without the victim. Wait for the victim, so that each write gets a
+        // record of its own in its log.
         let last = cluster.status(leader).await.last;
         let is_durable = async || cluster.metric(victim, "log_durable_index").await >= last;
         wait_for("the victim has synced the write", is_durable).await;
@@ -300,7 +301,7 @@ async fn node_with_corrupt_log_does_not_vote_until_recovered() {
     assert!(
         status
             .suspect
-            .is_some_and(|lost| lost.contains("cannot be read"))
+            .is_some_and(|reason| reason.contains("cannot be read"))
     );
     assert_eq!(cluster.metric(victim, "suspect").await, 1);
 

@@ -121,6 +121,7 @@ async fn cluster_that_had_three_members_needs_three_voters() {
 async fn failed_disk_probe_fails_readiness_not_liveness() {
     let mut cluster = Cluster::started(1).await;
     cluster.stop(1).await;
+    // A node tests its disk by writing this file. A directory in its place makes that write fail.
     let probe = cluster.data(1).join(".disk-probe");
     let _ = std::fs::remove_file(&probe);
     std::fs::create_dir(&probe).unwrap();

@@ -1,10 +1,10 @@
 //! `raftwerk inspect` on intact and corrupt data directories. It must never modify them.
 
 use super::corruption::{
-    contents, corrupt_command, corrupt_snapshots, fill_until_snapshot, large_value, options,
-    write_until_trimmed,
+    contents, corrupt_command, corrupt_snapshots, fill_until_snapshot, large_value,
+    options_with_initial_members, write_until_trimmed,
 };
-use crate::common::Cluster;
+use crate::common::{Cluster, WITHOUT_ENTRIES};
 use raftwerk_core::{HardState, Index, Suspicion, Term};
 use raftwerk_disk::inspect::{CorruptionReport, Inspection, inspect};
 use raftwerk_disk::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
@@ -45,7 +45,7 @@ async fn intact_directory_is_described() {
     // Only the leader is certain to have voted, and to have all entries.
     let leader = cluster.leader().await;
     assert!(
-        inspect(&cluster.data(leader), None)
+        inspect(&cluster.data(leader), WITHOUT_ENTRIES)
             .expect("the path should be readable")
             .in_use
     );
@@ -53,6 +53,7 @@ async fn intact_directory_is_described() {
     for id in [leader % 3 + 1, (leader + 1) % 3 + 1, leader] {
         cluster.stop(id).await;
     }
+    // List only the log entry at index 1, which is the initial membership.
     let found = inspect_unchanged(&cluster, leader, Some(1..=1));
     let identity = found.identity.as_ref().expect("there");
     assert_eq!(
@@ -95,7 +96,7 @@ async fn corruption_is_reported_with_its_location() {
     cluster.leader().await;
     fill_until_snapshot(&cluster, 1, "value").await;
     cluster.stop(1).await;
-    let found = inspect_unchanged(&cluster, 1, None);
+    let found = inspect_unchanged(&cluster, 1, WITHOUT_ENTRIES);
     assert!(corrupt_locations(&found).is_empty(), "{found:?}");
     let snapshot = found.snapshots.first().expect("a snapshot");
     assert!(snapshot.keys > 10 && snapshot.revision > 10 && snapshot.last > 20);
@@ -103,7 +104,7 @@ async fn corruption_is_reported_with_its_location() {
     corrupt_snapshots(&cluster, 1);
     std::fs::write(cluster.data(1).join("members.json"), "{").expect("the path should be writable");
     corrupt_command(&cluster, 1, "k30");
-    let found = inspect_unchanged(&cluster, 1, None);
+    let found = inspect_unchanged(&cluster, 1, WITHOUT_ENTRIES);
     let all = corrupt_locations(&found);
     assert!(all.contains(&"members.json"), "{all:?}");
     let has = |start: &str| all.iter().any(|place| place.starts_with(start));
@@ -116,7 +117,7 @@ async fn corruption_is_reported_with_its_location() {
     let second = Header::read(&bytes).expect("a record").record_bytes();
     bytes[second + HEADER_BYTES] ^= 1;
     std::fs::write(&path, &bytes).expect("the path should be writable");
-    let corrupted = inspect_unchanged(&cluster, 1, None);
+    let corrupted = inspect_unchanged(&cluster, 1, WITHOUT_ENTRIES);
     let place = format!("log/{name}, byte {second}");
     let report = corrupted.damage.iter().find(|entry| entry.place == place);
     let description = &report.unwrap_or_else(|| panic!("{corrupted:?}")).what;
@@ -133,7 +134,7 @@ fn assert_reported_and_fatal(
     place: &str,
     [in_report, in_startup_error]: [&str; 2],
 ) {
-    let found = inspect_unchanged(cluster, 1, None);
+    let found = inspect_unchanged(cluster, 1, WITHOUT_ENTRIES);
     let is_match =
         |entry: &&CorruptionReport| entry.place == place && entry.what.contains(in_report);
     assert_eq!(found.damage.iter().filter(is_match).count(), 1, "{found:?}");
@@ -147,13 +148,13 @@ fn assert_reported_and_fatal(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_snapshot_is_reported() {
     let mut cluster = Cluster::new(1);
-    let options = options(&cluster, 1, &[1]);
+    let options = options_with_initial_members(&cluster, 1, &[1]);
     cluster.start_with(options.clone());
     cluster.leader().await;
     fill_until_snapshot(&cluster, 1, &large_value()).await;
     write_until_trimmed(&cluster, 1).await;
     cluster.stop(1).await;
-    let found = inspect_unchanged(&cluster, 1, None);
+    let found = inspect_unchanged(&cluster, 1, WITHOUT_ENTRIES);
     assert!(found.log.first > 1 && found.damage.is_empty(), "{found:?}");
     let snapshots = cluster.data(1).join("snapshots");
     std::fs::remove_dir_all(&snapshots).expect("the path should be writable");
@@ -187,7 +188,11 @@ async fn inconsistent_files_are_reported() {
     let expected = ["does not belong to this log", "does not belong to this log"];
     assert_reported_and_fatal(&mut cluster, options.clone(), "log/suspect", expected);
     std::fs::remove_file(&suspect_file).expect("the path should be writable");
-    assert!(inspect_unchanged(&cluster, 1, None).damage.is_empty());
+    assert!(
+        inspect_unchanged(&cluster, 1, WITHOUT_ENTRIES)
+            .damage
+            .is_empty()
+    );
 
     // The identity file is missing, then names another node, and finally has no log.
     let text = std::fs::read_to_string(&identity).expect("the path should be readable");
@@ -201,7 +206,11 @@ async fn inconsistent_files_are_reported() {
     let expected = ["does not match the log", "belongs to node 2"];
     assert_reported_and_fatal(&mut cluster, options.clone(), "identity.json", expected);
     std::fs::write(&identity, text).expect("the path should be writable");
-    assert!(inspect_unchanged(&cluster, 1, None).damage.is_empty());
+    assert!(
+        inspect_unchanged(&cluster, 1, WITHOUT_ENTRIES)
+            .damage
+            .is_empty()
+    );
 
     std::fs::remove_dir_all(dir.join("log")).expect("the path should be writable");
     let expected = ["the log is empty", "the log is empty"];
@@ -211,12 +220,12 @@ async fn inconsistent_files_are_reported() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn non_data_directory_is_rejected() {
     let cluster = Cluster::new(1);
-    let message = inspect(&cluster.path, None)
+    let message = inspect(&cluster.path, WITHOUT_ENTRIES)
         .expect_err("nothing is there")
         .to_string();
     assert!(message.contains("is not a directory"), "{message}");
     std::fs::create_dir_all(&cluster.path).expect("the path should be writable");
-    let message = inspect(&cluster.path, None)
+    let message = inspect(&cluster.path, WITHOUT_ENTRIES)
         .expect_err("it is empty")
         .to_string();
     assert!(

@@ -62,11 +62,15 @@ async fn writes_outwait_request_timeout_when_log_is_full() {
     // Stop commits, and fill the leader's 16 MiB limit on uncommitted entries with small writes.
     cluster.chaos(1, r#"{"fault":"cut","from":1,"to":2}"#).await;
     let last_index = async || cluster.metric(1, "log_last_index").await;
+    // These values of 16,000 bytes leave too little room for the 250,000-byte writes below.
     let filler_count = 1_036;
-    let full = last_index().await + filler_count;
+    let index_when_full = last_index().await + filler_count;
     let _fillers =
         join_all((0..filler_count).map(|_| nodes[0].begin_put("filler".into(), 16_000))).await;
-    wait_for("the log is full", async || last_index().await >= full).await;
+    wait_for("the log is full", async || {
+        last_index().await >= index_when_full
+    })
+    .await;
 
     // One more write to each node must keep waiting, even beyond the request timeout.
     let late = [0, 1].map(async |index| {
@@ -103,6 +107,7 @@ async fn unread_lists_do_not_block_other_clients() {
     assert_eq!(previous.unwrap().value.len(), 500_000);
     assert_eq!(cluster.get(1, "key-1").await.body.len(), 500_000);
 
+    // The gateway request reads `key-2`, which `put_sized` has filled with the byte 7.
     let request = br#"{"key":"a2V5LTI="}"#;
     let reply = cluster.client(1).post("/v3/kv/range", request).await;
     let reply: Value = serde_json::from_slice(&reply.body).unwrap();
@@ -292,6 +297,7 @@ async fn watch_responses_are_batched_by_revision() {
     }
     let node = cluster.client(1);
     let key = "key-";
+    // `.` is the byte after `-`, so this interval has all keys with the prefix `key-`.
     let range_end = "key.";
     let delete = pb::DeleteRangeRequest {
         key: key.into(),
@@ -303,7 +309,8 @@ async fn watch_responses_are_batched_by_revision() {
     assert_eq!(deleted.prev_kvs.len(), 600);
     node.put_sized("key-last".into(), 1).await;
 
-    let request = watch_request(key, range_end, 2);
+    let first_txn_revision = 2;
+    let request = watch_request(key, range_end, first_txn_revision);
     let mut watch = node.grpc("etcdserverpb.Watch/Watch", request).await;
     // The first response confirms the watch and has no events. Each later one takes whole revisions
     // until it has at least 64 events, which is four of the 30 transactions. The last two
@@ -360,8 +367,8 @@ async fn oversized_txn_is_rejected_before_execution() {
     }
     // This read waits until the follower has applied those writes.
     txn(vec![list("c", "d")]).await.unwrap();
-    // Each transaction has one put and 127 copies of a read. The 1,152 keys under `a` then exceed
-    // the limit on keys, and the values under `b` exceed the limit on response bytes.
+    // Each transaction has one put and 127 copies of a read. Reading the 1,152 keys under `a` 127
+    // times exceeds the limit on keys. The values under `b` exceed the limit on response bytes.
     for (read, expected) in [
         (list("a", "b"), "would read 146304"),
         (list("b", "c"), "the response would be"),

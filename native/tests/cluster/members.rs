@@ -114,8 +114,7 @@ async fn removed_node_cannot_rejoin() {
     }
 }
 
-/// A node that missed both the addition and the removal of a member learns of its ID from its
-/// peers.
+/// Node 9 is added and removed before node 4 joins. Node 4 must still learn that ID 9 is used.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn joining_node_learns_used_ids() {
     let mut cluster = three_nodes_and_a_free_address().await;
@@ -125,7 +124,7 @@ async fn joining_node_learns_used_ids() {
     ] {
         change(&cluster, 1, change_of_nine).await;
     }
-    // The log of a new node begins with a snapshot.
+    // Follow those changes with ordinary writes, so that node 4 has more to catch up on.
     for value in 0..40 {
         assert_eq!(
             cluster
@@ -171,7 +170,7 @@ async fn removed_nodes_free_their_peer_slots() {
 }
 
 /// The request that adds node `id` with a URL on this local port.
-fn addition(id: u64, port: u16) -> String {
+fn add_node_at_port(id: u64, port: u16) -> String {
     format!(r#"{{"do":"add","id":{id},"url":"http://127.0.0.1:{port}"}}"#)
 }
 
@@ -184,7 +183,8 @@ async fn of_two_conflicting_additions_one_is_rejected() {
         ([(5, 3), (6, 3)], "url_in_use"),
     ] {
         let add = |index: usize| {
-            let body = addition(additions[index].0, additions[index].1);
+            let (id, port) = additions[index];
+            let body = add_node_at_port(id, port);
             cluster
                 .client(index as u64 + 1)
                 .post("/v1/cluster/members", &body)
@@ -210,7 +210,7 @@ async fn of_two_conflicting_additions_one_is_rejected() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_missed_an_addition_knows_its_url() {
     let mut cluster = Cluster::started(1).await;
-    change(&cluster, 1, &addition(2, 1)).await;
+    change(&cluster, 1, &add_node_at_port(2, 1)).await;
     cluster.stop(1).await;
     // Delete the node's own record of addresses, so that only the replicated state has the URL of
     // node 2. Adding node 2 again with another port must then fail.
@@ -219,7 +219,7 @@ async fn a_leader_that_missed_an_addition_knows_its_url() {
     cluster.leader().await;
     let other = cluster
         .client(1)
-        .post("/v1/cluster/members", &addition(2, 2));
+        .post("/v1/cluster/members", &add_node_at_port(2, 2));
     assert_eq!(problem(&other.await).kind, "id_in_use");
     assert_eq!(cluster.status(1).await.members[1].url, "http://127.0.0.1:1");
 }
@@ -248,7 +248,7 @@ async fn additions_that_wait_for_an_election_do_not_share_a_url() {
     // The two followers add nodes 4 and 5, both with port 1.
     let add = |index: usize| {
         let client = cluster.client(followers[index]);
-        let body = addition(4 + index as u64, 1);
+        let body = add_node_at_port(4 + index as u64, 1);
         async move {
             let is_final = |response: &Response| {
                 response.status == 200 || problem(response).kind == "url_in_use"

@@ -27,11 +27,20 @@ async fn open(url: &str, query: &str, origin: Option<&str>) -> Result<Socket, Er
         .map(|(socket, _)| socket)
 }
 
+/// Opens a stream without an `Origin` header. The node must accept it.
+async fn connect(url: &str, query: &str) -> Socket {
+    let opened = open(url, query, None).await;
+    opened.expect("the socket should be open")
+}
+
+/// Whether a report comes after a stream's initial state, whose reports have the number 0.
+fn follows_initial_state(report: &Report) -> bool {
+    report.number > 0
+}
+
 /// Opens a stream and reads its initial state. After that, it reports every new event.
 async fn subscribed(url: &str, query: &str) -> Socket {
-    let mut socket = open(url, query, None)
-        .await
-        .expect("the socket should be open");
+    let mut socket = connect(url, query).await;
     // The list of cut links is the last part of the initial state.
     read_until(&mut socket, |report| {
         matches!(report.kind, ReportKind::Cuts { .. })
@@ -83,12 +92,8 @@ async fn write_is_traceable_across_nodes() {
         view.peers.iter().all(|peer| peer.matched >= view.commit)
     })
     .await;
-    let mut at_leader = open(cluster.url(leader), "", None)
-        .await
-        .expect("the socket should be open");
-    let mut at_follower = open(cluster.url(follower), "", None)
-        .await
-        .expect("the socket should be open");
+    let mut at_leader = connect(cluster.url(leader), "").await;
+    let mut at_follower = connect(cluster.url(follower), "").await;
     // A stream starts with a handshake, the node's Raft state and the list of cut links.
     for socket in [&mut at_leader, &mut at_follower] {
         let hello = next(socket).await;
@@ -123,7 +128,7 @@ async fn write_is_traceable_across_nodes() {
         is_persisted.get() && is_applied.get()
     })
     .await;
-    let (appended, index) = appended.get().expect("it was appended first");
+    let (append_event_id, index) = appended.get().expect("it was appended first");
     // Reports are numbered consecutively. Unnumbered ones have the number 0.
     let mut numbers = reported
         .iter()
@@ -138,16 +143,16 @@ async fn write_is_traceable_across_nodes() {
     // check starts at the completion that makes the put durable. Earlier completions are skipped,
     // because their causes may have happened before the stream was opened.
     let mut disk_events = 0;
-    let mut covers_write = false;
+    let mut is_write_durable = false;
     for report in &reported {
         let ReportKind::Event(event) = &report.kind else {
             continue;
         };
         assert_eq!(event.step, report.number);
-        covers_write |=
+        is_write_durable |=
             matches!(event.event.kind, Kind::Persisted { durable, .. } if durable >= index);
-        if covers_write && matches!(event.event.cause, Cause::Disk(_)) {
-            assert!(event.id > appended);
+        if is_write_durable && matches!(event.event.cause, Cause::Disk(_)) {
+            assert!(event.id > append_event_id);
             assert!(
                 event.cause.is_some_and(|cause| cause < event.id),
                 "{event:?}"
@@ -198,11 +203,9 @@ async fn resumed_stream_has_no_gap() {
         assert_eq!(cluster.put(1, "x", b"2").await.status, 200);
     }
     let query = format!("?after={}&boot={}", last.number, last.boot);
-    let mut socket = open(cluster.url(1), &query, None)
-        .await
-        .expect("the socket should be open");
-    // The initial state has the number 0. The first numbered report must follow `last` directly.
-    let reported = read_until(&mut socket, |report| report.number > 0).await;
+    let mut socket = connect(cluster.url(1), &query).await;
+    // After the initial state, the stream must continue directly after `last`.
+    let reported = read_until(&mut socket, follows_initial_state).await;
     assert_eq!(
         reported
             .last()
@@ -218,10 +221,8 @@ async fn resumed_stream_has_no_gap() {
 
     // Resuming from 0 replays the stream from its first report.
     let query = format!("?after=0&boot={}", last.boot);
-    let mut socket = open(cluster.url(1), &query, None)
-        .await
-        .expect("the socket should be open");
-    let reported = read_until(&mut socket, |report| report.number > 0).await;
+    let mut socket = connect(cluster.url(1), &query).await;
+    let reported = read_until(&mut socket, follows_initial_state).await;
     assert_eq!(
         reported
             .last()
@@ -234,10 +235,8 @@ async fn resumed_stream_has_no_gap() {
     cluster.stop(1).await;
     cluster.start(1);
     let query = format!("?after={}&boot={}", last.number, last.boot);
-    let mut socket = open(cluster.url(1), &query, None)
-        .await
-        .expect("the socket should be open");
-    let reported = read_until(&mut socket, |report| report.number > 0).await;
+    let mut socket = connect(cluster.url(1), &query).await;
+    let reported = read_until(&mut socket, follows_initial_state).await;
     let first = reported.last().expect("there should be at least one item");
     assert_ne!(first.boot, last.boot);
     let booted = |report: &Report| matches!(&report.kind, ReportKind::Event(e) if matches!(e.event.kind, Kind::Booted { .. }));
@@ -325,10 +324,8 @@ async fn relayed_stream_matches_direct_stream() {
     drop(relayed);
     assert_eq!(cluster.put(3, "x", b"2").await.status, 200);
     let query = format!("?node=2&after={}&boot={}", last.number, last.boot);
-    let mut relayed = open(cluster.url(1), &query, None)
-        .await
-        .expect("the socket should be open");
-    let relayed_reports = read_until(&mut relayed, |report| report.number > 0).await;
+    let mut relayed = connect(cluster.url(1), &query).await;
+    let relayed_reports = read_until(&mut relayed, follows_initial_state).await;
     let resumed = relayed_reports
         .last()
         .expect("there should be at least one item");
@@ -366,12 +363,8 @@ async fn relay_preserves_close_reason() {
     for _ in 0..OBSERVE_SUBSCRIBERS {
         all.push(subscribed(cluster.url(2), "").await);
     }
-    let mut direct = open(cluster.url(2), "", None)
-        .await
-        .expect("the socket should be open");
-    let mut relayed = open(cluster.url(1), "?node=2", None)
-        .await
-        .expect("the socket should be open");
+    let mut direct = connect(cluster.url(2), "").await;
+    let mut relayed = connect(cluster.url(1), "?node=2").await;
     let reported = read_close_frame(&mut direct).await;
     assert_eq!(
         reported,
@@ -398,8 +391,6 @@ async fn stream_of_unavailable_node_is_rejected() {
         assert!(String::from_utf8_lossy(body).contains(kind), "{query}");
     }
     // A node serves its own stream directly.
-    let mut socket = open(cluster.url(1), "?node=1", None)
-        .await
-        .expect("the socket should be open");
+    let mut socket = connect(cluster.url(1), "?node=1").await;
     assert_eq!(next(&mut socket).await.node, 1);
 }

@@ -60,8 +60,8 @@ async fn history_has_every_leader_without_subscribers() {
         states.filter(|(_, report)| matches!(report.kind, ReportKind::View(_)))
     };
     for node in 1..=3 {
-        let last = states(node).next_back().expect("a state");
-        assert!(matches!(&last.1.kind, ReportKind::View(view) if view.commit > 50));
+        let (_, last) = states(node).next_back().expect("a state");
+        assert!(matches!(&last.kind, ReportKind::View(view) if view.commit > 50));
     }
     // Per-write events are not kept.
     assert!(reported.len() < 200, "{}", reported.len());

@@ -19,6 +19,8 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 /// Basic credentials for root:pw and ada:pw.
 const ROOT: &str = "Basic cm9vdDpwdw==";
 const ADA: &str = "Basic YWRhOnB3";
+/// An empty `Authorization` header.
+const ANONYMOUS: &str = "";
 
 /// Sends a request, written as `METHOD PATH BODY`, with `user` as its `Authorization` header.
 async fn send_as(cluster: &Cluster, node: u64, user: &str, request: &str) -> Response {
@@ -67,10 +69,10 @@ async fn three_nodes() -> (Cluster, [u64; 3]) {
 /// following that leader while it is cut off.
 async fn with_long_follower_timeout() -> (Cluster, u64, u64) {
     let mut cluster = Cluster::new(3);
-    for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
+    for (id, timeout_ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
         let mut options = cluster.options(id);
-        options.election_ms_min = Some(ms);
-        options.election_ms_max = Some(2 * ms);
+        options.election_ms_min = Some(timeout_ms);
+        options.election_ms_max = Some(2 * timeout_ms);
         cluster.start_with(options);
     }
     let leader = cluster.trigger_first_election(1).await;
@@ -92,7 +94,7 @@ async fn every_route_requires_permission_at_every_node() {
     // Only these API routes work without credentials.
     let open = ["/v1/cluster", "/v1/openapi.json", "/v1/peer", "/v1/tokens"];
     for path in raftwerk_api::paths() {
-        let status = send_as(&cluster, follower, "", &format!("GET {path}"))
+        let status = send_as(&cluster, follower, ANONYMOUS, &format!("GET {path}"))
             .await
             .status;
         assert_eq!(
@@ -104,12 +106,12 @@ async fn every_route_requires_permission_at_every_node() {
     // Ada gets a token only with the right password.
     let log_in = r#"POST /v1/tokens {"user":"ada","password":"pw"}"#;
     assert_eq!(
-        send_as(&cluster, leader, "", &log_in.replace("pw", "no"))
+        send_as(&cluster, leader, ANONYMOUS, &log_in.replace("pw", "no"))
             .await
             .status,
         401
     );
-    let token = send_ok(&cluster, leader, "", log_in).await;
+    let token = send_ok(&cluster, leader, ANONYMOUS, log_in).await;
     let ada = format!("Bearer {}", token["token"].as_str().expect("a token"));
     send_ok(
         &cluster,
@@ -240,8 +242,8 @@ async fn streams_end_when_permission_is_revoked() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lagging_node_rejects_anonymous_requests() {
     let (cluster, leader, lagging) = with_long_follower_timeout().await;
-    send_ok(&cluster, lagging, "", "PUT /v1/kv/b").await;
-    // Enable authentication while node 3 cannot hear of it.
+    send_ok(&cluster, lagging, ANONYMOUS, "PUT /v1/kv/b").await;
+    // Enable authentication while the lagging node is cut off from the leader.
     let cut = json!({"fault": "cut", "from": leader, "to": lagging});
     cluster.chaos(leader, &cut.to_string()).await;
     enable_auth(&cluster, leader).await;
@@ -253,7 +255,7 @@ async fn lagging_node_rejects_anonymous_requests() {
     ];
     let completed = Cell::new(0);
     let responses = futures_util::future::join_all(late.map(async |request| {
-        let response = send_as(&cluster, lagging, "", request).await;
+        let response = send_as(&cluster, lagging, ANONYMOUS, request).await;
         completed.set(completed.get() + 1);
         response
     }));
@@ -283,7 +285,7 @@ async fn node_without_quorum_still_authenticates() {
     cluster.status(leader).await;
     // `/v1/past?own` returns the node's own event history, which needs no quorum.
     assert_eq!(
-        send_as(&cluster, leader, "", "GET /v1/past?own")
+        send_as(&cluster, leader, ANONYMOUS, "GET /v1/past?own")
             .await
             .status,
         401
@@ -297,7 +299,7 @@ async fn node_without_quorum_still_authenticates() {
         .expect("the file should exist");
     cluster.start(leader);
     assert_eq!(
-        send_as(&cluster, leader, "", "GET /v1/past?own")
+        send_as(&cluster, leader, ANONYMOUS, "GET /v1/past?own")
             .await
             .status,
         503
@@ -380,11 +382,8 @@ async fn a_lagging_follower_honors_current_permissions() {
             wait_until_admitted(&cluster, lagging, requests.len() as u64, &completed).await;
             send_ok(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
         };
-        assert_eq!(
-            tokio::join!(statuses, heal).0,
-            vec![status; requests.len()],
-            "{change}"
-        );
+        let (statuses, _) = tokio::join!(statuses, heal);
+        assert_eq!(statuses, vec![status; requests.len()], "{change}");
     }
 }
 
@@ -433,7 +432,9 @@ async fn range_stream_survives_stale_login_cache() {
         ..Default::default()
     };
     let mut stream = ada.grpc("etcdserverpb.KV/RangeStream", all).await;
-    wait_until_admitted(&cluster, lagging, 1, &Cell::new(0)).await;
+    let request_count = 1;
+    let none_completed = Cell::new(0);
+    wait_until_admitted(&cluster, lagging, request_count, &none_completed).await;
     send_ok(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await;
     let mut keys = 0;
     while keys < batches * batch_size {

@@ -17,6 +17,13 @@ pub struct Cluster {
     connections: Client,
 }
 
+/// A hash of a node's store, and the revision that it was taken at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoreDigest {
+    pub hash: u64,
+    pub revision: u64,
+}
+
 impl From<Launcher> for Cluster {
     fn from(launcher: Launcher) -> Cluster {
         Cluster {
@@ -137,6 +144,7 @@ impl Cluster {
         count.flatten().expect(kind)
     }
 
+    /// Returns `None` if the node does not respond, and `Some(None)` if it has no such series.
     async fn series(&self, id: u64, name: &str, labels: &str) -> Option<Option<u64>> {
         let prefix = format!("raftwerk_{name}{{node=\"{id}\"{labels}}} ");
         let response = self.client(id).try_get("/metrics").await.ok()?;
@@ -162,15 +170,21 @@ impl Cluster {
         }
     }
 
-    /// Waits until all nodes are at the same revision, and returns each one's `(digest, revision)`.
-    pub async fn digests(&self) -> Vec<(u64, u64)> {
+    /// Waits until all nodes are at the same revision, and returns the digest of each.
+    pub async fn digests(&self) -> Vec<StoreDigest> {
         let probe = || join_all(self.ids().into_iter().map(|id| self.digest(id)));
-        wait_until(probe, |all| all.iter().all(|entry| entry.1 == all[0].1)).await
+        wait_until(probe, |all| {
+            all.iter().all(|digest| digest.revision == all[0].revision)
+        })
+        .await
     }
 
-    async fn digest(&self, id: u64) -> (u64, u64) {
+    async fn digest(&self, id: u64) -> StoreDigest {
         let store = self.view(id).await.store;
-        (store.digest, store.revision)
+        StoreDigest {
+            hash: store.digest,
+            revision: store.revision,
+        }
     }
 
     /// A node's current Raft state in `main`.

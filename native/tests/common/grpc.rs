@@ -37,6 +37,13 @@ pub async fn response<M: Message + Default>(responses: &mut Responses) -> M {
     M::decode(message.unwrap().unwrap().expect("a response")).unwrap()
 }
 
+/// A request to watch the future changes of a single key.
+pub fn watch_key_request(key: &'static str) -> pb::WatchRequest {
+    let no_range_end = "";
+    let from_now = 0;
+    watch_request(key, no_range_end, from_now)
+}
+
 /// A request to watch `key..range_end` from `start_revision`.
 pub fn watch_request(
     key: &'static str,

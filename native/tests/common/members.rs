@@ -26,12 +26,18 @@ pub fn of_kind(list: &MemberList, kind: &str) -> Vec<u64> {
     matching.map(|member| member.id).collect()
 }
 
+#[derive(Clone, Copy)]
+pub struct Voters<'a>(pub &'a [u64]);
+
+#[derive(Clone, Copy)]
+pub struct Learners<'a>(pub &'a [u64]);
+
 /// Waits until a node lists exactly these voters and learners.
 pub async fn wait_for_members(
     cluster: &Cluster,
     id: u64,
-    voters: &[u64],
-    learners: &[u64],
+    Voters(voters): Voters<'_>,
+    Learners(learners): Learners<'_>,
 ) -> MemberList {
     let probe = async || members(cluster, id).await.unwrap_or_default();
     wait_until(probe, |list| {

@@ -19,5 +19,8 @@ mod writers;
 pub use client::{Client, number, problem};
 pub use cluster::Cluster;
 pub use wait::{TIMEOUT, poll_pause, wait_blocking, wait_for, wait_until};
-pub use workload::{Worker, Workload, random_delay};
+pub use workload::{Worker, Workload, sleep_up_to_ms};
 pub use writers::Writers;
+
+/// The argument with which `inspect` lists no log entries in its report.
+pub const WITHOUT_ENTRIES: Option<std::ops::RangeInclusive<u64>> = None;

@@ -87,10 +87,10 @@ impl Worker {
     /// Drops the connections, switches to a random node and backs off.
     pub async fn fail_over(&mut self) {
         self.client = Client::new(&self.workload.random_endpoint(&mut self.random));
-        random_delay(&mut self.random, 40).await;
+        sleep_up_to_ms(&mut self.random, 40).await;
     }
 }
 
-pub async fn random_delay(random: &mut Rng, max_ms: u64) {
+pub async fn sleep_up_to_ms(random: &mut Rng, max_ms: u64) {
     tokio::time::sleep(Duration::from_millis(random.below(max_ms))).await;
 }

@@ -1,6 +1,6 @@
 //! The default traffic of a workload. It checks that no acknowledged write is lost or applied twice.
 
-use super::{Client, Cluster, Worker, Workload, random_delay};
+use super::{Client, Cluster, Worker, Workload, sleep_up_to_ms};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -10,8 +10,13 @@ const WRITERS: u64 = 3;
 const SESSIONS: u64 = 2;
 const SEED: u64 = 0x5eed_0001;
 
-/// The key, value and version that every node must end up with.
-type Expected = (String, String, u64);
+/// The state in which a worker's acknowledged writes must have left a key.
+struct Expected {
+    key: String,
+    value: String,
+    /// How many times the key was written.
+    version: u64,
+}
 
 /// Workers that send each write to a random node.
 pub struct Writers {
@@ -52,7 +57,12 @@ impl Writers {
         cluster.leader().await;
         for id in cluster.ids() {
             let items = cluster.all_keys(id).await;
-            for (key, value, version) in &expected {
+            for Expected {
+                key,
+                value,
+                version,
+            } in &expected
+            {
                 let found = items.get(key).map(|item| (&item.value, item.version));
                 assert_eq!(found, Some((value, *version)), "{key} at node {id}");
             }
@@ -73,7 +83,11 @@ async fn write_new_keys(mut worker: Worker, id: u64, pause: Duration) -> Vec<Exp
         let key = format!("w{id}/{number:06}");
         let value = "v".repeat(worker.random.below(300) as usize) + &number.to_string();
         if try_put(worker.any_node(), &mut worker, &key, &value).await {
-            expected.push((key, value, 1));
+            expected.push(Expected {
+                key,
+                value,
+                version: 1,
+            });
         }
         number += 1;
         sleep(pause).await;
@@ -86,7 +100,7 @@ async fn increment(mut worker: Worker, id: u64, pause: Duration) -> Vec<Expected
     let session = loop {
         match worker.any_node().try_open_session().await {
             Some(session) => break session,
-            None => random_delay(&mut worker.random, 20).await,
+            None => sleep_up_to_ms(&mut worker.random, 20).await,
         }
     };
     // With `prev`, the session has to cache the previous value for retries.
@@ -102,7 +116,11 @@ async fn increment(mut worker: Worker, id: u64, pause: Duration) -> Vec<Expected
         }
         sleep(pause).await;
     }
-    vec![(format!("s{id}"), count.to_string(), count)]
+    vec![Expected {
+        key: format!("s{id}"),
+        value: count.to_string(),
+        version: count,
+    }]
 }
 
 /// Returns whether the write was acknowledged, and backs off if not.
@@ -111,7 +129,7 @@ async fn try_put(client: Client, worker: &mut Worker, key: &str, value: &str) ->
     let status = sent.await.map(|response| response.status.as_u16());
     match status {
         Ok(200) => worker.workload.acknowledge(),
-        Ok(503 | 504) | Err(_) => random_delay(&mut worker.random, 20).await,
+        Ok(503 | 504) | Err(_) => sleep_up_to_ms(&mut worker.random, 20).await,
         Ok(other) => panic!("{key}={value}: {other}"),
     }
     status == Ok(200)

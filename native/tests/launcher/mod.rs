@@ -57,7 +57,8 @@ impl Cluster {
 
     /// Waits for a node to exit, and returns its last log line.
     pub async fn last_log_line(&mut self, id: u64) -> String {
-        self.wait_for_exit(id).await.1
+        let (_, last_line) = self.wait_for_exit(id).await;
+        last_line
     }
 
     /// Returns the exit code and the last log line.
@@ -84,7 +85,7 @@ impl Cluster {
 
 /// Waits until SIGSTOP has stopped every thread of a process. Until then, it may still act.
 pub fn wait_until_stopped(pid: Pid) {
-    // A thread whose file cannot be read has exited.
+    // A stopped thread has the state `T`. A thread whose file cannot be read has exited.
     let is_stopped = |thread: std::fs::DirEntry| {
         let stat = std::fs::read_to_string(thread.path().join("stat"));
         stat.ok().is_none_or(|stat| stat.contains(") T "))

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 fn one_node() -> Option<Network> {
     let mut net = Network::enter()?;
-    net.start(1, 1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:53");
+    net.start(1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:53");
     net.wait_for_cluster();
     Some(net)
 }
@@ -136,7 +136,8 @@ fn large_responses_are_truncated_and_bad_queries_rejected() {
             &format!(r#"{{"host":"2001:db8::{n}"}}"#),
         );
     }
-    // Dropping only the additional section must not set the truncation flag.
+    // Dropping only the additional section must not set the truncation flag, `tc`. With `+ignore`,
+    // `dig` shows a truncated response instead of retrying over TCP.
     let complete = sh("dig some.shop.test SRV +ignore +noedns");
     assert!(
         !complete.contains(" tc ") && complete.contains("ANSWER: 10,"),
@@ -170,7 +171,7 @@ fn lease_caps_ttl_and_dns_works_without_leader() {
         return;
     };
     net.set_dns_hosts(1..=3);
-    (1..=3).for_each(|n| net.start(n, n, &format!("{NODE_FLAGS} --dns 0.0.0.0:53")));
+    (1..=3).for_each(|n| net.start(n, &format!("{NODE_FLAGS} --dns 0.0.0.0:53")));
     net.wait_for_cluster();
     put(
         "web --lease $(raftwerk lease grant 200)",

@@ -16,7 +16,7 @@ fn seven_nodes_bootstrap_and_survive_address_changes() {
     };
     net.set_dns_hosts(1..=7);
     // Machine N runs a node on data directory N.
-    (1..=7).for_each(|n| net.start(n, n, NODE_FLAGS));
+    (1..=7).for_each(|n| net.start(n, NODE_FLAGS));
     let ids = net.wait_for_cluster();
     assert_eq!(
         BTreeSet::from_iter(ids.values().copied()),
@@ -38,13 +38,13 @@ fn bootstrap_survives_crashes_at_every_stage() {
         return;
     };
     net.set_dns_hosts(1..=5);
-    (1..=4).for_each(|n| net.start(n, n, NODE_FLAGS));
+    (1..=4).for_each(|n| net.start(n, NODE_FLAGS));
     // DNS lists five machines, but only four run. Each logs that machine 5 does not respond, and no
     // cluster forms yet.
     wait_for_log("respond: http://10.9.0.5:7878", 4);
     sh("raftwerk health");
     assert!(status(1).is_none());
-    net.start(5, 5, NODE_FLAGS);
+    net.start(5, NODE_FLAGS);
     // Each case is a log message of one bootstrap stage, how often it must have appeared, and how
     // far the data directories move. At that point, kill all nodes, and restart data directory N on
     // machine N + `shift`, which is one machine further than before.
@@ -56,7 +56,7 @@ fn bootstrap_survives_crashes_at_every_stage() {
         wait_for_log(stage, times);
         (1..=5).for_each(|n| net.kill(n + shift - 1));
         net.set_dns_hosts(1 + shift..=5 + shift);
-        (1..=5).for_each(|n| net.start(n + shift, n, NODE_FLAGS));
+        (1..=5).for_each(|n| net.start_with_data(n + shift, n, NODE_FLAGS));
     }
     net.wait_for_cluster();
 }
@@ -69,7 +69,7 @@ fn removed_node_with_ranges_rejoins_on_old_volume() {
     net.set_dns_hosts(1..=3);
     // A new node gets replicas only when it counts as stable.
     let flags = NODE_FLAGS.replace("stable-ms 600000", "stable-ms 500") + " --ranges low=a..m";
-    (1..=3).for_each(|n| net.start(n, n, &flags));
+    (1..=3).for_each(|n| net.start(n, &flags));
     // The ID of the node on machine 3.
     let old = net.wait_for_cluster()[&3];
     let wait_for_ranges = "timeout 60 sh -c 'until [ -e d3/ranges ]; do sleep 0.1; done'";
@@ -81,7 +81,7 @@ fn removed_node_with_ranges_rejoins_on_old_volume() {
     let drain = format!("raftwerk drain {old} --timeout 60");
     wait_blocking("the drain", || try_sh(&drain).ok());
     sh(&format!("raftwerk member remove {old} --timeout 60"));
-    net.start(3, 3, &flags);
+    net.start(3, &flags);
     // Machine 3 rejoins as node 4, and sets its old data aside.
     assert_eq!(net.wait_for_cluster()[&3], 4);
     assert!(Path::new("d3/before-removal/ranges").exists());
@@ -96,14 +96,14 @@ fn removed_node_rejoins_with_a_new_id() {
     };
     net.set_dns_hosts([1]);
     let flags = NODE_FLAGS.replace("--expect 3", "--expect 1");
-    net.start(1, 1, &flags);
+    net.start(1, &flags);
     net.wait_for_cluster();
-    net.start(2, 2, &flags);
+    net.start(2, &flags);
     // `wait_for_cluster` maps each machine to the ID of its node.
     assert_eq!(net.wait_for_cluster()[&2], 2);
     net.kill(2);
     sh("raftwerk member remove 2; touch d2/extra");
-    net.start(2, 2, &flags);
+    net.start(2, &flags);
     assert_eq!(
         net.wait_for_cluster()[&2],
         3,
@@ -129,12 +129,11 @@ fn node_joins_by_srv_with_tls_and_auth() {
     };
     net.set_dns_hosts(1..=3);
     let tls = "--listen https://0.0.0.0:7878 --tls-dir tls --dns 0.0.0.0:53";
-    (1..=3).for_each(|n| net.start(n, n, &format!("{NODE_FLAGS} {tls}")));
+    (1..=3).for_each(|n| net.start(n, &format!("{NODE_FLAGS} {tls}")));
     wait_for_log("following node", 2);
     let client_env = "export RAFTWERK_CACERT=tls/ca.pem RAFTWERK_ENDPOINT=https://node:7878";
     sh(&format!("{client_env}; {ENABLE_AUTH}"));
     net.start(
-        4,
         4,
         &format!("--join srv://raftwerk.internal --expect 3 {tls}"),
     );
@@ -146,11 +145,11 @@ fn join_with_auth_but_no_tls_needs_root() {
     let Some(mut net) = Network::enter() else {
         return;
     };
-    net.start(1, 1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:8600");
+    net.start(1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:8600");
     sh(ENABLE_AUTH);
     // Node 2 finds the cluster through node 1's DNS server. Without TLS, it cannot prove that it is
     // a node, so it waits until root has added it.
-    net.start(2, 2, "--join srv://raftwerk.internal@10.9.0.1:8600");
+    net.start(2, "--join srv://raftwerk.internal@10.9.0.1:8600");
     wait_for_log("root must run", 1);
     sh("raftwerk member add 2 http://10.9.0.2:7878 --user root:secret");
     net.wait_for_cluster();

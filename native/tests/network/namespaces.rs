@@ -32,9 +32,10 @@ const SETUP: &str = "
             ip address add 10.9.0.$n/24 dev eth0; ip link set eth0 up; ip link set lo up\"
     done";
 
-/// The nodes, by machine.
 #[derive(Default)]
-pub struct Network(BTreeMap<u8, Process>);
+pub struct Network {
+    nodes_by_machine: BTreeMap<u8, Process>,
+}
 
 impl Network {
     /// Reruns the calling test in new namespaces and an empty directory. Returns `Some` in that
@@ -75,8 +76,13 @@ impl Network {
         fs::write("hosts", lines.collect::<String>()).unwrap();
     }
 
+    /// Starts a node on machine N, with the data directory `dN`.
+    pub fn start(&mut self, machine: u8, flags: &str) {
+        self.start_with_data(machine, machine, flags);
+    }
+
     /// Starts a node on a machine. `data` numbers its data directory: 3 selects `d3`.
-    pub fn start(&mut self, machine: u8, data: u8, flags: &str) {
+    pub fn start_with_data(&mut self, machine: u8, data: u8, flags: &str) {
         let mut node = Command::new("nsenter");
         node.arg(format!("--net=/run/netns/m{machine}"))
             .args([
@@ -88,11 +94,15 @@ impl Network {
             .args(flags.split(' '))
             .env("RAFTWERK_LISTEN", "0.0.0.0:7878");
         let node = Process::start(node, "log".as_ref()).unwrap();
-        self.0.insert(machine, node);
+        self.nodes_by_machine.insert(machine, node);
     }
 
     pub fn kill(&mut self, machine: u8) {
-        self.0.remove(&machine).unwrap().kill().unwrap();
+        self.nodes_by_machine
+            .remove(&machine)
+            .unwrap()
+            .kill()
+            .unwrap();
     }
 
     /// Waits until the running nodes form one fully connected cluster. Returns their IDs by
@@ -101,12 +111,12 @@ impl Network {
         wait_blocking("one cluster of all nodes", || {
             let id = |machine: &u8| {
                 let status = status(*machine)?;
-                let is_complete = status.members.len() == self.0.len()
+                let is_complete = status.members.len() == self.nodes_by_machine.len()
                     && status.members.iter().all(|member| member.connected);
                 (is_complete && status.leader.is_some() && !status.removed)
                     .then_some((*machine, status.node))
             };
-            self.0.keys().map(id).collect()
+            self.nodes_by_machine.keys().map(id).collect()
         })
     }
 }

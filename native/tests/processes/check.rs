@@ -9,6 +9,11 @@ use std::process::Command;
 
 const REFERENCE: &str = include_str!("../../../check/tests/raft.py");
 
+// The exit statuses of `raftwerk check`.
+const SUCCESS: i32 = 0;
+const CHECK_FAILED: i32 = 1;
+const COULD_NOT_CHECK: i32 = 2;
+
 fn command(directory: &Path, arguments: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_raftwerk"));
     command
@@ -31,20 +36,20 @@ fn the_starter_fails_with_advice_and_the_reference_passes() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     fs::write(path.join("raft.py"), REFERENCE).unwrap();
-    let report = check(path, "--runs 1 -- python3 raft.py", 0);
+    let report = check(path, "--runs 1 -- python3 raft.py", SUCCESS);
     assert!(
         report.contains("restarts      passed, 1 run\n") && report.contains("no proof"),
         "{report}"
     );
     assert!(!path.join("raftwerk-check").exists());
 
-    fs::write(path.join("raft.py"), check(path, "--starter", 0)).unwrap();
-    let report = check(path, "-- python3 raft.py", 1);
+    fs::write(path.join("raft.py"), check(path, "--starter", SUCCESS)).unwrap();
+    let report = check(path, "-- python3 raft.py", CHECK_FAILED);
     assert!(
         report.contains("Implement `election_timeout` first"),
         "{report}"
     );
-    let report = check(path, "--allow followers-2 -- python3 raft.py", 1);
+    let report = check(path, "--allow followers-2 -- python3 raft.py", CHECK_FAILED);
     assert!(
         report.contains("Progress:") && report.contains("--allow 'Followers 2'"),
         "{report}"
@@ -59,7 +64,7 @@ fn keep_going_lists_every_case() {
     let report = check(
         path,
         "--keep-going --runs 1 --with single-node -- python3 raft.py --strict",
-        1,
+        CHECK_FAILED,
     );
     for expected in [
         "scenario figure-8                passed, 1 run\n",
@@ -73,7 +78,7 @@ fn keep_going_lists_every_case() {
     let json = check(
         path,
         "--scenario figure-7 --strict --json -- python3 raft.py",
-        0,
+        SUCCESS,
     );
     let report: Value = serde_json::from_str(&json).unwrap();
     assert_eq!(report["scenarios"][0]["reached"], 4, "{report}");
@@ -86,7 +91,7 @@ fn a_port_in_use_fails_before_the_check() {
     let port = listener.local_addr().unwrap().port();
     let arguments = format!("--open --port {port} -- touch started");
     let output = command(directory.path(), &arguments).output().unwrap();
-    assert_eq!(output.status.code(), Some(2));
+    assert_eq!(output.status.code(), Some(COULD_NOT_CHECK));
     assert!(String::from_utf8_lossy(&output.stderr).contains(&format!("127.0.0.1:{port}")));
     assert!(!directory.path().join("started").exists());
 }
@@ -102,7 +107,8 @@ fn the_debug_command_reproduces_the_failing_step() {
         "if success:\n            del self.log[prev:]",
     );
     fs::write(path.join("it's.py"), source).unwrap();
-    let report: Value = serde_json::from_str(&check(path, "--json -- python3 it's.py", 1)).unwrap();
+    let report: Value =
+        serde_json::from_str(&check(path, "--json -- python3 it's.py", CHECK_FAILED)).unwrap();
     let failure = &report["failure"];
     assert_eq!(failure["rule"], "AppendEntries 3");
     assert!(failure["steps"].as_array().unwrap().len() <= 7, "{failure}");
@@ -136,7 +142,7 @@ fn usage_and_program_errors_exit_with_2() {
         "-- ./missing",
         "-- true",
     ] {
-        check(directory.path(), arguments, 2);
+        check(directory.path(), arguments, COULD_NOT_CHECK);
     }
 }
 
@@ -145,7 +151,7 @@ fn usage_and_program_errors_exit_with_2() {
 async fn no_descendant_survives_a_crash_or_a_signal() {
     // Each case is the signal that `raftwerk check` receives, if any, and its expected exit code.
     for (signal, code) in [
-        (None, Some(2)),
+        (None, Some(COULD_NOT_CHECK)),
         (Some(Signal::INT), Some(130)),
         (Some(Signal::TERM), Some(130)),
         (Some(Signal::KILL), None),

@@ -85,7 +85,7 @@ async fn a_flipped_bit_is_critical_until_the_replica_agrees_again() {
     let victim = leader % 3 + 1;
     let pattern = "a value that only this test writes";
     for key in ["apple", "zebra"] {
-        // Twice, in case one copy crosses a page boundary.
+        // The search in memory misses a copy that crosses a page boundary, so write two.
         cluster
             .put_with_retry(leader, key, &pattern.repeat(2))
             .await;
@@ -171,6 +171,7 @@ async fn a_diverged_node_stops_leading_and_writing_backups() {
         "status: 0",
     );
     let pattern = "a value that only this test writes";
+    // `apple` is in `main`, and `zebra` is in the range `zoo`. The victim leads both groups.
     for key in ["apple", "zebra"] {
         cluster
             .put_with_retry(victim, key, &pattern.repeat(2))

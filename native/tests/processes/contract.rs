@@ -24,11 +24,14 @@ use std::time::{Duration, Instant};
 /// The observable result of one request or command.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Observation {
-    /// The HTTP status or exit status, or 0 for a list of metrics or routes.
+    /// The HTTP status or exit status, or [`NO_STATUS`].
     status: i32,
     /// Headers, JSON fields with their types, flags or metrics.
     names: BTreeSet<String>,
 }
+
+/// The status of a list of metrics or routes.
+const NO_STATUS: i32 = 0;
 
 type Contract = BTreeMap<String, Observation>;
 
@@ -148,15 +151,15 @@ async fn observe_contract(release: &str, program: Option<String>) -> Contract {
         // These two commands are usage errors, which never contact a node.
         let needs_endpoint = !matches!(line, "put" | "odd");
         let endpoint = endpoint.into_iter().filter(|_| needs_endpoint);
-        let observed = run(&cluster, line.split(' ').chain(endpoint));
-        contract.insert(format!("$ {line}"), observed.0);
+        let (observed, _stdout) = run(&cluster, line.split(' ').chain(endpoint));
+        contract.insert(format!("$ {line}"), observed);
     }
     let data_dir = cluster.data(1).display().to_string();
-    let observed = run(
+    let (observed, _stdout) = run(
         &cluster,
         ["inspect", &data_dir, "--entries", "..9999", "--json"],
     );
-    contract.insert("$ inspect".to_string(), observed.0);
+    contract.insert("$ inspect".to_string(), observed);
     record_flags(&cluster, "", &mut contract);
     let release_index = |name| RELEASES.iter().position(|other| *other == name).unwrap();
     // The first release supports only the requests above. Later ones also run the scripts that were
@@ -180,7 +183,8 @@ async fn run_script(cluster: &Cluster, script: &str, contract: &mut Contract) {
     for line in script.trim().lines().map(str::trim) {
         let (method, rest) = line.split_once(' ').unwrap();
         let observed = if method == "$" {
-            run(cluster, rest.split(' ').chain(["--endpoint", &url])).0
+            let (observed, _stdout) = run(cluster, rest.split(' ').chain(["--endpoint", &url]));
+            observed
         } else {
             let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
             observe_response(&send_with_retry(&url, method, path, &[], body).await)
@@ -198,7 +202,7 @@ async fn metrics(cluster: &Cluster) -> Observation {
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let names = lines.map(|line| line.split(['{', ' ']).next().unwrap().to_string());
     Observation {
-        status: 0,
+        status: NO_STATUS,
         names: names.collect(),
     }
 }
@@ -216,7 +220,10 @@ async fn routes(cluster: &Cluster) -> Observation {
             names.extend(parameters.map(|name| format!("{method} {path} {name}")));
         }
     }
-    Observation { status: 0, names }
+    Observation {
+        status: NO_STATUS,
+        names,
+    }
 }
 
 /// Records the flags of a command and of all its subcommands.
@@ -293,7 +300,7 @@ impl Drop for Supervisor {
     }
 }
 
-/// Runs a command with the same binary as node 1.
+/// Runs a command with the same binary as node 1. Also returns its standard output.
 fn run<'a>(cluster: &Cluster, args: impl IntoIterator<Item = &'a str>) -> (Observation, String) {
     let mut command = Command::new(cluster.program(1));
     command.current_dir(cluster.data(1).parent().unwrap());
@@ -331,7 +338,8 @@ fn removed(released: Contract, now: &Contract) -> Vec<String> {
     removed
 }
 
-/// Whether a field still exists with the same type. A null matches any type.
+/// Whether a field still exists with the same type. A field that was null has no recorded type,
+/// and matches any.
 fn is_present(name: &str, now: &BTreeSet<String>) -> bool {
     let split = |name: &str| {
         let (name, json_type) = name.split_once(": ").unwrap_or((name, ""));
@@ -368,9 +376,15 @@ fn removals_are_reported_and_additions_are_not() {
     // A name is a field with an optional JSON type. Request `a` changes its status, changes the
     // type of `w` and loses `x`. Request `b` is gone. All other differences are compatible.
     let names = ["v: text", "w: number", "x", "y"];
-    let released = [("a", observed(200, &names)), ("b", observed(0, &[]))];
+    let released = [
+        ("a", observed(200, &names)),
+        ("b", observed(NO_STATUS, &[])),
+    ];
     let names = ["v", "w: text", "y: list", "z"];
-    let now = [("a", observed(201, &names)), ("c", observed(0, &[]))];
+    let now = [
+        ("a", observed(201, &names)),
+        ("c", observed(NO_STATUS, &[])),
+    ];
     let named = |observed: [(&str, Observation); 2]| -> Contract {
         observed
             .map(|(what, observed)| (what.to_string(), observed))

@@ -24,6 +24,12 @@ fn run_captured(args: &[&str]) -> (i32, String) {
     (output.status.code().unwrap(), text)
 }
 
+/// Runs `raftwerk` and returns its exit code.
+fn exit_code(args: &[&str]) -> i32 {
+    let (status, _) = run_captured(args);
+    status
+}
+
 /// Runs `raftwerk`, asserts success and returns its output.
 fn run_ok(args: &[&str]) -> String {
     let (status, text) = run_captured(args);
@@ -64,7 +70,7 @@ fn items(file: &Path) -> Vec<raftwerk_kv::KeyValue> {
 /// Waits until a node accepts writes. This leaves the key `ready` in the store.
 fn put_ready_key_once_writable(url: &str) {
     let deadline = Instant::now() + TIMEOUT;
-    while run_captured(&["put", "ready", "yes", "--endpoint", url]).0 != 0 {
+    while exit_code(&["put", "ready", "yes", "--endpoint", url]) != 0 {
         assert!(Instant::now() < deadline, "{url} takes no writes");
     }
 }

@@ -1,7 +1,7 @@
 //! Members discover each other's addresses, whatever addresses they were started with.
 
 use super::membership::change;
-use crate::common::members::{TIMING, wait_for_members};
+use crate::common::members::{Learners, TIMING, Voters, wait_for_members};
 use crate::common::{Cluster, TIMEOUT};
 use crate::launcher::wait_for_unread;
 use rustix::process::Signal;
@@ -18,7 +18,7 @@ async fn grown_cluster() -> Cluster {
     cluster.join(1);
     wait_for_unread(&cluster.url(1), 2, 1).await;
     cluster.signal(1, Signal::CONT);
-    wait_for_members(&cluster, 1, &[1], &[2, 3]).await;
+    wait_for_members(&cluster, 1, Voters(&[1]), Learners(&[2, 3])).await;
     for id in [2, 3] {
         let promote = format!(r#"{{"do":"promote","id":{id}}}"#);
         let changed = change(&cluster, 1, &promote).await;
@@ -62,6 +62,7 @@ async fn cluster_reforms_after_all_addresses_change() {
         cluster.change_port(id);
     }
     let all: Vec<String> = cluster.ids().iter().map(|id| cluster.url(*id)).collect();
+    // Without initial members, the launcher starts every node with `--join`.
     cluster.initial_members = 0;
     cluster.join_urls = all.join(",");
     for id in [2, 3] {

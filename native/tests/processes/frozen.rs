@@ -22,6 +22,9 @@ const TIMING: [&str; 6] = [
     "2000",
 ];
 
+/// The headers of a write outside a session.
+const NO_SESSION: &[(&str, String)] = &[];
+
 async fn put(
     cluster: &Cluster,
     id: u64,
@@ -48,8 +51,10 @@ async fn with_frozen_leader<T>(cluster: &Cluster, action: impl AsyncFnOnce(u64) 
 async fn write_to_frozen_leader_is_unknown_after_election() {
     let cluster = Cluster::start(3, &TIMING);
     for _ in 0..MAX_ATTEMPTS {
-        let (_, response) =
-            with_frozen_leader(&cluster, async |other| put(&cluster, other, "1", &[]).await).await;
+        let (_, response) = with_frozen_leader(&cluster, async |other| {
+            put(&cluster, other, "1", NO_SESSION).await
+        })
+        .await;
         if response.status == 200 {
             continue;
         }
@@ -125,7 +130,7 @@ async fn unsent_write_is_retried_at_next_leader() {
         cluster.kill(leader);
         // The old leader's port is closed, so the write is definitely not sent to it.
         let value = round.to_string();
-        let response = put(&cluster, leader % 3 + 1, &value, &[]).await;
+        let response = put(&cluster, leader % 3 + 1, &value, NO_SESSION).await;
         cluster.restart(leader);
         if response.status == 200 {
             assert_ne!(response.headers[HEADER_NODE], leader.to_string());

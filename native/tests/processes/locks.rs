@@ -19,6 +19,8 @@ const UNKNOWN: u64 = 2;
 const DEADLINE_EXCEEDED: u64 = 4;
 const UNAVAILABLE: u64 = 14;
 
+const NO_LEASE: u8 = 0;
+
 /// The lock holder's queue entry: `(lease, key version)`.
 const HOLDER: (i64, u64) = (1, 1);
 /// The queue entry of a waiter with lease 2.
@@ -50,7 +52,7 @@ pub async fn waiters_give_up(client: &Contender) {
     for paths in [LOCK, CAMPAIGN] {
         for transport in TRANSPORTS {
             // Wait with lease 2, and hang up. The waiter's key must leave the queue.
-            let call = client.begin(transport, paths, 2, "").await;
+            let call = client.begin_with_lease(transport, paths, 2).await;
             client.wait_for_queue(&[HOLDER, WAITER]).await;
             drop(call);
             client.wait_for_queue(&[HOLDER]).await;
@@ -63,7 +65,9 @@ pub async fn waiters_give_up(client: &Contender) {
                 .post("lease/grant", json!({"ID": lease, "TTL": 600}))
                 .await;
             let with_deadline = client.with_header("grpc-timeout", "200m");
-            let call = with_deadline.begin(transport, paths, lease, "").await;
+            let call = with_deadline
+                .begin_with_lease(transport, paths, lease)
+                .await;
             assert_eq!(call.code().await, DEADLINE_EXCEEDED, "{transport:?}");
             client.wait_for_queue(&[HOLDER]).await;
             client.post("lease/revoke", json!({"ID": lease})).await;
@@ -77,8 +81,10 @@ async fn cancelled_waiter_removes_its_key_and_implicit_lease() {
     let client = Contender(cluster.client(1));
     waiters_give_up(&client).await;
     let leases = async || client.post("lease/leases", json!({})).await["leases"].clone();
-    // With lease 0, the server grants one. Afterward only the test's three leases may remain.
-    let call = client.begin(Transport::Gateway, LOCK, 0, "").await;
+    // Without a lease, the server grants one. Afterward only the test's three leases may remain.
+    let call = client
+        .begin_with_lease(Transport::Gateway, LOCK, NO_LEASE)
+        .await;
     wait_until(
         async || client.queue().await.unwrap().len(),
         |keys| *keys == 2,
@@ -93,14 +99,16 @@ async fn observers_and_watches_end_with_their_clients() {
     let (cluster, _) = cluster_with_held_lock(1).await;
     let client = Contender(cluster.client(1));
     for transport in TRANSPORTS {
-        let call = client.begin(transport, OBSERVE, 0, "").await;
+        let call = client.begin_with_lease(transport, OBSERVE, NO_LEASE).await;
         wait_for_watches(&cluster, 1).await;
         drop(call);
         wait_for_watches(&cluster, 0).await;
     }
     // In this header, `200m` means 200 milliseconds.
     let with_deadline = client.with_header("grpc-timeout", "200m");
-    let call = with_deadline.begin(Transport::Grpc, OBSERVE, 0, "").await;
+    let call = with_deadline
+        .begin_with_lease(Transport::Grpc, OBSERVE, NO_LEASE)
+        .await;
     assert_eq!(call.code().await, DEADLINE_EXCEEDED);
     for (start, body) in [
         ("POST /v3/watch", r#"{"create_request":{"key":"YQ=="}}"#),
@@ -177,9 +185,9 @@ async fn waiter_wakes_when_predecessor_or_own_key_is_deleted() {
     let (cluster, _) = cluster_with_held_lock(1).await;
     let client = Contender(cluster.client(1));
     // Lease 1 holds the lock, and leases 2 and 3 queue for it. `unlock` deletes a lease's key.
-    let second = client.begin(Transport::Grpc, LOCK, 2, "").await;
+    let second = client.begin_with_lease(Transport::Grpc, LOCK, 2).await;
     client.wait_for_queue(&[HOLDER, WAITER]).await;
-    let third = client.begin(Transport::Gateway, LOCK, 3, "").await;
+    let third = client.begin_with_lease(Transport::Gateway, LOCK, 3).await;
     // Each of the two waiters watches its predecessor's key and its own.
     wait_for_watches(&cluster, 4).await;
     client.unlock(1).await;
@@ -192,9 +200,12 @@ async fn waiter_wakes_when_predecessor_or_own_key_is_deleted() {
 #[tokio::test]
 async fn waiter_leaves_queue_on_shutdown_or_leader_loss() {
     let (cluster, nodes) = cluster_with_held_lock(3).await;
+    // `nodes[0]` is the leader, and the waiter uses the follower `nodes[1]`.
     let [leader, follower] = [0, 1].map(|index| Contender(cluster.client(nodes[index])));
     let requiring_leader = follower.with_header("hasleader", "true");
-    let call = requiring_leader.begin(Transport::Grpc, LOCK, 2, "").await;
+    let call = requiring_leader
+        .begin_with_lease(Transport::Grpc, LOCK, 2)
+        .await;
     let watches = async || cluster.try_metric(nodes[1], "watches").await;
     wait_until(watches, |count| *count > Some(0)).await;
     // Freeze the leader and the other follower, so that the waiter's node loses its leader.
@@ -204,7 +215,7 @@ async fn waiter_leaves_queue_on_shutdown_or_leader_loss() {
     signal_others(Signal::CONT);
     leader.wait_for_queue(&[HOLDER]).await;
 
-    let call = follower.begin(Transport::Gateway, LOCK, 2, "").await;
+    let call = follower.begin_with_lease(Transport::Gateway, LOCK, 2).await;
     leader.wait_for_queue(&[HOLDER, WAITER]).await;
     cluster.signal(nodes[1], Signal::TERM);
     assert_eq!(call.code().await, UNAVAILABLE);

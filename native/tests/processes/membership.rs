@@ -1,7 +1,7 @@
 //! Membership changes on a running cluster (thesis 4): manual ones, and the autopilot's replacement
 //! of a dead voter.
 
-use crate::common::members::{STABLE_TIMING, TIMING, wait_for_members};
+use crate::common::members::{Learners, STABLE_TIMING, TIMING, Voters, wait_for_members};
 use crate::common::{Cluster, problem, wait_until};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::Transferred;
@@ -33,14 +33,14 @@ async fn autopilot_replaces_a_dead_voter_with_a_spare() {
     cluster.put_with_retry(1, "before", "1").await;
     let spare = cluster.join(2);
     assert_eq!(spare, 4);
-    wait_for_members(&cluster, 1, &[1, 2, 3], &[4]).await;
+    wait_for_members(&cluster, 1, Voters(&[1, 2, 3]), Learners(&[4])).await;
 
     // Killing the leader would also work, but would add an election.
     let leader = cluster.leader_of(&[1, 2, 3]).await;
     let victim = leader % 3 + 1;
     cluster.kill(victim);
     let rest: Vec<u64> = (1..=4).filter(|id| *id != victim).collect();
-    wait_for_members(&cluster, leader, &rest, &[victim]).await;
+    wait_for_members(&cluster, leader, Voters(&rest), Learners(&[victim])).await;
     assert_eq!(cluster.client(spare).get("/v1/kv/before").await.body, "1");
 }
 
@@ -49,7 +49,7 @@ async fn manual_membership_changes_and_their_errors() {
     let mut cluster = Cluster::start(3, &STABLE_TIMING);
     cluster.leader_of(&[1, 2, 3]).await;
     let spare = cluster.join(1);
-    wait_for_members(&cluster, 1, &[1, 2, 3], &[4]).await;
+    wait_for_members(&cluster, 1, Voters(&[1, 2, 3]), Learners(&[4])).await;
 
     let taken = cluster.url(2);
     for (body, status, kind) in [
@@ -87,7 +87,7 @@ async fn manual_membership_changes_and_their_errors() {
     // Any node forwards the change to the leader.
     let changed = change(&cluster, 2, "{\"do\":\"promote\",\"id\":4}").await;
     assert_eq!(changed.status, 200, "{changed:?}");
-    wait_for_members(&cluster, 3, &[1, 2, 3, 4], &[]).await;
+    wait_for_members(&cluster, 3, Voters(&[1, 2, 3, 4]), Learners(&[])).await;
     let path = "/v1/cluster/transfer";
     let response = cluster.client(1).post(path, "{\"to\":4}").await;
     assert_eq!(response.status, 200, "{response:?}");
@@ -103,7 +103,7 @@ async fn manual_membership_changes_and_their_errors() {
     ] {
         let changed = change(&cluster, 3, body).await;
         assert_eq!(changed.status, 200, "{body}: {changed:?}");
-        wait_for_members(&cluster, 4, voters, learners).await;
+        wait_for_members(&cluster, 4, Voters(voters), Learners(learners)).await;
     }
     cluster.put_with_retry(3, "x", "1").await;
 }
@@ -124,11 +124,11 @@ async fn a_wiped_member_must_be_removed_before_its_url_is_reused() {
         cluster.expect_cli(&format!("{join} {identity}"), remedy);
     }
     cluster.expect_cli("member add 4 @3 --endpoint @1", remedy);
-    wait_for_members(&cluster, 1, &[1, 2, 3], &[]).await;
+    wait_for_members(&cluster, 1, Voters(&[1, 2, 3]), Learners(&[])).await;
 
     cluster.expect_cli("member remove 3 --endpoint @1", "status: 0");
     let _node = cluster.launch(3, &format!("{join} --data assigned {}", TIMING.join(" ")));
-    wait_for_members(&cluster, 1, &[1, 2], &[4]).await;
+    wait_for_members(&cluster, 1, Voters(&[1, 2]), Learners(&[4])).await;
     cluster.expect_cli("status --check --endpoint @1", "only two voters");
     cluster.expect_cli("member promote 4 --endpoint @1", "status: 0");
     cluster.expect_cli("status --check --endpoint @1", "status: 0");
@@ -189,13 +189,16 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
     const MEMBERS: &str = "/v1/cluster/members";
     // Nodes 3 and 4 are both added with a URL that has this port.
     const CONTESTED_PORT: u16 = 2;
-    let addition =
+    let add_node_at_port =
         |id: u16, port: u16| format!(r#"{{"do":"add","id":{id},"url":"http://127.0.0.1:{port}"}}"#);
     // Promoting a learner that never runs blocks other changes for several election timeouts.
     let timing = ["--election-ms-min=2000", "--election-ms-max=4000"];
     let mut cluster = Cluster::start(1, &timing);
     cluster.leader().await;
-    assert_eq!(change(&cluster, 1, &addition(2, 1)).await.status, 200);
+    assert_eq!(
+        change(&cluster, 1, &add_node_at_port(2, 1)).await.status,
+        200
+    );
     let client = cluster.client(1);
     // Node 2 never runs, so each forced promotion stays pending and blocks other changes for a
     // while.
@@ -210,11 +213,11 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
     // which advances the commit index, and gets no further.
     let blocked_addition = async {
         let mut id = 10;
-        while client.post(MEMBERS, &addition(id, id)).await.status == 200 {
+        while client.post(MEMBERS, &add_node_at_port(id, id)).await.status == 200 {
             id += 1;
         }
         let commit = cluster.status(1).await.commit;
-        let body = addition(3, CONTESTED_PORT);
+        let body = add_node_at_port(3, CONTESTED_PORT);
         tokio::select! {
             response = client.post(MEMBERS, &body) => panic!("{response:?}"),
             _ = cluster.wait_for_status(1, "a reservation", |status| status.commit > commit) => {}
@@ -231,12 +234,12 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
 
     let rejected = cluster
         .client(1)
-        .post(MEMBERS, &addition(4, CONTESTED_PORT))
+        .post(MEMBERS, &add_node_at_port(4, CONTESTED_PORT))
         .await;
     let detail = problem(&rejected).detail;
     assert!(detail.contains("node 3 is being added"), "{rejected:?}");
     assert_eq!(
-        change(&cluster, 1, &addition(4, CONTESTED_PORT))
+        change(&cluster, 1, &add_node_at_port(4, CONTESTED_PORT))
             .await
             .status,
         200

@@ -7,12 +7,17 @@ use std::process::Command;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 
-async fn put(cluster: &Cluster, id: u64, key: &str, bytes: usize) {
+/// The first bytes of every value that [`put_sized`] writes.
+const START_OF_VALUE: &[u8] = b"vvv";
+
+async fn put_sized(cluster: &Cluster, id: u64, key: &str, bytes: usize) {
     let path = format!("/v1/kv/{key}");
     let value = "v".repeat(bytes);
     let response = cluster.client(id).put(&path, &value).await;
     assert_eq!(response.status, 200, "{response:?}");
 }
+
+const NO_FLAGS: &[&str] = &[];
 
 async fn with_ranges(flags: &[&str], names: &[&str]) -> Cluster {
     let cluster = Cluster::start(1, flags);
@@ -30,7 +35,7 @@ async fn with_ranges(flags: &[&str], names: &[&str]) -> Cluster {
 async fn overwriting_keys_in_several_groups_never_fills_a_small_node() {
     let cluster = with_ranges(&["--memory-bytes", "144MiB"], &["b", "c"]).await;
     for key in ["a", "b", "c"].repeat(150) {
-        put(&cluster, 1, key, 200_000).await;
+        put_sized(&cluster, 1, key, 200_000).await;
     }
 }
 
@@ -42,7 +47,7 @@ async fn follower_with_less_memory_shortens_history() {
     let small = cluster.join(1);
     cluster.leader_of(&[1, small]).await;
     for _ in 0..400 {
-        put(&cluster, small, "a", 200_000).await;
+        put_sized(&cluster, small, "a", 200_000).await;
     }
 }
 
@@ -74,15 +79,15 @@ async fn read_until(client: &mut BufReader<TcpStream>, ending: &[u8]) {
 
 #[tokio::test]
 async fn stalled_watchers_of_a_range_share_one_copy_of_an_event() {
-    let cluster = with_ranges(&[], &["b"]).await;
+    let cluster = with_ranges(NO_FLAGS, &["b"]).await;
     let mut clients = slow_clients(&cluster, "/v1/watch?key=b").await;
     for client in &mut clients {
         read_until(client, b"progress").await;
     }
-    put(&cluster, 1, "b", 1_000_000).await;
+    put_sized(&cluster, 1, "b", 1_000_000).await;
     for client in &mut clients {
         // A copy of the 1 MB event for each of the 300 clients would exceed 150 MiB.
-        read_until(client, b"vvv").await;
+        read_until(client, START_OF_VALUE).await;
         assert!(cluster.memory(1) < 150 << 20);
     }
 }
@@ -90,12 +95,14 @@ async fn stalled_watchers_of_a_range_share_one_copy_of_an_event() {
 #[tokio::test]
 async fn reads_that_wait_for_response_memory_hold_no_copies() {
     for target in ["/v1/kv", "/v1/versions?key=b&whole"] {
-        let cluster = with_ranges(&[], &["b"]).await;
-        put(&cluster, 1, "b", 1_000_000).await;
+        let cluster = with_ranges(NO_FLAGS, &["b"]).await;
+        put_sized(&cluster, 1, "b", 1_000_000).await;
         let mut clients = slow_clients(&cluster, target).await;
         // Wait for 55 responses. That is more than the node's response memory budget holds at once,
         // so the other requests have had to wait.
-        let reads = clients.iter_mut().map(|client| read_until(client, b"vvv"));
+        let reads = clients
+            .iter_mut()
+            .map(|client| read_until(client, START_OF_VALUE));
         let mut first = FuturesUnordered::from_iter(reads).take(55);
         while first.next().await.is_some() {
             assert!(cluster.memory(1) < 150 << 20, "{target}");
@@ -107,7 +114,7 @@ async fn reads_that_wait_for_response_memory_hold_no_copies() {
 async fn proxied_responses_count_against_the_budget() {
     let cluster = Cluster::start(2, &[]);
     cluster.leader().await;
-    put(&cluster, 2, "b", 1_000_000).await;
+    put_sized(&cluster, 2, "b", 1_000_000).await;
     let mut clients = slow_clients(&cluster, "/v1/kv/b?node=2&read=follower").await;
     // Every request gets its value or an error.
     for client in &mut clients {

@@ -68,7 +68,8 @@ async fn idle_connections_do_not_block_clients() {
     // are permits, some of them after a request.
     let mut held = Vec::new();
     for id in cluster.ids() {
-        held.push(open_idle_connections(&cluster, id, 100, "").await);
+        let no_request = "";
+        held.push(open_idle_connections(&cluster, id, 100, no_request).await);
         held.push(open_idle_connections(&cluster, id, 60, PROBE).await);
     }
     for id in cluster.ids() {

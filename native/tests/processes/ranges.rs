@@ -30,6 +30,14 @@ const MIN_NODES: usize = 3;
 /// The flags of [`Cluster::sharded`].
 const SHARDED_FLAGS: [&str; 1] = ["--autopilot-stable-ms=500"];
 
+/// The number of nodes that a test expects in the cluster.
+#[derive(Clone, Copy)]
+struct NodeCount(usize);
+
+/// The number of ranges that a test expects, not counting `main`.
+#[derive(Clone, Copy)]
+struct RangeCount(usize);
+
 impl Cluster {
     /// Builds a `raftwerk` command with `node` as its endpoint.
     fn command(&self, node: u64, line: &str) -> Command {
@@ -66,14 +74,14 @@ impl Cluster {
     }
 
     /// Waits until `node` has recent reports from the leaders of exactly `count` ranges.
-    async fn wait_for_range_leaders(&self, node: u64, count: usize) -> RangesView {
+    async fn wait_for_range_leaders(&self, node: u64, RangeCount(count): RangeCount) -> RangesView {
         self.wait_for_ranges(node, |view| view.reports.len() == count)
             .await
     }
 
     /// Waits until `node` reports that the cluster has `nodes` nodes, all are healthy, every range
     /// has a leader, and no replica move is pending.
-    async fn wait_until_settled(&self, node: u64, nodes: usize) -> RangesView {
+    async fn wait_until_settled(&self, node: u64, NodeCount(nodes): NodeCount) -> RangesView {
         self.wait_for_ranges(node, |view| {
             // `reports` has one entry per range with a leader. `next_step` and `decide` return the
             // membership and placement changes that are still due.
@@ -102,7 +110,7 @@ impl Cluster {
         self.leader().await;
         self.run(1, "range add low b..f").unwrap();
         self.run(1, "range add high m..t").unwrap();
-        self.wait_until_settled(1, 5).await
+        self.wait_until_settled(1, NodeCount(5)).await
     }
 }
 

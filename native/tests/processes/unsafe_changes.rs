@@ -1,7 +1,7 @@
 //! Unsafe membership changes are rejected with a reason before anything changes.
 
 use super::membership::change;
-use crate::common::members::{STABLE_TIMING, TIMING, wait_for_members};
+use crate::common::members::{Learners, STABLE_TIMING, TIMING, Voters, wait_for_members};
 use crate::common::{Cluster, problem, wait_for};
 use raftwerk_wire::client::Problem;
 use std::time::Duration;
@@ -13,8 +13,12 @@ async fn expect_rejection(cluster: &Cluster, id: u64, body: &str) -> Problem {
     problem(&response)
 }
 
-fn remove(id: u64, force: bool) -> String {
-    format!(r#"{{"do":"remove","id":{id},"force":{force}}}"#)
+fn removal(id: u64) -> String {
+    format!(r#"{{"do":"remove","id":{id},"force":false}}"#)
+}
+
+fn forced_removal(id: u64) -> String {
+    format!(r#"{{"do":"remove","id":{id},"force":true}}"#)
 }
 
 #[tokio::test]
@@ -26,7 +30,7 @@ async fn removal_that_loses_quorum_is_rejected() {
     cluster.kill(dead);
     // This holds at any node, and whether or not the leader has noticed the failure yet.
     for (via, id) in [(leader, healthy), (healthy, healthy), (healthy, leader)] {
-        for body in [remove(id, false), format!(r#"{{"do":"demote","id":{id}}}"#)] {
+        for body in [removal(id), format!(r#"{{"do":"demote","id":{id}}}"#)] {
             let reported = expect_rejection(&cluster, via, &body).await;
             assert_eq!(reported.kind, "no_living_majority", "{reported:?}");
             let silent = format!("no response from node {dead}");
@@ -34,12 +38,12 @@ async fn removal_that_loses_quorum_is_rejected() {
         }
     }
     cluster.put_with_retry(healthy, "x", "1").await;
-    wait_for_members(&cluster, leader, &[1, 2, 3], &[]).await;
+    wait_for_members(&cluster, leader, Voters(&[1, 2, 3]), Learners(&[])).await;
 
     // `force` overrides the check, even through a follower. Nothing commits until the dead node
     // returns.
     let path = "/v1/cluster/members";
-    let force_change = remove(healthy, true);
+    let force_change = forced_removal(healthy);
     let response = cluster.client(healthy).post(path, &force_change).await;
     let reported = problem(&response);
     assert_eq!(reported.kind, "outcome_unknown", "{reported:?}");
@@ -47,7 +51,7 @@ async fn removal_that_loses_quorum_is_rejected() {
     cluster.restart(dead);
     let mut left = [leader, dead];
     left.sort_unstable();
-    wait_for_members(&cluster, leader, &left, &[]).await;
+    wait_for_members(&cluster, leader, Voters(&left), Learners(&[])).await;
     cluster.put_with_retry(leader, "x", "2").await;
 }
 
@@ -59,7 +63,7 @@ async fn concurrent_changes_are_serialized() {
     cluster.leader_of(&[1, 2, 3]).await;
     cluster.join(1);
     cluster.join(2);
-    wait_for_members(&cluster, 1, &[1, 2, 3], &[4, 5]).await;
+    wait_for_members(&cluster, 1, Voters(&[1, 2, 3]), Learners(&[4, 5])).await;
     let change_without_retry = async |via: u64, body: String| {
         let path = "/v1/cluster/members";
         let response = cluster.client(via).post(path, &body).await;
@@ -72,7 +76,7 @@ async fn concurrent_changes_are_serialized() {
         change_without_retry(2, promote(5)),
         change_without_retry(3, add)
     );
-    wait_for_members(&cluster, 1, &[1, 2, 3, 4, 5], &[6]).await;
+    wait_for_members(&cluster, 1, Voters(&[1, 2, 3, 4, 5]), Learners(&[6])).await;
 }
 
 #[tokio::test]
@@ -86,7 +90,7 @@ async fn promotion_of_unreachable_learner_is_rejected_or_cancelled() {
         "a learner can be added before it runs"
     );
     for id in 1..=3 {
-        let list = wait_for_members(&cluster, id, &[1, 2, 3], &[8]).await;
+        let list = wait_for_members(&cluster, id, Voters(&[1, 2, 3]), Learners(&[8])).await;
         let member = list.members.iter().find(|member| member.id == 8).unwrap();
         assert!(
             !member.connected && member.last_error.is_some(),
@@ -141,8 +145,8 @@ async fn used_id_cannot_rejoin() {
     let mut cluster = Cluster::start(1, &TIMING);
     cluster.leader_of(&[1]).await;
     let id = cluster.join(1);
-    wait_for_members(&cluster, 1, &[1], &[id]).await;
-    wait_for_members(&cluster, id, &[1], &[id]).await;
+    wait_for_members(&cluster, 1, Voters(&[1]), Learners(&[id])).await;
+    wait_for_members(&cluster, id, Voters(&[1]), Learners(&[id])).await;
     // The node restarts with an empty directory twice: as a member, and after its removal.
     for (is_member, reason) in [
         (true, "its data directory was empty when it started"),
@@ -151,7 +155,7 @@ async fn used_id_cannot_rejoin() {
         if is_member {
             cluster.kill(id);
         } else {
-            let changed = change(&cluster, 1, &remove(id, false)).await;
+            let changed = change(&cluster, 1, &removal(id)).await;
             assert_eq!(changed.status, 200, "{changed:?}");
         }
         std::fs::remove_dir_all(cluster.data(id)).unwrap();

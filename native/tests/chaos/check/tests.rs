@@ -6,30 +6,30 @@ use Reply::Changed;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-fn at(second: u64) -> Instant {
+fn second(number: u64) -> Instant {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-    *START + Duration::from_secs(second)
+    *START + Duration::from_secs(number)
 }
 
-/// An operation on key 0 that is sent at second `sent` and has an unknown outcome.
-fn unknown(sent: u64, action: Action) -> Operation {
+/// An operation on key 0 that is sent at `sent` and has an unknown outcome.
+fn unknown(sent: Instant, action: Action) -> Operation {
     Operation {
         key: 0,
         action,
-        sent: at(sent),
+        sent,
         outcome: Outcome::Unknown,
     }
 }
 
-/// An operation that is sent at second `sent` and completes one second later.
-fn completed(sent: u64, action: Action, response: Reply) -> Operation {
+/// An operation that is sent at `sent` and completes one second later.
+fn completed(sent: Instant, action: Action, response: Reply) -> Operation {
     let mut op = unknown(sent, action);
-    op.outcome = Outcome::Completed(at(sent + 1), response);
+    op.outcome = Outcome::Completed(sent + Duration::from_secs(1), response);
     op
 }
 
 /// A response that changed nothing and shows the key at `key_revision`. 0 means that it is missing.
-fn saw(key_revision: u64, value: Option<u64>) -> Reply {
+fn saw_key_at(key_revision: u64, value: Option<u64>) -> Reply {
     Reply::Unchanged {
         store_revision: None,
         key_revision: Some(key_revision),
@@ -37,8 +37,8 @@ fn saw(key_revision: u64, value: Option<u64>) -> Reply {
     }
 }
 
-/// Like [`saw`], from an API that also reports the store's revision.
-fn saw_at(store_revision: u64, key_revision: u64, value: Option<u64>) -> Reply {
+/// Like [`saw_key_at`], from an API that also reports the store's revision.
+fn saw_store_and_key_at(store_revision: u64, key_revision: u64, value: Option<u64>) -> Reply {
     Reply::Unchanged {
         store_revision: Some(store_revision),
         key_revision: Some(key_revision),
@@ -62,7 +62,7 @@ fn put_if(revision: u64, value: u64) -> Action {
 fn valid_history() -> (Vec<Event>, Vec<Operation>) {
     let event = |(revision, value)| {
         let key = 0;
-        let at = at(100);
+        let at = second(100);
         let change = Change {
             revision,
             key,
@@ -72,10 +72,10 @@ fn valid_history() -> (Vec<Event>, Vec<Operation>) {
     };
     let events = (2..).zip([Some(7), Some(8), Some(9), None]).map(event);
     let operations = vec![
-        completed(10, Put(7), Changed(2)),
-        completed(20, put_if(2, 8), Changed(3)),
-        unknown(30, Put(9)),
-        unknown(50, Delete),
+        completed(second(10), Put(7), Changed(2)),
+        completed(second(20), put_if(2, 8), Changed(3)),
+        unknown(second(30), Put(9)),
+        unknown(second(50), Delete),
     ];
     (events.collect(), operations)
 }
@@ -96,17 +96,17 @@ fn assert_violation(verdict: Result<(), String>, expected: &str) {
 fn an_unknown_write_may_happen_late_or_never() {
     let more = [
         // The key does not exist yet.
-        completed(5, Delete, saw_at(1, 0, None)),
+        completed(second(5), Delete, saw_store_and_key_at(1, 0, None)),
         // Reads that overlap the write of revision 3 may see the old or the new value.
-        completed(20, Get, saw(2, Some(7))),
-        completed(20, Get, saw_at(3, 3, Some(8))),
+        completed(second(20), Get, saw_key_at(2, Some(7))),
+        completed(second(20), Get, saw_store_and_key_at(3, 3, Some(8))),
         // This write never took effect.
-        unknown(25, Put(1)),
+        unknown(second(25), Put(1)),
         // The write sent at second 30 has not taken effect yet, but it has by second 60.
-        completed(40, put_if(2, 2), saw(3, None)),
-        completed(60, Get, saw(4, Some(9))),
-        unknown(200, Delete),
-        completed(200, Get, saw(0, None)),
+        completed(second(40), put_if(2, 2), saw_key_at(3, None)),
+        completed(second(60), Get, saw_key_at(4, Some(9))),
+        unknown(second(200), Delete),
+        completed(second(200), Get, saw_key_at(0, None)),
     ];
     assert_eq!(check_with(&more), Ok(()));
 }
@@ -115,18 +115,18 @@ fn an_unknown_write_may_happen_late_or_never() {
 fn detects_stale_or_fabricated_responses() {
     for invalid in [
         // At second 25, the key has the value 8 at revision 3. This read is stale.
-        completed(25, Get, saw(2, Some(7))),
+        completed(second(25), Get, saw_key_at(2, Some(7))),
         // The key's revision is ahead of the store's.
-        completed(25, Get, saw_at(2, 3, Some(8))),
+        completed(second(25), Get, saw_store_and_key_at(2, 3, Some(8))),
         // The value does not belong to that revision.
-        completed(25, Get, saw(3, Some(7))),
+        completed(second(25), Get, saw_key_at(3, Some(7))),
         // The store never reached revision 6.
-        completed(25, Get, saw_at(6, 0, None)),
+        completed(second(25), Get, saw_store_and_key_at(6, 0, None)),
         // These two writes should have taken effect, but report no change.
-        completed(25, put_if(3, 1), saw(3, None)),
-        completed(25, Delete, saw_at(3, 3, None)),
+        completed(second(25), put_if(3, 1), saw_key_at(3, None)),
+        completed(second(25), Delete, saw_store_and_key_at(3, 3, None)),
         // Only the watch has observed the delete.
-        completed(200, Get, saw(4, Some(9))),
+        completed(second(200), Get, saw_key_at(4, Some(9))),
     ] {
         assert_violation(check_with(&[invalid]), "matches no revision");
     }
@@ -134,19 +134,31 @@ fn detects_stale_or_fabricated_responses() {
 
 #[test]
 fn detects_non_monotonic_and_future_reads() {
-    let read_new = |sent| completed(sent, Get, saw(4, Some(9)));
-    let read_old = completed(45, Get, saw(3, Some(8)));
+    let read_new = |sent| completed(sent, Get, saw_key_at(4, Some(9)));
+    let read_old = completed(second(45), Get, saw_key_at(3, Some(8)));
     // A later read must not go back to an earlier revision.
-    assert_violation(check_with(&[read_new(40), read_old]), "matches no revision");
+    assert_violation(
+        check_with(&[read_new(second(40)), read_old]),
+        "matches no revision",
+    );
     // This read saw revision 4 before the write that created it was sent.
-    assert_violation(check_with(&[read_new(25)]), "was sent after revision 4");
+    assert_violation(
+        check_with(&[read_new(second(25))]),
+        "was sent after revision 4",
+    );
 }
 
 #[test]
 fn detects_lost_writes() {
     // The watch has no revision 6, and its revision 3 belongs to another write.
-    assert_violation(check_with(&[completed(60, Put(1), Changed(6))]), "is lost");
-    assert_violation(check_with(&[completed(20, Put(1), Changed(3))]), "is lost");
+    assert_violation(
+        check_with(&[completed(second(60), Put(1), Changed(6))]),
+        "is lost",
+    );
+    assert_violation(
+        check_with(&[completed(second(20), Put(1), Changed(3))]),
+        "is lost",
+    );
 }
 
 /// Each case alters the valid history so that one of its changes is no longer justified.
@@ -157,14 +169,18 @@ fn detects_writes_that_must_not_have_applied() {
         change(&mut events, &mut operations);
         check(&events, &operations)
     };
+    // The put of 9 was rejected, but the watch still delivers it.
     let rejected = check_altered(|_, operations| operations[2].outcome = Outcome::NotExecuted);
     assert_violation(rejected, "no request explains");
+    // The watch delivers the put of 9 a second time, in place of the delete.
     let twice = check_altered(|events, _| events[3].change.value = Some(9));
     assert_violation(twice, "no request explains");
+    // The put of 8 requires the key to be missing, but the key exists.
     let unconditional = check_altered(|_, operations| operations[1].action = put_if(0, 8));
     assert_violation(unconditional, "its condition was false");
+    // The put that created revision 2 is sent after the put of revision 3 has completed.
     let reordered =
-        check_altered(|_, operations| operations[0] = completed(25, Put(7), Changed(2)));
+        check_altered(|_, operations| operations[0] = completed(second(25), Put(7), Changed(2)));
     assert_violation(reordered, "was sent after revision 3");
 }
 

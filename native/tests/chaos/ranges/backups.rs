@@ -6,7 +6,7 @@ use super::caller::Caller;
 use super::progress::WriterProgress;
 use crate::client::number;
 use crate::common::backup::stores;
-use crate::common::{Cluster, random_delay};
+use crate::common::{Cluster, sleep_up_to_ms};
 use raftwerk_kv::KeyValue;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,7 +22,7 @@ pub async fn take_and_verify(mut caller: Caller, keys: usize) {
     let file = dir.path().join("backup");
     let mut backups_with_ranges = 0;
     while shared.workload.is_running() {
-        random_delay(&mut caller.worker.random, 1_000).await;
+        sleep_up_to_ms(&mut caller.worker.random, 1_000).await;
         caller.worker.fail_over().await;
         let before = shared.progress.last_acknowledged();
         let line = format!("backup {} --force --timeout=3", file.display());
@@ -77,10 +77,10 @@ fn items(file: &Path) -> Saved {
 /// Checks that the backup shows the writer's keys as they were at one moment. `before` is the last
 /// value that was acknowledged before the backup began, so that moment must not be earlier.
 fn assert_point_in_time(writer: &WriterProgress, saved: &Saved, before: u64) {
-    let values = writer
-        .keys
-        .iter()
-        .map(|key| number(&saved[key].1.value[..]));
+    let values = writer.keys.iter().map(|key| {
+        let (_range, item) = &saved[key];
+        number(&item.value[..])
+    });
     let values = Vec::from_iter(values);
     let highest = values.iter().copied().fold(before, u64::max);
     for (index, value) in values.iter().enumerate() {

@@ -3,7 +3,7 @@
 
 use super::PREFIXES;
 use super::caller::{Caller, select_range};
-use crate::common::random_delay;
+use crate::common::sleep_up_to_ms;
 use hyper::http::Method;
 use raftwerk_wire::ranges::MAIN;
 use serde_json::{Value, json};
@@ -59,7 +59,7 @@ pub async fn keep_alive(mut caller: Caller, lease: i64) {
                 caller.shared.count("renewals seen in another group");
             }
         }
-        random_delay(&mut caller.worker.random, 200).await;
+        sleep_up_to_ms(&mut caller.worker.random, 200).await;
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::caller::Caller;
 use super::{END, PREFIX};
-use crate::common::{random_delay, wait_for};
+use crate::common::{sleep_up_to_ms, wait_for};
 use hyper::http::Method;
 use raftwerk_wire::ranges::{MigrationPhase, RangeMap, RangesView};
 use serde_json::json;
@@ -31,7 +31,7 @@ pub async fn run(mut caller: Caller) {
         if attempt(&mut caller, &map, change, &new).await == Some(true) {
             shared.count(change);
         }
-        random_delay(&mut caller.worker.random, 200).await;
+        sleep_up_to_ms(&mut caller.worker.random, 200).await;
     }
 }
 
@@ -64,6 +64,7 @@ fn gaps(map: &RangeMap) -> Vec<String> {
     // A gap starts where a range ends, and ends where the next range starts.
     let starts = map.ranges.iter().map(|range| &*range.to);
     let ends = map.ranges.iter().map(|range| &*range.from);
+    // The first gap starts at `PREFIX` and the last ends at `END`, the bounds of the test's keys.
     let gaps = [PREFIX].into_iter().chain(starts).zip(ends.chain([END]));
     let gaps = gaps.filter(|(from, to)| from < to);
     gaps.map(|(from, to)| format!("{from}..{to}")).collect()
@@ -83,7 +84,7 @@ async fn start_migration(caller: &mut Caller, map: &RangeMap, name: &str, new: &
     }
     let change = caller.pick(&changes).unwrap().to_string();
     caller.retry(Method::POST, "/v1/ranges", &[], &change).await;
-    random_delay(&mut caller.worker.random, 60).await;
+    sleep_up_to_ms(&mut caller.worker.random, 60).await;
 }
 
 /// Starts a key migration and aborts it. Returns whether the abort came in time.

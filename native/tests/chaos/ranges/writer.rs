@@ -2,7 +2,7 @@
 //! value, revisions and version that the writer left. This detects lost and duplicated writes.
 
 use super::caller::{Caller, select_range};
-use crate::common::{problem, random_delay};
+use crate::common::{problem, sleep_up_to_ms};
 use hyper::http::Method;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, Item, SessionOpened, WriteResult};
@@ -75,7 +75,7 @@ pub async fn run(mut caller: Caller, writer_index: usize) {
         writer.last_acknowledged.store(value, SeqCst);
         shared.workload.acknowledge();
         shared.count("writes");
-        random_delay(&mut caller.worker.random, 30).await;
+        sleep_up_to_ms(&mut caller.worker.random, 30).await;
     }
 }
 

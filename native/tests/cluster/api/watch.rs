@@ -165,6 +165,7 @@ async fn compaction_fails_a_slow_watcher_without_a_gap() {
     for _ in 0..76 {
         assert_eq!(cluster.put(1, "large", &vec![0; 1 << 20]).await.status, 200);
     }
+    // The first put created revision 2. The watch must deliver every revision until it fails.
     let mut next = 2;
     let message = loop {
         match slow.revision().await {

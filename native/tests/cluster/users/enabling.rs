@@ -1,6 +1,6 @@
 //! `access enable` at a follower that falls behind while it waits for its own change.
 
-use super::{ROOT, send_as, send_ok};
+use super::{ANONYMOUS, ROOT, send_as, send_ok};
 use crate::common::{Cluster, TIMEOUT, wait_for};
 use raftwerk_api::limits::LEADERLESS_TIMEOUT;
 use raftwerk_core::ClusterId;
@@ -94,7 +94,7 @@ async fn enabling_waits_until_its_own_node_has_applied_the_change() {
         r#"POST /v1/access {"do":"add_user","user":"root","password":"pw"}"#,
         r#"POST /v1/access {"do":"grant","user":"root","role":"root"}"#,
     ] {
-        send_ok(&cluster, 3, "", request).await;
+        send_ok(&cluster, 3, ANONYMOUS, request).await;
     }
 
     // Node 3 forwards the write to the leader. While the proxy holds that request, cut the leader's
@@ -112,6 +112,6 @@ async fn enabling_waits_until_its_own_node_has_applied_the_change() {
     send_ok(&cluster, 1, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await;
     let response = enable.await.unwrap();
     assert!(response.status.is_success(), "{response:?}");
-    let anonymous = send_as(&cluster, 3, "", "GET /v1/kv/key?read=stale").await;
+    let anonymous = send_as(&cluster, 3, ANONYMOUS, "GET /v1/kv/key?read=stale").await;
     assert_eq!(anonymous.status, 401);
 }

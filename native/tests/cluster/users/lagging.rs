@@ -1,8 +1,8 @@
 //! No request is authorized by outdated state, at a node that lags in `main` or in a range.
 
 use super::routes::{Needs, ROUTES, STORE_ROUTES, methods};
-use super::{ADA, ROOT, send_as, send_ok};
-use crate::common::grpc::{pb, response, watch_request};
+use super::{ADA, ANONYMOUS, ROOT, send_as, send_ok};
+use crate::common::grpc::{pb, response, watch_key_request};
 use crate::common::{Client, Cluster, TIMEOUT, wait_for, wait_until};
 use futures_util::future::join_all;
 use prost::Message;
@@ -121,10 +121,10 @@ pub async fn sharded() -> Cluster {
 pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
     let mut cluster = Cluster::new(3);
     // The lagging node's long election timeout keeps it following its leaders while it is cut off.
-    for (id, ms) in [(1, 1_500), (2, 1_500), (LAGGING_NODE, 30_000)] {
+    for (id, timeout_ms) in [(1, 1_500), (2, 1_500), (LAGGING_NODE, 30_000)] {
         let mut options = cluster.options(id);
-        options.election_ms_min = Some(ms);
-        options.election_ms_max = Some(2 * ms);
+        options.election_ms_min = Some(timeout_ms);
+        options.election_ms_max = Some(2 * timeout_ms);
         options.api.lease_reads = true;
         configure(&mut options);
         cluster.start_with(options);
@@ -133,12 +133,12 @@ pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
     send_ok(
         &cluster,
         1,
-        "",
+        ANONYMOUS,
         r#"POST /v1/ranges {"do":"add","name":"r","from":"r","to":"s"}"#,
     )
     .await;
     for group in &GROUPS {
-        let client = group.client(&cluster, 1, "");
+        let client = group.client(&cluster, 1, ANONYMOUS);
         let to = json!({"to": group.leader}).to_string();
         wait_until(
             || client.post("/v1/cluster/transfer", &to),
@@ -170,7 +170,7 @@ pub async fn log_in(cluster: &Cluster, user: &str) -> String {
         "POST /v1/tokens {}",
         json!({"user": user, "password": "pw"})
     );
-    let token = send_ok(cluster, LAGGING_NODE, "", &request).await;
+    let token = send_ok(cluster, LAGGING_NODE, ANONYMOUS, &request).await;
     format!("Bearer {}", token["token"].as_str().unwrap())
 }
 
@@ -257,6 +257,7 @@ fn requests(
                 client.headers.remove("raftwerk-range");
             }
             let method = route.split(' ').next().unwrap();
+            // A target that has read modes ends with `read=`. Any other target is sent once.
             for mode in if modes.is_empty() { &[""][..] } else { modes } {
                 all.push((
                     client.clone(),
@@ -304,7 +305,8 @@ async fn assert_rejected(
         (outcome != Outcome::Rejected).then(|| format!("{request:?} in {group:?}: {outcome:?}"))
     }));
     let healed = lagging.heal(cluster, requests.len() as u64, &finished);
-    let not_rejected = Vec::from_iter(tokio::join!(outcomes, healed).0.into_iter().flatten());
+    let (outcomes, ()) = tokio::join!(outcomes, healed);
+    let not_rejected = Vec::from_iter(outcomes.into_iter().flatten());
     assert!(
         not_rejected.is_empty(),
         "{when}:\n{}",
@@ -322,7 +324,7 @@ async fn assert_all_are_listed(cluster: &Cluster) {
             .replace(['{', '*', '}'], "");
         // No route implements PATCH, so the response lists the route's methods in `Allow`. A route
         // without that header accepts any method.
-        let response = send_as(cluster, 1, "", &format!("PATCH {target}")).await;
+        let response = send_as(cluster, 1, ANONYMOUS, &format!("PATCH {target}")).await;
         let allowed = response
             .headers
             .get("allow")
@@ -355,7 +357,7 @@ async fn no_route_or_method_is_authorized_by_outdated_state() {
 
     main.cut_off_lagging_node(cluster).await;
     change_access(cluster, json!({"do": "enable"})).await;
-    let anonymous = requests(cluster, "", LEASE, &[User, Permission, LeaseKeys]);
+    let anonymous = requests(cluster, ANONYMOUS, LEASE, &[User, Permission, LeaseKeys]);
     assert_rejected(cluster, main, &anonymous, "authentication was enabled").await;
 
     let ada = log_in(cluster, "ada").await;
@@ -392,8 +394,8 @@ async fn no_route_or_method_is_authorized_by_outdated_state() {
     // which none of these three clients has.
     let bob = log_in(cluster, "bob").await;
     main.cut_off_lagging_node(cluster).await;
-    let diagnostics =
-        ["", &ada, &bob].map(|user| requests(cluster, user, LEASE, &[PermissionByLocalState]));
+    let diagnostics = [ANONYMOUS, &ada, &bob]
+        .map(|user| requests(cluster, user, LEASE, &[PermissionByLocalState]));
     let diagnostics = Vec::from_iter(diagnostics.into_iter().flatten());
     send_ok(cluster, LAGGING_NODE, ROOT, "GET /v1/ranges").await;
     assert_rejected(cluster, main, &diagnostics, "the node was cut off").await;
@@ -424,7 +426,7 @@ async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed
         .await;
     let mut http = bob.watch("key=r/own").await;
     let mut etcd = bob
-        .grpc("etcdserverpb.Watch/Watch", watch_request("r/own", "", 0))
+        .grpc("etcdserverpb.Watch/Watch", watch_key_request("r/own"))
         .await;
     assert!(!response::<pb::WatchResponse>(&mut etcd).await.canceled);
     let (mut renewals, mut renewed) = bob
@@ -454,7 +456,8 @@ async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed
     // To check Bob's permission, the watches share one read of `main`, and the renewal makes
     // another.
     let waiting_reads = 2;
-    main.heal(cluster, waiting_reads, &Cell::new(0)).await;
+    let none_finished = Cell::new(0);
+    main.heal(cluster, waiting_reads, &none_finished).await;
 
     while let Some(chunk) = http.next().await.unwrap() {
         assert!(!String::from_utf8_lossy(&chunk).contains("hidden"));
@@ -506,7 +509,7 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
     send_ok(
         cluster,
         2,
-        "",
+        ANONYMOUS,
         r#"POST /v1/chaos {"fault":"cut","from":2,"to":3}"#,
     )
     .await;
@@ -526,7 +529,7 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
         r#"POST /v1/chaos {"fault":"restore","from":2,"to":3}"#,
     )
     .await;
-    let anonymous = range.client(cluster, LAGGING_NODE, "");
+    let anonymous = range.client(cluster, LAGGING_NODE, ANONYMOUS);
     // Node 3 responds with 404 until it has installed the range's snapshot.
     wait_until(
         || anonymous.get("/v1/kv/r/new?read=stale"),
@@ -551,7 +554,8 @@ async fn enabling_waits_for_a_range_that_it_cannot_reach() {
         options.election_ms_max = Some(1_000);
     })
     .await;
-    let anonymous = GROUPS[1].client(cluster, LAGGING_NODE, "");
+    let [_main, range] = &GROUPS;
+    let anonymous = range.client(cluster, LAGGING_NODE, ANONYMOUS);
     let transfer = || anonymous.post("/v1/cluster/transfer", r#"{"to":3}"#);
     // Make the lagging node the range's leader, and cut its links to node 1, which leads `main`.
     wait_until(transfer, |response| response.status == 200).await;

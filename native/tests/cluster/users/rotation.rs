@@ -2,7 +2,7 @@
 //! waiters.
 
 use super::lagging::{GROUPS, LAGGING_NODE, change_access, log_in, sharded};
-use crate::common::grpc::{pb, response, watch_request};
+use crate::common::grpc::{pb, response, watch_key_request};
 use crate::common::{Client, wait_until};
 use prost::Message;
 use raftwerk_api::etcd::proto::v3lockpb::{LockRequest, LockResponse};
@@ -36,7 +36,7 @@ async fn running_work_survives_a_password_change() {
         let mut http_watch = bob.watch(&format!("key={prefix}")).await;
         let (mut watch_requests, mut etcd_watch) =
             bob.try_grpc("etcdserverpb.Watch/Watch").await.unwrap();
-        let create_watch = watch_request(prefix, "", 0).encode_to_vec();
+        let create_watch = watch_key_request(prefix).encode_to_vec();
         watch_requests.send(&create_watch).await;
         assert!(
             !response::<pb::WatchResponse>(&mut etcd_watch)

@@ -1,6 +1,6 @@
 //! Every HTTP route and etcd method, with what it requires of its caller.
 
-use crate::common::grpc::{pb, watch_request};
+use crate::common::grpc::{pb, watch_key_request};
 use prost::Message;
 use raftwerk_api::etcd::proto::{v3electionpb as election, v3lockpb as lock};
 
@@ -128,7 +128,7 @@ pub fn methods(key: &'static str, lease: i64) -> Vec<(&'static str, Vec<u8>, Nee
         ("KV/Txn", txn(RequestRange(read())), Permission),
         ("KV/Txn", txn(RequestPut(put(lease))), LeaseKeys),
         ("KV/DeleteRange", bytes(pb::DeleteRangeRequest { key: key.into(), ..Default::default() }), Permission),
-        ("Watch/Watch", bytes(watch_request(key, "", 0)), PermissionOnceAuthApplied),
+        ("Watch/Watch", bytes(watch_key_request(key)), PermissionOnceAuthApplied),
         ("Lease/LeaseGrant", bytes(pb::LeaseGrantRequest { ttl: 60, id: 0 }), User),
         ("Lease/LeaseRevoke", bytes(pb::LeaseRevokeRequest { id: lease }), LeaseKeys),
         ("Lease/LeaseKeepAlive", bytes(pb::LeaseKeepAliveRequest { id: lease }), LeaseKeys),

@@ -1,7 +1,7 @@
 //! Permissions for a lease that a split has shared between `main` and a range.
 
 use super::lagging::{GROUPS, LAGGING_NODE, change_access, log_in, sharded, sharded_with};
-use super::{ROOT, send_ok};
+use super::{ANONYMOUS, ROOT, send_ok};
 use crate::common::{Client, Cluster, wait_for, wait_until};
 use raftwerk_net::client::Response;
 use serde_json::json;
@@ -20,8 +20,8 @@ async fn share_leases_with_range(cluster: &Cluster, leases: Range<i64>) {
         }
     }
     let split = r#"POST /v1/ranges {"do":"add","name":"o","from":"m/own/","to":"m/p"}"#;
-    send_ok(cluster, 1, "", split).await;
-    let range = range_client(cluster, 1, "");
+    send_ok(cluster, 1, ANONYMOUS, split).await;
+    let range = range_client(cluster, 1, ANONYMOUS);
     wait_until(
         || range.post("/v1/cluster/transfer", r#"{"to":2}"#),
         |reply| reply.status == 200,
@@ -136,7 +136,8 @@ async fn a_lagging_replica_does_not_approve_a_renewal() {
     })
     .await;
     share_leases_with_range(cluster, 8..9).await;
-    let bob = GROUPS[0].client(cluster, LAGGING_NODE, &log_in(cluster, "bob").await);
+    let main = &GROUPS[0];
+    let bob = main.client(cluster, LAGGING_NODE, &log_in(cluster, "bob").await);
     let renew = || bob.post("/v1/leases/8", "");
     assert_eq!(wait_until(renew, is_decided).await.status, 200);
 

@@ -124,6 +124,7 @@ async fn a_lease_is_guarded_by_its_keys_in_other_groups() {
     ] {
         run(&format!("access {change} --timeout 60"));
     }
+    // These are the credentials `ada:pw`.
     let ada = [("authorization", "Basic YWRhOnB3".to_string())];
     // Ada tries to renew, use and revoke each lease. She succeeds only if she may write the lease's
     // key.

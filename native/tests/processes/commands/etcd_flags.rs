@@ -82,6 +82,9 @@ fn probe_port_responds_during_bootstrap() {
     cluster.expect_curl("http://@3/readyz", "503 Service");
 }
 
+const NO_VARIABLES: &[(&str, &str)] = &[];
+const NO_FILE: &str = "";
+
 /// Runs `raftwerk config` with a command line, environment variables, and `file` as the content of
 /// `etcd.yml`. Returns the non-default settings as `NAME=VALUE` and the warnings, or `None` and the
 /// error.
@@ -118,7 +121,7 @@ fn config(line: &str, variables: &[(&str, &str)], file: &str) -> (Option<String>
 fn a_flag_overrides_a_variable() {
     let variables = [("ETCD_SNAPSHOT_COUNT", "20"), ("ETCD_AUTH_TOKEN_TTL", "2")];
     let line = "--data-dir d --snapshot-count 10 --pre-vote";
-    let (effective, warnings) = config(line, &variables, "");
+    let (effective, warnings) = config(line, &variables, NO_FILE);
     let effective = effective.expect(&warnings);
     for needle in [" snapshot-entries=10", " token-seconds=2"] {
         assert!(effective.contains(needle), "{needle} in {effective}");
@@ -162,7 +165,7 @@ fn restart_without_initial_cluster_sets_no_advertise_url() {
     );
     let first = format!("node {flags} --initial-cluster=default=http://@1");
     drop(cluster.launch(1, &first));
-    let (effective, warnings) = config(&cluster.expand(&flags), &[], "");
+    let (effective, warnings) = config(&cluster.expand(&flags), NO_VARIABLES, NO_FILE);
     let effective = effective.expect(&warnings);
     assert!(!effective.contains(" advertise="), "{effective}");
 }
@@ -175,7 +178,7 @@ fn compaction_retention_defaults_to_hours() {
         ("1000 --auto-compaction-mode revision", None),
     ] {
         let line = format!("--data-dir d --auto-compaction-retention {flags}");
-        let (effective, warnings) = config(&line, &[], "");
+        let (effective, warnings) = config(&line, NO_VARIABLES, NO_FILE);
         let effective = effective.expect(&warnings);
         let mut settings = effective.split_whitespace();
         let found = settings.find_map(|setting| setting.strip_prefix("history-seconds="));
@@ -189,9 +192,13 @@ fn compaction_retention_defaults_to_hours() {
 fn etcd_booleans_are_case_insensitive() {
     let file =
         "data-dir: d\nenable-v2: False\nclient-transport-security:\n  client-cert-auth: FALSE";
-    let (effective, warnings) = config("--config-file etcd.yml", &[], file);
+    let (effective, warnings) = config("--config-file etcd.yml", NO_VARIABLES, file);
     assert!(effective.is_some() && warnings.is_empty(), "{warnings}");
-    let (_, reason) = config("--data-dir d", &[("ETCD_CLIENT_CERT_AUTH", "True")], "");
+    let (_, reason) = config(
+        "--data-dir d",
+        &[("ETCD_CLIENT_CERT_AUTH", "True")],
+        NO_FILE,
+    );
     assert!(reason.contains("--client-ca"), "{reason}");
 }
 
@@ -227,14 +234,14 @@ fn no_etcd_setting_is_silently_ignored() {
         ("--initial-cluster a=http://h:1", "", "check --name"),
         ("--initial-cluster-state existing", "", "--join"),
     ] {
-        let (effective, reason) = config(line, &[], file);
+        let (effective, reason) = config(line, NO_VARIABLES, file);
         assert!(
             effective.is_none() && reason.contains(needle),
             "{line}: {reason}"
         );
     }
     // Without an etcd flag on the command line, an etcd variable only causes a warning.
-    let (effective, warning) = config("--data d", &[("ETCD_CLIENT_CERT_AUTH", "true")], "");
+    let (effective, warning) = config("--data d", &[("ETCD_CLIENT_CERT_AUTH", "true")], NO_FILE);
     assert_eq!(effective.as_deref(), Some(" data=d"));
     assert!(warning.contains("--require-client-cert"), "{warning}");
 }
@@ -271,7 +278,7 @@ fn flag_forms_from_real_deployments_are_translated() {
         ),
         ("--config-file etcd.yml", ":2379,http://127.0.0.1:2382"),
     ] {
-        let (effective, reason) = config(&format!("-data-dir d {line}"), &[], k3s);
+        let (effective, reason) = config(&format!("-data-dir d {line}"), NO_VARIABLES, k3s);
         let effective = effective.expect(&reason);
         assert!(effective.contains(expected), "{line}: {effective}");
     }
@@ -424,11 +431,12 @@ async fn resumed_watch_fragments_large_revision() {
         let request =
             json!({"key": "aw==", "range_end": "bA==", "start_revision": 2, "fragment": fragment});
         let resumed = put_then_watch(&cluster, &request);
+        // The watch of the prefix `k` must deliver all 100 puts of the transaction.
         let mut events = 0;
-        for left in (0..responses).rev() {
+        for responses_left in (0..responses).rev() {
             let response: Value = serde_json::from_str(&resumed.line()).unwrap();
             let has_more_fragments = response["result"]["fragment"] == true;
-            assert_eq!(has_more_fragments, left > 0);
+            assert_eq!(has_more_fragments, responses_left > 0);
             events += response["result"]["events"].as_array().unwrap().len();
         }
         assert_eq!(events, 100);

@@ -30,7 +30,7 @@ fn assert_reported(cluster: &Cluster, kind: &str, severity: &str, text: &str) {
 }
 
 /// Raises an etcd alarm on behalf of the member `node`.
-fn raise_alarm(cluster: &Cluster, alarm: &str, node: u64) {
+fn raise_alarm_for_node(cluster: &Cluster, alarm: &str, node: u64) {
     let body = format!(r#"{{"action":"ACTIVATE","alarm":"{alarm}","memberID":{node}}}"#);
     cluster.expect_curl(&format!("-d {body} @1/v3/maintenance/alarm"), "200 OK");
 }
@@ -69,10 +69,10 @@ fn a_full_store_is_reported_and_recovers_without_etcdctl() {
 fn corruption_and_unfinished_restores_are_critical() {
     let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
-    raise_alarm(&cluster, "CORRUPT", 1);
+    raise_alarm_for_node(&cluster, "CORRUPT", 1);
     assert_reported(&cluster, "alarm_corrupt", "critical", "CORRUPT");
     cluster.expect_curl("@1/readyz", "503 Service");
-    raise_alarm(&cluster, "NOSPACE", 1);
+    raise_alarm_for_node(&cluster, "NOSPACE", 1);
     cluster.expect_cli(
         "alarm disarm --endpoint @1",
         "1\tNOSPACE\nCORRUPT is still active",
@@ -152,7 +152,7 @@ async fn memory_monitor_recovers_and_warns_before_limit() {
 fn nospace_alarm_is_cleared_when_member_is_removed() {
     let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
-    raise_alarm(&cluster, "NOSPACE", 2);
+    raise_alarm_for_node(&cluster, "NOSPACE", 2);
     cluster.expect_cli("member add 2 @2 --endpoint @1", SUCCESS);
     cluster.expect_cli("alarm list --endpoint @1", "2\tNOSPACE");
     cluster.expect_cli("member remove 2 --endpoint @1", SUCCESS);

@@ -7,6 +7,11 @@ use rustix::process::{Pid, Signal, kill_process};
 
 /// The exit status of a contender whose `--wait` has expired.
 const STILL_LOCKED: i32 = 3;
+/// The exit status of a holder that has lost its lock.
+const LOCK_LOST: i32 = 2;
+
+/// The script for a command that wraps no job.
+const NO_JOB: &str = "";
 
 /// Starts a cluster and waits until it serves requests.
 pub fn started(nodes: usize) -> Cluster {
@@ -15,7 +20,7 @@ pub fn started(nodes: usize) -> Cluster {
     cluster
 }
 
-/// Starts `raftwerk ARGS`, wrapping a shell script unless `script` is empty.
+/// Starts `raftwerk ARGS`, wrapping a shell script unless `script` is [`NO_JOB`].
 fn start(cluster: &Cluster, args: &str, script: &str) -> Running {
     let mut command = command(
         cluster,
@@ -32,13 +37,13 @@ fn start(cluster: &Cluster, args: &str, script: &str) -> Running {
 async fn lock_is_fifo_across_leader_crash() {
     let mut cluster = started(3);
     let lock = "lock job --ttl 60 --timeout 60";
-    let owner = start(&cluster, lock, "");
+    let owner = start(&cluster, lock, NO_JOB);
     owner.line();
     let dir = tempfile::tempdir().unwrap();
     let run_order = dir.path().join("turns");
     // The watch shows when each contender has joined, which fixes their order. It starts after the
     // owner's key, which was written at revision 2.
-    let arrivals = start(&cluster, "watch job/ --prefix --from 3", "");
+    let arrivals = start(&cluster, "watch job/ --prefix --from 3", NO_JOB);
     let contenders = [1, 2, 3].map(|n| {
         let script = format!(
             "(echo {n}; sleep 0.1; echo {n}) >> '{}'",
@@ -65,19 +70,19 @@ async fn lock_is_fifo_across_leader_crash() {
     assert_eq!(stdout_of(&cluster, &["list"]), "");
 }
 
-/// A waiter cleans up after a signal (exit status 1) and after `--wait` expires (3).
+/// A waiter cleans up after a signal (exit status 1) and after `--wait` expires.
 #[test]
 fn cancelled_waiter_removes_its_key_and_lease() {
     let cluster = started(1);
-    let owner = start(&cluster, "lock job --ttl 600", "");
+    let owner = start(&cluster, "lock job --ttl 600", NO_JOB);
     let key = owner.line();
-    let changes = start(&cluster, "watch job/ --prefix --from 3", "");
+    let changes = start(&cluster, "watch job/ --prefix --from 3", NO_JOB);
     // Each case is a contender, the signal that it gets while it waits, and its exit status. The
     // watch `changes` shows when its key is added and removed.
     for (args, signal, status) in [
         ("lock job --ttl 600", Some(Signal::TERM), 1),
         ("elect job me --ttl 600", Some(Signal::USR1), 1),
-        ("lock job --ttl 600 --wait 1", None, 3),
+        ("lock job --ttl 600 --wait 1", None, STILL_LOCKED),
     ] {
         let contender = start(&cluster, args, "echo ran");
         assert!(changes.line().contains("put"));
@@ -121,8 +126,7 @@ fn job_gets_lock_key_and_signals_and_sets_exit_status() {
     assert_eq!(stdout_of(&cluster, &["lease", "list"]), "");
 }
 
-/// The lock is lost when its key is deleted, and when its lease cannot be renewed. Both exit with
-/// 2.
+/// The lock is lost when its key is deleted, and when its lease cannot be renewed.
 #[test]
 fn job_is_killed_when_lock_is_lost() {
     let mut cluster = started(1);
@@ -132,7 +136,7 @@ fn job_is_killed_when_lock_is_lost() {
         "echo $RAFTWERK_LOCK_KEY; cat; echo late",
     );
     stdout_of(&cluster, &["del", &job.line()]);
-    assert_eq!(job.wait_for_exit(), Some(2));
+    assert_eq!(job.wait_for_exit(), Some(LOCK_LOST));
     // This job ignores SIGTERM, so it must be killed when the node goes down and renewals fail.
     let job = start(
         &cluster,
@@ -141,7 +145,7 @@ fn job_is_killed_when_lock_is_lost() {
     );
     job.line();
     cluster.kill(1);
-    assert_eq!(job.wait_for_exit(), Some(2));
+    assert_eq!(job.wait_for_exit(), Some(LOCK_LOST));
 }
 
 #[test]
@@ -149,13 +153,14 @@ fn the_next_candidate_leads_when_the_leader_dies() {
     let cluster = started(1);
     // Without a candidate's value, `elect` prints the current leader. There is none yet.
     assert_eq!(code(&run(&cluster, &["elect", "web"])), 1);
-    let listener = start(&cluster, "elect web --listen", "");
+    let listener = start(&cluster, "elect web --listen", NO_JOB);
     assert_eq!(listener.line(), "");
-    let ada = start(&cluster, "elect web ada --ttl 3", "");
+    let ada = start(&cluster, "elect web ada --ttl 3", NO_JOB);
     assert_eq!(listener.line(), "ada");
-    let arrivals = start(&cluster, "watch web/ --prefix --from 3", "");
+    // Ada's key has revision 2. The watch shows each later candidate, so Bob queues before Eve.
+    let arrivals = start(&cluster, "watch web/ --prefix --from 3", NO_JOB);
     let [bob, eve] = ["bob", "eve"].map(|name| {
-        let candidate = start(&cluster, &format!("elect web {name}"), "");
+        let candidate = start(&cluster, &format!("elect web {name}"), NO_JOB);
         arrivals.line();
         candidate
     });
@@ -213,21 +218,20 @@ fn await_contenders(cluster: &Cluster, count: usize) {
     });
 }
 
-/// An election and a DNS registration survive splits and merges, and the lock stays exclusive: a
-/// contender with `--wait` exits with 3.
+/// An election and a DNS registration survive splits and merges, and the lock stays exclusive.
 #[test]
 fn locks_follow_their_keys_through_migrations() {
     let cluster = started(1);
-    let listener = start(&cluster, "elect job --listen", "");
+    let listener = start(&cluster, "elect job --listen", NO_JOB);
     assert_eq!(listener.line(), "");
-    let service = start(&cluster, "register web --port 80 --ttl 5", "");
+    let service = start(&cluster, "register web --port 80 --ttl 5", NO_JOB);
     let record_key = service.line();
     let record_listing = output_of(&cluster, &format!("list {record_key}"));
     output_of(&cluster, "range add all ..");
-    let ada = start(&cluster, "elect job ada --ttl 5 --range all", "");
+    let ada = start(&cluster, "elect job ada --ttl 5 --range all", NO_JOB);
     ada.line();
     assert_eq!(listener.line(), "ada");
-    let bob = start(&cluster, "elect job bob --ttl 5", "");
+    let bob = start(&cluster, "elect job bob --ttl 5", NO_JOB);
     await_contenders(&cluster, 2);
     // After each range change, a contender that selects `range` must find that Ada holds the lock.
     for (change, range) in [
@@ -308,7 +312,7 @@ fn split_inside_queue_preserves_mutual_exclusion() {
 fn a_range_used_as_a_separate_store_has_its_own_locks() {
     let cluster = started(1);
     output_of(&cluster, "range add app x..y");
-    let holder = start(&cluster, "lock job --range app", "");
+    let holder = start(&cluster, "lock job --range app", NO_JOB);
     holder.line();
     assert_eq!(
         start(&cluster, "lock job --wait 0", "true").wait_for_exit(),

@@ -60,7 +60,8 @@ fn deployment_guide_works() {
     let dir = tempfile::tempdir().unwrap();
     symlink(PROGRAM, dir.path().join("raftwerk")).unwrap();
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
-    // Derive the addresses from the PID, so that concurrent runs do not collide.
+    // Derive a loopback network from the PID, so that concurrent runs do not collide. Setting the
+    // top bit avoids 127.0.0.x, which other tests use.
     let [.., high, low] = std::process::id().to_be_bytes();
     let network = format!("127.{}.{low}.", high | 128);
     let pasted = blocks(PAGE).collect::<String>();

@@ -131,6 +131,7 @@ fn client_only_certificate_cannot_act_as_peer() {
         format!("--peer-cert {name}.pem --peer-key {name}.key --peer-ca ca.pem")
     };
     let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} {}", files("node")));
+    // The test CA limits the certificate named `client` to client authentication.
     authority.sign("client");
     for (name, accepted) in [("node", true), ("client", false)] {
         let file = |name: &str, kind| Some(cluster.directory().join(name).with_extension(kind));
@@ -204,7 +205,7 @@ fn certificate_reload_keeps_the_last_valid_one() {
         1,
         "keeping the previous certificates: server.pem cannot be used",
     );
-    new.sign_until("server", 2001);
+    new.sign_until_year("server", 2001);
     cluster.expect_log(1, "it has expired");
     copy(
         cluster.directory().join("new.pem"),
@@ -223,6 +224,7 @@ fn client_certificate_must_be_trusted_and_unrevoked() {
     let cluster = Cluster::reserve_addresses(4);
     let authority = Authority::new(cluster.directory(), "ca");
     authority.sign("ada");
+    // This writes `revoked.pem`, a revocation list that does not include Ada yet.
     authority.revoke("bob");
     Authority::new(cluster.directory(), "other").sign("eve");
     let files = "--client-ca ca.pem --require-client-cert --client-crl revoked.pem";

@@ -138,6 +138,7 @@ fn unknown_variable_only_warns() {
     ] {
         config.env(name, "50");
     }
+    // Only the first two cause a warning. The next two are valid, and Kubernetes sets the rest.
     let output = config.output().unwrap();
     let message = stderr_of(&output);
     assert_eq!(

@@ -17,6 +17,8 @@ use std::process::{Command, Stdio};
 /// wrapper. It forks a child, the holder, which renews the lease and runs the job.
 const WRAPPERS: [&str; 3] = ["lock job", "elect job me", "register web --port 80"];
 
+const NO_TERMINAL: Option<File> = None;
+
 /// A `lock`, `elect` or `register` command line that runs a shell script as its job.
 fn with_shell_job(cluster: &Cluster, args: &str, script: &str) -> Command {
     let mut command = command(cluster, &[1], &Vec::from_iter(args.split(' ')));
@@ -72,7 +74,7 @@ fn on_terminal(mut command: Command) -> (Running, File) {
 
 fn start(command: Command, has_terminal: bool) -> (Running, Option<File>) {
     if !has_terminal {
-        return (in_new_unix_session(command, None), None);
+        return (in_new_unix_session(command, NO_TERMINAL), None);
     }
     let (job, keyboard) = on_terminal(command);
     (job, Some(keyboard))
@@ -144,7 +146,7 @@ fn the_holder_has_another_name_than_the_wrapper() {
     // The job prints the name of its parent, the holder: the wrapper's child that renews the lease.
     let wrapper = in_new_unix_session(
         with_shell_job(&cluster, "lock job", "cat /proc/$PPID/comm"),
-        None,
+        NO_TERMINAL,
     );
     assert_eq!(wrapper.line(), "lease-holder");
     assert_eq!(wrapper.wait_for_exit(), Some(0));
@@ -168,7 +170,7 @@ fn the_signal_that_ends_a_job_does_not_cancel_the_release() {
     for args in WRAPPERS {
         let args = format!("{args} --ttl 600");
         let script = "echo $PPID; echo $$; exec sleep 600";
-        let wrapper = in_new_unix_session(with_shell_job(&cluster, &args, script), None);
+        let wrapper = in_new_unix_session(with_shell_job(&cluster, &args, script), NO_TERMINAL);
         let holder = pid(&wrapper.line());
         let script_pid = wrapper.line();
         // The wrapper's child (the holder) releases the lease. Stop both while the script dies, so
@@ -179,6 +181,7 @@ fn the_signal_that_ends_a_job_does_not_cancel_the_release() {
         process::kill_process(pid(&script_pid), Signal::TERM).unwrap();
         wait_blocking("the job has exited", || {
             let stat = std::fs::read_to_string(format!("/proc/{script_pid}/stat")).unwrap();
+            // The script stays a zombie (`Z`), because the stopped holder cannot reap it.
             stat.contains(") Z ").then_some(())
         });
         for signal in [Signal::HUP, Signal::INT, Signal::TERM, Signal::CONT] {
@@ -195,7 +198,7 @@ fn each_signal_is_forwarded_once() {
     let script = "trap '' USR1 USR2; sleep 600 & \
                   for name in USR1 USR2 WINCH CONT; do trap \"echo $name\" $name; done; \
                   echo $PPID; while true; do wait; done";
-    let wrapper = in_new_unix_session(with_shell_job(&cluster, "lock job", script), None);
+    let wrapper = in_new_unix_session(with_shell_job(&cluster, "lock job", script), NO_TERMINAL);
     let holder = pid(&wrapper.line());
     for (name, signal) in [("WINCH", Signal::WINCH), ("CONT", Signal::CONT)] {
         for _ in 0..2 {
@@ -322,7 +325,7 @@ fn a_suspended_job_keeps_its_lock() {
     assert_eq!(job.line(), "suspended");
     let contender = in_new_unix_session(
         with_shell_job(&cluster, "lock job --wait 6", "echo ran"),
-        None,
+        NO_TERMINAL,
     );
     // Exit status 3 means that the lock was still held when `--wait` expired.
     assert_eq!(contender.wait_for_exit(), Some(3));
@@ -338,7 +341,7 @@ fn processes_in_other_groups_belong_to_the_job() {
     let script = "timeout 600 sh -c 'while kill -0 $0 2>&-; do sleep 0.05; done; \
                   echo $RAFTWERK_LOCK_KEY; exec sleep 600' $$ &";
     for is_lost in [false, true] {
-        let job = in_new_unix_session(with_shell_job(&cluster, "lock job", script), None);
+        let job = in_new_unix_session(with_shell_job(&cluster, "lock job", script), NO_TERMINAL);
         let key = job.line();
         assert_eq!(stdout_of(&cluster, &["list", "--keys"]).trim(), key);
         if is_lost {
@@ -346,6 +349,7 @@ fn processes_in_other_groups_belong_to_the_job() {
         } else {
             job.signal(Signal::TERM);
         }
+        // Exit status 2 means that the lock was lost.
         assert_eq!(job.wait_for_exit(), Some(if is_lost { 2 } else { 0 }));
     }
 }
@@ -376,7 +380,7 @@ fn an_ignored_signal_does_not_interrupt_the_wait() {
     let owner = Running::start(command(&cluster, &[1], &["lock", "job"]));
     owner.line();
     let script = "trap '' HUP; exec \"$0\" lock job -- echo ran";
-    let contender = in_new_unix_session(shell(&cluster, script), None);
+    let contender = in_new_unix_session(shell(&cluster, script), NO_TERMINAL);
     wait_blocking("the contender waits", || {
         (stdout_of(&cluster, &["list"]).lines().count() == 2).then_some(())
     });

@@ -96,6 +96,10 @@ fn check_restore_safety(url: &str, file: &std::path::Path, temp_dir: &std::path:
         let args = [&["restore", path_str(file), "--endpoint", url], more].concat();
         run_captured(&args)
     };
+    let restore_ok = |more: &[&str]| {
+        let (status, text) = restore(more);
+        assert_eq!(status, 0, "{text}");
+    };
     let corrupt = temp_dir.join("damaged");
     let mut bytes = std::fs::read(file).unwrap();
     let middle = bytes.len() / 2;
@@ -108,7 +112,7 @@ fn check_restore_safety(url: &str, file: &std::path::Path, temp_dir: &std::path:
     );
     assert_eq!(key_values_at_node(url, temp_dir), []);
 
-    assert_eq!(restore(&[]).0, 0);
+    restore_ok(&[]);
     assert_eq!(
         key_values_at_node(url, temp_dir),
         all,
@@ -124,9 +128,9 @@ fn check_restore_safety(url: &str, file: &std::path::Path, temp_dir: &std::path:
         "{reason}"
     );
     assert_eq!(run_ok(&["get", "a", "--endpoint", url]), "mine");
-    assert_eq!(restore(&["--below", "old/"]).0, 0);
+    restore_ok(&["--below", "old/"]);
     assert_eq!(run_ok(&["get", "a", "--endpoint", url]), "mine");
-    assert_eq!(restore(&["--overwrite"]).0, 0);
+    restore_ok(&["--overwrite"]);
     let prefixed = all
         .iter()
         .map(|(key, value)| ([b"old/", &key[..]].concat(), value.clone()));
@@ -173,8 +177,10 @@ async fn range_recovery_warns_about_a_foreign_backup() {
     let run = |args: &[&str]| {
         run_captured(&[args, &client_flags.each_ref().map(String::as_str)].concat())
     };
-    assert_eq!(run(&["range", "add", "users", "u..v"]).0, 0);
-    let view: RangesView = serde_json::from_str(&run(&["range", "list"]).1).unwrap();
+    let (status, _) = run(&["range", "add", "users", "u..v"]);
+    assert_eq!(status, 0);
+    let (_, listed) = run(&["range", "list"]);
+    let view: RangesView = serde_json::from_str(&listed).unwrap();
     // Kill two of the range's three replicas, but keep node 1, which is the endpoint.
     let nodes = view.map.ranges[0]
         .replicas

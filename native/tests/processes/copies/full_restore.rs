@@ -1,7 +1,8 @@
 //! A full restore into an empty cluster, and how clients detect that the cluster was replaced.
 
 use super::{
-    PROGRAM, items, path_str, put_ready_key_once_writable, raftwerk, run_captured, run_ok,
+    PROGRAM, exit_code, items, path_str, put_ready_key_once_writable, raftwerk, run_captured,
+    run_ok,
 };
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
 use raftwerk_disk::backup::{Preamble, Reader};
@@ -123,9 +124,10 @@ async fn interrupted_full_restore_can_be_rerun() {
     let (status, reason) =
         run_captured(&[&["watch", "a", "--from", "9"], &client_flags[..]].concat());
     assert!(status == 1 && reason.contains("compacted"), "{reason}");
+    // Revoking the restored lease deletes the key `lock`, so `get` exits with 1.
     run_ok(&[&["lease", "revoke", "7"], &client_flags[..]].concat());
     assert_eq!(
-        run_captured(&[&["get", "lock"], &client_flags[..]].concat()).0,
+        exit_code(&[&["get", "lock"], &client_flags[..]].concat()),
         1
     );
 }
@@ -137,14 +139,16 @@ async fn restored_lease_expires_and_revisions_can_continue() {
     use raftwerk_kv::{KeyValue, Lease};
     let mut backup = Preamble::default();
     backup.header.revision = 50;
-    backup.leases.push(Lease::new(7, 1));
+    let lease_id = 7;
+    let ttl_seconds = 1;
+    backup.leases.push(Lease::new(lease_id, ttl_seconds));
     let backup = backup.with_keys(&[KeyValue {
         key: b"lock"[..].into(),
         value: [].into(),
         create_revision: 9,
         mod_revision: 9,
         version: 1,
-        lease: 7,
+        lease: lease_id,
     }]);
     let cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
@@ -215,6 +219,7 @@ fn watch_and_lease_end_when_cluster_is_replaced() {
         command.args(args).args(client_flags).stdout(Stdio::piped());
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         let mut output = BufReader::new(child.stdout.take().unwrap());
+        // The first line of output shows that the command has reached the cluster.
         output.read_line(&mut String::new()).unwrap();
         (child, output)
     };
@@ -224,6 +229,7 @@ fn watch_and_lease_end_when_cluster_is_replaced() {
     let clients = [watch, start(&["lease", "keep", &lease])];
     cluster.kill(1);
     std::fs::remove_dir_all(cluster.data(1)).unwrap();
+    // The node returns as a new cluster, with another cluster ID.
     cluster.cluster = "abc2".to_string();
     cluster.restart(1);
     for (mut client, _output) in clients {
@@ -286,6 +292,7 @@ async fn scheduled_backups_rotate_but_keep_those_of_lost_data() {
     assert!(cluster.metric(1, "backup_age_seconds").await < 3_600);
     cluster.kill(1);
     assert!(kept.iter().all(|path| path.exists()));
+    // The only other entry is the subdirectory with the new backup.
     assert_eq!(temp_dir.path().read_dir().unwrap().count(), kept.len() + 1);
     let new = written()
         .into_iter()

@@ -120,8 +120,9 @@ impl Contender {
         wait_until(probe, |queue| queue.as_deref() == Some(expected)).await;
     }
 
-    /// Starts a call on a new connection.
-    pub async fn begin(&self, transport: Transport, paths: Paths, lease: u8, value: &str) -> Call {
+    /// Starts a call with this lease ID on a new connection.
+    pub async fn begin_with_lease(&self, transport: Transport, paths: Paths, lease: u8) -> Call {
+        let value = "";
         let body = request(lease, value).to_string();
         match transport {
             Transport::Grpc => {

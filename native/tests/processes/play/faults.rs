@@ -15,7 +15,7 @@ async fn cluster_survives_leader_crash_and_full_restart() {
     let temp_dir = tempfile::tempdir().unwrap();
     let mut play = Supervisor::start(temp_dir.path(), 3);
     play.cli_ok(&["put", "city", "Basel"]);
-    let (first, term) = play.wait_for_leader(3, 0).await;
+    let (first, term) = play.wait_for_leader_from_term(0).await;
 
     play.fault("crash", first).await;
     let (status, text) = play
@@ -27,7 +27,7 @@ async fn cluster_survives_leader_crash_and_full_restart() {
         .get(&format!("/v1/kv/city?node={first}"))
         .await;
     assert_eq!(pinned.status.as_u16(), 503);
-    let (second, _) = play.wait_for_leader(3, term + 1).await;
+    let (second, _) = play.wait_for_leader_from_term(term + 1).await;
     assert_ne!(first, second);
     assert_eq!(play.cli_ok(&["get", "city"]), "Basel");
     play.cli_ok(&["put", "river", "Rhine"]);
@@ -64,10 +64,10 @@ async fn faults_are_applied_and_reported() {
     let temp_dir = tempfile::tempdir().unwrap();
     let play = Supervisor::start(temp_dir.path(), 3);
     play.cli_ok(&["put", "a", "1"]);
-    let (leader, term) = play.wait_for_leader(3, 0).await;
+    let (leader, term) = play.wait_for_leader_from_term(0).await;
 
     play.fault("freeze", leader).await;
-    let (next, next_term) = play.wait_for_leader(3, term + 1).await;
+    let (next, next_term) = play.wait_for_leader_from_term(term + 1).await;
     let (processes, items) = play.observe(3).await;
     let frozen = |process: &&ProcessView| process.condition == NodeCondition::Frozen;
     let frozen: Vec<u64> = processes
@@ -92,7 +92,7 @@ async fn faults_are_applied_and_reported() {
     let split = format!(r#"{{"fault":"partition","groups":[[{next}]]}}"#);
     let (status, text) = play.chaos(&split).await;
     assert_eq!(status, 200, "{text}");
-    let (third, term) = play.wait_for_leader(3, next_term + 1).await;
+    let (third, term) = play.wait_for_leader_from_term(next_term + 1).await;
     assert_ne!(third, next);
     // Link cuts survive a restart of the node that applies them.
     play.fault("crash", next).await;
@@ -104,16 +104,20 @@ async fn faults_are_applied_and_reported() {
             .is_some_and(|node_status| node_status.leader.is_none())
     };
     wait_for("the node that is cut off knows no leader", knows_no_leader).await;
-    assert_eq!(play.chaos(r#"{"fault":"heal"}"#).await.0, 200);
+    assert_eq!(play.chaos_status(r#"{"fault":"heal"}"#).await, 200);
     let args = ["get", "a", "--read", "follower"];
     assert_eq!(play.cli_ok(&args), "2");
     play.fault("time_out", third).await;
-    play.wait_for_leader(3, term).await;
+    play.wait_for_leader_from_term(term).await;
 
-    assert_eq!(play.chaos(r#"{"fault":"crash","node":9}"#).await.0, 404);
     assert_eq!(
-        play.chaos(r#"{"fault":"cut","from":1,"to":1}"#).await.0,
+        play.chaos_status(r#"{"fault":"crash","node":9}"#).await,
+        404
+    );
+    assert_eq!(
+        play.chaos_status(r#"{"fault":"cut","from":1,"to":1}"#)
+            .await,
         400
     );
-    assert_eq!(play.chaos(r#"{"fault":"dance"}"#).await.0, 400);
+    assert_eq!(play.chaos_status(r#"{"fault":"dance"}"#).await, 400);
 }

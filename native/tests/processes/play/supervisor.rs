@@ -18,6 +18,7 @@ pub struct Supervisor {
     process: Process,
     _log: NamedTempFile,
     pub url: String,
+    node_count: u64,
 }
 
 impl Supervisor {
@@ -34,7 +35,12 @@ impl Supervisor {
             let (_, rest) = output.split_once("Raftwerk runs on ")?;
             Some(rest.split_once('\n')?.0.to_string())
         });
-        Supervisor { process, _log, url }
+        Supervisor {
+            process,
+            _log,
+            url,
+            node_count: nodes,
+        }
     }
 
     pub fn cli(&self, args: &[&str]) -> Output {
@@ -62,6 +68,12 @@ impl Supervisor {
         (response.status.as_u16(), text)
     }
 
+    /// Requests a fault, and returns the response status.
+    pub async fn chaos_status(&self, fault: &str) -> u16 {
+        let (status, _) = self.chaos(fault).await;
+        status
+    }
+
     pub async fn fault(&self, action: &str, node: u64) {
         let fault = format!(r#"{{"fault":"{action}","node":{node}}}"#);
         let (status, text) = self.chaos(&fault).await;
@@ -74,11 +86,11 @@ impl Supervisor {
         serde_json::from_slice(&response.body).ok()
     }
 
-    /// Waits until one of the nodes 1 to `nodes` leads in `term` or later. Returns its ID and term.
-    pub async fn wait_for_leader(&self, nodes: u64, term: u64) -> (u64, u64) {
+    /// Waits until a node leads in `term` or later. Returns its ID and term.
+    pub async fn wait_for_leader_from_term(&self, term: u64) -> (u64, u64) {
         let deadline = Instant::now() + TIMEOUT;
         while Instant::now() < deadline {
-            for node in 1..=nodes {
+            for node in 1..=self.node_count {
                 let reported = self.status(node).await;
                 if let Some(reported) =
                     reported.filter(|reported| reported.role == "leader" && reported.term >= term)
@@ -97,8 +109,8 @@ impl Supervisor {
         let mut stream = self.client().websocket("/v1/observe").await;
         let mut processes = Vec::new();
         let mut items = Vec::new();
-        let mut views = Vec::new();
-        while views.len() < nodes {
+        let mut reported_nodes = Vec::new();
+        while reported_nodes.len() < nodes {
             let next = tokio::time::timeout(TIMEOUT, stream.next())
                 .await
                 .expect("timed out waiting for an event");
@@ -109,8 +121,10 @@ impl Supervisor {
             match &item {
                 SupervisorEvent::Processes { nodes, .. } => processes.clone_from(nodes),
                 SupervisorEvent::Node(report) | SupervisorEvent::Cached { report, .. } => {
-                    if matches!(report.kind, ReportKind::View(_)) && !views.contains(&report.node) {
-                        views.push(report.node);
+                    if matches!(report.kind, ReportKind::View(_))
+                        && !reported_nodes.contains(&report.node)
+                    {
+                        reported_nodes.push(report.node);
                     }
                 }
                 SupervisorEvent::Stream { .. } => {}
@@ -120,8 +134,13 @@ impl Supervisor {
         (processes, items)
     }
 
-    pub async fn pids(&self) -> Vec<u32> {
+    pub async fn processes(&self) -> Vec<ProcessView> {
         let (processes, _) = self.observe(1).await;
+        processes
+    }
+
+    pub async fn pids(&self) -> Vec<u32> {
+        let processes = self.processes().await;
         processes.iter().filter_map(|process| process.pid).collect()
     }
 

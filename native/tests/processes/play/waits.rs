@@ -39,19 +39,16 @@ async fn request_to_frozen_node_ends_early() {
     let temp_dir = tempfile::tempdir().unwrap();
     let play = Supervisor::start(temp_dir.path(), 3);
     play.cli_ok(&["put", "a", "1"]);
-    let (processes, _) = play.observe(1).await;
+    let processes = play.processes().await;
     let process = |node| processes.iter().find(|view| view.node == node).unwrap();
 
     // Stop the leader directly, so that the supervisor still forwards a put to it. The supervisor
     // must give up on that put with 504 once another leader is elected. Repeat the experiment if the
     // election finished before the put was sent, or took too long.
-    // Until the first attempt, `leader` is 0, which is no node's ID.
-    let mut leader = 0;
-    let mut term = 0;
+    let mut min_term = 0;
     let mut attempts = 0;
-    loop {
-        let min_term = if leader > 0 { term + 1 } else { term };
-        (leader, term) = play.wait_for_leader(3, min_term).await;
+    let (leader, term) = loop {
+        let (leader, term) = play.wait_for_leader_from_term(min_term).await;
         let stopped = pid(process(leader).pid.unwrap());
         kill_process(stopped, Signal::STOP).unwrap();
         wait_until_stopped(stopped);
@@ -59,19 +56,21 @@ async fn request_to_frozen_node_ends_early() {
         let reply = String::from_utf8_lossy(&put.body).into_owned();
         assert!(matches!(put.status.as_u16(), 200 | 504), "{put:?}");
         if put.status == 504 && reply.contains("another leader") {
-            break;
+            break (leader, term);
         }
         kill_process(stopped, Signal::CONT).unwrap();
+        min_term = term + 1;
         attempts += 1;
         assert!(attempts < 8, "the last response: {reply}");
-    }
+    };
 
     // The old leader is still stopped. Send it a put, and freeze it through the supervisor once the
     // put is waiting in its socket. The put is recognized by its size, since peers send far less.
     let path = format!("/v1/kv/a?node={leader}");
     let value = "3".repeat(30_000);
     let (put, ()) = tokio::join!(play.client().put(&path, &value), async {
-        wait_for_unread(&process(leader).url, 1, value.len()).await;
+        let connections = 1;
+        wait_for_unread(&process(leader).url, connections, value.len()).await;
         play.fault("freeze", leader).await;
     });
     let reply = String::from_utf8_lossy(&put.body).into_owned();
@@ -82,7 +81,7 @@ async fn request_to_frozen_node_ends_early() {
     let reply = String::from_utf8_lossy(&put.body).into_owned();
     assert!(put.status == 503 && reply.contains("is frozen"), "{put:?}");
     play.fault("thaw", leader).await;
-    play.wait_for_leader(3, term + 1).await;
+    play.wait_for_leader_from_term(term + 1).await;
 }
 
 /// The first attempt is stuck at a stopped leader, and the next leader rejects the anonymous retry.
@@ -94,8 +93,8 @@ async fn a_denied_retry_leaves_the_outcome_unknown() {
     play.cli_ok(&["access", "add-user", "root", "secret"]);
     play.cli_ok(&["access", "grant", "root", "root"]);
     play.cli_ok(&["access", "enable"]);
-    let (mut processes, _) = play.observe(1).await;
-    let (leader, _) = play.wait_for_leader(3, 1).await;
+    let mut processes = play.processes().await;
+    let (leader, _) = play.wait_for_leader_from_term(1).await;
     // Put the leader at index 0, and the followers at 1 and 2.
     processes.sort_by_key(|process| process.node != leader);
     let signal = |index: usize, signal| {
@@ -111,7 +110,8 @@ async fn a_denied_retry_leaves_the_outcome_unknown() {
     let client = play.client().with_headers(&session);
     let value = "1".repeat(30_000);
     let (put, ()) = tokio::join!(client.put("/v1/kv/a", &value), async {
-        wait_for_unread(&processes[0].url, 1, value.len()).await;
+        let connections = 1;
+        wait_for_unread(&processes[0].url, connections, value.len()).await;
         (1..3).for_each(|index| signal(index, Signal::CONT));
     });
     signal(0, Signal::CONT);

@@ -36,7 +36,7 @@ async fn client_disconnect_closes_the_proxied_watch() {
     let temp_dir = tempfile::tempdir().unwrap();
     let play = Supervisor::start(temp_dir.path(), 1);
     play.cli_ok(&["put", "city", "Basel"]);
-    let node = Client::new(&play.observe(1).await.0[0].url);
+    let node = Client::new(&play.processes().await[0].url);
     let wait_for_watches = async |count: u8| {
         let line = format!("raftwerk_watches{{node=\"1\"}} {count}\n");
         let probe = async || node.get("/metrics").await.body;

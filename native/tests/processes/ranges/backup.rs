@@ -109,8 +109,8 @@ async fn partial_restore_resumes_only_with_the_same_backup() {
     assert!(rejected.contains("with the original backup"), "{rejected}");
     new.run(1, &format!("restore {}", old.scratch_file().display()))
         .unwrap();
-    for (before, after) in stores.iter().zip(new.backup(1)) {
-        assert_eq!(before.1, after.1);
+    for ((_, saved_keys), (_, restored_keys)) in stores.iter().zip(new.backup(1)) {
+        assert_eq!(*saved_keys, restored_keys);
     }
 }
 

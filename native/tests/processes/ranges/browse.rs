@@ -1,5 +1,6 @@
 //! Browsing, search and key versions span ranges, and show only the keys that the user can read.
 
+use super::NodeCount;
 use crate::common::Cluster;
 use serde_json::{Value, json};
 
@@ -32,7 +33,7 @@ async fn browse(cluster: &Cluster, node: u64, user: &str, query: &str) -> String
 async fn browse_spans_ranges_and_respects_permissions() {
     let (cluster, _) = Cluster::sharded().await;
     cluster.run(1, "range add half u/m..v").unwrap();
-    cluster.wait_until_settled(1, 5).await;
+    cluster.wait_until_settled(1, NodeCount(5)).await;
     for key in [
         "a", "b/1", "b/2", "b/gone", "m/ada", "u/ada", "u/bob", "u/zed",
     ] {

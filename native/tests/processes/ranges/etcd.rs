@@ -2,7 +2,7 @@
 
 use crate::common::Cluster;
 use crate::locks::client::Contender;
-use crate::ranges::non_replica_node;
+use crate::ranges::{NodeCount, non_replica_node};
 use axum::http::Method;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
@@ -236,7 +236,7 @@ async fn etcdctl_reaches_a_range_through_its_listener() {
         .flags
         .extend([format!("--etcd-listen={listener_url}"), range]);
     cluster.restart(node);
-    cluster.wait_until_settled(node, 5).await;
+    cluster.wait_until_settled(node, NodeCount(5)).await;
     let etcdctl = |line: &str| {
         let output = run_etcdctl(&listener_url, line);
         assert!(output.status.success(), "{line}: {output:?}");
@@ -249,6 +249,7 @@ async fn etcdctl_reaches_a_range_through_its_listener() {
         threads.spawn(|| etcdctl("lock zoo sleep 1"));
         etcdctl("lock zoo sleep 1");
     });
+    // The trailing space passes an empty prefix, which matches all keys.
     assert_eq!(etcdctl("get --prefix "), "b\nv\n");
     assert_eq!(etcdctl("member list").matches(&listener_url).count(), 5);
 }

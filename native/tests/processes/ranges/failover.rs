@@ -1,5 +1,6 @@
 //! Fast failover of `main` and of ranges when a process is killed.
 
+use super::NodeCount;
 use crate::common::{Cluster, wait_for};
 
 #[tokio::test]
@@ -16,9 +17,9 @@ async fn every_group_fails_over_without_an_election_timeout() {
             let is_connected =
                 async || cluster.try_metric(node, "peers_connected").await == Some(2);
             wait_for("peer connections", is_connected).await;
-            cluster.wait_until_settled(node, 3).await;
+            cluster.wait_until_settled(node, NodeCount(3)).await;
         }
-        let view = cluster.wait_until_settled(1, 3).await;
+        let view = cluster.wait_until_settled(1, NodeCount(3)).await;
         // Kill each node once, then the leader of `main`, and then the leader of each range.
         let victim = match round {
             0..3 => round as u64 + 1,

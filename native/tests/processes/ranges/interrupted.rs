@@ -4,6 +4,7 @@
 //! entries that a power failure in a given phase would have left.
 
 use super::recovery::nodes_of_range;
+use super::{NodeCount, RangeCount};
 use crate::common::{Cluster, problem};
 use raftwerk_core::{Entry, EntryBody, LogId, NodeId, Write, WriteSeq};
 use raftwerk_disk::recover::Survivor;
@@ -138,7 +139,7 @@ impl Cluster {
         for range in ranges.split(',') {
             cluster.run(1, &format!("range add {range}")).unwrap();
         }
-        let view = cluster.wait_until_settled(1, 5).await;
+        let view = cluster.wait_until_settled(1, NodeCount(5)).await;
         for line in ["put c unmoved", "put e migrated"] {
             cluster.run(1, line).unwrap();
         }
@@ -159,10 +160,9 @@ impl Cluster {
         // Prefer to lose nodes without a replica of the source, so that the source keeps its
         // quorum.
         target_nodes.sort_by_key(|node| source_nodes.contains(node));
-        let surviving = self
-            .ids()
-            .into_iter()
-            .filter(|id| !target_nodes[..2].contains(id));
+        let lost = &target_nodes[..2];
+        let target_survivor = target_nodes[2];
+        let surviving = self.ids().into_iter().filter(|id| !lost.contains(id));
         surviving.for_each(|id| self.restart(id));
         let has_lost_quorum = |view: &RangesView| {
             let range = |wanted: &str| view.map.groups().find(|range| range.name == wanted);
@@ -170,15 +170,16 @@ impl Cluster {
             let live_source_nodes = source_nodes
                 .iter()
                 .filter(|id| view.health(**id).is_alive());
-            // A revision above those of the two writes shows that the source has applied the seal.
+            // The source's revision exceeds that of the test's two writes once it has applied the
+            // seal, the step that makes it stop serving the migrating keys.
             // `advice` returns a message once a range needs an operator.
             view.map.migration.is_some()
                 && source_report.is_some_and(|report| report.revision > 5)
                 && range(target).is_some_and(|range| view.advice(range).is_some())
                 && live_source_nodes.count() > 1
         };
-        self.wait_for_ranges(target_nodes[2], has_lost_quorum).await;
-        target_nodes[2]
+        self.wait_for_ranges(target_survivor, has_lost_quorum).await;
+        target_survivor
     }
 }
 
@@ -224,8 +225,8 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
     assert_eq!(cluster.run(node, "get e").unwrap(), "migrated");
 }
 
-/// The target of a split loses quorum before the switch. A backup still has the keys, and an abort
-/// returns them to the source.
+/// The target of a split loses quorum before the range map switches to it. A backup still has the
+/// keys, and an abort returns them to the source.
 #[tokio::test(flavor = "multi_thread")]
 async fn split_with_lost_target_allows_backup_and_abort() {
     let (mut cluster, view) = Cluster::with_keys_in("low b..f").await;
@@ -233,7 +234,7 @@ async fn split_with_lost_target_allows_backup_and_abort() {
     let node = cluster.restart_without_quorum(&view, "top", "low").await;
 
     let backup = cluster.scratch_file();
-    // The key `e` is sealed in the source, so this read waits and then fails.
+    // The source has stopped serving the migrating key `e`, so this read waits and then fails.
     let read = tokio::spawn(cluster.client(node).try_get("/v1/kv/e"));
     cluster
         .run(node, &format!("backup {}", backup.display()))
@@ -265,7 +266,7 @@ async fn cluster_recovery_keeps_sealed_keys_for_missing_target() {
     for line in ["range add low b..f", "put c unmoved", "put e migrated"] {
         cluster.run(1, line).unwrap();
     }
-    let view = cluster.wait_for_range_leaders(1, 1).await;
+    let view = cluster.wait_for_range_leaders(1, RangeCount(1)).await;
     cluster.crash_during_migration(view, SPLIT, AFTER_SWITCH);
     let (printed, _node) = cluster.recover_cluster(1, &[]);
     assert!(

@@ -1,5 +1,6 @@
 //! A lease behaves as one lease, whichever groups migrations and restores move its keys to.
 
+use super::RangeCount;
 use crate::common::{Cluster, TIMEOUT, wait_for};
 use axum::http::Method;
 use serde_json::{Value, json};
@@ -285,7 +286,7 @@ async fn lease_survives_loss_of_a_range_without_its_keys() {
 #[tokio::test(flavor = "multi_thread")]
 async fn generated_ids_do_not_prevent_a_merge() {
     let cluster = Cluster::start(1, &["--ranges=low=a..n,high=n.."]);
-    cluster.wait_for_range_leaders(1, 2).await;
+    cluster.wait_for_range_leaders(1, RangeCount(2)).await;
     cluster.run_all(&[
         "lease grant 600 --range low",
         "lease grant 600 --range high",

@@ -1,5 +1,6 @@
 //! Key migration when ranges are added, split, merged and removed.
 
+use super::RangeCount;
 use crate::common::{Cluster, problem, wait_for};
 use axum::http::Method;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
@@ -121,7 +122,7 @@ async fn migration_preserves_revisions_and_leases() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_aborts_a_migration_whose_source_is_lost() {
     let mut cluster = Cluster::start(5, &["--ranges=low=b..f", "--autopilot-dead-ms=600000"]);
-    let view = cluster.wait_for_range_leaders(1, 1).await;
+    let view = cluster.wait_for_range_leaders(1, RangeCount(1)).await;
     cluster.run(1, "put c 1").unwrap();
     // Kill two of the range's three replicas, then start a migration out of it, which cannot
     // finish.
@@ -187,9 +188,9 @@ async fn etcd_requests_wait_while_source_is_sealed() {
             view = cluster.ranges_view(1).await;
         }
     };
-    // A migration first seals its source, which then makes requests for the migrating keys wait.
-    // This one is aborted after that, because `all` and `main` have different leases with ID 7. The
-    // waiting requests must then succeed, and the range must remain.
+    // A migration first seals its source: requests for the migrating keys wait from then on. The
+    // removal of `all` is aborted after the seal, because `all` and `main` have different leases
+    // with ID 7. The waiting requests must then succeed, and the range must remain.
     let (rejected, range_count) = errors_during(r#"{"do":"remove","name":"all"}"#).await;
     assert!(rejected.is_empty(), "{rejected:?}");
     assert_eq!(range_count, 1);

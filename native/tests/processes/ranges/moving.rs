@@ -1,5 +1,6 @@
 //! Replica placement while nodes join and leave under write load.
 
+use super::{NodeCount, RangeCount};
 use crate::common::{Cluster, Writers};
 use raftwerk_wire::ranges::RangesView;
 use rustix::process::Signal;
@@ -22,7 +23,7 @@ fn voters(view: &RangesView) -> usize {
 
 async fn started(nodes: usize, more: &[&str]) -> Cluster {
     let cluster = Cluster::start(nodes, &[&FLAGS, more].concat());
-    cluster.wait_for_range_leaders(1, 4).await;
+    cluster.wait_for_range_leaders(1, RangeCount(4)).await;
     cluster
 }
 
@@ -33,7 +34,7 @@ async fn cluster_grows_and_shrinks_without_losing_writes() {
     writers.wait_for_writes(600).await;
     cluster.join(1);
     cluster.join(1);
-    let view = cluster.wait_until_settled(1, 5).await;
+    let view = cluster.wait_until_settled(1, NodeCount(5)).await;
     assert_eq!(voters(&view), 5);
     // Four ranges have twelve replicas, which spread evenly over the five nodes.
     for node in cluster.ids() {
@@ -56,9 +57,10 @@ async fn cluster_grows_and_shrinks_without_losing_writes() {
         .await;
     cluster.restart(4);
     for node in [1, 2] {
-        assert_eq!(cluster.wait_for_exit(node).await.0, Some(0));
+        let (exit_code, _) = cluster.wait_for_exit(node).await;
+        assert_eq!(exit_code, Some(0));
     }
-    let view = cluster.wait_until_settled(3, 3).await;
+    let view = cluster.wait_until_settled(3, NodeCount(3)).await;
     assert!(
         voters(&view) == 3
             && view
@@ -71,7 +73,7 @@ async fn cluster_grows_and_shrinks_without_losing_writes() {
     cluster.signal(3, Signal::TERM);
     cluster.wait_for_exit(3).await;
     cluster.restart(3);
-    cluster.wait_until_settled(3, 3).await;
+    cluster.wait_until_settled(3, NodeCount(3)).await;
     writers.wait_for_writes(100).await;
     // Exclude the nodes that left from the writers' final check.
     cluster.removed = vec![1, 2];
@@ -83,9 +85,12 @@ async fn spare_takes_over_vote_and_replicas_of_dead_node() {
     let mut cluster = started(3, &["--expect=3", "--autopilot-dead-ms=4000"]).await;
     let writers = Writers::with_pause(&cluster, WRITE_PAUSE);
     cluster.join(1);
-    assert_eq!(voters(&cluster.wait_until_settled(1, 4).await), 3);
+    assert_eq!(
+        voters(&cluster.wait_until_settled(1, NodeCount(4)).await),
+        3
+    );
     cluster.kill(2);
-    let view = cluster.wait_until_settled(1, 3).await;
+    let view = cluster.wait_until_settled(1, NodeCount(3)).await;
     // The spare, node 4, is now a voter and has a replica of all four ranges.
     assert_eq!(voters(&view), 3);
     assert_eq!(view.map.groups_on(4).count(), 4);
@@ -96,7 +101,11 @@ async fn spare_takes_over_vote_and_replicas_of_dead_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn drain_survives_full_restart_and_can_be_undone() {
     let mut cluster = started(5, &[]).await;
-    let generation = cluster.wait_until_settled(2, 5).await.map.generation;
+    let generation = cluster
+        .wait_until_settled(2, NodeCount(5))
+        .await
+        .map
+        .generation;
     let writers = Writers::with_pause(&cluster, WRITE_PAUSE);
     writers.wait_for_writes(50).await;
     let error = cluster.run(2, "member remove 1").unwrap_err();
@@ -113,7 +122,7 @@ async fn drain_survives_full_restart_and_can_be_undone() {
     cluster.run(2, "drain 1 --undo").unwrap();
     assert!(
         cluster
-            .wait_until_settled(2, 5)
+            .wait_until_settled(2, NodeCount(5))
             .await
             .map
             .groups_on(1)

@@ -1,5 +1,6 @@
 //! Recovery from permanent quorum loss, for one range and for a whole cluster with ranges.
 
+use super::{NodeCount, RangeCount};
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
 use crate::launcher::PROGRAM;
 use axum::http::Method;
@@ -102,8 +103,8 @@ impl Cluster {
         self.wait_for_ranges(node, has_reported).await;
     }
 
-    /// Writes a key and returns the new revision.
-    fn write(&self, node: u64, key: &str) -> u64 {
+    /// Sets a key to `new`, and returns the revision of that write.
+    fn put_new_value(&self, node: u64, key: &str) -> u64 {
         let printed = self.run(node, &format!("put {key} new --json")).unwrap();
         let printed: Value = serde_json::from_str(&printed).unwrap();
         printed["revision"].as_u64().unwrap()
@@ -116,9 +117,10 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     cluster.run(1, "put c kept").unwrap();
     let rejected = cluster.run(1, "range recover low --yes").unwrap_err();
     assert!(rejected.contains("has a majority"), "{rejected}");
-    let watch = format!("watch b --from {} --count 2", cluster.write(1, "b"));
+    let watch = format!("watch b --from {} --count 2", cluster.put_new_value(1, "b"));
     let mut watch = cluster.command(nodes_of_range(&view, "low")[0], &watch);
     let mut watch = watch.stderr(Stdio::piped()).spawn().unwrap();
+    // The watch runs at the node that will survive. Its first event shows that it is open.
     let mut events = BufReader::new(watch.stdout.take().unwrap()).lines();
     events.next().unwrap().unwrap();
     let survivor = cluster.lose_quorum_of_low(&view).await;
@@ -149,7 +151,7 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     let metrics: ClusterMetrics = serde_json::from_slice(&metrics.body).unwrap();
     // The metrics show `low` as unavailable, while `main` still accepts writes.
     assert!(metrics.ranges[1].stopped && metrics.ranges[1].name == "low");
-    cluster.write(survivor, "a");
+    cluster.put_new_value(survivor, "a");
 
     // Recovery needs confirmation and a directory for the survivor's backup.
     let dir = tempfile::tempdir().unwrap();
@@ -165,9 +167,9 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     assert_eq!(cluster.run(survivor, "get c").unwrap(), "kept");
     // After a recovery, revisions jump to a value derived from the clock.
-    assert!(cluster.write(survivor, "e") > MIN_RECOVERED_REVISION);
+    assert!(cluster.put_new_value(survivor, "e") > MIN_RECOVERED_REVISION);
     // A watch must not continue past writes that may be lost.
-    cluster.write(survivor, "b");
+    cluster.put_new_value(survivor, "b");
     let error = String::from_utf8(watch.wait_with_output().unwrap().stderr).unwrap();
     assert!(error.contains("compacted"), "{error}");
 
@@ -244,7 +246,7 @@ async fn interrupted_recovery_blocks_range_until_restored() {
     let line = format!("range recover low --yes --from {file}");
     cluster.run(survivor, &line).unwrap();
     assert_eq!(cluster.run(survivor, "get c").unwrap(), "saved");
-    assert!(cluster.write(survivor, "c") > MIN_RECOVERED_REVISION);
+    assert!(cluster.put_new_value(survivor, "c") > MIN_RECOVERED_REVISION);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -261,7 +263,7 @@ async fn recover_merges_ranges_from_surviving_directories() {
     ] {
         cluster.run(1, line).unwrap();
     }
-    let view = cluster.wait_until_settled(1, 3).await;
+    let view = cluster.wait_until_settled(1, NodeCount(3)).await;
     assert_eq!(nodes_of_range(&view, "low").len(), 3);
     // Node 1 catches up, and then misses the writes to `low`.
     cluster.run(1, "get n --read follower").unwrap();
@@ -292,9 +294,9 @@ async fn recover_merges_ranges_from_surviving_directories() {
     let _node = cluster.recover_cluster(node, &[other]);
     for (key, value) in [("a", "1"), ("c", "5"), ("n", "1")] {
         assert_eq!(cluster.run(node, &format!("get {key}")).unwrap(), value);
-        assert!(cluster.write(node, key) > MIN_RECOVERED_REVISION);
+        assert!(cluster.put_new_value(node, key) > MIN_RECOVERED_REVISION);
     }
-    let view = cluster.wait_for_range_leaders(node, 2).await;
+    let view = cluster.wait_for_range_leaders(node, RangeCount(2)).await;
     assert_eq!(nodes_of_range(&view, "low"), [node]);
     assert_eq!(cluster.renewal_status(node, "main", 7).await, 200);
     assert_eq!(cluster.run(node, "get z").unwrap(), "leased");
@@ -323,7 +325,7 @@ async fn outdated_backup_is_clipped_to_current_range_bounds() {
     ] {
         cluster.run(1, line).unwrap();
     }
-    let view = cluster.wait_until_settled(1, 5).await;
+    let view = cluster.wait_until_settled(1, NodeCount(5)).await;
     let node = cluster.lose_quorum_of_low(&view).await;
 
     // The backup of `low` alone predates the merge, so it lacks `c`. The cluster backup has that
@@ -388,7 +390,7 @@ async fn lease_from_pre_split_backup_is_relinked() {
     ] {
         cluster.run(1, line).expect(line);
     }
-    let view = cluster.wait_until_settled(1, 5).await;
+    let view = cluster.wait_until_settled(1, NodeCount(5)).await;
     let survivor = cluster.lose_quorum_of_low(&view).await;
     cluster
         .recover_range(survivor, &format!("low --from {file}"))
@@ -432,7 +434,7 @@ async fn a_recovered_range_renews_exactly_the_leases_in_its_backup() {
         "put a9 v --lease 9",
     ]);
     let node = cluster
-        .lose_quorum_of_low(&cluster.wait_until_settled(1, 5).await)
+        .lose_quorum_of_low(&cluster.wait_until_settled(1, NodeCount(5)).await)
         .await;
     cluster
         .recover_range(node, &format!("low --from {file}"))
@@ -455,7 +457,7 @@ async fn lease_missing_on_survivor_is_not_renewed() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     cluster.run_all(&["range add low b..f", "put c kept"]);
-    let view = cluster.wait_until_settled(1, 5).await;
+    let view = cluster.wait_until_settled(1, NodeCount(5)).await;
     let replica_nodes = nodes_of_range(&view, "low");
     let node = super::non_replica_node(&view, "low");
     cluster
@@ -520,7 +522,7 @@ async fn only_root_revokes_lease_shared_with_lost_range() {
     // The keys `7` to `9` migrate to `low`, which shares their leases with it. Deleting two of them
     // leaves leases 7 and 8 with only keys that `app` may access.
     cluster.run_all(&["range add low 0..f", "del 7", "del 8"]);
-    let view = cluster.wait_until_settled(1, 5).await;
+    let view = cluster.wait_until_settled(1, NodeCount(5)).await;
     let replica_nodes = nodes_of_range(&view, "low");
     cluster
         .run(replica_nodes[0], "get 9 --read follower")

@@ -3,7 +3,7 @@
 //! `cargo xtask test upgrade` builds that release, sets `RAFTWERK_RELEASED` and runs these tests.
 
 use super::moving::FLAGS;
-use super::{SHARDED_FLAGS, non_replica_node};
+use super::{NodeCount, RangeCount, SHARDED_FLAGS, non_replica_node};
 use crate::common::{Cluster, Writers, wait_for};
 use rustix::process::Signal;
 
@@ -28,7 +28,9 @@ async fn upgrade_node(cluster: &mut Cluster, id: u64) {
     assert_eq!(status, Some(0), "{last}");
     cluster.programs.remove(&id);
     cluster.restart(id);
-    cluster.wait_until_settled(id, cluster.ids().len()).await;
+    cluster
+        .wait_until_settled(id, NodeCount(cluster.ids().len()))
+        .await;
 }
 
 enum Order {
@@ -39,8 +41,8 @@ enum Order {
 
 async fn upgrade(order: Order) {
     let mut cluster = released(3, &FLAGS);
-    cluster.wait_for_range_leaders(1, 4).await;
-    cluster.wait_until_settled(1, 3).await;
+    cluster.wait_for_range_leaders(1, RangeCount(4)).await;
+    cluster.wait_until_settled(1, NodeCount(3)).await;
     let writers = Writers::start(&cluster);
     writers.wait_for_writes(WRITES_PER_STEP).await;
 
@@ -65,7 +67,7 @@ async fn upgrade(order: Order) {
     cluster.ids().into_iter().for_each(|id| cluster.restart(id));
     writers.wait_for_writes(WRITES_PER_STEP).await;
     // Keys that the release stored can be migrated, and migrated back.
-    cluster.wait_until_settled(1, 3).await;
+    cluster.wait_until_settled(1, NodeCount(3)).await;
     for line in ["range split one --new half", "range merge half one"] {
         cluster.run(1, line).unwrap();
         writers.wait_for_writes(WRITES_PER_STEP).await;
@@ -105,7 +107,7 @@ async fn streams_are_forwarded_between_versions() {
         {
             upgrade_node(&mut cluster, id).await;
         }
-        let view = cluster.wait_until_settled(node, 5).await;
+        let view = cluster.wait_until_settled(node, NodeCount(5)).await;
         assert!(view.map.named("low").unwrap().replica_on(node).is_none());
         cluster.enable_users().await;
         cluster.check_streams(node).await;

@@ -134,5 +134,6 @@ async fn an_old_partial_backup_needs_consent_in_an_open_cluster() {
         assert!(is_rejected(flags, "0.4.0"), "{flags}");
         assert!(!is_rejected(flags, "0.5.0"), "{flags}");
     }
+    // A backup of `main` includes the users, which show whether authentication was enabled.
     assert!(!is_rejected("--range main", "0.4.0"));
 }

@@ -1,7 +1,7 @@
 //! Any node serves any key, by routing the request to the key's range.
 
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
-use crate::ranges::non_replica_node;
+use crate::ranges::{NodeCount, RangeCount, non_replica_node};
 use raftwerk_wire::client::{ListPage, ReadMode};
 use raftwerk_wire::ranges::RangesView;
 use std::io::{BufRead, BufReader};
@@ -179,8 +179,8 @@ async fn range_leadership_transfer_pins_the_leader() {
 #[tokio::test]
 async fn multi_range_watch_survives_move_but_not_new_range() {
     let cluster = Cluster::start(5, &[super::SHARDED_FLAGS[0], "--ranges=low=b..f,high=m..t"]);
-    cluster.wait_for_range_leaders(1, 2).await;
-    let view = cluster.wait_until_settled(1, 5).await;
+    cluster.wait_for_range_leaders(1, RangeCount(2)).await;
+    let view = cluster.wait_until_settled(1, NodeCount(5)).await;
     let node = view.map.named("low").unwrap().replicas[0].node;
     // The two spaces pass an empty prefix, which matches the keys of all groups.
     let mut watch = cluster

@@ -1,8 +1,10 @@
 //! All Raft groups on a node share one WAL, one fsync and their socket writes.
 
-use crate::common::{Cluster, wait_until};
+use super::NodeCount;
+use crate::common::{Cluster, WITHOUT_ENTRIES, wait_until};
 use raftwerk_disk::inspect::Inspection;
 use raftwerk_disk::inspect::inspect;
+use raftwerk_wire::ranges::RangesView;
 use raftwerk_wire::record::HEADER_BYTES;
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
@@ -12,6 +14,10 @@ use std::time::Duration;
 fn files(dir: impl AsRef<Path>) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(dir).unwrap();
     entries.flatten().map(|entry| entry.path()).collect()
+}
+
+fn has_range_leader(view: &RangesView) -> bool {
+    !view.reports.is_empty()
 }
 
 /// Flips a bit `after` bytes past the first occurrence of `text` in a file.
@@ -57,11 +63,12 @@ async fn directory_with_ranges_is_inspected_and_must_be_complete() {
     let mut cluster = Cluster::start(1, &["--snapshot-entries=5"]);
     let data = cluster.data(1);
     cluster.run(1, "put a before").unwrap();
-    assert!(inspect(&data, None).unwrap().shared.is_none() && !data.join("ranges").exists());
+    // `shared` describes the replicas of ranges in the WAL. There are none yet.
+    assert!(
+        inspect(&data, WITHOUT_ENTRIES).unwrap().shared.is_none() && !data.join("ranges").exists()
+    );
     cluster.run(1, "range add low b..f").unwrap();
-    cluster
-        .wait_for_ranges(1, |view| !view.reports.is_empty())
-        .await;
+    cluster.wait_for_ranges(1, has_range_leader).await;
     for key in ["b", "x", "y", "z", "x", "y", "z"] {
         cluster.run(1, &format!("put {key} after")).unwrap();
     }
@@ -70,7 +77,7 @@ async fn directory_with_ranges_is_inspected_and_must_be_complete() {
     }
     let last = cluster.status(1).await.commit;
     cluster.kill(1);
-    let found = inspect(&data, None).unwrap();
+    let found = inspect(&data, WITHOUT_ENTRIES).unwrap();
     assert!(
         found.damage.is_empty() && found.log.last >= last,
         "{found:?}"
@@ -104,7 +111,10 @@ async fn directory_with_ranges_is_inspected_and_must_be_complete() {
     ] {
         // There is no node 2, so its data path is free to hold the part that is moved away.
         std::fs::rename(data.join(part), cluster.data(2)).unwrap();
-        assert!(!inspect(&data, None).unwrap().damage.is_empty(), "{part}");
+        assert!(
+            !inspect(&data, WITHOUT_ENTRIES).unwrap().damage.is_empty(),
+            "{part}"
+        );
         cluster.restart(1);
         let last_line = cluster.last_log_line(1).await;
         assert!(last_line.contains(expected), "{last_line}");
@@ -117,9 +127,10 @@ async fn directory_with_ranges_is_inspected_and_must_be_complete() {
     }
     cluster.kill(1);
     // `RWL1` starts a WAL record. Corrupting the first one is fatal for a sole voter.
-    let log = data.join("log").join(&shared.files[0].0);
+    let (oldest_segment, _) = &shared.files[0];
+    let log = data.join("log").join(oldest_segment);
     flip_bit(&log, "RWL1", HEADER_BYTES);
-    let found = inspect(&data, None).unwrap();
+    let found = inspect(&data, WITHOUT_ENTRIES).unwrap();
     assert!(found.damage[0].place.starts_with("log/"), "{found:?}");
     cluster.restart(1);
     assert!(cluster.last_log_line(1).await.contains("no other voter"));
@@ -137,7 +148,7 @@ fn suspects(found: &Inspection) -> [bool; 2] {
 
 /// Waits until inspecting a running node's data directory satisfies `accept`.
 async fn until_on_disk(data: &Path, accept: impl Fn(&Inspection) -> bool) {
-    let probe = async || inspect(data, None);
+    let probe = async || inspect(data, WITHOUT_ENTRIES);
     let found = wait_until(probe, |found| found.as_ref().is_ok_and(&accept));
     found.await.unwrap();
 }
@@ -146,9 +157,7 @@ async fn until_on_disk(data: &Path, accept: impl Fn(&Inspection) -> bool) {
 async fn with_a_range(flags: &[&str]) -> Cluster {
     let cluster = Cluster::start(3, &[&["--ranges=low=b..f", "--expect=3"], flags].concat());
     cluster.leader().await;
-    cluster
-        .wait_for_ranges(1, |view| !view.reports.is_empty())
-        .await;
+    cluster.wait_for_ranges(1, has_range_leader).await;
     cluster.run(1, "put c early").unwrap();
     cluster.run(1, "put a later").unwrap();
     assert_eq!(cluster.run(3, "get c --read follower").unwrap(), "early");
@@ -177,8 +186,10 @@ async fn corrupt_range_record_is_repaired_without_voting() {
     cluster.kill(2);
     cluster.signal(3, Signal::TERM);
     cluster.wait_for_exit(3).await;
-    let before = inspect(&data, None).unwrap();
-    flip_bit(&data.join("log").join(&before.log.files[0].0), "early", 0);
+    let before = inspect(&data, WITHOUT_ENTRIES).unwrap();
+    // Corrupt the first byte of `early`, the value that was written to the range.
+    let (oldest_segment, _) = &before.log.files[0];
+    flip_bit(&data.join("log").join(oldest_segment), "early", 0);
 
     cluster.restart(3);
     cluster.restart(2);
@@ -197,7 +208,7 @@ async fn corrupt_range_record_is_repaired_without_voting() {
         ]);
         assert!(!put.output().unwrap().status.success());
     }
-    let found = inspect(&data, None).unwrap();
+    let found = inspect(&data, WITHOUT_ENTRIES).unwrap();
     assert_eq!(suspects(&found), [true; 2], "both groups should be suspect");
     let votes = |inspected: &Inspection| {
         let range = &inspected.shared.as_ref().unwrap().replicas[0];
@@ -213,10 +224,11 @@ async fn lost_snapshots_are_refetched_for_all_groups() {
     let mut cluster = with_a_range(&["--snapshot-entries=5", "--snapshot-keep=1"]).await;
     let data = cluster.data(3);
     let value = "v".repeat(50_000);
+    // Write until node 3 has discarded the start of the log, in both `main` and the range.
     let is_trimmed = |found: Inspection| {
         found.log.first > 1 && found.shared.is_some_and(|log| log.replicas[0].first > 1)
     };
-    while !inspect(&data, None).is_ok_and(is_trimmed) {
+    while !inspect(&data, WITHOUT_ENTRIES).is_ok_and(is_trimmed) {
         cluster.run(1, &format!("put x {value}")).unwrap();
         cluster.run(1, &format!("put d {value}")).unwrap();
     }
@@ -238,7 +250,7 @@ async fn groups_share_the_wal_thread_and_socket_writes() {
     cluster
         .wait_for_ranges(1, |view| view.reports.len() as u64 == GROUPS)
         .await;
-    cluster.wait_until_settled(1, 3).await;
+    cluster.wait_until_settled(1, NodeCount(3)).await;
     assert_eq!(cluster.log_threads(1), 1);
     // Wait for about 30 heartbeats per group.
     let (appends_before, segments_before) = cluster.appends_and_segments().await;

@@ -1,6 +1,7 @@
 //! Stale reads and backups from the last surviving node of a cluster with ranges.
 
-use crate::common::{Cluster, wait_until};
+use super::{NodeCount, RangeCount};
+use crate::common::{Cluster, WITHOUT_ENTRIES, wait_until};
 use raftwerk_disk::backup::Reader;
 use raftwerk_disk::inspect::inspect;
 use raftwerk_wire::client::ListPage;
@@ -10,13 +11,15 @@ use serde_json::Value;
 /// Each group, and the prefix of its keys.
 const GROUPS: [(&str, &str); 2] = [("main", "a"), ("users", "u")];
 
+const NO_FLAGS: &str = "";
+
 impl Cluster {
     /// Starts three nodes with the range `users`. A long election timeout lets an isolated leader
     /// accept writes for a while.
     async fn with_range_named_users() -> Cluster {
         let cluster = Cluster::start(3, &["--ranges=users=u..v", "--election-ms-min=1500"]);
         cluster.leader().await;
-        cluster.wait_for_range_leaders(1, 1).await;
+        cluster.wait_for_range_leaders(1, RangeCount(1)).await;
         cluster
     }
 
@@ -74,17 +77,20 @@ async fn survivor_serves_the_same_data_after_restart() {
     cluster.wait_for_exit(3).await;
     cluster.write_to_both_groups(2..10).await;
     cluster.restart(3);
-    cluster.until_listed(3, 20).await;
+    // Each of the two groups has ten keys.
+    let key_count = 20;
+    cluster.until_listed(3, key_count).await;
     cluster.kill(1);
     cluster.kill(2);
     cluster.signal(3, Signal::TERM);
     cluster.wait_for_exit(3).await;
     cluster.restart(3);
-    assert_eq!(cluster.stale_key_count(3, "").await, 20);
+    let any_prefix = "";
+    assert_eq!(cluster.stale_key_count(3, any_prefix).await, key_count);
     for (range, prefix) in GROUPS {
         let get = format!("get {prefix}9 --read stale");
         assert_eq!(cluster.run(3, &get).unwrap(), "v");
-        let (keys, omitted_entries) = cluster.stale_backup(3, range, "");
+        let (keys, omitted_entries) = cluster.stale_backup(3, range, NO_FLAGS);
         assert_eq!((keys, omitted_entries), (10, 0), "{range}");
     }
 }
@@ -94,7 +100,7 @@ async fn survivor_serves_the_same_data_after_restart() {
 async fn stale_backup_reports_or_includes_uncommitted_entries() {
     let mut cluster = Cluster::with_range_named_users().await;
     cluster.write_to_both_groups(0..2).await;
-    let view = cluster.wait_until_settled(1, 3).await;
+    let view = cluster.wait_until_settled(1, NodeCount(3)).await;
     let range = view.map.named("users").unwrap();
     let leader_report = &view.reports[0];
     let leader_replica = range
@@ -118,7 +124,7 @@ async fn stale_backup_reports_or_includes_uncommitted_entries() {
         2,
         "only the backup should have the uncommitted key"
     );
-    let (keys, omitted_entries) = cluster.stale_backup(leader, "users", "");
+    let (keys, omitted_entries) = cluster.stale_backup(leader, "users", NO_FLAGS);
     assert_eq!((keys, omitted_entries), (2, 1));
 
     let warning = |cluster: &Cluster, node, line: &str| {
@@ -135,7 +141,7 @@ async fn stale_backup_reports_or_includes_uncommitted_entries() {
     // An operator picks the most up-to-date survivor by the term and index that `backup` prints.
     // They must be those of the last log entry, although it is uncommitted. `replicas[0]` is the
     // node's replica of the range `users`.
-    let log = inspect(&cluster.data(leader), None)
+    let log = inspect(&cluster.data(leader), WITHOUT_ENTRIES)
         .unwrap()
         .shared
         .unwrap();

@@ -116,7 +116,11 @@ impl Node {
         }
     }
 
-    fn run(&self, line: &str, file: Option<&Path>) {
+    fn run(&self, line: &str) {
+        self.run_with_file(line, None);
+    }
+
+    fn run_with_file(&self, line: &str, file: Option<&Path>) {
         let mut command = Command::new(self.cluster.program(1));
         command.args(line.split(' ')).args(file);
         command.args(["--endpoint", &self.cluster.url(1)]);
@@ -189,8 +193,9 @@ async fn released_backups_restore() {
         } {
             let fixture = fixture_dir(release).join(layout);
             let recorded = recorded(&fixture);
-            let mut node = Node::start("beef", |_| {}).await;
-            node.run("restore", Some(&fixture.with_extension("backup")));
+            let new_cluster_id = "beef";
+            let mut node = Node::start(new_cluster_id, |_| {}).await;
+            node.run_with_file("restore", Some(&fixture.with_extension("backup")));
             if has_full_backups {
                 node.check(&recorded).await;
                 continue;
@@ -216,10 +221,11 @@ async fn record_fixtures() {
         let recorded = populate(&mut node, is_sharded, has_full_backups).await;
         let fixture = fixture_dir(&release).join(layout);
         if has_full_backups || !is_sharded {
-            node.run("backup", Some(&fixture.with_extension("backup")));
+            node.run_with_file("backup", Some(&fixture.with_extension("backup")));
         }
         node.cluster.signal(1, Signal::TERM);
-        assert_eq!(node.cluster.wait_for_exit(1).await.0, Some(0));
+        let (exit_code, _) = node.cluster.wait_for_exit(1).await;
+        assert_eq!(exit_code, Some(0));
         copy(&node.cluster.data(1), &fixture);
         trim_preallocation(&fixture);
         let json = serde_json::to_string_pretty(&recorded).unwrap();
@@ -232,7 +238,7 @@ async fn populate(node: &mut Node, is_sharded: bool, can_split: bool) -> Recorde
     let mut recorded = Recorded::default();
     recorded.leased.push("/v1/kv/leased".to_string());
     if is_sharded && !can_split {
-        node.run("range add users u..v", None);
+        node.run("range add users u..v");
     } else {
         recorded.leased.push("/v1/kv/user/leased".to_string());
     }
@@ -245,17 +251,16 @@ async fn populate(node: &mut Node, is_sharded: bool, can_split: bool) -> Recorde
     let paths = ["shop", "user"].map(|prefix| names.map(|name| format!("/v1/kv/{prefix}/{name}")));
     let mut paths = paths.concat();
     let mut history = Vec::new();
-    // Overwrite every key twelve times. Ranges are changed near the end, and some revisions from
-    // before and after that are recorded for historical reads.
+    // Write every key twelve times, and change the ranges near the end.
     for round in 0..12 {
         if round == 10 && is_sharded && can_split {
-            node.run("range add users u..v", None);
-            node.run("range split users user/5 --new late", None);
-            node.run("range add shop s..t", None);
-            node.run("range remove shop", None);
+            node.run("range add users u..v");
+            node.run("range split users user/5 --new late");
+            node.run("range add shop s..t");
+            node.run("range remove shop");
         }
-        // Record a third of the keys' revisions, from one round before the range changes and one
-        // after.
+        // Record the revision of every third key, in a round before the range changes and in a
+        // round after them.
         let is_recorded_round = round == 3 || round == 10;
         for (index, path) in paths.iter().enumerate() {
             node.write("PUT", path, &format!("{index}\0{round}")).await;
@@ -277,7 +282,7 @@ async fn populate(node: &mut Node, is_sharded: bool, can_split: bool) -> Recorde
         "grant shop shop",
         "enable",
     ] {
-        node.run(&format!("access {line}"), None);
+        node.run(&format!("access {line}"));
     }
     node.login = Some(ROOT);
     node.write("POST", LEASE, "").await;

@@ -117,7 +117,8 @@ async fn node_can_be_stopped_during_startup() {
     let address = cluster.url(joining)["http://".len()..].to_string();
     wait_for("its socket", async || TcpStream::connect(&address).is_ok()).await;
     cluster.signal(joining, Signal::TERM);
-    assert_eq!(cluster.wait_for_exit(joining).await.0, Some(0));
+    let (exit_code, _) = cluster.wait_for_exit(joining).await;
+    assert_eq!(exit_code, Some(0));
     // Search the whole log, because the joining thread may write the last line.
     let log = cluster
         .data(joining)

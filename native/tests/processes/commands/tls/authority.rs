@@ -37,10 +37,10 @@ impl Authority {
 
     /// Issues a certificate and writes `NAME.pem` and `NAME.key`.
     pub fn sign(&self, name: &str) {
-        self.sign_until(name, 4000);
+        self.sign_until_year(name, 4000);
     }
 
-    pub fn sign_until(&self, name: &str, year: i32) {
+    pub fn sign_until_year(&self, name: &str, year: i32) {
         self.sign_with(name, |params| params.not_after = date_time_ymd(year, 1, 1));
     }
 

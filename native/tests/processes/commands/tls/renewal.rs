@@ -62,6 +62,7 @@ fn revocation_and_expiry_close_only_affected_connections() {
     for name in ["node", "ada", "bob"] {
         authority.sign(name);
     }
+    // This writes `revoked.pem`, a revocation list that affects none of these certificates.
     authority.revoke("nobody");
     let _node = cluster.launch_node(
         1,
