@@ -178,10 +178,9 @@ pub struct Stage {
     /// The sides of a network partition. Empty if there is no partition.
     islands: Vec<PartitionView>,
     contents: Contents,
-    /// The final layout. When a partition changes, the nodes move toward it in an animation (a
-    /// slide).
-    target: Geometry,
-    /// The layout on screen, which differs from `target` during a slide.
+    /// When a partition changes, the nodes move toward this layout in an animation (a slide).
+    final_geometry: Geometry,
+    /// The layout on screen, which differs from `final_geometry` during a slide.
     geometry: Geometry,
     /// The layout at the start of a slide, and its start time.
     slide: Option<(Geometry, f64)>,
@@ -189,8 +188,11 @@ pub struct Stage {
     menu: Option<(Target, (f64, f64))>,
     menu_takes_focus: bool,
     gesture: Gesture,
+    /// The timer that opens the menu if a touch is held. Dropping it cancels it.
     long_press: Option<Timeout>,
+    /// The key and value in the action bar.
     draft: Draft,
+    /// The faults that the user has tried, which the headline no longer suggests.
     tried: Tried,
     /// Whether the user was choosing a partition side at the previous render.
     was_picking: bool,
@@ -211,7 +213,7 @@ impl Component for Stage {
             scale: 1.0,
             islands: Vec::new(),
             contents: Contents::default(),
-            target: Geometry::default(),
+            final_geometry: Geometry::default(),
             geometry: Geometry::default(),
             slide: None,
             menu: None,
@@ -223,21 +225,25 @@ impl Component for Stage {
             was_picking: false,
             size_watch: None,
         };
-        stage.lay_out(ctx, true);
+        let force = true;
+        stage.lay_out(ctx, force);
         stage
     }
 
     fn changed(&mut self, ctx: &Context<Self>, old: &StageProps) -> bool {
         let props = ctx.props();
-        self.lay_out(ctx, props.layout != old.layout || props.large != old.large);
-        // `nudge.0` and `menu` count key presses, so a new value is a request to move the selected
-        // node or to open its menu.
-        if props.nudge.0 != old.nudge.0 {
+        let force = props.layout != old.layout || props.large != old.large;
+        self.lay_out(ctx, force);
+        // The keyboard sends commands to the stage by incrementing counters in its props.
+        let (nudge_count, ..) = props.nudge;
+        let (old_nudge_count, ..) = old.nudge;
+        if nudge_count != old_nudge_count {
             self.nudge(props);
         }
         if props.menu != old.menu {
-            self.open_selected(props);
+            self.open_selection_menu(props);
         }
+        // Another kind of cluster has another default key, so reset the key and value fields.
         if props.caps.demo_key != old.caps.demo_key {
             self.draft = Draft::default();
         }
@@ -255,6 +261,7 @@ impl Component for Stage {
         true
     }
 
+    /// Returns whether to render again, as do the `on_*` handlers.
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
         let props = ctx.props();
         match msg {
@@ -328,8 +335,7 @@ impl Component for Stage {
         let headline = props
             .summary
             .as_ref()
-            // `caps.reported` is set for a real cluster.
-            .map(|view| Headline::of(view, props.caps.reported, &props.repair, tried));
+            .map(|view| Headline::of(view, props.caps.is_live(), &props.repair, tried));
         let shows_advice = display.suggestions && props.has_action_bar() && !props.past;
         let suggestion = headline
             .as_ref()

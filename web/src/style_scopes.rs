@@ -38,10 +38,11 @@ fn alternatives(list: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Whether a selector can only match within one of the roots.
+/// Whether a selector can only match within one of the roots, such as `.story`.
 fn requires_root(selector: &str, roots: &[&str]) -> bool {
     // A root must match as a whole name: `.story` does not match `.story-x`.
     let is_name_char = |next: char| next.is_alphanumeric() || matches!(next, '-' | '_');
+    // For `p:is(.a, .b)`, `outer` is `p:is` and `inner` is `.a, .b`.
     groups(selector, '(', ')')
         .into_iter()
         .any(|(outer, inner)| {
@@ -62,12 +63,12 @@ fn requires_root(selector: &str, roots: &[&str]) -> bool {
 
 /// The selectors that can match without any of the roots. Nested rules inherit their parent's scope.
 fn leaks(css: &str, roots: &[&str]) -> Vec<String> {
-    let code: String = css
+    let without_comments: String = css
         .split("*/")
         .filter_map(|part| part.split("/*").next())
         .collect();
     let mut found = Vec::new();
-    for (head, body) in groups(&code, '{', '}') {
+    for (head, body) in groups(&without_comments, '{', '}') {
         match head.trim() {
             head if head.is_empty() || head.starts_with("@keyframes") => {}
             head if head.starts_with('@') => found.extend(leaks(body, roots)),

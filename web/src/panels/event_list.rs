@@ -117,7 +117,7 @@ fn lines<'a>(
     filter: Filter,
 ) -> Vec<Line<'a>> {
     let mut lines: Vec<Line<'a>> = Vec::new();
-    let mut term = None;
+    let mut heading_term = None;
     let wanted = |event: &&EventView| node_filter.is_none_or(|node| event.event.node.0 == node);
     let mut faults = faults.iter().rev().peekable();
     for event in events.iter().rev().filter(wanted) {
@@ -130,15 +130,15 @@ fn lines<'a>(
         {
             continue;
         }
-        if term != Some(event.event.term.0) {
-            term = Some(event.event.term.0);
+        if heading_term != Some(event.event.term.0) {
+            heading_term = Some(event.event.term.0);
             lines.push(Line::Term(event.event.term.0));
         }
         // Both lists run newest first, so first insert the faults that came after this event.
         while let Some(fault) = faults.next_if(|fault| fault.position > event.step) {
             lines.push(Line::Fault(fault));
         }
-        if filter != Filter::Collapsed || !is_routine(event) {
+        if filter != Filter::Collapsed || !is_collapsible(event) {
             lines.push(Line::Event(event));
         } else if let Some(Line::Collapsed(count)) = lines.last_mut() {
             *count += 1;
@@ -159,21 +159,24 @@ fn lines<'a>(
     lines
 }
 
-/// Whether `later` repeats `event`, as the events of an isolated node do.
+/// Whether `later` is the same kind of event as `event`, on the same node and in the same term. An
+/// isolated node, for example, repeats its pre-vote. Milestones never count as repeats.
 fn is_repeated(event: &EventView, later: &EventView) -> bool {
     let identity =
         |EventView { event, .. }: &EventView| (event.node, event.term, discriminant(&event.kind));
     priority(&event.event.kind) != EventPriority::Milestone && identity(event) == identity(later)
 }
 
-/// Whether an event is frequent and decides nothing, such as a heartbeat.
-fn is_routine(event: &EventView) -> bool {
+/// Whether a simulated event is routine: it is frequent and decides nothing, such as a heartbeat.
+fn is_collapsible(event: &EventView) -> bool {
     if event.event.kind.is_landmark() {
         return false;
     }
     let by_heartbeat = event.event.cause == Cause::Timer(Timer::Heartbeat);
     match &event.event.kind {
-        Kind::AcceptedAppend { new, .. } => *new == 0,
+        Kind::AcceptedAppend {
+            new: new_entries, ..
+        } => *new_entries == 0,
         // Disk and replication bookkeeping. `Released` sends a message that waited for an fsync, and
         // `ChangedPace` switches a follower between probing, replicating and snapshot transfer.
         Kind::Persisted { .. }
@@ -352,6 +355,8 @@ mod tests {
             text: clog.to_string(),
             action: Some(clog),
         };
+        // The fault at position 2 lies between the elections of term 1 and term 2, at steps 1 and
+        // 3.
         let events = [elected(1, 1), elected(3, 2)];
         let faults = [fault];
         let listed = lines(&events, &faults, None, Filter::Collapsed);

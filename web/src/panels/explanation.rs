@@ -78,7 +78,9 @@ pub struct CausesProps {
 /// The chain of causes of one event, without the rest of the panel.
 #[function_component]
 pub fn Causes(props: &CausesProps) -> Html {
-    chain(&props.panel, &props.event, &use_state(|| None))
+    // Clicking a cause pins it, which has no effect outside the Why panel.
+    let pinned = use_state(|| None);
+    chain(&props.panel, &props.event, &pinned)
 }
 
 /// The selected node, or the node that holds the selected entry.
@@ -96,8 +98,13 @@ fn newest(props: &PanelProps) -> Option<EventView> {
     let is_notable = |EventView { event, .. }: &&EventView| {
         node.is_none_or(|node| event.node.0 == node) && !live::is_routine(&event.kind)
     };
-    let is_running = !props.caps.is_simulated() && !props.past;
-    if let Some(event) = props.events.iter().rfind(is_notable).filter(|_| is_running) {
+    let shows_live_present = !props.caps.is_simulated() && !props.past;
+    if let Some(event) = props
+        .events
+        .iter()
+        .rfind(is_notable)
+        .filter(|_| shows_live_present)
+    {
         return Some(event.clone());
     }
     match node {
@@ -106,12 +113,13 @@ fn newest(props: &PanelProps) -> Option<EventView> {
     }
 }
 
-/// The last fault after `step` that affects the selected node, if any. Faults are not trace events.
+/// The last fault after `step`. If a node is selected, only the faults that affect it count.
 fn fault_after(props: &PanelProps, step: u64) -> Option<&TimelineMarker> {
     let affects_selection =
         |fault: &&TimelineMarker| match (selected_node(props), fault.action.clone()) {
             (Some(node), Some(mut action)) => nodes_of(&mut action).iter().any(|id| **id == node),
-            (node, _) => node.is_none(),
+            (Some(_), None) => false,
+            (None, _) => true,
         };
     let fault = props.faults.iter().rfind(affects_selection);
     fault.filter(|fault| fault.position > step)
@@ -119,11 +127,12 @@ fn fault_after(props: &PanelProps, step: u64) -> Option<&TimelineMarker> {
 
 /// Explains a fault. It has no chain of causes, because the user or a lesson injected it.
 fn fault_panel(props: &PanelProps, fault: &TimelineMarker) -> Html {
+    let is_pinned = false;
     let explanation = fault.action.as_ref().and_then(SimAction::explanation);
     html! {
         <section class="why panel" aria-labelledby="why-title">
             <div class="head">
-                <h2 id="why-title">{ title(props, false) }</h2>
+                <h2 id="why-title">{ title(props, is_pinned) }</h2>
                 <span class="when">{ format_event_time(props, fault.time) }</span>
             </div>
             <p class="what">{ sentence(&fault.text) }</p>

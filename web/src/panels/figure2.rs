@@ -2,7 +2,7 @@
 
 mod fired;
 
-pub use fired::mark as rule_of;
+pub use fired::rule_of;
 
 use crate::app::action::{Action, Selection};
 use crate::panels::panel::PanelProps;
@@ -120,7 +120,10 @@ pub fn Figure2Panel(props: &PanelProps) -> Html {
 /// How a sentence cites the rule with this name, such as "AppendEntries, rule 4".
 pub fn citation(name: &str) -> Option<String> {
     BOXES.iter().find_map(|(key, rules)| {
-        let number = rules.iter().position(|rule| rule.0 == name)? + 1;
+        let number = rules
+            .iter()
+            .position(|(rule_name, _, _)| *rule_name == name)?
+            + 1;
         let section = crate::text::get(key);
         Some(t!("narration.numbered_rule", section, number))
     })
@@ -130,7 +133,7 @@ pub fn citation(name: &str) -> Option<String> {
 pub fn rule_text(name: &str) -> Option<Html> {
     let mut rules = BOXES.iter().flat_map(|(_, rules)| *rules);
     rules
-        .find(|rule| rule.0 == name)
+        .find(|(rule_name, _, _)| *rule_name == name)
         .map(|(_, _, key)| with_code(t!(key)))
 }
 

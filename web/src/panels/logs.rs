@@ -42,42 +42,42 @@ pub fn Logs(props: &PanelProps) -> Html {
     let scroller = use_node_ref();
     let size = use_size(&frame);
     // The scroll offset that the user chose. `None` follows the newest entry.
-    let scrolled = use_state_eq(|| None::<f64>);
+    let user_offset = use_state_eq(|| None::<f64>);
     // Ghosts are entries that were just truncated. They stay visible for a short animation.
     let ghosts = use_mut_ref(Ghosts::default)
         .borrow_mut()
         .update(&props.view, real_now());
     let grid = Grid::new(&props.view, &props.display, size);
     let end = grid.end_offset();
-    // The offset of the last automatic scroll, which tells its scroll event from the user's. The
-    // event arrives later, when a new entry may have moved `end`, so `end` cannot be used for that.
+    // The panel scrolls itself to follow new entries, and that fires a scroll event too. `onscroll`
+    // recognizes the event by this offset. It cannot use `end`, which may have moved by then.
     let auto_scroll_offset = use_mut_ref(|| 0);
     // Within half a column of the end, the logs follow the newest entry.
     let tolerance = grid.pitch / 2.0;
     // A wider panel or a shorter log can bring the end into view without any scroll event.
-    let follows = scrolled.is_none_or(|offset| end - offset <= tolerance);
+    let follows = user_offset.is_none_or(|offset| end - offset <= tolerance);
     use_effect_with((end, size, follows), {
         let scroller = scroller.clone();
-        let scrolled = scrolled.clone();
+        let user_offset = user_offset.clone();
         let auto_scroll_offset = auto_scroll_offset.clone();
         move |(end, _, follows)| {
             if let Some(element) = scroller.cast::<Element>().filter(|_| *follows) {
                 element.set_scroll_left(end.round() as i32);
                 *auto_scroll_offset.borrow_mut() = element.scroll_left();
-                scrolled.set(None);
+                user_offset.set(None);
             }
         }
     });
     let onscroll = {
-        let scrolled = scrolled.clone();
+        let user_offset = user_offset.clone();
         move |event: Event| {
             let element = event.target_unchecked_into::<Element>();
             let left = element.scroll_left();
-            let is_by_user = scrolled.is_some() || left != *auto_scroll_offset.borrow();
+            let is_by_user = user_offset.is_some() || left != *auto_scroll_offset.borrow();
             // Measure the element, because `end` is outdated when a resize makes the browser scroll.
             let remaining = element.scroll_width() - element.client_width() - left;
             let has_left_end = is_by_user && f64::from(remaining) > tolerance;
-            scrolled.set(has_left_end.then_some(f64::from(left)));
+            user_offset.set(has_left_end.then_some(f64::from(left)));
         }
     };
     // nextIndex and matchIndex come from the selected leader, or else from the newest one.
@@ -88,7 +88,7 @@ pub fn Logs(props: &PanelProps) -> Html {
     let rows = Rows {
         props,
         grid,
-        offset: scrolled.map_or(end, |offset| offset.min(end)),
+        offset: user_offset.map_or(end, |offset| offset.min(end)),
         committed: CommittedLog::of(&props.view),
         leader: selected.or(leaders.first()).copied(),
         ghosts: if props.reduced_motion {
@@ -107,22 +107,21 @@ pub fn Logs(props: &PanelProps) -> Html {
         && display.terms
         && display.key.is_none()
         && entries.all(|entry| entry.kind != "members");
+    let fits_only_one_line = grid.row_height < TWO_LINE_MIN_HEIGHT;
+    let hides_labels = grid.pitch < LABEL_MIN_WIDTH || emphasizes_terms && fits_only_one_line;
     let class = classes!(
         "logs",
         props.large.then_some("large"),
         emphasizes_terms.then_some("by-term"),
         (props.reduced_motion || props.caps.is_live()).then_some("still"),
-        (grid.row < TWO_LINE_MIN_HEIGHT).then_some("one-line"),
+        fits_only_one_line.then_some("one-line"),
         (grid.pitch < FULL_TERM_MIN_WIDTH).then_some("short-term"),
-        (display.terms
-            && (grid.pitch < LABEL_MIN_WIDTH
-                || emphasizes_terms && grid.row < TWO_LINE_MIN_HEIGHT))
-            .then_some("term-only"),
+        (display.terms && hides_labels).then_some("term-only"),
     );
     let style = format!(
         "--pitch:{:.3}px;--row:{}px;--scale:{:.2};--columns:{};--rows:{}",
         grid.pitch,
-        grid.row,
+        grid.row_height,
         grid.scale,
         grid.columns(),
         props.view.nodes.len()
@@ -133,8 +132,8 @@ pub fn Logs(props: &PanelProps) -> Html {
         .as_ref()
         .map(|lost| lost_note(lost, &props.events));
     let jump_to_latest = (!follows).then(|| {
-        let scrolled = scrolled.clone();
-        html! { <button id="logs-latest" onclick={move |_| scrolled.set(None)}>{ t!("logs.jump_latest") }</button> }
+        let user_offset = user_offset.clone();
+        html! { <button id="logs-latest" onclick={move |_| user_offset.set(None)}>{ t!("logs.jump_latest") }</button> }
     });
     html! {
         <section {class} {style} role="group" aria-label={t!("logs.logs")} lang={display.lang}>
@@ -164,7 +163,8 @@ fn shows_state(props: &PanelProps) -> bool {
     if props.caps.is_live() {
         lists_every_key(&props.view)
     } else {
-        // Lessons without clients only fill the logs.
+        // A lesson that hides its clients uses writes only to fill the logs, so the values do not
+        // matter.
         props.display.clients
     }
 }
@@ -205,14 +205,14 @@ fn select_entry(props: &PanelProps) -> Callback<MouseEvent> {
 
 fn legend(props: &PanelProps) -> Html {
     let display = &props.display;
-    let key = |class: &'static str, text: &str| html! { <span><i {class} />{ text }</span> };
+    let item = |class: &'static str, text: &str| html! { <span><i {class} />{ text }</span> };
     // A row shows what its node knows, unless a lesson hides commitIndex.
     let dashed = if display.commits {
         t!("logs.not_known_committed")
     } else {
         t!("logs.not_committed")
     };
-    // The keys take the newest entry's color, because gray is the color of term 0.
+    // The legend uses the color of the newest entry's term. It avoids term 0, whose color is gray.
     let nodes = props
         .view
         .nodes
@@ -221,13 +221,13 @@ fn legend(props: &PanelProps) -> Html {
     let term = nodes.map(|node| node.log.last_term).fold(1, u64::max);
     html! {
         <div class={classes!("legend", term_class(term))} aria-hidden="true">
-            { key("key committed", t!("logs.committed")) }
-            { key("key", dashed) }
-            { key("key conflict", t!("logs.conflict")) }
-            if display.commits { { key("commit-index", "commitIndex") } }
-            if marks_unsynced(props) { { key("wavy", t!("logs.not_disk")) } }
+            { item("key committed", t!("logs.committed")) }
+            { item("key", dashed) }
+            { item("key conflict", t!("logs.conflict")) }
+            if display.commits { { item("commit-index", "commitIndex") } }
+            if marks_unsynced(props) { { item("wavy", t!("logs.not_disk")) } }
             if display.details {
-                { key("marker applied", "lastApplied") }{ key("marker match", "matchIndex") }{ key("marker next", "nextIndex") }
+                { item("marker applied", "lastApplied") }{ item("marker match", "matchIndex") }{ item("marker next", "nextIndex") }
             }
         </div>
     }

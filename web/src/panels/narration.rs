@@ -90,19 +90,23 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
             results.map(|(op, ended)| ((sources.position_at)(ended), Item::Result(client.id, op))),
         );
     }
-    // `sources.events` holds only the recent events, unless it still starts at event 1. Drop the
-    // items before the oldest of them, because their effects would be missing. If there are too few
-    // events to fill the feed, keep everything.
-    let oldest = sources.events.first().filter(|event| event.id > 1);
-    items.retain(|(position, _)| {
-        oldest.is_none_or(|event| *position >= event.step) || sources.events.len() < MAX_LINES
-    });
+    // If the run's first events (IDs start at 1) have expired, drop the actions and results of that
+    // period too, because their effects would be missing. Keep them if the feed would not be full.
+    if let Some(oldest) = sources.events.first()
+        && oldest.id > 1
+        && sources.events.len() >= MAX_LINES
+    {
+        items.retain(|(position, _)| *position >= oldest.step);
+    }
     items.sort_by_key(|(position, _)| *position);
     // Every follower learns of every commit, so keep those events only at the end of the feed.
-    let is_routine = |item: &Item| matches!(item, Item::Event(index) if is_follower_commit(&sources.events[*index].event.kind));
-    let latest = items.iter().rposition(|(_, item)| !is_routine(item));
-    let trailing_commits = items.split_off(latest.map_or(0, |index| index + 1));
-    items.retain(|(_, item)| !is_routine(item));
+    let is_commit_item = |item: &Item| match item {
+        Item::Event(index) => is_follower_commit(&sources.events[*index].event.kind),
+        _ => false,
+    };
+    let last_other_item = items.iter().rposition(|(_, item)| !is_commit_item(item));
+    let trailing_commits = items.split_off(last_other_item.map_or(0, |index| index + 1));
+    items.retain(|(_, item)| !is_commit_item(item));
     items.extend(trailing_commits);
     // Merge adjacent events that share a sentence.
     let is_same = |(_, a): &(u64, Item), (_, b): &(u64, Item)| match (a, b) {
@@ -181,7 +185,7 @@ fn shares_sentence(a: &Event, b: &Event) -> bool {
     is_same_fact && a.term == b.term && a.node != b.node
 }
 
-/// Turns items into sentences. Its methods identify an event by `at`, an index into the events.
+/// Turns items into sentences. An `event_index` is an index into [`Sources::events`].
 struct Narrator<'a> {
     sources: &'a Sources<'a>,
     /// Every entry whose label is known, by index and term.
@@ -202,28 +206,29 @@ impl<'a> Narrator<'a> {
             BTreeMap::from_iter(entries.map(|entry| ((entry.index, entry.term), Label::of(entry))));
         for view in sources.events {
             if let Kind::AppendedNoop { id } = view.event.kind {
-                labels.insert(key(id), Label::NoOp);
+                labels.insert(index_and_term(id), Label::NoOp);
             }
         }
         Narrator { sources, labels }
     }
 
-    /// The siblings of the event at index `at`: all events of the same simulation step on the same
+    /// The siblings of an event: all events of the same simulation step on the same
     /// node, including that event itself.
-    fn sibling_events(&self, at: usize) -> impl Iterator<Item = &'a Kind> {
+    fn sibling_events(&self, event_index: usize) -> impl Iterator<Item = &'a Kind> {
         let events = self.sources.events;
         let is_sibling = move |other: &&EventView| {
-            (other.step, other.event.node) == (events[at].step, events[at].event.node)
+            (other.step, other.event.node)
+                == (events[event_index].step, events[event_index].event.node)
         };
-        let before = events[..at].iter().rev().take_while(is_sibling);
+        let before = events[..event_index].iter().rev().take_while(is_sibling);
         before
-            .chain(events[at..].iter().take_while(is_sibling))
+            .chain(events[event_index..].iter().take_while(is_sibling))
             .map(|view| &view.event.kind)
     }
 
     /// False for an event that is routine, or that a sibling's sentence covers.
-    fn has_own_sentence(&self, at: usize) -> bool {
-        let event = &self.sources.events[at];
+    fn has_own_sentence(&self, event_index: usize) -> bool {
+        let event = &self.sources.events[event_index];
         // For example, "starts an election" already mentions the timeout that caused it.
         let is_covered = |sibling: &Kind| {
             matches!(
@@ -236,10 +241,11 @@ impl<'a> Narrator<'a> {
                     )
             )
         };
-        (self.sources.is_notable)(event) && !self.sibling_events(at).any(is_covered)
+        (self.sources.is_notable)(event) && !self.sibling_events(event_index).any(is_covered)
     }
 
-    /// Builds the feed line for a non-empty group of items that share a sentence.
+    /// Builds the feed line for a non-empty group of items that share a sentence. Each item comes
+    /// with its position in the run.
     fn line(&self, group: &[(u64, Item)]) -> Line {
         let (position, last) = group[group.len() - 1];
         let line = |time: u64, text: String| Line {
@@ -258,20 +264,20 @@ impl<'a> Narrator<'a> {
             Item::Result(client, op) => {
                 line(op.ended.unwrap_or(op.started), self.result(client, op))
             }
-            Item::Event(at) => {
+            Item::Event(event_index) => {
                 let events = self.sources.events;
                 let node = |(_, item): &(u64, Item)| match item {
-                    Item::Event(at) => Some(events[*at].event.node.0),
+                    Item::Event(event_index) => Some(events[*event_index].event.node.0),
                     _ => None,
                 };
                 let nodes = Vec::from_iter(BTreeSet::from_iter(group.iter().filter_map(node)));
                 let text = self
-                    .event(at, &nodes)
-                    .unwrap_or_else(|| explain(&events[at].event).what);
+                    .event(event_index, &nodes)
+                    .unwrap_or_else(|| explain(&events[event_index].event).what);
                 Line {
-                    event: Some(events[at].clone()),
-                    rule: figure2::rule_of(&events[at], &events[..at]),
-                    ..line(events[at].event.at.0, text)
+                    event: Some(events[event_index].clone()),
+                    rule: figure2::rule_of(&events[event_index], &events[..event_index]),
+                    ..line(events[event_index].event.at.0, text)
                 }
             }
         }
@@ -324,6 +330,7 @@ impl<'a> Narrator<'a> {
         let client = self.client(client);
         let label = &op.label;
         let node = op.node;
+        // Prefer the value that was read to the response's full text.
         let result = truncate(
             op.read
                 .as_ref()
@@ -340,21 +347,24 @@ impl<'a> Narrator<'a> {
         }
     }
 
-    /// The sentence for an event that `nodes` share. `None` uses the general explanation.
-    fn event(&self, at: usize, nodes: &[u64]) -> Option<String> {
+    /// The sentence for an event that `nodes` share. `None` if it has no special wording, in which
+    /// case the caller uses [`explain`].
+    fn event(&self, event_index: usize, nodes: &[u64]) -> Option<String> {
         let Event {
             node, term, kind, ..
-        } = &self.sources.events[at].event;
+        } = &self.sources.events[event_index].event;
         let node = node.0;
         let term = term.0;
         let count = nodes.len();
         let nodes = node_list(nodes);
         Some(match kind {
             Kind::StartedElection { .. } => {
-                let waited = self.sibling_events(at).find_map(|kind| match kind {
-                    Kind::ElectionTimedOut { waited, .. } => Some(waited.0 / 1_000),
-                    _ => None,
-                });
+                let waited = self
+                    .sibling_events(event_index)
+                    .find_map(|kind| match kind {
+                        Kind::ElectionTimedOut { waited, .. } => Some(waited.0 / 1_000),
+                        _ => None,
+                    });
                 t!("narration.election", node, ms = waited?, term)
             }
             Kind::GrantedVote { to, pre: false, .. } => {
@@ -406,7 +416,7 @@ impl<'a> Narrator<'a> {
             Kind::AppendedCommand { id, .. } => {
                 let entry = self.label(id.index.0, id.term.0);
                 let index = id.index;
-                if self.is_retry(at, *id) {
+                if self.is_retry(event_index, *id) {
                     t!("narration.retried", node, entry, index)
                 } else {
                     t!("narration.appended", node, entry, index)
@@ -414,38 +424,44 @@ impl<'a> Narrator<'a> {
             }
             // A follower has stored `new` entries, which end at index `last`.
             Kind::AcceptedAppend { last, new, .. } => {
-                let entries =
-                    self.entry_names(at, (last.0 + 1).saturating_sub(*new as u64), last.0);
+                let entries = self.entry_names(
+                    event_index,
+                    (last.0 + 1).saturating_sub(*new as u64),
+                    last.0,
+                );
                 let stored = t!("narration.stored", nodes, count, entries);
-                self.replication_progress(at, last.0)
+                self.replication_progress(event_index, last.0)
                     .map_or(stored.clone(), |copies| format!("{stored} {copies}"))
             }
-            // A truncation. `mine` is the term of the first deleted entry.
+            // A follower has truncated its log, starting at `index`.
             Kind::CutLog {
                 at: index,
-                mine,
+                mine: first_deleted_term,
                 removed,
                 ..
             } => {
                 let entry = match removed {
-                    0 | 1 => self.label(index.0, mine.0),
+                    0 | 1 => self.label(index.0, first_deleted_term.0),
                     _ => t!(
                         "narration.and_later",
-                        entry = self.label(index.0, mine.0),
+                        entry = self.label(index.0, first_deleted_term.0),
                         count = removed - 1
                     ),
                 };
-                let last = self.sibling_events(at).find_map(|kind| match kind {
-                    Kind::AcceptedAppend { last, .. } => Some(last.0),
-                    _ => None,
-                });
-                let entries = self.entry_names(at, index.0, last.unwrap_or(index.0));
+                // The same step appends the entries that replace the deleted ones.
+                let last = self
+                    .sibling_events(event_index)
+                    .find_map(|kind| match kind {
+                        Kind::AcceptedAppend { last, .. } => Some(last.0),
+                        _ => None,
+                    });
+                let entries = self.entry_names(event_index, index.0, last.unwrap_or(index.0));
                 t!("narration.overwritten", node, entry, index, entries)
             }
             Kind::Committed { from, to, reason } => match reason {
                 // The leader commits. `matched` holds each voter's matchIndex.
                 CommitReason::Quorum { matched } => {
-                    let entries = self.entry_names(at, from.0 + 1, to.0);
+                    let entries = self.entry_names(event_index, from.0 + 1, to.0);
                     // List the acknowledging followers first, and the leader ("itself") last.
                     let holders = matched.iter().filter(|(_, index)| index >= to);
                     let (leader_ack, others): (Vec<u64>, _) =
@@ -468,7 +484,7 @@ impl<'a> Narrator<'a> {
                 }
                 // A follower learns the commit index from its leader.
                 CommitReason::Leader(_) => {
-                    let entry = self.entry_names(at, to.0, to.0);
+                    let entry = self.entry_names(event_index, to.0, to.0);
                     t!("narration.learned", nodes, count, entry, index = to)
                 }
                 CommitReason::Snapshot(_) => return None,
@@ -478,7 +494,7 @@ impl<'a> Narrator<'a> {
     }
 }
 
-fn key(id: LogId) -> (u64, u64) {
+fn index_and_term(id: LogId) -> (u64, u64) {
     (id.index.0, id.term.0)
 }
 

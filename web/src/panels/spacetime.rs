@@ -72,7 +72,7 @@ impl Refs {
     }
 
     /// The pointer's position relative to the diagram's top left corner.
-    fn at(&self, event: &MouseEvent) -> (f64, f64) {
+    fn pointer_position(&self, event: &MouseEvent) -> (f64, f64) {
         let frame = self.frame.cast::<Element>();
         let rect = frame.map(|frame| frame.get_bounding_client_rect());
         let (left, top) = rect.map_or((0.0, 0.0), |rect| (rect.left(), rect.top()));
@@ -240,7 +240,7 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
         let diagram = props.diagram.clone();
         let refs = refs.clone();
         move |event: &MouseEvent| {
-            let position = refs.at(event);
+            let position = refs.pointer_position(event);
             diagram.with(|state| handler(state, position));
         }
     };
@@ -249,14 +249,14 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
         let refs = refs.clone();
         let dispatch = props.dispatch.clone();
         move |event: &PointerEvent| {
-            let time = diagram
-                .with(|state| state.drag_to(refs.at(event).1))
-                .flatten();
-            time.into_iter()
-                .for_each(|time| dispatch.emit(Action::SeekTime(time)));
+            let (_, y) = refs.pointer_position(event);
+            if let Some(time) = diagram.with(|state| state.drag_to(y)).flatten() {
+                dispatch.emit(Action::SeekTime(time));
+            }
         }
     };
-    // A drag seeks. It starts on the grip, or with a mouse on the line that marks the current time.
+    // Dragging the playhead seeks. Any pointer can start the drag on the `grip` element. On the
+    // diagram itself, only a mouse can, by pressing the playhead's line.
     let diagram = props.diagram.clone();
     let pointer_refs = refs.clone();
     let on_press = {
@@ -266,11 +266,12 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
             let pointer_refs = pointer_refs.clone();
             let seek_to_pointer = seek_to_pointer.clone();
             Callback::from(move |event: PointerEvent| {
-                let y = pointer_refs.at(&event).1;
+                let (_, y) = pointer_refs.pointer_position(&event);
                 let is_primary_button = event.button() == 0;
-                let starts_drag = is_primary_button
-                    && (from_grip || event.pointer_type() == "mouse")
-                    && diagram.with(|state| from_grip || state.is_on_playhead(y)) == Some(true);
+                let is_mouse = event.pointer_type() == "mouse";
+                let grabs_playhead =
+                    diagram.with(|state| from_grip || is_mouse && state.is_on_playhead(y));
+                let starts_drag = is_primary_button && grabs_playhead == Some(true);
                 diagram.with(|state| state.press(starts_drag));
                 if let Some(element) = event.target_dyn_into::<Element>().filter(|_| starts_drag) {
                     let _ = element.set_pointer_capture(event.pointer_id());
@@ -281,6 +282,8 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
             })
         }
     };
+    let on_diagram_press = on_press(false);
+    let on_grip_press = on_press(true);
     let onpointermove = {
         let diagram = props.diagram.clone();
         let hover = with_position(diagram::DiagramState::hover);
@@ -303,7 +306,7 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
         let refs = refs.clone();
         let dispatch = props.dispatch.clone();
         Callback::from(move |event: MouseEvent| {
-            let position = refs.at(&event);
+            let position = refs.pointer_position(&event);
             let actions = diagram
                 .with(|state| state.click(position))
                 .unwrap_or_default();
@@ -339,11 +342,11 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
             <div class="scroller" ref={refs.scroller.clone()} tabindex="0" role="group"
                 aria-label={t!("spacetime.keys")}
                 {onscroll} {onwheel} {onclick}
-                onpointerdown={on_press(false)} onpointermove={onpointermove.clone()} onpointerleave={on_leave}
+                onpointerdown={on_diagram_press} onpointermove={onpointermove.clone()} onpointerleave={on_leave}
                 onpointerup={on_release.clone()} onpointercancel={on_release.clone()}>
                 <div ref={refs.sheet.clone()} />
             </div>
-            <div class="grip" title={t!("spacetime.drag")} onpointerdown={on_press(true)} {onpointermove}
+            <div class="grip" title={t!("spacetime.drag")} onpointerdown={on_grip_press} {onpointermove}
                 onpointerup={on_release.clone()} onpointercancel={on_release} />
         </div>
     }

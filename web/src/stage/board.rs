@@ -41,7 +41,9 @@ impl Stage {
         // The voter sets of a pending membership change are outlined, except during a partition.
         let mut voter_sets = membership::pending_voter_sets(view);
         let confirmed = membership::confirmed(&voter_sets);
-        voter_sets.retain(|_| self.islands.is_empty());
+        if !self.islands.is_empty() {
+            voter_sets.clear();
+        }
         let nodes = geometry
             .slots
             .iter()
@@ -53,7 +55,7 @@ impl Stage {
                 onpointerup={link.callback(Msg::Up)} onpointercancel={link.callback(|_| Msg::Cancel)}
                 ondblclick={link.callback(Msg::DoubleClick)} onkeydown={link.callback(Msg::KeyDown)} {oncontextmenu}>
                 <svg viewBox={size.clone()}>
-                    <Islands geometry={self.target.clone()} islands={self.islands.clone()} {lang} />
+                    <Islands geometry={self.final_geometry.clone()} islands={self.islands.clone()} {lang} />
                     <Quorums geometry={geometry.clone()} {voter_sets} {lang} />
                     <Links geometry={geometry.clone()} cuts={view.cuts.clone()} clogs={view.clogs.clone()}
                         settings={view.settings.clone()} islands={self.contents.islands.clone()}
@@ -81,17 +83,15 @@ impl Stage {
     ) -> Option<Html> {
         let id = slot.id;
         let card = props.view.nodes.iter().find(|card| card.id == id)?;
-        // The view of a real cluster is built from its nodes' reports.
-        let is_live = props.caps.reported;
-        let mut model = NodeModel::of(card, is_live, &props.display);
+        let mut model = NodeModel::of(card, props.caps.is_live(), &props.display);
         model.is_non_member = non_members.contains(&id);
         // A new learner has not received the configuration that adds it yet, so take its role from
         // the cluster's configuration instead of its own.
-        let is_new = card
+        let sees_itself_as_non_voter = card
             .view
             .as_ref()
             .is_some_and(|node| !node.voters.contains(&id));
-        if is_new
+        if sees_itself_as_non_voter
             && membership::authoritative_view(&props.view)
                 .is_some_and(|config| config.learners.contains(&id))
         {
@@ -108,7 +108,9 @@ impl Stage {
                 .display
                 .allows(&Action::Intervene(SimAction::Restart(id)));
         // Historical states are sampled seconds apart, so their age does not indicate a problem.
-        model.age.take_if(|_| props.past);
+        if props.past {
+            model.age = None;
+        }
         Some(html! {
             <Node key={id} {model} {slot} radius={self.geometry.radius} labels={self.geometry.labels}
                 selected={props.selection == Selection::Node(id)} lang={props.display.lang}

@@ -82,12 +82,19 @@ impl LabelSize {
         }
     }
 
-    /// The smallest node radius, and the smallest gap between nodes, that go with this size.
-    fn minimums(self) -> (u32, f64) {
+    fn min_node_radius(self) -> u32 {
         match self {
-            LabelSize::Full => (30, 56.0),
-            LabelSize::Short => (25, 40.0),
-            LabelSize::Hidden => (12, 18.0),
+            LabelSize::Full => 30,
+            LabelSize::Short => 25,
+            LabelSize::Hidden => 12,
+        }
+    }
+
+    fn min_node_gap(self) -> f64 {
+        match self {
+            LabelSize::Full => 56.0,
+            LabelSize::Short => 40.0,
+            LabelSize::Hidden => 18.0,
         }
     }
 }
@@ -111,7 +118,7 @@ pub struct Slot {
 
 impl Slot {
     /// The space that is reserved for its label.
-    fn label(&self, size: LabelSize, radius: f64) -> Rect {
+    fn label_area(&self, size: LabelSize, radius: f64) -> Rect {
         let width = size.width();
         let height = size.height();
         let (left, top) = match self.label_side {
@@ -131,7 +138,7 @@ impl Slot {
     /// The part of that space that a typical label covers. `None` if labels are hidden.
     #[must_use]
     pub fn label_text(&self, size: LabelSize, radius: f64) -> Option<Rect> {
-        let reserved = self.label(size, radius);
+        let reserved = self.label_area(size, radius);
         let width = 0.7 * reserved.width;
         let spare_width = reserved.width - width;
         let (left, top) = match self.label_side {
@@ -182,23 +189,23 @@ impl Geometry {
             ..Geometry::default()
         };
         // The row of clients (the dock) takes the bottom of the stage, and the nodes get the rest.
-        let (client, margin) = geometry.dock_size();
+        let (client_height, margin) = geometry.dock_size();
         let client_row_height = if contents.clients.is_empty() {
             0.0
         } else {
-            client + margin
+            client_height + margin
         };
         let node_area = Rect {
             width,
             height: height - client_row_height,
             ..Rect::default()
         };
-        // Start with one ring even in a partition, because `split` orders islands by ring position.
+        // Start with one ring even in a partition, because islands are ordered by ring position.
         geometry.place_nodes(&[(node_area, &contents.nodes[..])]);
         if contents.islands.is_empty() {
-            geometry.apply(layout);
+            geometry.apply_moved_nodes(layout);
         } else {
-            geometry.split(node_area, &contents.islands);
+            geometry.split_into_islands(node_area, &contents.islands);
         }
         geometry.place_clients(&contents.clients);
         geometry
@@ -221,12 +228,12 @@ impl Geometry {
 
     /// The height of an island's heading.
     #[must_use]
-    pub fn heading(&self) -> f64 {
+    pub fn heading_height(&self) -> f64 {
         if self.is_compact() { 22.0 } else { 34.0 }
     }
 
     /// Moves the nodes from their ring into islands, each on the side where its nodes were.
-    fn split(&mut self, node_area: Rect, islands: &[Vec<u64>]) {
+    fn split_into_islands(&mut self, node_area: Rect, islands: &[Vec<u64>]) {
         let mean_x = |nodes: &[u64]| {
             let sum: f64 = nodes
                 .iter()
@@ -260,8 +267,8 @@ impl Geometry {
                 ..node_area
             };
             let inner = Rect {
-                y: self.heading(),
-                height: node_area.height - self.heading() - 2.0,
+                y: self.heading_height(),
+                height: node_area.height - self.heading_height() - 2.0,
                 ..island
             };
             self.islands.push((index, island));
@@ -272,7 +279,7 @@ impl Geometry {
     }
 
     /// Applies the positions to which the user has dragged nodes, clamped to the stage.
-    fn apply(&mut self, layout: &Layout) {
+    fn apply_moved_nodes(&mut self, layout: &Layout) {
         let clamp_with_margin =
             |value: f64, margin: f64, size: f64| value.min(size - margin).max(margin);
         for slot in &mut self.slots {
@@ -324,7 +331,11 @@ impl Geometry {
 mod tests {
     use super::*;
 
-    /// A cluster whose first `cut_off` nodes are one island.
+    /// The size of the smallest drawn AppendEntries message, in pixels.
+    const ENTRY_WIDTH: f64 = 46.0;
+    const ENTRY_HEIGHT: f64 = 26.0;
+
+    /// A cluster with one client. The first `cut_off` nodes, if any, are partitioned from the rest.
     fn contents(nodes: u64, cut_off: u64) -> Contents {
         let islands = vec![(1..=cut_off).collect(), (cut_off + 1..=nodes).collect()];
         Contents {
@@ -349,12 +360,11 @@ mod tests {
                 let geometry = Geometry::new(size, &contents(nodes, cut_off), &Layout::default());
                 let radius = geometry.radius;
                 let case = (size, nodes, cut_off);
+                let (width, _) = size;
+                let (_, client_box) = geometry.clients[0];
                 for Slot { id, at, .. } in &geometry.slots {
-                    assert!(at.x >= radius && at.x + radius <= size.0, "{case:?}");
-                    assert!(
-                        at.y >= radius && at.y + radius <= geometry.clients[0].1.y,
-                        "{case:?}"
-                    );
+                    assert!(at.x >= radius && at.x + radius <= width, "{case:?}");
+                    assert!(at.y >= radius && at.y + radius <= client_box.y, "{case:?}");
                     let mut others = geometry.slots.iter().filter(|other| other.id != *id);
                     assert!(
                         others.all(|other| other.at.distance(*at) > 2.0 * radius),
@@ -382,8 +392,7 @@ mod tests {
 
     #[test]
     fn entries_in_flight_stay_clear_of_labels() {
-        // The size of the smallest drawn AppendEntries message, in pixels.
-        let entry_at = |center: Point| Rect::centered(center, 46.0, 26.0);
+        let entry_at = |center: Point| Rect::centered(center, ENTRY_WIDTH, ENTRY_HEIGHT);
         for size in [(790.0, 590.0), (760.0, 370.0)] {
             for nodes in [3, 5, 7] {
                 let geometry = Geometry::new(size, &contents(nodes, 0), &Layout::default());
@@ -411,8 +420,13 @@ mod tests {
         for (nodes, cut_off) in [(5, 1), (5, 2), (7, 1), (7, 2), (7, 3)] {
             let contents = contents(nodes, cut_off);
             let geometry = Geometry::new((773.0, 398.0), &contents, &Layout::default());
-            let majority = &contents.islands[1];
-            let (_, island) = geometry.islands.iter().find(|(at, _)| *at == 1).unwrap();
+            let majority_index = 1;
+            let majority = &contents.islands[majority_index];
+            let (_, island) = geometry
+                .islands
+                .iter()
+                .find(|(index, _)| *index == majority_index)
+                .unwrap();
             let xs = || {
                 majority
                     .iter()
@@ -423,7 +437,9 @@ mod tests {
             assert!(used > 0.6, "{nodes} nodes, {cut_off} cut off: {used}");
             // Every link has room for an entry with its label.
             for (from, to) in majority.iter().zip(majority.iter().cycle().skip(1)) {
-                assert!(geometry.has_room(Endpoints::Link(*from, *to), (46.0, 26.0)));
+                assert!(
+                    geometry.has_room(Endpoints::Link(*from, *to), (ENTRY_WIDTH, ENTRY_HEIGHT))
+                );
             }
         }
     }
@@ -446,17 +462,18 @@ mod tests {
     }
 
     #[test]
-    fn only_messages_between_islands_cross_the_cut() {
+    fn only_messages_between_islands_cross_the_divider() {
         // S1 and S2 are on one side of the partition, and S3 to S5 are on the other.
         let geometry = Geometry::new((820.0, 560.0), &contents(5, 2), &Layout::default());
-        let crossing =
-            |from, to| geometry.crossing(geometry.segment(Endpoints::Link(from, to)).unwrap());
+        let crossing = |from, to| {
+            geometry.divider_crossing(geometry.segment(Endpoints::Link(from, to)).unwrap())
+        };
         assert!(crossing(1, 3).is_some() && crossing(5, 2).is_some());
         assert!(crossing(1, 2).is_none() && crossing(3, 5).is_none());
     }
 
     #[test]
-    fn client_path_avoids_cut_and_other_nodes() {
+    fn client_path_avoids_divider_and_other_nodes() {
         for (cut_off, node) in (0..=2).flat_map(|cut| (1..=5).map(move |node| (cut, node))) {
             let contents = Contents {
                 clients: vec![(1, Some(node))],
@@ -464,7 +481,7 @@ mod tests {
             };
             let geometry = Geometry::new((820.0, 560.0), &contents, &Layout::default());
             let path = geometry.segment(Endpoints::Request(1, node)).unwrap();
-            assert_eq!(geometry.crossing(path), None, "{cut_off} {node}");
+            assert_eq!(geometry.divider_crossing(path), None, "{cut_off} {node}");
             for other in geometry.slots.iter().filter(|slot| slot.id != node) {
                 let is_clear =
                     |at| path.at(f64::from(at) / 50.0).distance(other.at) > geometry.radius;
@@ -475,29 +492,33 @@ mod tests {
 
     #[test]
     fn wide_client_stays_on_its_side() {
+        // Client 1 talks to S1, which is cut off from six other nodes. Its island is narrower than
+        // the client.
         let contents = Contents {
             clients: vec![(1, Some(1))],
             ..contents(7, 1)
         };
         let geometry = Geometry::new((352.0, 170.0), &contents, &Layout::default());
         assert_eq!(
-            geometry.crossing(geometry.segment(Endpoints::Request(1, 1)).unwrap()),
+            geometry.divider_crossing(geometry.segment(Endpoints::Request(1, 1)).unwrap()),
             None
         );
     }
 
     #[test]
-    fn messages_across_a_cut_share_one_path() {
+    fn messages_across_a_divider_share_one_path() {
+        // S1 and S2 are cut off from S3 to S5.
         let geometry = Geometry::new((820.0, 560.0), &contents(5, 2), &Layout::default());
         assert_eq!(
-            geometry.to_cut(1, 3).unwrap(),
-            geometry.to_cut(1, 5).unwrap()
+            geometry.path_to_divider(1, 3).unwrap(),
+            geometry.path_to_divider(1, 5).unwrap()
         );
-        assert_eq!(geometry.to_cut(1, 2), None);
+        assert_eq!(geometry.path_to_divider(1, 2), None);
     }
 
     #[test]
     fn a_moved_node_stays_on_the_stage() {
+        // Positions are fractions of the stage, so S4 is dragged into the bottom left corner.
         let mut layout = Layout::default();
         layout.put(2, (0.25, 0.75));
         layout.put(4, (0.0, 1.0));

@@ -19,7 +19,7 @@ const MAX_POINTS: usize = 2_000;
 #[derive(Default)]
 pub struct Gesture {
     /// The pressed element and the position of the press.
-    from: Option<(Target, Point)>,
+    press: Option<(Target, Point)>,
     path: Vec<Point>,
     is_drag: bool,
     /// Set if the gesture moves a node: the offset from the press to the node's center.
@@ -45,7 +45,7 @@ pub enum Outcome {
 impl Gesture {
     /// Starts a gesture at a pointer press.
     pub fn begin(&mut self, target: Target, at: (f64, f64)) {
-        self.from = Some((target, at.into()));
+        self.press = Some((target, at.into()));
         self.path.clear();
         self.path.push(at.into());
         self.is_drag = false;
@@ -54,7 +54,7 @@ impl Gesture {
 
     /// Makes this gesture move the pressed node.
     pub fn grab_node(&mut self, geometry: &Geometry) {
-        if let Some((Target::Node(id), at)) = self.from {
+        if let Some((Target::Node(id), at)) = self.press {
             self.grab_offset = geometry.node_center(id).map(|center| Point {
                 x: center.x - at.x,
                 y: center.y - at.y,
@@ -65,7 +65,7 @@ impl Gesture {
     /// The node being moved, and its center for this pointer position.
     #[must_use]
     pub fn dragged_node(&self, at: (f64, f64)) -> Option<(u64, Point)> {
-        match (self.from, self.grab_offset) {
+        match (self.press, self.grab_offset) {
             (Some((Target::Node(id), _)), Some(offset)) if self.is_drag => {
                 let to = Point {
                     x: at.0 + offset.x,
@@ -80,17 +80,17 @@ impl Gesture {
     /// Whether a pointer is down.
     #[must_use]
     pub fn is_active(&self) -> bool {
-        self.from.is_some()
+        self.press.is_some()
     }
 
     /// Abandons the gesture.
     pub fn cancel(&mut self) {
-        self.from = None;
+        self.press = None;
     }
 
     /// Handles a pointer move. Returns whether the gesture has become a drag.
     pub fn on_move(&mut self, at: (f64, f64), geometry: &Geometry) -> bool {
-        let Some((_, start)) = self.from else {
+        let Some((_, start)) = self.press else {
             return false;
         };
         let at = clamp(at.into(), geometry);
@@ -108,7 +108,7 @@ impl Gesture {
     #[must_use]
     pub fn trail(&self, geometry: &Geometry) -> String {
         let mut path_data = String::new();
-        let points: Vec<Point> = match self.from {
+        let points: Vec<Point> = match self.press {
             Some((Target::Node(id), _)) => {
                 let ends = [geometry.node_center(id), self.path.last().copied()];
                 ends.into_iter().flatten().collect()
@@ -130,7 +130,7 @@ impl Gesture {
 
     /// Finishes the gesture at a pointer release.
     pub fn end(&mut self, at: (f64, f64), geometry: &Geometry) -> Outcome {
-        let Some((target, _)) = self.from.take() else {
+        let Some((target, _)) = self.press.take() else {
             return Outcome::Nothing;
         };
         if !self.is_drag {
@@ -168,13 +168,14 @@ fn swiped(path: &[Point], geometry: &Geometry) -> Option<Vec<u64>> {
     let dx = to.x - from.x;
     let dy = to.y - from.y;
     let step = |pair: &[Point]| (pair[1].x - pair[0].x).hypot(pair[1].y - pair[0].y);
-    let length: f64 = path.windows(2).map(step).sum();
+    let traced_length: f64 = path.windows(2).map(step).sum();
     let slots = geometry.slots.iter();
     // The sign of the cross product gives the side of the stroke that a node is on.
     let side = slots.filter(|Slot { at, .. }| dx * (at.y - from.y) < dy * (at.x - from.x));
-    // The endpoints must be 35% of the stage apart, and at least 80% of the traced length.
-    let min_length = 0.35 * geometry.width.min(geometry.height);
-    (dx.hypot(dy) > min_length.max(0.8 * length)).then(|| side.map(|slot| slot.id).collect())
+    let end_to_end = dx.hypot(dy);
+    let is_long = end_to_end > 0.35 * geometry.width.min(geometry.height);
+    let is_straight = end_to_end > 0.8 * traced_length;
+    (is_long && is_straight).then(|| side.map(|slot| slot.id).collect())
 }
 
 fn node_near(geometry: &Geometry, at: Point) -> Option<u64> {
@@ -214,7 +215,7 @@ pub fn target_of(target: Option<web_sys::EventTarget>) -> Target {
         return Target::Node(id);
     }
     if find("data-cut").is_some() {
-        return Target::Cut;
+        return Target::Divider;
     }
     let ends = find("data-link");
     let ends = ends.as_deref().and_then(|text| text.split_once('-'));

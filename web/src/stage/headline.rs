@@ -101,8 +101,8 @@ impl<'a> Situation<'a> {
         down.map(|card| card.id).collect()
     }
 
-    /// The voters that a node can exchange messages with, including itself.
-    fn reachable(self, node: &NodeView, voters: &[u64]) -> usize {
+    /// The number of voters that a node can exchange messages with, including itself.
+    fn reachable_count(self, node: &NodeView, voters: &[u64]) -> usize {
         // A live node that does not report to the web UI may still be running.
         let responds = |id: u64| {
             matches!(
@@ -130,8 +130,9 @@ impl<'a> Situation<'a> {
     /// Whether a node can reach a majority, of both voter sets during joint consensus.
     fn has_quorum(self, node: &NodeView) -> bool {
         let sets = [&node.voters, &node.outgoing];
-        sets.iter()
-            .all(|voters| voters.is_empty() || self.reachable(node, voters) > voters.len() / 2)
+        sets.iter().all(|voters| {
+            voters.is_empty() || self.reachable_count(node, voters) > voters.len() / 2
+        })
     }
 
     /// The candidates in the highest term, among those that can reach a majority.
@@ -225,7 +226,8 @@ impl<'a> Situation<'a> {
         self.running().next().is_some() && self.running().all(|node| node.voters.is_empty())
     }
 
-    /// A write that the leader is about to overwrite on a node that it can reach.
+    /// A write that the leader is about to overwrite on a node that it can reach. Always `None` for
+    /// a real cluster, whose entries change too fast to name.
     fn conflicting_write(self, leader: &'a NodeView) -> Option<EntryView> {
         let committed = CommittedLog::of(self.view);
         let is_connected =
@@ -288,13 +290,13 @@ impl<'a> Situation<'a> {
                 count = cut_off.len()
             );
         }
-        let index = self
+        let last_write_index = self
             .last_committed_write(leader)
             .map_or(0, |write| write.index);
         let is_member = |id: u64| leader.peers.iter().any(|peer| peer.id == id);
         let behind = self
             .running()
-            .filter(|node| node.commit < index && is_member(node.id));
+            .filter(|node| node.commit < last_write_index && is_member(node.id));
         match &Vec::from_iter(behind.map(|node| node.id))[..] {
             [] => String::new(),
             behind => t!(
@@ -364,7 +366,7 @@ impl<'a> Situation<'a> {
     /// The title and detail when the only leader cannot reach a majority.
     fn without_quorum(self, leader: &'a NodeView) -> (String, String) {
         let node = leader.id;
-        let count = self.reachable(leader, &leader.voters);
+        let count = self.reachable_count(leader, &leader.voters);
         let all = leader.voters.len();
         let needed = all / 2 + 1;
         let detail = match count {

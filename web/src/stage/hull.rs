@@ -42,7 +42,8 @@ fn half_hull<'a>(points: impl Iterator<Item = &'a Point>) -> Vec<Point> {
 #[must_use]
 pub fn outline(corners: &[Point], margin: f64) -> String {
     let mut path_data = String::new();
-    // A single point gets a circle, drawn as two arcs. Writing to a `String` cannot fail.
+    // An SVG arc is `A rx ry rotation large-arc clockwise x y`, or `a` with a relative end point.
+    // A single point gets a circle, drawn as two arcs.
     if let [only] = corners {
         let _ = write!(
             path_data,

@@ -58,8 +58,8 @@ pub struct IslandsProps {
     pub lang: &'static str,
 }
 
-/// Draws each side of a partition (an island) with its heading, and the dividing lines (cuts)
-/// between them. Tapping a cut heals the network.
+/// Draws each side of a partition (an island) with its heading, and the dividers between
+/// them. Tapping a divider heals the network.
 #[function_component]
 pub fn Islands(props: &IslandsProps) -> Html {
     let geometry = &props.geometry;
@@ -70,7 +70,7 @@ pub fn Islands(props: &IslandsProps) -> Html {
             <g class={classes!("island", group.quorum.then_some("quorum"))} data-group={names}
                 data-quorum={group.quorum.to_string()}>
                 <rect x={px(rect.x)} width={px(rect.width)} height={px(rect.height)} rx="18" />
-                <text x={px(rect.center().x)} y={px(0.76 * geometry.heading())}>{ heading(group, rect.width, geometry.is_compact()) }</text>
+                <text x={px(rect.center().x)} y={px(0.76 * geometry.heading_height())}>{ heading(group, rect.width, geometry.is_compact()) }</text>
             </g>
         })
     };
@@ -78,7 +78,7 @@ pub fn Islands(props: &IslandsProps) -> Html {
         .islands
         .first()
         .map_or(0.0, |(_, rect)| rect.height);
-    let cut = |x: f64| {
+    let divider = |x: f64| {
         // A zigzag line with one tooth per 24 pixels, centered vertically.
         let teeth = "l7 12l-7 12".repeat((height / 24.0) as usize);
         let top = height % 24.0 / 2.0;
@@ -93,7 +93,7 @@ pub fn Islands(props: &IslandsProps) -> Html {
     html! {
         <g class="islands">
             <g>{ for geometry.islands.iter().filter_map(island) }</g>
-            <g>{ for geometry.cuts().map(cut) }</g>
+            <g>{ for geometry.dividers().map(divider) }</g>
         </g>
     }
 }
@@ -107,6 +107,7 @@ fn heading(group: &PartitionView, width: f64, is_compact: bool) -> String {
     // The running voters on this side, and the voters of the whole cluster.
     let count = group.voters;
     let all = group.of;
+    // Say "running" if the side also has nodes that are down or do not vote.
     let size = if count < group.nodes.len() {
         t!("island.running", count, all)
     } else {
@@ -119,8 +120,9 @@ fn heading(group: &PartitionView, width: f64, is_compact: bool) -> String {
         // Joint consensus also needs a majority of the old voters.
         (false, false) => t!("island.no_majority", size),
     };
+    // The estimated width of a character, in pixels.
     let char_width = if is_compact { 6.3 } else { 8.2 };
-    // The missing majority matters more than the word "nodes".
+    // If the full text is too long, first drop the word "nodes", and then the votes needed.
     let brief_size = t!("island.count", count, all);
     let brief =
         (!group.quorum && count < needs).then(|| t!("island.needs", size = brief_size, needs));

@@ -29,7 +29,7 @@ impl Stage {
     }
 
     /// Opens the context menu of the selection, at its position on the stage.
-    pub(super) fn open_selected(&mut self, props: &StageProps) {
+    pub(super) fn open_selection_menu(&mut self, props: &StageProps) {
         let (target, at) = match props.selection {
             Selection::Node(id) => (Target::Node(id), self.geometry.node_center(id)),
             Selection::Link(from, to) => (

@@ -41,7 +41,8 @@ struct Timer {
     clock_offset: f64,
     /// Set for a live node, whose ring shows the reported fraction instead of advancing.
     fixed_fraction: Option<f64>,
-    drawn_fraction: f64,
+    /// The elapsed fraction that the ring shows. `None` until it is first drawn.
+    drawn_fraction: Option<f64>,
 }
 
 #[derive(Default)]
@@ -75,6 +76,7 @@ impl Layer {
             sprites.chain(self.pool.drain(..)).for_each(Sprite::remove);
         }
         self.generation += 1;
+        // The number of messages that have been lined up on each clogged link so far.
         let mut queues =
             BTreeMap::from_iter(view.clogs.iter().map(|clog| ((clog.from, clog.to), 0)));
         let mut messages = Vec::from_iter(message::all(view).take(MAX_SPRITES));
@@ -87,13 +89,13 @@ impl Layer {
         // Messages that a node sends across a partition at the same time share one path, so draw
         // only the slowest of them.
         messages.sort_by_key(|message| Reverse(message.due));
-        let mut dropped = Vec::new();
+        let mut seen = Vec::new();
         messages.retain(|message| {
             let Some(path) = blocked_path(message, geometry) else {
                 return true;
             };
-            let is_first = !dropped.contains(&(path, message.sent));
-            dropped.push((path, message.sent));
+            let is_first = !seen.contains(&(path, message.sent));
+            seen.push((path, message.sent));
             is_first || self.selected == Some(message.id)
         });
         messages.sort_by_key(|message| message.id);
@@ -223,10 +225,12 @@ impl Layer {
             let Some(mut timer) = existing.or_else(|| Timer::find(root, card.id)) else {
                 continue;
             };
+            // The node reported `clock` a while ago, and `card.age` is the time since then.
             timer.clock_offset = clock as f64 + card.age as f64 - view.now as f64;
             timer.started = deadline.set as f64;
             timer.deadline = deadline.due as f64;
             // A live timer is reset many times between two reports, so the UI must not advance it.
+            // Its ring stays full unless the report shows that heartbeats are overdue.
             let reported = timer.elapsed(clock as f64);
             timer.fixed_fraction = self.motion.live.then_some(if reported >= OVERDUE_FRACTION {
                 reported
@@ -244,8 +248,9 @@ impl Layer {
             let elapsed = timer
                 .fixed_fraction
                 .unwrap_or(timer.elapsed(now + timer.clock_offset));
-            if (elapsed - timer.drawn_fraction).abs() >= MIN_TIMER_STEP {
-                timer.drawn_fraction = elapsed;
+            let has_changed = |drawn: f64| (elapsed - drawn).abs() >= MIN_TIMER_STEP;
+            if timer.drawn_fraction.is_none_or(has_changed) {
+                timer.drawn_fraction = Some(elapsed);
                 let _ = timer
                     .element
                     .set_attribute("stroke-dashoffset", &format!("{:.3}", elapsed));
@@ -263,7 +268,8 @@ impl Layer {
     /// Drops the label of each message that would cover a node or another message. Returns the
     /// space that the remaining labeled messages take.
     fn collapse_crowded(&mut self) -> Occupied {
-        // The selected message has priority, and dropped ones come last. Otherwise the oldest wins.
+        // Messages claim space in this order: the selected one, those still traveling, and dropped
+        // ones. Within each class, the oldest comes first.
         let selected = self.selected;
         let mut sprites = Vec::from_iter(&mut self.sprites);
         sprites.sort_by_key(|(id, sprite)| (selected != Some(**id), sprite.is_dropped));
@@ -329,7 +335,7 @@ impl Timer {
             deadline: 0.0,
             clock_offset: 0.0,
             fixed_fraction: None,
-            drawn_fraction: -1.0,
+            drawn_fraction: None,
         })
     }
 }

@@ -73,6 +73,8 @@ mod tests {
     fn layout_round_trips_through_text() {
         let mut layout = Layout::default();
         assert_eq!(layout.to_text(), "");
+        // The text is `node.x.y`, in thousandths of the stage. A position beyond the edge is
+        // clamped.
         layout.put(3, (0.1204, 0.8));
         layout.put(1, (0.5, 7.0));
         assert_eq!(layout.to_text(), "1.500.1000-3.120.800");

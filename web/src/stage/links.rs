@@ -48,8 +48,9 @@ pub fn used(view: &ClusterView, non_members: &[u64]) -> Vec<(u64, u64)> {
         .filter(|node| node.role != Role::Follower)
         .flat_map(|node| members().map(|card| (node.id, card.id)))
         .collect();
-    // Add the links of any remaining messages, which come from a node that has stepped down or are
-    // responses that will be dropped.
+    // Add the links of the other messages in flight, such as those from a node that has stepped
+    // down. The reverse pair covers a response, unless the response is lost and may need its own
+    // path to a partition's divider.
     for flight in &view.flights {
         let from = flight.from;
         let to = flight.to;
@@ -78,16 +79,16 @@ pub fn Links(props: &LinksProps) -> Html {
         Some(html! { <path class="request-line" d={segment.path(1.0)} /> })
     };
     // Links across a partition end at its dividing line.
-    let mut paths_to_cut = Vec::from_iter(
+    let mut paths_to_divider = Vec::from_iter(
         props
             .used
             .iter()
-            .filter_map(|(from, to)| props.geometry.to_cut(*from, *to)),
+            .filter_map(|(from, to)| props.geometry.path_to_divider(*from, *to)),
     );
-    paths_to_cut.dedup();
+    paths_to_divider.dedup();
     html! {
         <g class="links">
-            <g>{ for paths_to_cut.iter().map(|segment| html! { <path class="dead-end" d={segment.path(1.0)} /> }) }</g>
+            <g>{ for paths_to_divider.iter().map(|segment| html! { <path class="dead-end" d={segment.path(1.0)} /> }) }</g>
             <g>{ for props.requests.iter().filter_map(request) }</g>
             <g>{ for pairs.filter(|(from, to)| from != to).filter_map(|(from, to)| link(props, from, to)) }</g>
         </g>
@@ -167,12 +168,13 @@ pub const BLOCKED: &str = "M-11-6-4 0-11 6M1-9V9";
 /// A bar across a clogged (stalled) link, with the number of messages that wait behind it.
 fn clog_marker(segment: Segment, held: usize) -> Html {
     let along = segment.start.direction(segment.end);
-    let count = segment
+    // The number stands 20 pixels to the side of the link.
+    let label_at = segment
         .at(CLOG_POSITION)
         .toward((-along.y, along.x).into(), 20.0);
     html! { <>
         <rect class="plug" x="-2.5" y="-10" width="5" height="20" rx="1.5" transform={segment.transform(CLOG_POSITION)} />
-        <text class="held" x={format!("{:.1}", count.x)} y={format!("{:.1}", count.y + 4.0)}>{ held }</text>
+        <text class="held" x={format!("{:.1}", label_at.x)} y={format!("{:.1}", label_at.y + 4.0)}>{ held }</text>
     </> }
 }
 

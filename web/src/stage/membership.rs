@@ -46,6 +46,7 @@ mod tests {
     use super::*;
     use crate::panels::logs::entry::tests::running;
 
+    /// A running node whose commitIndex equals its term.
     fn node(id: u64, role: Role, term: u64, voters: &[u64]) -> NodeCard {
         let view = NodeView {
             id,

@@ -82,6 +82,7 @@ pub fn Menu(props: &MenuProps) -> Html {
     let (x, y) = props.at;
     let (width, height) = props.stage;
     // The menu must not open under the finger: the click that follows a tap would press a button.
+    // So it opens `clearance` to the right of that position, or else to the left.
     let space_left = x - props.clearance;
     let space_right = width - x - props.clearance;
     let menu_width = WIDTH.min(space_left.max(space_right) - 4.0);

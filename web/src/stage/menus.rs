@@ -25,7 +25,7 @@ pub enum Target {
     /// A message, by ID.
     Message(u64),
     /// The line between the sides of a partition.
-    Cut,
+    Divider,
     /// The background.
     Stage,
 }
@@ -38,7 +38,7 @@ impl Target {
             Target::Node(id) | Target::Restart(id) => Selection::Node(id),
             Target::Link(from, to) => Selection::Link(from, to),
             Target::Message(id) => Selection::Message(id),
-            Target::Cut | Target::Stage => Selection::Nothing,
+            Target::Divider | Target::Stage => Selection::Nothing,
         }
     }
 }
@@ -56,7 +56,7 @@ pub(super) fn menu(
         Target::Node(id) | Target::Restart(id) => node_menu(view, id, caps)?,
         Target::Link(from, to) => link_menu(view, from, to, caps),
         Target::Message(id) => message_menu(view, id, caps)?,
-        Target::Cut | Target::Stage => stage_menu(view, caps),
+        Target::Divider | Target::Stage => stage_menu(view, caps),
     };
     if !content.items.is_empty() {
         content.locked = lock.map(ToString::to_string);
@@ -426,16 +426,17 @@ fn stage_menu(view: &ClusterView, caps: Capabilities) -> Content {
             membership::add_node(view),
         ));
     }
-    // The IDs of the crashed nodes if `crashed` is set, and of all other nodes otherwise.
-    let nodes = |crashed: bool| {
-        let wanted = move |card: &&NodeCard| (card.condition == NodeCondition::Crashed) == crashed;
-        view.nodes.iter().filter(wanted).map(|card| card.id)
-    };
-    let crash_all: Vec<Action> = nodes(false)
-        .map(|id| Action::Intervene(SimAction::Crash(id)))
+    let (crashed, not_crashed): (Vec<&NodeCard>, Vec<&NodeCard>) = view
+        .nodes
+        .iter()
+        .partition(|card| card.condition == NodeCondition::Crashed);
+    let crash_all: Vec<Action> = not_crashed
+        .iter()
+        .map(|card| Action::Intervene(SimAction::Crash(card.id)))
         .collect();
-    let restart_all: Vec<Action> = nodes(true)
-        .map(|id| Action::Intervene(SimAction::Restart(id)))
+    let restart_all: Vec<Action> = crashed
+        .iter()
+        .map(|card| Action::Intervene(SimAction::Restart(card.id)))
         .collect();
     if !crash_all.is_empty() {
         items.push(Item::new(t!("stage.crash_all_nodes"), None, crash_all));

@@ -109,7 +109,8 @@ impl NodeModel {
         }
     }
 
-    /// A leader that no longer reports may have lost its role long ago.
+    /// Whether to draw it as a leader. A leader that no longer reports may have lost its role long
+    /// ago.
     fn leads(&self) -> bool {
         self.role == Some(Role::Leader) && self.condition != NodeCondition::Unknown
     }
@@ -131,7 +132,8 @@ impl NodeModel {
     }
 
     fn vote_count(&self) -> Option<String> {
-        // Programs under `raftwerk check` do not report their votes.
+        // `needed` is 0 for the third-party implementations that `raftwerk check` tests, which do
+        // not report their votes.
         let (count, needed) = self.votes.filter(|(_, needed)| *needed > 0)?;
         Some(t!("node.tally", count, needed))
     }
@@ -142,30 +144,35 @@ impl NodeModel {
         (self.shows_term && is_known).then(|| t!("node.term", term = self.term))
     }
 
-    /// The most informative label that fits, and whether it includes the term.
-    fn label(&self, size: LabelSize) -> (String, bool) {
+    /// The most informative label that fits.
+    fn label(&self, size: LabelSize) -> Label {
         let status = self.status();
-        // Where the vote count would displace the role, only the dots inside the node show it.
-        let has_room = size == LabelSize::Full && self.role == Some(Role::Candidate);
-        let vote_count = self.vote_count().filter(|_| has_room || !self.shows_term);
+        // The vote count fits beside "candidate" in a full label. Elsewhere it would replace the
+        // role, so only the dots inside the node show it, except in a lesson that hides terms.
+        let fits_beside_role = size == LabelSize::Full && self.role == Some(Role::Candidate);
+        let vote_count = self
+            .vote_count()
+            .filter(|_| fits_beside_role || !self.shows_term);
         let detail = self.age.clone().or(vote_count).or(self.note.clone());
         let with_status = |text: &String| format!("{status}, {text}");
-        // Each option is (text, whether it includes the term), in order of preference.
-        let options = [
-            (detail.as_ref().map(with_status), false),
-            (detail, false),
-            (self.term_text().as_ref().map(with_status), true),
-        ];
+        let status_and_detail = detail.as_ref().map(with_status);
+        let status_and_term = self.term_text().as_ref().map(with_status);
         let max_chars = match size {
             LabelSize::Full => 24,
             LabelSize::Short => 13,
-            LabelSize::Hidden => return (String::new(), false),
+            LabelSize::Hidden => return Label::without_term(String::new()),
         };
-        let mut options = options
-            .into_iter()
-            .filter_map(|(text, has_term)| Some((text?, has_term)));
-        let fitting = options.find(|(text, _)| text.chars().count() <= max_chars);
-        fitting.unwrap_or_else(|| (truncate(status, max_chars), false))
+        let fits = |text: &String| text.chars().count() <= max_chars;
+        if let Some(text) = status_and_detail.filter(fits).or(detail.filter(fits)) {
+            return Label::without_term(text);
+        }
+        match status_and_term.filter(fits) {
+            Some(text) => Label {
+                text,
+                has_term: true,
+            },
+            None => Label::without_term(truncate(status, max_chars)),
+        }
     }
 
     /// The tooltip and accessible name.
@@ -192,6 +199,21 @@ impl NodeModel {
             self.value.clone(),
         ];
         Vec::from_iter(parts.into_iter().flatten()).join(", ")
+    }
+}
+
+/// The text beside a node.
+struct Label {
+    text: String,
+    has_term: bool,
+}
+
+impl Label {
+    fn without_term(text: String) -> Label {
+        Label {
+            text,
+            has_term: false,
+        }
     }
 }
 
@@ -253,7 +275,10 @@ pub fn Node(props: &NodeProps) -> Html {
     let model = &props.model;
     let Slot { at, label_side, .. } = props.slot;
     let radius = props.radius;
-    let (label, has_term) = model.label(props.labels);
+    let Label {
+        text: label,
+        has_term,
+    } = model.label(props.labels);
     // If the label omits the term, print the term inside the node or on a badge.
     let term = model
         .term_text()
@@ -359,7 +384,8 @@ fn outline(model: &NodeModel, radius: f64) -> Html {
 
 /// The name, and the crown above it or the value, votes or Restart button below it.
 fn contents(model: &NodeModel, radius: f64) -> Html {
-    // `middle` is a line's vertical offset from the center, as a fraction of the radius.
+    // `middle` is a vertical offset from the center, as a fraction of the radius. `size` is a font
+    // size in pixels, or a relative size for the crown.
     let text = |class, middle: f64, size, label| text(class, middle * radius, size, label);
     let name = |middle: f64, size: f64| text("name", middle, size, format!("S{}", model.id));
     let value = |middle: f64, value: &str| {
@@ -368,28 +394,28 @@ fn contents(model: &NodeModel, radius: f64) -> Html {
         text("value", middle, size, value)
     };
     let crown = |middle, size| crown(middle, size, radius);
-    let large = (0.46 * radius).max(14.0).min(0.75 * radius);
-    let small = (0.3 * radius).max(10.0);
-    // The first argument of `name`, `value` and `crown` is a vertical offset from the center, as a
-    // fraction of the radius. The second argument of `crown` is its relative size.
+    let large_font = (0.46 * radius).max(14.0).min(0.75 * radius);
+    let small_font = (0.3 * radius).max(10.0);
     match (&model.value, model.votes) {
         _ if model.condition == NodeCondition::Crashed => html! { <>
-            { name(-0.3, large) }
+            { name(-0.3, large_font) }
             if model.can_restart {
                 { restart_button(model.id, radius) }
             } else {
                 <path class="cross" d="M-4-4 4 4M4-4-4 4" transform={format!("translate(0 {:.1})", 0.42 * radius)} />
             }
         </> },
-        (Some(pair), _) if model.leads() => {
-            html! { <>{ crown(-0.55, 0.8) }{ name(-0.12, small) }{ value(0.36, pair) }</> }
+        (Some(key_value), _) if model.leads() => {
+            html! { <>{ crown(-0.55, 0.8) }{ name(-0.12, small_font) }{ value(0.36, key_value) }</> }
         }
-        _ if model.leads() => html! { <>{ crown(-0.33, 1.1) }{ name(0.24, large) }</> },
+        _ if model.leads() => html! { <>{ crown(-0.33, 1.1) }{ name(0.24, large_font) }</> },
         (_, Some((count, needed @ 1..))) => {
-            html! { <>{ name(-0.12, large) }{ votes(count, needed, radius) }</> }
+            html! { <>{ name(-0.12, large_font) }{ votes(count, needed, radius) }</> }
         }
-        (Some(pair), _) => html! { <>{ name(-0.36, small) }{ value(0.16, pair) }</> },
-        _ => name(0.0, large),
+        (Some(key_value), _) => {
+            html! { <>{ name(-0.36, small_font) }{ value(0.16, key_value) }</> }
+        }
+        _ => name(0.0, large_font),
     }
 }
 

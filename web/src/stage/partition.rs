@@ -51,6 +51,7 @@ mod tests {
         assert_eq!(cut_off(&history.view(0), &[1, 2, 3, 4, 5]), None);
         let first = cut_off(&history.view(0), &[1, 2]).unwrap();
         history.act(first, 0).unwrap();
+        // Cutting off the same side again changes nothing, but another side makes three.
         assert_eq!(cut_off(&history.view(0), &[1, 2]), None);
         let three = SimAction::Partition(vec![vec![5], vec![3, 4], vec![1, 2]]);
         assert_eq!(cut_off(&history.view(0), &[5]), Some(three));

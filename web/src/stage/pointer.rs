@@ -52,7 +52,8 @@ impl Stage {
         had_menu
     }
 
-    /// During a drag, moves the grabbed node or extends the pointer's trail.
+    /// During a drag, moves the grabbed node or extends the pointer's trail. Never asks for a
+    /// render.
     pub(super) fn on_pointer_move(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
         if !self.gesture.is_active() {
             return false;
@@ -81,7 +82,7 @@ impl Stage {
         false
     }
 
-    /// Finishes the gesture and dispatches its actions.
+    /// Finishes the gesture and dispatches its actions. Returns whether to render again.
     pub(super) fn on_pointer_up(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
         self.long_press = None;
         let at = gesture::to_stage_coordinates(
@@ -106,8 +107,9 @@ impl Stage {
                 self.activate(ctx, id, focuses_menu);
                 true
             }
+            // While the user is choosing a side, only nodes can be clicked.
             Outcome::Click(_) if props.picked.is_some() => false,
-            Outcome::Click(Target::Cut) => {
+            Outcome::Click(Target::Divider) => {
                 dispatch.emit(Action::Intervene(SimAction::Heal));
                 false
             }
@@ -171,7 +173,8 @@ impl Stage {
         self.menu = Some((target, at));
     }
 
-    /// Performs the target's main action: crash or restart, cut or restore, or deliver.
+    /// Performs the target's main action: crash or restart, cut or restore, or deliver. Returns
+    /// whether to render again.
     pub(super) fn on_double_click(&mut self, ctx: &Context<Self>, event: &MouseEvent) -> bool {
         let props = ctx.props();
         let actions = match gesture::target_of(event.target()) {

@@ -59,9 +59,9 @@ impl Draft {
             .nodes
             .iter()
             .filter_map(|card| Some(&card.view.as_ref()?.store));
-        // The highest number written so far. `reported` marks the view of a real cluster.
-        let used = if caps.reported {
-            // The stage's view of a real cluster has no keys, so the number of writes stands in.
+        let highest_written = if caps.is_live() {
+            // The stage's view of a real cluster has no keys, so use the number of writes instead.
+            // An empty store has revision 1.
             stores.map(|store| store.revision.saturating_sub(1)).max()
         } else {
             let key = self.key(caps);
@@ -70,7 +70,10 @@ impl Draft {
                 .filter(|item| item.key == key);
             items.filter_map(|item| item.value.parse().ok()).max()
         };
-        let next = used.unwrap_or(0).max(self.last_number).saturating_add(1);
+        let next = highest_written
+            .unwrap_or(0)
+            .max(self.last_number)
+            .saturating_add(1);
         self.value.clone().unwrap_or_else(|| next.to_string())
     }
 
@@ -80,6 +83,7 @@ impl Draft {
         let value = self.value(view, caps);
         let number = value.parse();
         let action = send(view, node, Op::Put { key, value });
+        // `send` returns a toast instead of `Intervene` if it rejects the request.
         if let (Action::Intervene(_), Ok(number)) = (&action, number) {
             self.value = None;
             self.last_number = number;

@@ -47,8 +47,8 @@ pub struct Pose {
 }
 
 impl Route {
-    /// Computes a message's route. `queues` counts the messages that already wait on each clogged
-    /// link.
+    /// Computes a message's route. `queues` counts the messages that wait on each clogged (stalled)
+    /// link, and this adds the message to its link's count.
     pub fn new(
         message: &Message,
         glyph: &Glyph,
@@ -56,18 +56,19 @@ impl Route {
         geometry: &Geometry,
         queues: &mut BTreeMap<(u64, u64), u32>,
     ) -> Option<Route> {
-        let path_to_cut = blocked_path(message, geometry);
-        let segment = path_to_cut.or_else(|| geometry.segment(message.endpoints))?;
+        let path_to_divider = blocked_path(message, geometry);
+        let segment = path_to_divider.or_else(|| geometry.segment(message.endpoints))?;
         let direction = segment.start.direction(segment.end);
         let length = segment.length().max(1.0);
         let size = glyph.size(geometry);
-        let has_room = path_to_cut.is_some() || geometry.has_room(message.endpoints, size);
+        let has_room = path_to_divider.is_some() || geometry.has_room(message.endpoints, size);
         // Half the glyph's size along the path, which must stay clear of both nodes.
         let clearance = if glyph.shape == Shape::Dot || !has_room {
             UNLABELED_EXTENT
         } else {
             half_extent(size, direction) + 3.0
         };
+        // From here on, positions are fractions of the path: 0 is its start, and 1 is its end.
         let margin = (clearance / length).min(0.5);
         // The position at which the glyph's front edge touches an obstacle at `t`.
         let stop_before = |t: f64| (t - margin).max(margin);
@@ -83,16 +84,18 @@ impl Route {
                 .max(MIN_QUEUE_POSITION)
         });
         let is_crashed = |node: u64| condition(view, node) == NodeCondition::Crashed;
-        // A lost message stops halfway, or at the partition. A message to a crashed node stops
-        // there.
-        let dropped_at = match (message.lost, path_to_cut) {
+        // A lost message stops halfway, or at a partition's divider. A message to a crashed node
+        // stops in front of that node.
+        let dropped_at = match (message.lost, path_to_divider) {
             _ if message.held => None,
             (true, None) => Some(stop_before(0.5)),
             (true, Some(_)) => Some(stop_before(1.0)),
             (false, _) => receiver.is_some_and(is_crashed).then(|| stop_before(1.0)),
         };
-        // Skip the part of the path where the messages of a broadcast would overlap.
-        let fan_out = fan_out_distance(message, glyph, geometry).filter(|_| path_to_cut.is_none());
+        // The hub is the node that broadcasts a request or collects the responses. Skip the part of
+        // the path next to the hub, where those messages would overlap.
+        let fan_out =
+            fan_out_distance(message, glyph, geometry).filter(|_| path_to_divider.is_none());
         let overlap_fraction =
             fan_out.map_or(0.0, |distance| (distance - geometry.radius) / length);
         let hub_margin = margin.max(overlap_fraction.min(MAX_HUB_MARGIN));
@@ -126,9 +129,13 @@ impl Route {
     /// The pose after a fraction of the flight time.
     pub fn pose(&self, progress: f64) -> Pose {
         let (first, last) = self.travel_range;
+        // `t` is the position as a fraction of the link. A queue may stop the message before it.
         let t = match self.dropped_at {
-            Some(end) => {
-                first.min(end) + (end - first).max(0.0) * (progress / DROP_PROGRESS).min(1.0)
+            // A dropped message reaches its stop early and stays there. If the stop lies before
+            // `first`, the message is at the stop from the beginning.
+            Some(stop) => {
+                let progress_to_stop = (progress / DROP_PROGRESS).min(1.0);
+                first.min(stop) + (stop - first).max(0.0) * progress_to_stop
             }
             None => first + (last - first) * progress,
         };
@@ -145,7 +152,9 @@ impl Route {
 /// For a message that a partition drops, the path to the partition's dividing line.
 pub fn blocked_path(message: &Message, geometry: &Geometry) -> Option<Segment> {
     match message.endpoints {
-        Endpoints::Link(from, to) if message.lost && !message.held => geometry.to_cut(from, to),
+        Endpoints::Link(from, to) if message.lost && !message.held => {
+            geometry.path_to_divider(from, to)
+        }
         _ => None,
     }
 }
@@ -167,8 +176,11 @@ fn fan_out_distance(message: &Message, glyph: &Glyph, geometry: &Geometry) -> Op
     };
     let center = geometry.node_center(hub)?;
     let peer_direction = center.direction(geometry.node_center(peer)?);
-    let is_in_same_island =
-        |start: Point| geometry.crossing(Segment { start, end: center }).is_none();
+    let is_in_same_island = |start: Point| {
+        geometry
+            .divider_crossing(Segment { start, end: center })
+            .is_none()
+    };
     let other_nodes = geometry
         .slots
         .iter()

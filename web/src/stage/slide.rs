@@ -52,7 +52,7 @@ impl Stage {
                 request_slide_frame(ctx);
             }
         }
-        self.target = Geometry::new(
+        self.final_geometry = Geometry::new(
             (width / self.scale, height / self.scale),
             &contents,
             &props.layout,
@@ -75,9 +75,9 @@ impl Stage {
         self.geometry = match &self.slide {
             Some((from, start)) => {
                 let t = ((real_now() - start) / SLIDE_MS).clamp(0.0, 1.0);
-                self.target.blend(from, t * t * (3.0 - 2.0 * t))
+                self.final_geometry.blend(from, t * t * (3.0 - 2.0 * t))
             }
-            None => self.target.clone(),
+            None => self.final_geometry.clone(),
         };
     }
 }

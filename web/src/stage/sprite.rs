@@ -43,10 +43,12 @@ pub struct Sprite {
     /// The last [`Layer::sync`](super::layer::Layer::sync) that included this message.
     pub generation: u64,
     route: Route,
+    /// The times of sending and of arrival, in microseconds. A held message has no arrival time,
+    /// and neither has a live one until its receiver reports it.
     sent: f64,
     due: Option<f64>,
     /// The progress at which the message is frozen while the user holds it back.
-    held: Option<f64>,
+    held_progress: Option<f64>,
     pub is_dropped: bool,
     /// Whether it is drawn as a small shape without text, for lack of room.
     is_collapsed: bool,
@@ -86,7 +88,7 @@ impl Sprite {
             route,
             sent: 0.0,
             due: None,
-            held: None,
+            held_progress: None,
             is_dropped: false,
             is_collapsed: false,
         })
@@ -112,7 +114,7 @@ impl Sprite {
         self.endpoints = message.endpoints;
         self.is_dropped = false;
         // A message that is already held when it first appears waits halfway along its path.
-        self.held = message.held.then_some(0.5);
+        self.held_progress = message.held.then_some(0.5);
         // `update` toggles the `unconfirmed` class only when `due` changes between `Some` and
         // `None`. That class was just cleared, so start from an arbitrary `Some`.
         self.due = Some(0.0);
@@ -120,9 +122,10 @@ impl Sprite {
 
     /// Copies the message's current route and timing.
     pub fn update(&mut self, message: &Message, route: Route, now: f64) {
-        self.held = message
+        // Freeze a message where it is when the user first holds it.
+        self.held_progress = message
             .held
-            .then(|| self.held.unwrap_or_else(|| self.progress(now)));
+            .then(|| self.held_progress.unwrap_or_else(|| self.progress(now)));
         let due = message.due.map(|due| due as f64);
         if due.is_none() != self.due.is_none() {
             self.set_class("unconfirmed", due.is_none() && !message.held);
@@ -228,7 +231,7 @@ impl Sprite {
     /// The fraction of the flight that is complete.
     fn progress(&self, now: f64) -> f64 {
         let elapsed = (now - self.sent).max(0.0);
-        match (self.held, self.due) {
+        match (self.held_progress, self.due) {
             (Some(t), _) => t,
             (None, Some(due)) => (elapsed / (due - self.sent).max(1.0)).min(1.0),
             (None, None) => {

@@ -36,8 +36,10 @@ pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Ve
             .iter()
             .position(|view| matches!(view.event.kind, Kind::StartedPreVote { .. }));
         let step = &step[pre_vote.unwrap_or(0)..];
-        let highlights =
-            Vec::from_iter(step.iter().filter_map(|view| mark(view, &events[..start])));
+        let highlights = Vec::from_iter(
+            step.iter()
+                .filter_map(|view| rule_of(view, &events[..start])),
+        );
         if !highlights.is_empty() {
             return highlights;
         }
@@ -66,15 +68,15 @@ pub fn history(
         .rev()
         .filter(move |(_, view)| node.is_none_or(|node| node == view.event.node.0));
     wanted.filter_map(|(at, view)| {
-        // With pre-vote, a timeout does not make the node a candidate.
+        // Skip a timeout that leads to a pre-vote, because it does not make the node a candidate.
         let next = events.get(at + 1).map(|next| &next.event.kind);
         let is_pre_vote = matches!(next, Some(Kind::StartedPreVote { .. }));
-        Some((view, mark(view, &events[..at]).filter(|_| !is_pre_vote)?))
+        Some((view, rule_of(view, &events[..at]).filter(|_| !is_pre_vote)?))
     })
 }
 
 /// The Figure 2 rule that an event applied, with its values. `earlier` holds the preceding events.
-pub fn mark(
+pub fn rule_of(
     EventView { event, cause, .. }: &EventView,
     earlier: &[EventView],
 ) -> Option<RuleHighlight> {
@@ -111,6 +113,8 @@ pub fn mark(
                 last.index, last.term
             ),
         ),
+        // A candidate has counted another node's vote, but has no majority yet. `pre` marks a
+        // pre-vote.
         Kind::CountedVote {
             pre: false,
             from,
@@ -196,7 +200,9 @@ fn was_candidate(event: &Event, earlier: &[EventView]) -> bool {
     }) == Some(true)
 }
 
-/// The trace does not record a stale message's type, so infer it from the sender's role in that term.
+/// The rule that rejected a message of the stale `term`. The trace does not record the message's
+/// type, so this infers it from the sender's role in that term. `cause` is the ID of the event that
+/// sent it.
 fn stale_rule(
     sender: NodeId,
     term: Term,
@@ -205,8 +211,8 @@ fn stale_rule(
 ) -> Option<&'static str> {
     // If the sender was responding to a request, the stale message is a response. Figure 2 has no
     // rule for stale responses.
-    let sent_by = earlier.iter().rfind(|view| Some(view.id) == cause);
-    if sent_by.is_some_and(|view| {
+    let sending_event = earlier.iter().rfind(|view| Some(view.id) == cause);
+    if sending_event.is_some_and(|view| {
         matches!(
             view.event.kind,
             Kind::RefusedVote { .. } | Kind::GrantedVote { .. } | Kind::Ignored { .. }
@@ -235,7 +241,9 @@ mod tests {
         let (mut lesson, mut history) =
             Lesson::begin(crate::learn::lessons::find(id).unwrap()).unwrap();
         let mut highlights = Vec::new();
+        // `Uncontrolled` means that the lesson's script has ended.
         while lesson.advance(&mut history, u64::MAX) != Advance::Uncontrolled {
+            // Take the reader's part, if the lesson is waiting for an action.
             lesson.perform_task();
             highlights.extend(latest(
                 &history.view(history.now()),
@@ -300,11 +308,12 @@ mod tests {
         // Every rule must fire somewhere, except the two that only describe fields.
         let rules = super::super::BOXES.iter().flat_map(|(_, rules)| *rules);
         let unseen = rules
-            .map(|rule| rule.0)
-            .filter(|name| highlights.iter().all(|mark| mark.rule != *name));
+            .map(|(name, _, _)| *name)
+            .filter(|name| highlights.iter().all(|highlight| highlight.rule != *name));
         assert_eq!(Vec::from_iter(unseen), ["State", "Arguments"]);
-        let denied = |mark: &RuleHighlight| {
-            mark.rule == "RequestVote 2" && mark.detail.contains("lastLogTerm 1 (S1) < 2 (S3)")
+        let denied = |highlight: &RuleHighlight| {
+            highlight.rule == "RequestVote 2"
+                && highlight.detail.contains("lastLogTerm 1 (S1) < 2 (S3)")
         };
         assert!(highlights.iter().any(denied));
     }
@@ -312,8 +321,12 @@ mod tests {
     #[test]
     fn pre_votes_are_not_attributed_to_the_figure() {
         let mut highlights = highlights_of("pre-vote");
-        highlights.retain(|mark| mark.detail.contains("pre-vote"));
+        highlights.retain(|highlight| highlight.detail.contains("pre-vote"));
         assert!(!highlights.is_empty());
-        assert!(highlights.iter().all(|mark| mark.rule == "Not in Figure 2"));
+        assert!(
+            highlights
+                .iter()
+                .all(|highlight| highlight.rule == "Not in Figure 2")
+        );
     }
 }

@@ -73,15 +73,16 @@ fn committed(props: &PanelProps, entry: &EntryView) -> String {
                 .as_ref()
                 .is_some_and(|view| view.commit >= entry.index)
     };
-    let found: Vec<(&NodeCard, &EntryView)> = props
+    // The entry at this index on each node that has committed the index.
+    let committed: Vec<(&NodeCard, &EntryView)> = props
         .view
         .nodes
         .iter()
         .filter(has_committed)
         .filter_map(|card| entry_at(card, entry.index).map(|found| (card, found)))
         .collect();
-    let same = found.iter().find(|(_, other)| other.term == entry.term);
-    match (same, found.first()) {
+    let same = committed.iter().find(|(_, other)| other.term == entry.term);
+    match (same, committed.first()) {
         (Some((card, _)), _) => t!("inspector.committed_by", node = card.id),
         (None, Some((card, other))) => {
             t!("inspector.superseded", node = card.id, term = other.term)

@@ -213,8 +213,15 @@ fn votes(view: &NodeView) -> String {
     )
 }
 
-/// A field as ((group index, name), value). The groups are persistent, volatile and configuration.
-type FieldValue = ((u8, &'static str), String);
+/// A field as it was displayed.
+#[derive(Clone)]
+struct FieldValue {
+    /// The index of its group: persistent, volatile or configuration. A name can occur in two
+    /// groups.
+    group: u8,
+    name: &'static str,
+    value: String,
+}
 
 /// Remembers a node's fields before its last event, so that changes can be highlighted.
 #[derive(Default)]
@@ -230,9 +237,11 @@ impl ChangeTracker {
     /// or selecting another node resets the baseline, so that only real changes are highlighted.
     pub fn record(&mut self, node: u64, step: u64, groups: [&[Field]; 3]) {
         let fields = (0..).zip(groups).flat_map(|(group, fields)| {
-            fields
-                .iter()
-                .map(move |field| ((group, field.name), field.value.clone()))
+            fields.iter().map(move |field| FieldValue {
+                group,
+                name: field.name,
+                value: field.value.clone(),
+            })
         });
         let displayed: Vec<FieldValue> = fields.collect();
         if node != self.node || step < self.step {
@@ -248,11 +257,11 @@ impl ChangeTracker {
     /// A field's value before the node's last event, if it changed.
     #[must_use]
     pub fn previous_value(&self, group: u8, field: &Field) -> Option<&str> {
-        let (_, before) = self
+        let before = self
             .before
             .iter()
-            .find(|(key, _)| *key == (group, field.name))?;
-        (field.is_tracked && *before != field.value).then_some(before.as_str())
+            .find(|old| old.group == group && old.name == field.name)?;
+        (field.is_tracked && before.value != field.value).then_some(before.value.as_str())
     }
 }
 

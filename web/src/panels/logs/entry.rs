@@ -76,7 +76,8 @@ impl CommittedLog {
                 .filter(|entry| entry.index <= node.commit);
             terms.extend(known.map(|entry| (entry.index, entry.term)));
         }
-        // Crashes erase commitIndex, but a committed entry is still in a majority of the logs.
+        // A crash erases commitIndex, so an index up to `view.committed` can still be missing here.
+        // The committed entry at such an index is the one that a majority of the logs has.
         for entry in nodes().flat_map(|node| &node.log.entries) {
             let has_entry = |node: &&NodeView| node.log.entries.contains(entry);
             let is_unknown = entry.index <= view.committed && !terms.contains_key(&entry.index);
@@ -101,13 +102,14 @@ impl CommittedLog {
             .iter()
             .flat_map(|node| &node.log.entries)
             .map(move |entry| {
-                let committed = self.0.get(&entry.index);
-                has_diverged |= committed.is_some_and(|term| *term != entry.term);
+                let committed_term = self.0.get(&entry.index);
+                // Once an entry differs from the committed log, all entries after it conflict too.
+                has_diverged |= committed_term.is_some_and(|term| *term != entry.term);
                 // The initial configuration has term 0, and is committed by definition.
                 let status = match entry.index <= commit || entry.term == 0 {
                     true => Status::Committed,
                     false if has_diverged => Status::Conflicting,
-                    false if uses_cluster_commit && committed.is_some() => Status::Committed,
+                    false if uses_cluster_commit && committed_term.is_some() => Status::Committed,
                     false => Status::Pending,
                 };
                 (entry, status)

@@ -12,7 +12,8 @@ const NARROW_WIDTH: f64 = 300.0;
 const MIN_PITCH: f64 = 47.0;
 const MIN_TERM_PITCH: f64 = 22.0;
 /// The range of row heights at scale 1.
-const ROW_HEIGHT_RANGE: (f64, f64) = (17.0, 50.0);
+const MIN_ROW_HEIGHT: f64 = 17.0;
+const MAX_ROW_HEIGHT: f64 = 50.0;
 /// The height of the ruler and the scroll bar together.
 const RULER_AND_SCROLLBAR_HEIGHT: f64 = 24.0;
 /// A wider panel, as in a presentation, scales up its cells and text.
@@ -32,8 +33,7 @@ pub struct Grid {
     pub visible: u64,
     /// The distance between columns, in CSS pixels.
     pub pitch: f64,
-    /// The distance between rows.
-    pub row: f64,
+    pub row_height: f64,
     /// The factor by which text is enlarged.
     pub scale: f64,
 }
@@ -53,34 +53,36 @@ impl Grid {
             .min()
             .unwrap_or(1);
         let first = first.max(last.saturating_sub(MAX_COLUMNS)).clamp(1, last);
-        let row = (height - RULER_AND_SCROLLBAR_HEIGHT) / view.nodes.len().max(1) as f64;
+        let height_per_row = (height - RULER_AND_SCROLLBAR_HEIGHT) / view.nodes.len().max(1) as f64;
         let scale = (width / NATURAL_WIDTH)
-            .min(row / ROW_HEIGHT_RANGE.1)
+            .min(height_per_row / MAX_ROW_HEIGHT)
             .clamp(1.0, 2.0);
         // Reserve 4 pixels for a commitIndex marker to the right of the last column.
         let width = (width - 4.0).max(NARROW_PITCH);
-        let preferred = if width < NARROW_WIDTH {
+        // The pitch is the distance between columns.
+        let preferred_pitch = if width < NARROW_WIDTH {
             NARROW_PITCH
         } else {
             PITCH * scale
         };
-        // A lesson may shrink its columns to fit the whole log, and further if cells show only terms.
-        let smallest = match (display.is_lesson, &display.key) {
-            (false, _) => preferred,
+        // A lesson may shrink its columns to fit the whole log. If it follows no key, its cells
+        // show only terms, and so may shrink further.
+        let smallest_pitch = match (display.is_lesson, &display.key) {
+            (false, _) => preferred_pitch,
             (true, Some(_)) => MIN_PITCH,
             (true, None) => MIN_TERM_PITCH,
         };
         let columns = |pitch: f64| (width / pitch).round().max(1.0) as u64;
         let visible = (last - first + 1)
-            .min(columns(smallest))
-            .max(columns(preferred));
+            .min(columns(smallest_pitch))
+            .max(columns(preferred_pitch));
         Grid {
             first,
             last,
             visible,
             pitch: width / visible as f64,
-            row: row
-                .clamp(ROW_HEIGHT_RANGE.0, ROW_HEIGHT_RANGE.1 * scale)
+            row_height: height_per_row
+                .clamp(MIN_ROW_HEIGHT, MAX_ROW_HEIGHT * scale)
                 .floor(),
             scale,
         }
@@ -114,12 +116,13 @@ impl Grid {
 
     /// The style that puts an element in an index's column.
     #[must_use]
-    pub fn at(self, index: u64) -> String {
+    pub fn column_style(self, index: u64) -> String {
         format!("--at:{}", index.saturating_sub(self.first))
     }
 }
 
-/// The last index that a node has replaced with a snapshot, if everything after it is shown.
+/// The last index that a node has replaced with a snapshot. `None` if there is no snapshot, or if
+/// the view omits entries that directly follow it.
 #[must_use]
 pub fn compacted_through(node: &NodeView) -> Option<u64> {
     // `node.first` is the index of the first entry that the node's log still holds.

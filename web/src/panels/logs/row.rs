@@ -37,7 +37,7 @@ impl Rows<'_> {
             let label_width = f64::from(digits + 1) * 7.0;
             let is_labelled = label_width < self.grid.pitch || index.is_multiple_of(2);
             html! {
-                <span key={index} class={classes!("tick", is_highlighted.then_some("named"))} style={self.grid.at(index)}>
+                <span key={index} class={classes!("tick", is_highlighted.then_some("named"))} style={self.grid.column_style(index)}>
                     if is_labelled { { index } }</span>
             }
         };
@@ -54,7 +54,8 @@ impl Rows<'_> {
             .filter(|node| card.condition == NodeCondition::Up && node.role == Role::Leader);
         let is_highlighted = props.display.highlights(&Mention::Node(id))
             || leader.is_some() && props.display.highlights(&Mention::Leader);
-        // The node's name in a figure of the Raft paper, if the lesson follows one.
+        // The node's name in a figure of the Raft paper, if the lesson follows one. Node IDs start
+        // at 1.
         let alias = props
             .names
             .get((id as usize).wrapping_sub(1))
@@ -103,7 +104,7 @@ impl Rows<'_> {
         let window = grid.window(self.offset);
         let slot = |index: u64| {
             let is_highlighted = display.highlights(&Mention::Index(index));
-            html! { <i key={index} class={classes!("slot", is_highlighted.then_some("named"))} style={grid.at(index)} /> }
+            html! { <i key={index} class={classes!("slot", is_highlighted.then_some("named"))} style={grid.column_style(index)} /> }
         };
         let entries = self
             .committed
@@ -114,7 +115,7 @@ impl Rows<'_> {
             let removed = &ghost.entry;
             html! {
                 <span key={format!("{}-{}", removed.index, removed.term)} aria-hidden="true"
-                    class={classes!(entry::class(removed, Status::Conflicting), "ghost")} style={grid.at(removed.index)}>
+                    class={classes!(entry::class(removed, Status::Conflicting), "ghost")} style={grid.column_style(removed.index)}>
                     { entry::contents(removed, display.terms) }</span>
             }
         };
@@ -174,7 +175,7 @@ impl Rows<'_> {
         };
         let title = format!("{}: {}, {state}", t!("logs.index_term", index, term), text);
         html! {
-            <span key={format!("{index}-{term}")} {class} {title} style={self.grid.at(index)} data-entry={index.to_string()}
+            <span key={format!("{index}-{term}")} {class} {title} style={self.grid.column_style(index)} data-entry={index.to_string()}
                 data-log={node.id.to_string()} data-term={term.to_string()}>
                 { entry::contents(entry, props.display.terms) }
             </span>
@@ -198,7 +199,7 @@ impl Rows<'_> {
         })
     }
 
-    /// commitIndex and, with details, lastApplied and the leader's nextIndex and matchIndex.
+    /// Marks commitIndex and, with details, lastApplied and the leader's nextIndex and matchIndex.
     fn markers(&self, card: &NodeCard, node: &NodeView) -> Html {
         let grid = self.grid;
         let display = &self.props.display;
@@ -208,11 +209,12 @@ impl Rows<'_> {
             .leader
             .and_then(|leader| leader.peers.iter().find(|peer| peer.id == id));
         let marker = |class: &'static str, index: u64, title: String| {
-            html! { if index >= grid.first { <i class={classes!("marker", class)} style={grid.at(index)} {title} /> } }
+            html! { if index >= grid.first { <i class={classes!("marker", class)} style={grid.column_style(index)} {title} /> } }
         };
+        // The commitIndex marker is drawn at the left edge of the first uncommitted column.
         html! { <>
             if is_running && display.commits && node.commit + 1 >= grid.first {
-                <i class="commit-index" style={grid.at(node.commit + 1)} data-commit={node.commit.to_string()}
+                <i class="commit-index" style={grid.column_style(node.commit + 1)} data-commit={node.commit.to_string()}
                     title={t!("logs.commit_index", node = id, index = node.commit)} />
             }
             if display.details {
@@ -234,7 +236,7 @@ impl Rows<'_> {
                 true => t!("logs.last_report", last, age = format_coarse(card.age)),
                 false => t!("logs.ends_at", last),
             };
-            html! { <span class="earlier" style={self.grid.at(left)}>{ text }</span> }
+            html! { <span class="earlier" style={self.grid.column_style(left)}>{ text }</span> }
         })
     }
 }

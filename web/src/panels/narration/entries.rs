@@ -1,6 +1,6 @@
 //! Names the log entries that an event refers to, and describes their replication progress.
 
-use super::{MAX_RESULT_CHARS, Narrator, join, key};
+use super::{MAX_RESULT_CHARS, Narrator, index_and_term, join};
 use crate::panels::logs::entry;
 use crate::stage::display::truncate;
 use crate::text::t;
@@ -40,24 +40,21 @@ impl Narrator<'_> {
         }
     }
 
-    /// The term of log entry `index` as of the event `self.sources.events[at]`, on that event's node.
-    fn term_at_event(&self, at: usize, index: u64) -> Option<u64> {
-        let Event { node, term, .. } = self.sources.events[at].event;
-        // The node's current log is only valid evidence if it was not truncated after the event.
-        // `CutLog` is a truncation, and `mine` is the term of the first deleted entry.
-        let later_events = self.sources.events[at + 1..]
+    /// The term that log entry `index` had at the time of an event, on that event's node.
+    fn term_at_event(&self, event_index: usize, index: u64) -> Option<u64> {
+        let Event { node, term, .. } = self.sources.events[event_index].event;
+        // Find the first later truncation (`CutLog`) on this node that starts at or before `index`.
+        let mut later_events = self.sources.events[event_index + 1..]
             .iter()
             .filter(|view| view.event.node == node);
-        let truncation = later_events
-            .into_iter()
-            .find_map(|view| match view.event.kind {
-                Kind::CutLog {
-                    at,
-                    mine: deleted_term,
-                    ..
-                } if at.0 <= index => Some((at.0, deleted_term.0)),
-                _ => None,
-            });
+        let truncation = later_events.find_map(|view| match view.event.kind {
+            Kind::CutLog {
+                at: first_deleted,
+                mine: first_deleted_term,
+                ..
+            } if first_deleted.0 <= index => Some((first_deleted.0, first_deleted_term.0)),
+            _ => None,
+        });
         let card = self
             .sources
             .view
@@ -67,14 +64,18 @@ impl Narrator<'_> {
         let mut log = card
             .iter()
             .filter_map(|card| card.view.as_ref())
-            .flat_map(|node| &node.log.entries);
-        let current_term = log
+            .flat_map(|view| &view.log.entries);
+        let logged_term = log
             .find(|entry| entry.index == index)
             .map(|entry| entry.term);
-        match (truncation, current_term) {
-            (Some((from, deleted_term)), _) if from == index => Some(deleted_term),
-            (None, Some(current_term)) if current_term <= term.0 => Some(current_term),
-            // The entry has been deleted. Its term is known only if this index had a single entry.
+        match (truncation, logged_term) {
+            // A truncation records only the term of the first entry that it deletes.
+            (Some((first_deleted, its_term)), _) if first_deleted == index => Some(its_term),
+            // The log still has the entry. An entry of a later term than the event would be a
+            // replacement.
+            (None, Some(logged_term)) if logged_term <= term.0 => Some(logged_term),
+            // The entry is gone. Its term is certain only if a single known entry has this index
+            // and is from the event's term or earlier.
             _ => {
                 let mut known = self
                     .labels
@@ -88,9 +89,9 @@ impl Narrator<'_> {
         }
     }
 
-    /// Names the log entries `first..=last` on the node where the event at index `at` happened.
-    pub(super) fn entry_names(&self, at: usize, first: u64, last: u64) -> String {
-        let name = |index: u64| match self.term_at_event(at, index) {
+    /// Names the log entries `first..=last` as they were at the time of an event, on its node.
+    pub(super) fn entry_names(&self, event_index: usize, first: u64, last: u64) -> String {
+        let name = |index: u64| match self.term_at_event(event_index, index) {
             Some(term) => self.label(index, term),
             None => t!("narration.entry", index),
         };
@@ -102,12 +103,12 @@ impl Narrator<'_> {
     }
 
     /// Describes how many voters store an entry. `None` if it is committed or its history is unknown.
-    pub(super) fn replication_progress(&self, at: usize, index: u64) -> Option<String> {
+    pub(super) fn replication_progress(&self, event_index: usize, index: u64) -> Option<String> {
         let events = self.sources.events;
-        let Event { node, term, .. } = events[at].event;
+        let Event { node, term, .. } = events[event_index].event;
         let mut stored_on = BTreeSet::new();
         // Walk back to the leader's append, collecting the followers that have accepted the entry.
-        for event in events[..=at]
+        for event in events[..=event_index]
             .iter()
             .rev()
             .map(|view| &view.event)
@@ -125,7 +126,8 @@ impl Narrator<'_> {
                 Kind::AppendedCommand { id, .. } | Kind::AppendedNoop { id }
                     if id.index.0 == index =>
                 {
-                    // Prefer this node's own configuration to that of any other node.
+                    // Use this node's configuration if it has one (`true` is the larger key), and
+                    // otherwise that of any other node.
                     let views = self
                         .sources
                         .view
@@ -155,24 +157,33 @@ impl Narrator<'_> {
         None
     }
 
-    /// Whether the same request was appended before, with no new request for it in between.
-    pub(super) fn is_retry(&self, at: usize, id: LogId) -> bool {
+    /// Whether the entry `id` is a retry: a client sent its command only once, but an earlier event
+    /// has already appended that command.
+    pub(super) fn is_retry(&self, event_index: usize, id: LogId) -> bool {
         let events = self.sources.events;
-        let Some(label) = self.labels.get(&key(id)) else {
+        let Some(label) = self.labels.get(&index_and_term(id)) else {
             return false;
         };
-        let is_request = |action: &&TimelineMarker| {
-            action.position <= events[at].step
-                && matches!(&action.action, Some(SimAction::Request { op, .. }) if *label == Label::Text(&op.label()))
+        let is_same_command = |action: &&TimelineMarker| {
+            action.position <= events[event_index].step
+                && match &action.action {
+                    Some(SimAction::Request { op, .. }) => *label == Label::Text(&op.label()),
+                    _ => false,
+                }
         };
-        let mut requests = self.sources.actions.iter().filter(is_request);
+        let mut requests = self.sources.actions.iter().filter(is_same_command);
         // With several identical requests, a retry cannot be told from a new request.
         let (Some(request), None) = (requests.next(), requests.next()) else {
             return false;
         };
-        events[..at].iter().any(|view| {
-            view.step >= request.position
-                && matches!(view.event.kind, Kind::AppendedCommand { id, .. } if self.labels.get(&key(id)) == Some(label))
-        })
+        let appends_same_command = |kind: &Kind| match kind {
+            Kind::AppendedCommand { id: earlier, .. } => {
+                self.labels.get(&index_and_term(*earlier)) == Some(label)
+            }
+            _ => false,
+        };
+        events[..event_index]
+            .iter()
+            .any(|view| view.step >= request.position && appends_same_command(&view.event.kind))
     }
 }

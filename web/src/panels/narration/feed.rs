@@ -71,7 +71,7 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
 }
 
 /// Whether the line is a live election that can be replayed. Nodes record elections only for the
-/// `main` Raft group, not for ranges.
+/// `main` Raft group, not for the other groups (ranges) of a sharded cluster.
 fn has_replay(line: &Line, panel: &PanelProps) -> bool {
     let is_win = |view: &EventView| matches!(view.event.kind, Kind::BecameLeader { .. });
     panel.caps == Capabilities::LIVE

@@ -10,7 +10,8 @@ impl Run {
     /// Five nodes with the paper's election rules and a committed `x=1`.
     fn new() -> Run {
         let mut setup = Setup::playground(5, 1);
-        setup.switches = crate::app::settings::preset(setup.switches, false);
+        let production = false;
+        setup.switches = crate::app::settings::preset(setup.switches, production);
         let mut run = Run(History::new(setup));
         run.play_until("wins term 1");
         run.write("1");
@@ -40,12 +41,14 @@ impl Run {
 
     fn lines(&self) -> Vec<Line> {
         let history = &self.0;
+        let max_events = 400;
+        let max_actions = 9;
         narrate(&Sources {
             view: &history.view(history.now()),
-            events: &history.recent_events(400),
+            events: &history.recent_events(max_events),
             actions: &[
-                history.recent_faults(9),
-                history.requests(history.position(), 9),
+                history.recent_faults(max_actions),
+                history.requests(history.position(), max_actions),
             ]
             .concat(),
             writes: &history.recent_writes(),

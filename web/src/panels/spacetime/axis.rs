@@ -17,10 +17,12 @@ const COLLAPSED_HEIGHT: f64 = 28.0;
 /// A period of time and its vertical extent.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Segment {
-    /// The start and end, in microseconds.
-    pub time: (u64, u64),
-    /// The top and bottom, in pixels.
-    pub extent: (f64, f64),
+    /// In microseconds.
+    pub start_time: u64,
+    pub end_time: u64,
+    /// In pixels from the top of the axis.
+    pub top: f64,
+    pub bottom: f64,
     /// Whether the period is idle, and so collapsed.
     pub is_collapsed: bool,
 }
@@ -35,7 +37,7 @@ pub struct Axis {
 
 /// The period around the playhead that is never collapsed.
 #[must_use]
-pub fn around(now: u64) -> (u64, u64) {
+pub fn playhead_period(now: u64) -> (u64, u64) {
     let step = |time: u64| time / PLAYHEAD_STEP * PLAYHEAD_STEP;
     (
         step(now.saturating_sub(PLAYHEAD_CONTEXT)),
@@ -46,7 +48,7 @@ pub fn around(now: u64) -> (u64, u64) {
 /// Appends an interval, merging it with the last one if they are close. Starts must not decrease.
 fn push_interval(list: &mut Vec<(u64, u64)>, (from, to): (u64, u64)) {
     match list.last_mut() {
-        Some(last) if from <= last.1 + MIN_COLLAPSED => last.1 = last.1.max(to),
+        Some((_, last_end)) if from <= *last_end + MIN_COLLAPSED => *last_end = to.max(*last_end),
         // A short gap at the start of the run is not worth collapsing either.
         None if from <= MIN_COLLAPSED => list.push((0, to)),
         _ => list.push((from, to)),
@@ -55,7 +57,7 @@ fn push_interval(list: &mut Vec<(u64, u64)>, (from, to): (u64, u64)) {
 
 impl Axis {
     /// Records a notable event. Times must not decrease.
-    pub fn add(&mut self, time: u64) {
+    pub fn add_event(&mut self, time: u64) {
         push_interval(
             &mut self.busy,
             (time.saturating_sub(CONTEXT_BEFORE), time + CONTEXT_AFTER),
@@ -67,14 +69,12 @@ impl Axis {
         const COLLAPSED: bool = true;
         const FULL_SCALE: bool = false;
         // Merge the period around the playhead into the busy periods, keeping them sorted.
-        let playhead_period = around(now);
-        let at = self
-            .busy
-            .partition_point(|interval| interval.0 < playhead_period.0);
+        let (playhead_from, playhead_to) = playhead_period(now);
+        let at = self.busy.partition_point(|(from, _)| *from < playhead_from);
         let mut expanded = Vec::with_capacity(self.busy.len() + 1);
         for interval in self.busy[..at]
             .iter()
-            .chain([&playhead_period])
+            .chain([&(playhead_from, playhead_to)])
             .chain(&self.busy[at..])
         {
             push_interval(&mut expanded, *interval);
@@ -91,7 +91,7 @@ impl Axis {
     /// Appends the segment from the end of the last one to `to`.
     fn push_segment(&mut self, to: u64, is_collapsed: bool, scale: f64) {
         let last = self.segments.last();
-        let (from, top) = last.map_or((0, 0.0), |segment| (segment.time.1, segment.extent.1));
+        let (from, top) = last.map_or((0, 0.0), |segment| (segment.end_time, segment.bottom));
         if to <= from {
             return;
         }
@@ -102,8 +102,10 @@ impl Axis {
             height
         };
         self.segments.push(Segment {
-            time: (from, to),
-            extent: (top, top + height),
+            start_time: from,
+            end_time: to,
+            top,
+            bottom: top + height,
             is_collapsed,
         });
     }
@@ -112,15 +114,15 @@ impl Axis {
     pub fn between(&self, top: f64, bottom: f64) -> impl Iterator<Item = &Segment> {
         let first = self
             .segments
-            .partition_point(|segment| segment.extent.1 < top);
+            .partition_point(|segment| segment.bottom < top);
         let segments = self.segments[first..].iter();
-        segments.take_while(move |segment| segment.extent.0 <= bottom)
+        segments.take_while(move |segment| segment.top <= bottom)
     }
 
     /// The total height in pixels.
     #[must_use]
     pub fn height(&self) -> f64 {
-        self.segments.last().map_or(0.0, |segment| segment.extent.1)
+        self.segments.last().map_or(0.0, |segment| segment.bottom)
     }
 
     /// The vertical position of a time.
@@ -128,27 +130,24 @@ impl Axis {
     pub fn position(&self, time: f64) -> f64 {
         let at = self
             .segments
-            .partition_point(|segment| (segment.time.1 as f64) < time);
+            .partition_point(|segment| (segment.end_time as f64) < time);
         let Some(segment) = self.segments.get(at) else {
             return self.height();
         };
-        let from = segment.time.0 as f64;
-        let to = segment.time.1 as f64;
-        segment.extent.0 + (time - from) / (to - from) * (segment.extent.1 - segment.extent.0)
+        let from = segment.start_time as f64;
+        let to = segment.end_time as f64;
+        segment.top + (time - from) / (to - from) * (segment.bottom - segment.top)
     }
 
     /// The time at a vertical position.
     #[must_use]
     pub fn time(&self, y: f64) -> u64 {
-        let at = self
-            .segments
-            .partition_point(|segment| segment.extent.1 < y);
+        let at = self.segments.partition_point(|segment| segment.bottom < y);
         let Some(segment) = self.segments.get(at) else {
-            return self.segments.last().map_or(0, |segment| segment.time.1);
+            return self.segments.last().map_or(0, |segment| segment.end_time);
         };
-        let (top, bottom) = segment.extent;
-        let fraction = ((y - top) / (bottom - top)).clamp(0.0, 1.0);
-        segment.time.0 + (fraction * (segment.time.1 - segment.time.0) as f64) as u64
+        let fraction = ((y - segment.top) / (segment.bottom - segment.top)).clamp(0.0, 1.0);
+        segment.start_time + (fraction * (segment.end_time - segment.start_time) as f64) as u64
     }
 
     /// Whether a time is in a collapsed period.
@@ -156,7 +155,7 @@ impl Axis {
     pub fn is_collapsed(&self, time: u64) -> bool {
         let at = self
             .segments
-            .partition_point(|segment| segment.time.1 < time);
+            .partition_point(|segment| segment.end_time < time);
         self.segments
             .get(at)
             .is_some_and(|segment| segment.is_collapsed)
@@ -168,14 +167,15 @@ mod tests {
     use super::*;
 
     const HOUR: u64 = 3_600_000_000;
+    const PIXELS_PER_MICROSECOND: f64 = 0.002;
 
     /// A two-hour run with notable events near its start and after one hour.
     fn axis(now: u64) -> Axis {
         let mut axis = Axis::default();
         for time in [200_000, 230_000, HOUR] {
-            axis.add(time);
+            axis.add_event(time);
         }
-        axis.lay_out(now, 2 * HOUR, 0.002);
+        axis.lay_out(now, 2 * HOUR, PIXELS_PER_MICROSECOND);
         axis
     }
 

@@ -21,6 +21,8 @@ use yew::Callback;
 /// load between checks of it.
 const LOAD_BUDGET_MS: f64 = 1.5;
 const BATCH_EVENTS: u64 = 16;
+/// Events are loaded this far beyond the viewport, so that arrows that cross its edge are complete.
+const LOAD_MARGIN: f64 = 60.0;
 /// The maximum number of events loaded for the visible range.
 const MAX_VISIBLE_EVENTS: u64 = 6_000;
 /// During playback, roles and markers are refreshed at most this often.
@@ -80,21 +82,22 @@ pub struct DiagramState {
     /// The hovered item in any view, and the item that is currently highlighted for it.
     hovered: Option<HitTarget>,
     highlighted: Option<HitTarget>,
-    /// The size in diagram units, and the number of CSS pixels per unit.
-    size: (f64, f64),
+    /// The viewport's size in diagram units.
+    width: f64,
+    height: f64,
+    /// CSS pixels per diagram unit.
     unit: f64,
     /// Diagram units per microsecond.
     scale: f64,
     /// The scroll offset in diagram units.
     top: f64,
-    /// The offset of the last programmatic scroll, which distinguishes it from the user's
-    /// scrolling.
-    auto_scroll_top: f64,
+    /// The offset to which the diagram last scrolled itself. `None` after a scroll by the user.
+    auto_scroll_top: Option<f64>,
     /// Whether the diagram scrolls to keep the playhead visible.
-    following: bool,
+    follows_playhead: bool,
     /// Whether the playhead is being dragged. The layout is frozen, so nothing moves under the
     /// pointer.
-    dragged: bool,
+    is_dragging_playhead: bool,
     /// Whether the current press has seeked, in which case its release is not a click.
     has_seeked: bool,
     /// The playhead's time in the last frame, in microseconds.
@@ -102,29 +105,39 @@ pub struct DiagramState {
     /// The scrollable height.
     sheet_height: f64,
     /// The overlay's last offset and the height of its dimmed part.
-    last_overlay: (f64, f64),
+    last_overlay: Option<(f64, f64)>,
     /// Counts frames, to check for a theme change only now and then.
     frames: u32,
-    /// Whether a redraw is needed.
-    stale: bool,
-    /// The real time of the last redraw, in milliseconds.
-    changed_at: f64,
+    needs_redraw: bool,
+    /// The real time of the last redraw, in milliseconds. `None` lets the next redraw skip the
+    /// throttling.
+    drawn_at: Option<f64>,
     /// Whether the list for screen readers matches the last redraw.
-    is_listed: bool,
+    is_list_current: bool,
 }
 
-/// The cached messages, timeline and layout of the displayed branch.
+/// The cached messages, timeline and layout of the displayed branch. A run branches when the user
+/// rewinds it and then intervenes.
 struct BranchData {
     messages: MessageCache,
     axis: Axis,
     timeline: Timeline,
     timeline_updated_at: f64,
-    clients: bool,
+    has_clients: bool,
+    /// The number of events that had been played in the last frame.
     position: u64,
     /// The event number up to which notable events have been added to the axis.
     axis_covers_until: u64,
-    /// The inputs of the last layout: end event, expanded period around the playhead, and scale.
-    layout_key: Option<(u64, (u64, u64), f64)>,
+    /// `None` until the first layout.
+    last_layout: Option<LayoutInputs>,
+}
+
+/// The axis is laid out again only when one of these changes.
+#[derive(Clone, Copy, PartialEq)]
+struct LayoutInputs {
+    recorded_events: u64,
+    playhead_period: (u64, u64),
+    scale: f64,
 }
 
 impl BranchData {
@@ -134,25 +147,24 @@ impl BranchData {
             axis: Axis::default(),
             timeline: history.timeline(),
             timeline_updated_at: real_now(),
-            clients: history.setup().clients > 0,
+            has_clients: history.setup().clients > 0,
             position: history.position(),
             axis_covers_until: 0,
-            layout_key: None,
+            last_layout: None,
         }
     }
 
-    fn scene(&self, top: f64, size: (f64, f64), now: u64) -> Scene<'_> {
+    fn scene(&self, top: f64, (width, height): (f64, f64), now: u64) -> Scene<'_> {
         Scene {
             axis: &self.axis,
             messages: &self.messages,
             timeline: &self.timeline,
-            clients: self.clients,
-            time: (
-                self.axis.time(top - EDGE),
-                self.axis.time(top + size.1 + EDGE),
-            ),
+            has_clients: self.has_clients,
+            start_time: self.axis.time(top - EDGE),
+            end_time: self.axis.time(top + height + EDGE),
             top,
-            size,
+            width,
+            height,
             now,
         }
     }
@@ -180,21 +192,22 @@ impl Diagram {
             selection: Selection::Nothing,
             hovered: None,
             highlighted: None,
-            size: (0.0, 0.0),
+            width: 0.0,
+            height: 0.0,
             unit: 1.0,
             scale: DEFAULT_SCALE,
             top: 0.0,
-            auto_scroll_top: 0.0,
-            following: true,
-            dragged: false,
+            auto_scroll_top: Some(0.0),
+            follows_playhead: true,
+            is_dragging_playhead: false,
             has_seeked: false,
             now: 0,
             sheet_height: 0.0,
-            last_overlay: (f64::NAN, 0.0),
+            last_overlay: None,
             frames: 0,
-            stale: true,
-            changed_at: 0.0,
-            is_listed: false,
+            needs_redraw: true,
+            drawn_at: None,
+            is_list_current: false,
         });
     }
 
@@ -229,17 +242,17 @@ impl DiagramState {
     pub fn show(&mut self, selection: Selection, (width, height): (f64, f64), large: bool) {
         self.unit = unit((width, height), large);
         self.selection = selection;
-        self.size = (width / self.unit, height / self.unit);
-        self.stale = true;
+        self.width = width / self.unit;
+        self.height = height / self.unit;
+        self.needs_redraw = true;
     }
 
     /// Lays out, scrolls, loads and redraws as needed for one animation frame.
     fn frame(&mut self, driver: &Driver, frame_ms_used: f64) {
         let history = driver.history();
         let now = driver.playhead() as u64;
-        let (_, height) = self.size;
         // The diagram has no height until the browser has laid it out.
-        if height < 1.0 {
+        if self.height < 1.0 {
             return;
         }
         // Rebuild the cache if another run or branch is displayed.
@@ -247,8 +260,8 @@ impl DiagramState {
         let branch = branch.filter(|branch| branch.messages.belongs_to(history));
         let mut branch = branch.unwrap_or_else(|| {
             self.search.restart();
-            self.stale = true;
-            self.following = true;
+            self.needs_redraw = true;
+            self.follows_playhead = true;
             BranchData::new(history)
         });
         // During playback, redraw the canvas less often and only move the overlay in between. The
@@ -258,8 +271,8 @@ impl DiagramState {
         } else {
             REDRAW_INTERVAL_MS
         };
-        let is_throttled = driver.playing() && real_now() - self.changed_at < interval;
-        if is_throttled && branch.layout_key.is_some() && self.highlighted == self.hovered {
+        let is_throttled = driver.playing() && self.ms_since_redraw() < interval;
+        if is_throttled && branch.last_layout.is_some() && self.highlighted == self.hovered {
             self.now = now;
             self.update_overlay(&branch, history);
             self.branch = Some(branch);
@@ -268,11 +281,11 @@ impl DiagramState {
         // Checking for a theme change is expensive, so do it only every 32 frames.
         self.frames = self.frames.wrapping_add(1);
         if self.frames.is_multiple_of(32) {
-            self.stale |= self.painter.has_new_theme();
+            self.needs_redraw |= self.painter.reload_theme();
         }
         if now != self.now {
             // After a seek, scroll to the new position.
-            self.following |= !driver.playing();
+            self.follows_playhead |= !driver.playing();
             self.now = now;
         }
         if branch.position != history.position() {
@@ -287,66 +300,75 @@ impl DiagramState {
         self.follow(&branch, driver.playing());
         self.load_events(&mut branch, history);
         self.update_highlight(&branch, history);
-        if self.stale {
+        if self.needs_redraw {
             self.draw(&branch);
-            self.stale = false;
-            self.is_listed = false;
-            self.changed_at = real_now();
+            self.needs_redraw = false;
+            self.is_list_current = false;
+            self.drawn_at = Some(real_now());
         }
         self.update_overlay(&branch, history);
-        if !self.is_listed && !driver.playing() && real_now() - self.changed_at > LIST_DELAY_MS {
-            self.is_listed = true;
+        if !self.is_list_current && !driver.playing() && self.ms_since_redraw() > LIST_DELAY_MS {
+            self.is_list_current = true;
             self.list.emit(self.scene(&branch).lines(history));
         }
         self.branch = Some(branch);
     }
 
+    fn ms_since_redraw(&self) -> f64 {
+        self.drawn_at
+            .map_or(f64::INFINITY, |drawn_at| real_now() - drawn_at)
+    }
+
     fn scene<'a>(&self, branch: &'a BranchData) -> Scene<'a> {
-        branch.scene(self.top, self.size, self.now)
+        branch.scene(self.top, (self.width, self.height), self.now)
     }
 
     /// Extends the layout with new events, and scrolls so that the visible content stays in place.
     fn lay_out(&mut self, branch: &mut BranchData, history: &History, playing: bool) {
         let end = history.end();
         // Add the new notable events to the axis, which draws the time around them at full scale.
-        if branch.axis_covers_until < end || branch.layout_key.is_none() {
-            if !playing
-                || real_now() - branch.timeline_updated_at > TIMELINE_REFRESH_MS
-                || branch.layout_key.is_none()
-            {
+        let is_first_layout = branch.last_layout.is_none();
+        if branch.axis_covers_until < end || is_first_layout {
+            let is_refresh_due = real_now() - branch.timeline_updated_at > TIMELINE_REFRESH_MS;
+            if !playing || is_refresh_due || is_first_layout {
                 branch.timeline = history.timeline();
                 branch.timeline_updated_at = real_now();
-                self.stale = true;
+                self.needs_redraw = true;
             }
             for (_, time) in history.notable_events(branch.axis_covers_until) {
-                branch.axis.add(time);
+                branch.axis.add_event(time);
             }
             branch.axis_covers_until = end;
         }
-        let key = Some((end, axis::around(self.now), self.scale));
-        if self.dragged || branch.layout_key == key {
+        let inputs = LayoutInputs {
+            recorded_events: end,
+            playhead_period: axis::playhead_period(self.now),
+            scale: self.scale,
+        };
+        if self.is_dragging_playhead || branch.last_layout == Some(inputs) {
             return;
         }
         // The anchor is the time that must not move on screen: the playhead, or the middle of the
         // viewport if the user has scrolled away from it.
-        let middle = self.top + self.size.1 / 2.0;
-        let anchor = match branch.layout_key {
-            Some(_) if !self.following => branch.axis.time(middle),
-            _ => self.now,
+        let middle = self.top + self.height / 2.0;
+        let anchor = if self.follows_playhead || is_first_layout {
+            self.now
+        } else {
+            branch.axis.time(middle)
         };
-        let before = branch.axis.position(anchor as f64);
-        let last = branch.timeline.end_time.max(self.now);
-        branch.axis.lay_out(self.now, last, self.scale);
-        branch.layout_key = key;
-        self.stale = true;
+        let old_anchor_y = branch.axis.position(anchor as f64);
+        let end_time = branch.timeline.end_time.max(self.now);
+        branch.axis.lay_out(self.now, end_time, self.scale);
+        branch.last_layout = Some(inputs);
+        self.needs_redraw = true;
         // Leave some space below the end, and resize the scrollable area only in large steps.
-        let height = branch.axis.height() + 0.4 * self.size.1;
+        let height = branch.axis.height() + 0.4 * self.height;
         if height > self.sheet_height || height < self.sheet_height - 2.0 * HEIGHT_STEP {
             self.sheet_height = (height / HEIGHT_STEP).ceil() * HEIGHT_STEP;
             let height = format!("{:.0}px", self.sheet_height * self.unit);
             let _ = self.elements.sheet.style().set_property("height", &height);
         }
-        let shift = branch.axis.position(anchor as f64) - before;
+        let shift = branch.axis.position(anchor as f64) - old_anchor_y;
         if shift.abs() > 0.5 {
             self.scroll_to(self.top + shift);
         }
@@ -356,17 +378,17 @@ impl DiagramState {
         let scroller = &self.elements.scroller;
         scroller.set_scroll_top((top.max(0.0) * self.unit).round() as i32);
         self.top = f64::from(scroller.scroll_top()) / self.unit;
-        self.auto_scroll_top = self.top;
-        self.redraw();
+        self.auto_scroll_top = Some(self.top);
+        self.force_redraw();
     }
 
     /// Scrolls when the playhead nears the top or bottom edge.
     fn follow(&mut self, branch: &BranchData, playing: bool) {
-        if !self.following || self.dragged {
+        if !self.follows_playhead || self.is_dragging_playhead {
             return;
         }
         let y = branch.axis.position(self.now as f64);
-        let height = self.size.1;
+        let height = self.height;
         // Scroll when the playhead leaves this band, unless the diagram cannot scroll further up.
         let visible_band = 0.1 * height..0.88 * height;
         if !visible_band.contains(&(y - self.top)) && (y > self.top || self.top > 0.0) {
@@ -379,53 +401,53 @@ impl DiagramState {
     /// Handles a scroll event. If the user scrolled the playhead out of view, stops following it.
     pub fn scrolled(&mut self) {
         self.top = f64::from(self.elements.scroller.scroll_top()) / self.unit;
-        if (self.top - self.auto_scroll_top).abs() > 1.0
-            && let Some(branch) = &self.branch
-        {
+        let is_first_user_scroll = self
+            .auto_scroll_top
+            .is_some_and(|auto_top| (self.top - auto_top).abs() > 1.0);
+        if is_first_user_scroll && let Some(branch) = &self.branch {
             let y = branch.axis.position(self.now as f64) - self.top;
-            self.following = (0.0..self.size.1).contains(&y);
-            // NaN means that the last scroll was not programmatic.
-            self.auto_scroll_top = f64::NAN;
+            self.follows_playhead = (0.0..self.height).contains(&y);
+            self.auto_scroll_top = None;
         }
-        self.redraw();
+        self.force_redraw();
     }
 
-    /// Forces a redraw in the next frame.
-    fn redraw(&mut self) {
-        self.stale = true;
-        // Resetting the time of the last redraw bypasses the throttling.
-        self.changed_at = 0.0;
+    /// Forces a redraw in the next frame, even during playback.
+    fn force_redraw(&mut self) {
+        self.needs_redraw = true;
+        self.drawn_at = None;
     }
 
     /// Scrolls by a number of pages. A page is 80% of the viewport, so that some context remains.
     pub fn scroll_pages(&mut self, pages: f64) {
-        self.following = false;
-        self.scroll_to(self.top + 0.8 * pages * self.size.1);
+        self.follows_playhead = false;
+        self.scroll_to(self.top + 0.8 * pages * self.height);
     }
 
     /// Loads the visible messages and continues the search, within the frame's budget.
     fn load_events(&mut self, branch: &mut BranchData, history: &History) {
         let started_at = real_now();
-        // Load a little beyond the viewport, so that arrows that cross its edge are complete.
-        let range = (self.top - 60.0, self.top + self.size.1 + 60.0);
-        let segments = branch.axis.between(range.0, range.1);
-        let times = (branch.axis.time(range.0), branch.axis.time(range.1));
+        let top = self.top - LOAD_MARGIN;
+        let bottom = self.top + self.height + LOAD_MARGIN;
+        let segments = branch.axis.between(top, bottom);
+        let start_time = branch.axis.time(top);
+        let end_time = branch.axis.time(bottom);
         let mut remaining = MAX_VISIBLE_EVENTS;
         for segment in segments.filter(|segment| !segment.is_collapsed) {
-            let from = history.position_of_time(segment.time.0.max(times.0));
-            let to = history.position_of_time(segment.time.1.min(times.1));
+            let from = history.position_of_time(segment.start_time.max(start_time));
+            let to = history.position_of_time(segment.end_time.min(end_time));
             let to = to.min(from + remaining);
             remaining -= to.saturating_sub(from);
             while real_now() - started_at < LOAD_BUDGET_MS
                 && history.read_messages(&mut branch.messages, from, to, BATCH_EVENTS) > 0
             {
-                self.stale = true;
+                self.needs_redraw = true;
             }
         }
         let hits_before = self.search.hits().len();
         while real_now() - started_at < LOAD_BUDGET_MS && self.search.scan(history, BATCH_EVENTS) {}
         if self.search.hits().len() != hits_before {
-            self.stale = true;
+            self.needs_redraw = true;
             self.update_hit_count(branch);
         }
     }
@@ -447,14 +469,14 @@ impl DiagramState {
             return;
         }
         self.highlighted = self.hovered;
-        self.redraw();
+        self.force_redraw();
         let scene = self.scene(branch);
         let (selector, text) = match self.hovered {
             Some(target) => (
                 scene.related_selector(target),
                 scene.describe(history, target),
             ),
-            None => Default::default(),
+            None => (String::new(), String::new()),
         };
         highlight(&selector);
         self.elements.description.set_text_content(Some(&text));
@@ -465,7 +487,7 @@ impl DiagramState {
             targets: [self.hovered, selected(self.selection)],
             search_hits: self.search.hits(),
         };
-        let scene = branch.scene(self.top, self.size, self.now);
+        let scene = branch.scene(self.top, (self.width, self.height), self.now);
         self.painter.draw(&scene, &emphasis, self.unit);
     }
 
@@ -474,13 +496,13 @@ impl DiagramState {
     fn update_overlay(&mut self, branch: &BranchData, history: &History) {
         let y = branch.axis.position(self.now as f64) - self.top;
         // If the playhead is out of view, keep the overlay's top edge just outside the viewport.
-        let y = (y.clamp(-4.0, self.size.1 + 4.0) * self.unit).round();
+        let y = (y.clamp(-4.0, self.height + 4.0) * self.unit).round();
         let end = branch.axis.position(branch.timeline.end_time as f64) - self.top;
         let recorded = ((end * self.unit).round() - y).max(0.0);
         let is_past = history.position() < history.end();
         let dimmed_height = if is_past { recorded } else { 0.0 };
-        if (y, dimmed_height) != self.last_overlay {
-            self.last_overlay = (y, dimmed_height);
+        if self.last_overlay != Some((y, dimmed_height)) {
+            self.last_overlay = Some((y, dimmed_height));
             let style = self.elements.overlay.style();
             let _ = style.set_property("transform", &format!("translateY({y}px)"));
             let _ = style.set_property("--known", &format!("{dimmed_height}px"));

@@ -4,7 +4,7 @@
 //! heartbeats are batched into a single stroke.
 
 use super::glyphs;
-use super::scene::{Arrow, MARGIN, Scene};
+use super::scene::{Arrow, CLIENT_LANE, EDGE, MARGIN, Scene};
 use super::search::Hit;
 use super::target::HitTarget;
 use crate::export::{Colors, theme_colors};
@@ -41,11 +41,12 @@ pub struct Painter {
     canvas: HtmlCanvasElement,
     context: CanvasRenderingContext2d,
     colors: Colors,
-    /// The background color, used to detect a theme change.
+    /// The background color, used to detect a theme change. Empty until the colors are loaded.
     background: String,
     /// The color of violations.
     danger: String,
     path_cache: Vec<(&'static str, Path2d)>,
+    /// The pattern of a dashed line: the lengths of a dash and of a gap.
     dashes: JsValue,
 }
 
@@ -74,7 +75,7 @@ impl Painter {
 
     /// Reloads the colors and returns true if the theme has changed. This forces a style
     /// recalculation, so do not call it on every frame.
-    pub fn has_new_theme(&mut self) -> bool {
+    pub fn reload_theme(&mut self) -> bool {
         let changed = self.css_color("--paper") != self.background;
         if changed {
             self.load_colors();
@@ -97,7 +98,7 @@ impl Painter {
             self.load_colors();
         }
         let ratio = zoom * web_sys::window().map_or(1.0, |window| window.device_pixel_ratio());
-        let (width, height) = scene.size;
+        let Scene { width, height, .. } = *scene;
         let pixels = ((width * ratio) as u32, (height * ratio) as u32);
         if (self.canvas.width(), self.canvas.height()) != pixels {
             self.canvas.set_width(pixels.0);
@@ -107,12 +108,14 @@ impl Painter {
         let _ = context.set_transform(ratio, 0.0, 0.0, ratio, 0.0, 0.0);
         context.clear_rect(0.0, 0.0, width, height);
         context.set_font("11px system-ui, sans-serif");
-        self.lanes(scene, emphasis);
-        self.time_axis(scene);
-        self.each_span(scene, |span, x, extent| self.term(span, x, extent));
-        self.messages(scene, emphasis);
-        self.dots(scene, emphasis);
-        self.marks(scene, emphasis);
+        self.draw_lanes(scene, emphasis);
+        self.draw_time_axis(scene);
+        self.each_span(scene, |span, x, extent| {
+            self.draw_term_label(span, x, extent);
+        });
+        self.draw_messages(scene, emphasis);
+        self.draw_event_dots(scene, emphasis);
+        self.draw_markers(scene, emphasis);
     }
 
     /// Starts a new path with this stroke style.
@@ -137,28 +140,29 @@ impl Painter {
     }
 
     /// Draws each node's lane, and a thin line for the clients.
-    fn lanes(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
+    fn draw_lanes(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
         for lane in &scene.timeline.lanes {
             let x = scene.x(lane.node);
             if emphasis.targets.contains(&Some(HitTarget::Node(lane.node))) {
                 self.context.set_global_alpha(0.12);
                 self.context.set_fill_style_str(&self.colors.soft);
-                let width = scene.pitch().min(44.0);
+                let width = scene.lane_spacing().min(44.0);
                 self.context
-                    .fill_rect(x - width / 2.0, 0.0, width, scene.size.1);
+                    .fill_rect(x - width / 2.0, 0.0, width, scene.height);
             }
         }
-        self.each_span(scene, |span, x, extent| self.span(span, x, extent));
-        if scene.clients {
-            let x = scene.x(0);
+        self.each_span(scene, |span, x, extent| self.draw_span(span, x, extent));
+        if scene.has_clients {
+            let x = scene.x(CLIENT_LANE);
             self.begin_stroke(&self.colors.soft, 1.0, 0.6);
-            self.line((x, 0.0), (x, scene.size.1));
+            self.line((x, 0.0), (x, scene.height));
             self.context.stroke();
         }
         self.context.set_global_alpha(1.0);
     }
 
-    /// Calls `draw` with the x position and vertical extent of each visible span of constant node state.
+    /// Calls `draw` with the x position, top and bottom of each visible span. A span is a period in
+    /// which a node's role, term and condition do not change.
     fn each_span(&self, scene: &Scene<'_>, draw: impl Fn(&Span, f64, (f64, f64))) {
         for lane in &scene.timeline.lanes {
             let x = scene.x(lane.node);
@@ -166,23 +170,23 @@ impl Painter {
             let first = lane.spans.partition_point(|span| scene.y(span.to) < 0.0);
             for (index, span) in lane.spans.iter().enumerate().skip(first.min(last)) {
                 let top = scene.y(span.from);
-                if top > scene.size.1 {
+                if top > scene.height {
                     break;
                 }
                 // The last span is open-ended. An overlay hides the part after the playhead.
                 let bottom = if index == last {
-                    scene.size.1
+                    scene.height
                 } else {
                     scene.y(span.to)
                 };
                 // Clip the span a little outside the viewport.
-                draw(span, x, (top.max(-20.0), bottom.min(scene.size.1 + 20.0)));
+                draw(span, x, (top.max(-EDGE), bottom.min(scene.height + EDGE)));
             }
         }
     }
 
     /// Labels a span with its term, at the top of its visible part.
-    fn term(&self, span: &Span, x: f64, (top, bottom): (f64, f64)) {
+    fn draw_term_label(&self, span: &Span, x: f64, (top, bottom): (f64, f64)) {
         let top = top.max(0.0);
         let label_fits = bottom - top > 16.0;
         if label_fits {
@@ -192,7 +196,7 @@ impl Painter {
     }
 
     /// Draws one span of a lane: wide for a leader, dashed for a candidate, unfilled for a stopped node.
-    fn span(&self, span: &Span, x: f64, (top, bottom): (f64, f64)) {
+    fn draw_span(&self, span: &Span, x: f64, (top, bottom): (f64, f64)) {
         let context = &self.context;
         let (fill, _) = self.colors.for_term(span.term);
         let is_up = span.condition == NodeCondition::Up;
@@ -216,7 +220,7 @@ impl Painter {
             // Align the hatching to a fixed grid, so that it stays still during scrolling.
             self.begin_stroke(&self.colors.soft, 1.0, 0.8);
             const HATCH_SPACING: f64 = 6.0;
-            let mut y = top - (top + 20.0).rem_euclid(HATCH_SPACING);
+            let mut y = top - (top + EDGE).rem_euclid(HATCH_SPACING);
             while y < bottom {
                 self.line((x - half_width, y + 5.0), (x + half_width, y));
                 self.line((x - half_width, y), (x + half_width, y + 5.0));
@@ -246,66 +250,67 @@ impl Painter {
     }
 
     /// Draws the time axis, and the duration of each collapsed idle period.
-    fn time_axis(&self, scene: &Scene<'_>) {
+    fn draw_time_axis(&self, scene: &Scene<'_>) {
         let context = &self.context;
-        let mut next_free_y = f64::MIN;
-        for segment in scene.axis.between(scene.top, scene.top + scene.size.1) {
-            let top = segment.extent.0 - scene.top;
-            let bottom = segment.extent.1 - scene.top;
+        let mut next_label_min_y = f64::MIN;
+        for segment in scene.axis.between(scene.top, scene.top + scene.height) {
+            let top = segment.top - scene.top;
+            let bottom = segment.bottom - scene.top;
             if segment.is_collapsed {
                 context.set_global_alpha(0.85);
                 context.set_fill_style_str(&self.colors.paper);
-                context.fill_rect(MARGIN, top + 4.0, scene.size.0 - MARGIN, bottom - top - 8.0);
+                context.fill_rect(MARGIN, top + 4.0, scene.width - MARGIN, bottom - top - 8.0);
                 let text = t!(
                     "spacetime.idle",
-                    span = format_duration(segment.time.1 - segment.time.0)
+                    span = format_duration(segment.end_time - segment.start_time)
                 );
                 let middle = (MARGIN + 8.0, (top + bottom) / 2.0 + 4.0);
                 self.outlined_text(&text, middle, &self.colors.soft);
                 continue;
             }
             // Choose the smallest round interval that keeps the labels apart.
-            let duration = segment.time.1 - segment.time.0;
+            let duration = segment.end_time - segment.start_time;
             let min_step_ms =
                 TIME_LABEL_SPACING / (bottom - top).max(1.0) * duration as f64 / 1_000.0;
-            let steps = [1_u64, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000];
-            let step = steps.iter().find(|step| **step as f64 >= min_step_ms);
-            let step = step.unwrap_or(&10_000) * 1_000;
-            let first_visible = scene.axis.time(scene.top).max(segment.time.0);
-            let mut time = first_visible.div_ceil(step) * step;
-            while time < segment.time.1 {
+            let steps_ms = [1_u64, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000];
+            let step_ms = steps_ms.iter().find(|step| **step as f64 >= min_step_ms);
+            let step_micros = step_ms.unwrap_or(&10_000) * 1_000;
+            let first_visible = scene.axis.time(scene.top).max(segment.start_time);
+            let mut time = first_visible.div_ceil(step_micros) * step_micros;
+            while time < segment.end_time {
                 let y = scene.y(time);
-                if y > scene.size.1 {
+                if y > scene.height {
                     break;
                 }
                 // Skip a label that would overlap the previous one.
-                if y > next_free_y {
+                if y > next_label_min_y {
                     self.outlined_text(&seconds(time), (2.0, y + 4.0), &self.colors.soft);
                     self.begin_stroke(&self.colors.soft, 1.0, 0.18);
-                    self.line((MARGIN, y), (scene.size.0, y));
+                    self.line((MARGIN, y), (scene.width, y));
                     context.stroke();
-                    next_free_y = y + 16.0;
+                    next_label_min_y = y + 16.0;
                 }
-                time += step;
+                time += step_micros;
             }
         }
     }
 
-    /// Draws the visible messages: routine ones faintly, then the rest, then highlighted ones in bold.
-    fn messages(&mut self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
+    /// Draws the visible messages: heartbeats faintly, then the rest, then highlighted ones in
+    /// bold.
+    fn draw_messages(&mut self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
         let all = scene.messages.all();
         let visible: Vec<_> = all
             .filter_map(|message| Some((message, scene.arrow(message)?)))
             .collect();
         let ink = self.colors.ink.clone();
-        // One stroke for all heartbeats and one for the other messages, each with its width and opacity.
-        for (routine, width, alpha) in [(true, 1.0, 0.22), (false, 1.2, 0.75)] {
+        // All heartbeats share one stroke, and all other messages share a second one.
+        for (is_heartbeat, width, alpha) in [(true, 1.0, 0.22), (false, 1.2, 0.75)] {
             self.begin_stroke(&ink, width, alpha);
             for (_, arrow) in visible
                 .iter()
-                .filter(|(message, _)| message.is_heartbeat == routine)
+                .filter(|(message, _)| message.is_heartbeat == is_heartbeat)
             {
-                self.arrow(arrow);
+                self.add_arrow(arrow);
             }
             self.context.stroke();
         }
@@ -321,7 +326,7 @@ impl Painter {
             .iter()
             .filter(|(message, _)| is_highlighted(message))
         {
-            self.arrow(arrow);
+            self.add_arrow(arrow);
         }
         self.context.stroke();
         let notable_count = visible
@@ -331,7 +336,7 @@ impl Painter {
         if notable_count <= MAX_GLYPHS {
             for (message, arrow) in &visible {
                 if !message.is_heartbeat || is_highlighted(message) {
-                    self.shape(&Message::from(&message.message), arrow);
+                    self.draw_glyph(&Message::from(&message.message), arrow);
                 }
             }
         }
@@ -339,10 +344,11 @@ impl Painter {
     }
 
     /// Adds a message's arrow to the current path. A lost message ends in a cross.
-    fn arrow(&self, Arrow { from, to, lost }: &Arrow) {
+    fn add_arrow(&self, Arrow { from, to, lost }: &Arrow) {
         let dx = to.0 - from.0;
         let dy = to.1 - from.1;
         let length = f64::hypot(dx, dy).max(1.0);
+        // The unit vector from the sender to the receiver.
         let dx = dx / length;
         let dy = dy / length;
         // Stop short of the receiver's lane.
@@ -366,7 +372,7 @@ impl Painter {
     }
 
     /// Marks a message with the shape of its kind.
-    fn shape(&mut self, message: &Message<'_>, arrow: &Arrow) {
+    fn draw_glyph(&mut self, message: &Message<'_>, arrow: &Arrow) {
         let content = message.content;
         let (outline, letter) = glyphs::outline(content);
         let mark = glyphs::mark(content);
@@ -433,7 +439,7 @@ impl Painter {
     }
 
     /// Draws a dot for each notable event, larger for an election win, and circles the search results.
-    fn dots(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
+    fn draw_event_dots(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
         let context = &self.context;
         for event in scene.messages.events() {
             let Some((x, y)) = scene.dot(event) else {
@@ -466,7 +472,7 @@ impl Painter {
             .partition_point(|hit| scene.y(hit.time) < 0.0);
         for hit in &emphasis.search_hits[first..] {
             let y = scene.y(hit.time);
-            if y > scene.size.1 {
+            if y > scene.height {
                 break;
             }
             self.begin_stroke(&self.colors.ink, 2.0, 1.0);
@@ -475,8 +481,8 @@ impl Painter {
         }
     }
 
-    /// Draws the timeline's markers with the same symbols, and labels faults and violations.
-    fn marks(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
+    /// Draws the markers with the symbols of the timeline widget, and labels faults and violations.
+    fn draw_markers(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
         let context = &self.context;
         for mark in &scene.timeline.marks {
             let Some((x, y)) = scene.mark(mark) else {
@@ -524,11 +530,11 @@ impl Painter {
             ) {
                 self.begin_stroke(ink, 1.0, 0.6);
                 let _ = context.set_line_dash(&self.dashes);
-                self.line((MARGIN, y), (scene.size.0, y));
+                self.line((MARGIN, y), (scene.width, y));
                 context.stroke();
                 let _ = context.set_line_dash(&js_sys::Array::new());
                 // Truncate to fit. The Events tab has the full text.
-                let max_chars = ((scene.size.0 - MARGIN) / CHAR_WIDTH) as usize;
+                let max_chars = ((scene.width - MARGIN) / CHAR_WIDTH) as usize;
                 let text = crate::ranges::replicas::current_replicas()
                     .mark_text(mark, &scene.timeline.lanes);
                 let text: String = match text.char_indices().nth(max_chars) {

@@ -21,6 +21,8 @@ use raftwerk_wire::view::EventView;
 pub const MARGIN: f64 = 56.0;
 /// Items this far outside the viewport are drawn too, because their glyphs reach into it.
 pub const EDGE: f64 = 20.0;
+/// Stands for the lane that all clients share, where a node ID is expected. Node IDs start at 1.
+pub const CLIENT_LANE: u64 = 0;
 /// The fraction of its path at which a lost message ends, as on the stage.
 const LOST_AT: f64 = 0.5;
 /// The hit test radius, in pixels.
@@ -52,14 +54,15 @@ pub struct Scene<'a> {
     /// Each node's roles over time, and the markers.
     pub timeline: &'a Timeline,
     /// Whether there are clients, which share a lane.
-    pub clients: bool,
+    pub has_clients: bool,
     /// The times at the top and bottom edges.
-    pub time: (u64, u64),
+    pub start_time: u64,
+    pub end_time: u64,
     /// The scroll offset.
     pub top: f64,
-    /// Width and height.
-    pub size: (f64, f64),
-    /// The playhead.
+    pub width: f64,
+    pub height: f64,
+    /// The time of the playhead, the line that marks the displayed moment.
     pub now: u64,
 }
 
@@ -84,7 +87,7 @@ impl<'a> From<&'a MessageInFlight> for Message<'a> {
 }
 
 /// The first and last index of the entries that an event affects.
-fn entries(event: &Event) -> Option<(u64, u64)> {
+fn affected_entries(event: &Event) -> Option<(u64, u64)> {
     match &event.kind {
         Kind::AppendedNoop { id }
         | Kind::AppendedCommand { id, .. }
@@ -102,7 +105,7 @@ fn entries(event: &Event) -> Option<(u64, u64)> {
 pub fn describe_event(history: &History, event: &EventView) -> String {
     let replicas = replicas::current_replicas();
     let mut text = explain(&replicas.event(event.clone()).event).what;
-    if let Some((first, last)) = entries(&event.event) {
+    if let Some((first, last)) = affected_entries(&event.event) {
         let node = event.event.node.0;
         for entry in (first..=last).take(MAX_DESCRIBED_ENTRIES) {
             if let Some(view) = history.entry_view(node, entry) {
@@ -121,25 +124,24 @@ impl Scene<'_> {
         self.axis.position(time as f64) - self.top
     }
 
-    /// The distance between lanes.
     #[must_use]
-    pub fn pitch(&self) -> f64 {
-        let lanes = self.timeline.lanes.len() + usize::from(self.clients);
-        (self.size.0 - MARGIN) / lanes.max(1) as f64
+    pub fn lane_spacing(&self) -> f64 {
+        let lanes = self.timeline.lanes.len() + usize::from(self.has_clients);
+        (self.width - MARGIN) / lanes.max(1) as f64
     }
 
-    /// The center of a node's lane. Node 0 means the clients' lane.
+    /// The center of a node's lane, or of the [`CLIENT_LANE`].
     #[must_use]
     pub fn x(&self, node: u64) -> f64 {
-        let at = match node {
-            0 => self.timeline.lanes.len(),
+        let lane = match node {
+            CLIENT_LANE => self.timeline.lanes.len(),
             node => node as usize - 1,
         };
-        MARGIN + self.pitch() * (at as f64 + 0.5)
+        MARGIN + self.lane_spacing() * (lane as f64 + 0.5)
     }
 
     fn is_visible(&self, time: u64) -> bool {
-        (self.time.0..=self.time.1).contains(&time)
+        (self.start_time..=self.end_time).contains(&time)
     }
 
     /// A message's arrow, or `None` if it is off screen or is a heartbeat in a collapsed period.
@@ -149,9 +151,8 @@ impl Scene<'_> {
         let (from, to) = match message.endpoints {
             Endpoints::None => return None,
             Endpoints::Link(from, to) => (from, to),
-            // Lane 0 is the clients' lane.
-            Endpoints::Request(_, node) => (0, node),
-            Endpoints::Response(_, node) => (node, 0),
+            Endpoints::Request(_, node) => (CLIENT_LANE, node),
+            Endpoints::Response(_, node) => (node, CLIENT_LANE),
         };
         let sent = message.sent;
         // `end` is when the message was delivered or lost, or the playhead if it is still in flight.
@@ -162,33 +163,33 @@ impl Scene<'_> {
             .max(sent + 1);
         // A held message has no arrival time yet.
         let due = message.due.unwrap_or(end).max(sent + 1);
-        if sent > self.time.1
-            || due < self.time.0
+        if sent > self.end_time
+            || due < self.start_time
             || traced.is_heartbeat && self.axis.is_collapsed(sent)
         {
             return None;
         }
         let top = self.y(sent);
         let bottom = self.y(due);
-        let is_delivered = traced.outcome.is_none_or(|end| end.delivered);
-        // A message that is not delivered ends partway to its receiver.
+        let was_dropped = traced.outcome.is_some_and(|end| !end.delivered);
+        // The arrow of a message that does not arrive ends partway to the receiver.
         let fraction = match traced.outcome {
             _ if message.lost || message.held => LOST_AT,
-            Some(end) if !is_delivered => (end.time - sent) as f64 / (due - sent) as f64,
+            Some(end) if was_dropped => (end.time - sent) as f64 / (due - sent) as f64,
             _ => 1.0,
         };
-        let left = self.x(from);
-        let right = self.x(to);
+        let sender_x = self.x(from);
+        let receiver_x = self.x(to);
         let point_at = |fraction: f64| {
             (
-                left + (right - left) * fraction,
+                sender_x + (receiver_x - sender_x) * fraction,
                 top + (bottom - top) * fraction,
             )
         };
         Some(Arrow {
             from: point_at(0.0),
             to: point_at(fraction.min(1.0)),
-            lost: message.lost || !is_delivered,
+            lost: message.lost || was_dropped,
         })
     }
 
@@ -224,7 +225,7 @@ impl Scene<'_> {
             let arrow = self.arrow(traced)?;
             // Penalize heartbeats by a pixel, so that other messages are easier to hit.
             let penalty = if traced.is_heartbeat { 1.0 } else { 0.0 };
-            let gap = distance(at, arrow.from, arrow.to) + penalty;
+            let gap = distance_to_segment(at, arrow.from, arrow.to) + penalty;
             Some((gap, Message::from(&traced.message).id))
         });
         let message = messages.min_by(|a, b| a.0.total_cmp(&b.0));
@@ -242,9 +243,8 @@ impl Scene<'_> {
         match target {
             HitTarget::Event(step) => event.step == step,
             HitTarget::Node(_) => false,
-            HitTarget::Entry { index, .. } => {
-                entries(&event.event).is_some_and(|(first, last)| (first..=last).contains(&index))
-            }
+            HitTarget::Entry { index, .. } => affected_entries(&event.event)
+                .is_some_and(|(first, last)| (first..=last).contains(&index)),
             HitTarget::Message(id) => self.messages.get(id).is_some_and(|traced| {
                 traced.outcome.is_some_and(|end| end.event == event.step)
                     || traced.sent_in_event == Some(event.step)
@@ -268,10 +268,11 @@ impl Scene<'_> {
     /// A CSS selector for the elements of other views that are related to an item.
     #[must_use]
     pub fn related_selector(&self, target: HitTarget) -> String {
-        let flight = |id: u64| format!("[data-flight='{id}']");
-        let row = |step: u64| format!(".events [data-step='{step}']");
+        let stage_message = |id: u64| format!("[data-flight='{id}']");
+        let event_row = |step: u64| format!(".events [data-step='{step}']");
         let mut selectors = Vec::new();
-        // The diagram uses a range's replica IDs, but the other views use node IDs.
+        // In a sharded cluster, the diagram shows one Raft group (a range) and uses the IDs of its
+        // replicas. The other views use the IDs of the nodes that host those replicas.
         let replicas = replicas::current_replicas();
         match target {
             HitTarget::Node(node) => {
@@ -282,30 +283,32 @@ impl Scene<'_> {
                 selectors.push(format!("[data-log='{node}'][data-entry='{index}']"));
             }
             HitTarget::Message(id) => {
-                selectors.push(flight(id));
+                selectors.push(stage_message(id));
                 if let Some(traced) = self.messages.get(id) {
-                    selectors.extend(traced.sent_in_event.map(row));
-                    selectors.extend(traced.outcome.map(|end| row(end.event)));
+                    selectors.extend(traced.sent_in_event.map(event_row));
+                    selectors.extend(traced.outcome.map(|end| event_row(end.event)));
                 }
             }
             HitTarget::Event(step) => {
-                selectors.push(row(step));
+                selectors.push(event_row(step));
                 let messages = self
                     .messages
                     .all()
                     .filter(|traced| self.relates_to_message(target, traced));
-                selectors.extend(messages.map(|traced| flight(Message::from(&traced.message).id)));
+                selectors.extend(
+                    messages.map(|traced| stage_message(Message::from(&traced.message).id)),
+                );
                 for event in self.messages.events().filter(|event| event.step == step) {
                     let node = event.event.node;
                     // No log has an index 0, so an event that affects no entry matches no cell.
-                    let entries = entries(&event.event).map_or(0..=0, |(from, to)| from..=to);
+                    let (first, last) = affected_entries(&event.event).unwrap_or((0, 0));
                     let cell = |entry| {
                         format!(
                             "[data-log='{}'][data-entry='{entry}']",
                             replicas.node(node.0)
                         )
                     };
-                    selectors.extend(entries.take(MAX_HIGHLIGHTED_ENTRIES).map(cell));
+                    selectors.extend((first..=last).take(MAX_HIGHLIGHTED_ENTRIES).map(cell));
                 }
             }
         }
@@ -407,11 +410,11 @@ fn describe_message(traced: &TracedMessage) -> String {
 }
 
 fn distance_to_point(at: (f64, f64), point: (f64, f64)) -> f64 {
-    distance(at, point, point)
+    distance_to_segment(at, point, point)
 }
 
 /// The distance from a point to a line segment.
-fn distance((x, y): (f64, f64), from: (f64, f64), to: (f64, f64)) -> f64 {
+fn distance_to_segment((x, y): (f64, f64), from: (f64, f64), to: (f64, f64)) -> f64 {
     let dx = to.0 - from.0;
     let dy = to.1 - from.1;
     let length_squared = (dx * dx + dy * dy).max(f64::MIN_POSITIVE);

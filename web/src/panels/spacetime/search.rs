@@ -19,9 +19,8 @@ pub struct Hit {
 /// A query and its results so far.
 #[derive(Default)]
 pub struct Search {
-    terms: Vec<String>,
-    /// The ID of the last event scanned.
-    scanned: u64,
+    words: Vec<String>,
+    last_scanned_id: u64,
     /// Sorted by step, with at most one hit per step.
     hits: Vec<Hit>,
 }
@@ -30,19 +29,19 @@ impl Search {
     /// Searches for events that contain every word of `text`. An empty query matches nothing.
     #[must_use]
     pub fn new(text: &str) -> Search {
-        let terms = text.to_ascii_lowercase();
-        let terms = terms.split_whitespace().map(ToString::to_string);
+        let words = text.to_ascii_lowercase();
+        let words = words.split_whitespace().map(ToString::to_string);
         Search {
-            terms: terms.collect(),
+            words: words.collect(),
             ..Search::default()
         }
     }
 
     /// Restarts the search, for example on another branch.
     pub fn restart(&mut self) {
-        let terms = std::mem::take(&mut self.terms);
+        let words = std::mem::take(&mut self.words);
         *self = Search {
-            terms,
+            words,
             ..Search::default()
         };
     }
@@ -50,12 +49,12 @@ impl Search {
     /// Scans up to `limit` more events. Returns false once the search is complete.
     pub fn scan(&mut self, history: &History, limit: u64) -> bool {
         let last = history.last_event();
-        if self.terms.is_empty() || self.scanned >= last {
+        if self.words.is_empty() || self.last_scanned_id >= last {
             return false;
         }
         let replicas = crate::ranges::replicas::current_replicas();
-        for id in self.scanned + 1..=last.min(self.scanned + limit) {
-            self.scanned = id;
+        for id in self.last_scanned_id + 1..=last.min(self.last_scanned_id + limit) {
+            self.last_scanned_id = id;
             let Some(event) = history.event(id) else {
                 continue;
             };
@@ -64,7 +63,7 @@ impl Search {
                 .unwrap_or_default();
             let text = format!("{} {compared}", describe_event(history, &event));
             let text = text.to_ascii_lowercase();
-            if self.terms.iter().all(|word| text.contains(word)) {
+            if self.words.iter().all(|word| text.contains(word)) {
                 let step = event.step;
                 let event = event.event;
                 if self.hits.last().is_none_or(|last| last.step != step) {
@@ -98,9 +97,10 @@ impl Search {
     #[must_use]
     pub fn count(&self, position: u64) -> String {
         let all = self.hits.len();
+        // `at` counts the hits up to `position`, so it is the current hit's number, starting at 1.
         let at = self.hits.partition_point(|hit| hit.step <= position);
         let is_on_hit = at > 0 && self.hits[at - 1].step == position;
-        match (self.terms.is_empty(), is_on_hit) {
+        match (self.words.is_empty(), is_on_hit) {
             (true, _) => String::new(),
             (false, true) => t!("app.count-of", at, all),
             (false, false) => t!("spacetime.found", all),
@@ -116,7 +116,8 @@ mod tests {
     #[test]
     fn words_and_written_values_are_found() {
         let mut history = History::new(Setup::playground(3, 7));
-        // Elect a leader and write x=1.
+        // Wait until a leader has committed its no-op, which follows the initial configuration.
+        // Then write x=1.
         while history.world().committed() < 2 && history.forward() {}
         let leader = history.world().newest_leader().expect("a leader exists");
         let op = Op::Put {
@@ -141,9 +142,10 @@ mod tests {
         let votes = found("VOTE s1");
         assert!(!votes.hits().is_empty());
         let written = found("x=1");
-        let first = written.next_hit(0, true).expect("the write is found");
+        let forward = true;
+        let first = written.next_hit(0, forward).expect("the write is found");
         assert_eq!(first.node, leader);
-        assert!(written.next_hit(first.step, false).is_none());
+        assert!(written.next_hit(first.step, !forward).is_none());
         assert!(written.count(first.step).starts_with("1 of "));
         assert_eq!(found("x=2").count(0), "0 found");
         assert_eq!(found("  ").count(0), "");

@@ -41,6 +41,7 @@ impl DisplayOptions {
     fn of_file(file: &ScenarioFile, captions_read: usize) -> DisplayOptions {
         let shows = |detail| !file.show.hide.contains(&detail);
         DisplayOptions {
+            // Nodes show the value of the lesson's key only while the logs or the terms are hidden.
             values: file.show.key.is_some() && !(shows(Detail::Logs) && shows(Detail::Terms)),
             terms: shows(Detail::Terms) && captions_read >= file.show.terms_from,
             timers: shows(Detail::Timers),
@@ -48,6 +49,8 @@ impl DisplayOptions {
             details: shows(Detail::Internals),
             is_lesson: true,
             logs: shows(Detail::Logs),
+            // Neither a challenge nor a lesson with a deliberate bug (a mutant) suggests a next
+            // step.
             suggestions: file.challenge.is_none() && file.mutant.is_none(),
             votes: file.show.votes,
             clients: file.clients <= MAX_SHOWN_CLIENTS,

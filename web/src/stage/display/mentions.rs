@@ -43,31 +43,38 @@ impl<'a> Words<'a> {
         Words { text, ranges }
     }
 
-    /// The punctuation before the word at this index, trimmed, and the word itself.
-    fn at(&self, at: usize) -> (&'a str, &'a str) {
+    /// The word at this index. Empty beyond the last word.
+    fn word(&self, at: usize) -> &'a str {
+        self.ranges
+            .get(at)
+            .map_or("", |range| &self.text[range.clone()])
+    }
+
+    /// The text between the word at this index and the previous word, without surrounding spaces.
+    fn punctuation_before(&self, at: usize) -> &'a str {
         let Some(range) = self.ranges.get(at) else {
-            return ("", "");
+            return "";
         };
-        let from = at.checked_sub(1).map_or(0, |at| self.ranges[at].end);
-        (
-            self.text[from..range.start].trim(),
-            &self.text[range.clone()],
-        )
+        let from = at
+            .checked_sub(1)
+            .map_or(0, |previous| self.ranges[previous].end);
+        self.text[from..range.start].trim()
     }
 
     /// The word at this index as a number, if no punctuation precedes it.
     fn number(&self, at: usize) -> Option<u64> {
-        let (punctuation, word) = self.at(at);
-        word.parse().ok().filter(|_| punctuation.is_empty())
+        let number = self.word(at).parse().ok()?;
+        self.punctuation_before(at).is_empty().then_some(number)
     }
 
     /// The mention that starts at this word, and the index of its last word.
     fn mention(&self, at: usize) -> Option<(Mention, usize)> {
-        let (_, word) = self.at(at);
+        let word = self.word(at);
         let id_after = |ch| word.strip_prefix(ch)?.parse().ok();
         let numbered = |mention: fn(u64) -> Mention| Some((mention(self.number(at + 1)?), at + 1));
         let single_word = |mention| Some((mention, at));
-        // Each `look.*` catalog entry is a space-separated list of words for one concept.
+        // Each `look.*` message lists the words for one concept in the current language, separated
+        // by spaces.
         let is_in = |terms: &str| terms.split(' ').any(|term| term.eq_ignore_ascii_case(word));
         match word {
             _ if is_in(t!("look.leader")) => single_word(Mention::Leader),
@@ -86,9 +93,9 @@ impl<'a> Words<'a> {
 
     /// Parses a mention such as `x = 2`.
     fn value(&self, at: usize) -> Option<(Mention, usize)> {
-        let (_, key) = self.at(at);
-        let (punctuation, value) = self.at(at + 1);
-        punctuation
+        let key = self.word(at);
+        let value = self.word(at + 1);
+        self.punctuation_before(at + 1)
             .starts_with('=')
             .then(|| (Mention::Value(format!("{key}={value}")), at + 1))
     }
@@ -104,7 +111,8 @@ pub fn find(text: &str) -> Vec<(Range<usize>, Mention)> {
         if let Some((mention, last)) = words.mention(at) {
             let end = words.ranges[last].end;
             // Include the closing quote of a value such as `x = 'old'`.
-            let quoted = words.at(last).0.ends_with('\'') && text[end..].starts_with('\'');
+            let has_opening_quote = words.punctuation_before(last).ends_with('\'');
+            let quoted = has_opening_quote && text[end..].starts_with('\'');
             found.push((words.ranges[at].start..end + usize::from(quoted), mention));
             at = last;
         }

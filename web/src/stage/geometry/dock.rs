@@ -1,6 +1,6 @@
 //! The row of clients below the nodes.
 
-use super::paths::outward;
+use super::paths::nearest_first;
 use super::{Geometry, Rect};
 
 /// The preferred width of a client.
@@ -62,8 +62,8 @@ impl Geometry {
     /// The nearest x coordinate at height `y` that has a clear path to a node.
     fn dock_below(&self, node: u64, y: f64) -> Option<f64> {
         let x = self.node_center(node)?.x;
-        let (left, right) = self.between_cuts(node)?;
-        let ends = outward(x, left + 2.0 * GAP, right - 2.0 * GAP).map(|x| (x, y).into());
+        let (left, right) = self.between_dividers(node)?;
+        let ends = nearest_first(x, left + 2.0 * GAP, right - 2.0 * GAP).map(|x| (x, y).into());
         Some(self.clearest_path(node, ends)?.end.x)
     }
 }

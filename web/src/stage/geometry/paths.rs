@@ -30,29 +30,32 @@ impl Geometry {
         })
     }
 
-    /// The x coordinates of the cuts (the dividing lines between islands), from left to right.
-    pub fn cuts(&self) -> impl Iterator<Item = f64> {
+    /// The x coordinates of the dividers, the vertical lines between islands, from left to right.
+    pub fn dividers(&self) -> impl Iterator<Item = f64> {
         let pairs = self.islands.windows(2);
         pairs.map(|pair| (pair[0].1.x + pair[0].1.width).midpoint(pair[1].1.x))
     }
 
-    /// The x coordinates of the nearest cuts to the left and right of a node, or else of the
-    /// stage's edges. A cut is the vertical line between two sides (islands) of a partition.
-    pub(super) fn between_cuts(&self, node: u64) -> Option<(f64, f64)> {
+    /// The x coordinates of the nearest dividers to the left and right of a node, or else of the
+    /// stage's edges. A divider is the vertical line between two sides (islands) of a partition.
+    pub(super) fn between_dividers(&self, node: u64) -> Option<(f64, f64)> {
         let x = self.node_center(node)?.x;
-        let left = self.cuts().filter(|cut| *cut < x).fold(0.0, f64::max);
+        let left = self
+            .dividers()
+            .filter(|divider| *divider < x)
+            .fold(0.0, f64::max);
         let right = self
-            .cuts()
-            .filter(|cut| *cut > x)
+            .dividers()
+            .filter(|divider| *divider > x)
             .fold(self.width, f64::min);
         Some((left, right))
     }
 
-    /// The fraction of a segment at which it first crosses a cut between islands.
+    /// The fraction of a segment at which it first crosses a divider between islands.
     #[must_use]
-    pub fn crossing(&self, segment: Segment) -> Option<f64> {
+    pub fn divider_crossing(&self, segment: Segment) -> Option<f64> {
         let fractions = self
-            .cuts()
+            .dividers()
             .map(|x| (x - segment.start.x) / (segment.end.x - segment.start.x));
         fractions
             .filter(|t| (0.0..=1.0).contains(t))
@@ -77,28 +80,31 @@ impl Geometry {
             }
             Endpoints::Response(client, node) => {
                 let (_, rect) = self.clients.iter().find(|(id, _)| *id == client)?;
-                let (left, right) = self.between_cuts(node)?;
+                let (left, right) = self.between_dividers(node)?;
                 let min = rect.x.max(left) + STEP;
                 let max = (rect.x + rect.width).min(right) - STEP;
-                // Neighboring clients may have pushed this client away from its node's island.
-                let xs = outward(self.node_center(node)?.x, min, max)
+                // End the path on the client's top edge, as directly below the node as obstacles
+                // allow. Other clients may have pushed this one out of the node's island, so clamp
+                // to its box.
+                let xs = nearest_first(self.node_center(node)?.x, min, max)
                     .map(|x| x.clamp(rect.x, rect.x + rect.width));
                 self.clearest_path(node, xs.map(|x| (x, rect.y).into()))
             }
         }
     }
 
-    /// The path from a node to the cut that separates it from another. `None` if they share an island.
+    /// The path from a node to the divider that separates it from another. `None` if they share an
+    /// island.
     ///
-    /// It depends only on the cut, so everything that a node sends across it shares one path.
+    /// It depends only on the divider, so everything that a node sends across it shares one path.
     #[must_use]
-    pub fn to_cut(&self, from: u64, to: u64) -> Option<Segment> {
+    pub fn path_to_divider(&self, from: u64, to: u64) -> Option<Segment> {
         let start = self.node_center(from)?;
         let end = self.node_center(to)?;
         let direct = Segment { start, end };
-        let x = direct.at(self.crossing(direct)?).x.round();
+        let x = direct.at(self.divider_crossing(direct)?).x.round();
         let (_, island) = self.islands.first()?;
-        let ys = outward(start.y, self.heading() + STEP, island.height - STEP);
+        let ys = nearest_first(start.y, self.heading_height() + STEP, island.height - STEP);
         self.clearest_path(from, ys.map(|y| (x, y).into()))
     }
 
@@ -137,7 +143,7 @@ impl Geometry {
             start: center,
             end: slot.at,
         });
-        let links = links.filter(|link| self.crossing(*link).is_none());
+        let links = links.filter(|link| self.divider_crossing(*link).is_none());
         let link_middles = Vec::from_iter(links.map(|link| link.at(0.5)));
         // Crossing a link is less confusing than crossing a node or a label, so it counts a tenth
         // as much.
@@ -167,7 +173,7 @@ impl Geometry {
 }
 
 /// Coordinates from `min` to `max`, ordered by their distance from `start`.
-pub(super) fn outward(start: f64, min: f64, max: f64) -> impl Iterator<Item = f64> {
+pub(super) fn nearest_first(start: f64, min: f64, max: f64) -> impl Iterator<Item = f64> {
     let start = start.min(max).max(min);
     let steps = 1..=((max - min) / STEP) as u32;
     let others = steps.flat_map(move |at| [-STEP, STEP].map(|step| start + step * f64::from(at)));

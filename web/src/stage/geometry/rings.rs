@@ -35,11 +35,12 @@ impl Style {
     /// The best style for these groups of nodes, each in its area.
     fn choose(areas: &[(Rect, &[u64])]) -> Style {
         let is_island = areas.len() > 1;
+        // The style with the largest nodes that fits every area, if any does.
         let largest = |labels: LabelSize, side_labels: bool, flatness: usize| {
             let min_radius = if side_labels {
                 SIDE_LABEL_MIN_RADIUS
             } else {
-                labels.minimums().0
+                labels.min_node_radius()
             };
             let radii = (min_radius..=MAX_RADIUS).rev().map(f64::from);
             let mut styles = radii.map(|radius| Style {
@@ -51,9 +52,11 @@ impl Style {
             });
             styles.find(|style| areas.iter().all(|(area, nodes)| style.fits(*area, nodes)))
         };
-        // Labels above and below the nodes: use the largest label size for which some ring fits.
+        // The first option has "stacked" labels, above and below the nodes. It takes the largest
+        // label size for which some ring fits.
         let best_stacked = |labels| {
-            let stacked = |flatness| largest(labels, false, flatness);
+            let side_labels = false;
+            let stacked = |flatness| largest(labels, side_labels, flatness);
             let styles = (0..ASPECTS.len()).filter_map(stacked);
             styles.max_by(|a, b| a.score().total_cmp(&b.score()))
         };
@@ -71,7 +74,8 @@ impl Style {
         {
             return stacked;
         }
-        // Full labels on both sides would take more than half of a narrow island from its ring.
+        // The second option has labels beside the nodes. In a narrow island they must be short,
+        // because full labels on both sides would take more than half of its width.
         let is_narrow = |(area, nodes): &(Rect, &[u64])| {
             nodes.len() >= SIDE_LABEL_NODES && area.width < 4.0 * LabelSize::Full.width()
         };
@@ -80,6 +84,7 @@ impl Style {
         } else {
             LabelSize::Full
         };
+        // Do not give up full labels for short ones.
         if side_label_size == LabelSize::Short && stacked.labels == LabelSize::Full {
             return stacked;
         }
@@ -88,7 +93,9 @@ impl Style {
             stacked.labels == LabelSize::Hidden
                 || round.radius >= (1.0 - SIDE_LABEL_COST) * stacked.score()
         };
-        largest(side_label_size, true, 0)
+        let side_labels = true;
+        let flatness = 0;
+        largest(side_label_size, side_labels, flatness)
             .filter(is_better)
             .unwrap_or(stacked)
     }
@@ -102,11 +109,11 @@ impl Style {
     fn fits(self, area: Rect, nodes: &[u64]) -> bool {
         let Style { radius, labels, .. } = self;
         let ring = ring(area, nodes, self);
-        let label = |slot: &Slot| slot.label(labels, radius);
+        let label = |slot: &Slot| slot.label_area(labels, radius);
         let gap = if self.side_labels {
             1.5 * radius
         } else {
-            labels.minimums().1.max(1.2 * radius)
+            labels.min_node_gap().max(1.2 * radius)
         };
         let is_clear = |a: &Slot, b: &Slot| {
             let has_label = labels != LabelSize::Hidden;
@@ -160,6 +167,7 @@ fn ring(area: Rect, nodes: &[u64], style: Style) -> Vec<Slot> {
         2 if area.width > 1.5 * area.height => -PI / 2.0,
         // Tilted, so that a client can reach the upper node in a straight line.
         2 => -0.25,
+        // A square instead of a diamond.
         4 => -PI / 4.0,
         _ => 0.0,
     };
@@ -172,8 +180,8 @@ fn ring(area: Rect, nodes: &[u64], style: Style) -> Vec<Slot> {
         let max = unit.iter().map(axis).fold(f64::MIN, f64::max);
         (min.midpoint(max), (max - min).max(1e-6))
     };
-    let (mid_x, span_x) = extent(|point| point.0);
-    let (mid_y, span_y) = extent(|point| point.1);
+    let (mid_x, span_x) = extent(|(x, _)| *x);
+    let (mid_y, span_y) = extent(|(_, y)| *y);
     // The margins between the outermost node centers and the area's edges. With labels at the sides,
     // an odd ring has no node at the very bottom, and so no label below it.
     let x_margin = if side_labels {
@@ -188,14 +196,13 @@ fn ring(area: Rect, nodes: &[u64], style: Style) -> Vec<Slot> {
     } else {
         radius + PADDING
     };
-    // Few nodes on a large stage stay near each other.
-    // This limits the ring's vertical radius, and grows with the number of nodes.
-    let limit = radius * (1.0 + 0.75 * nodes.len() as f64);
+    // Limit the ring's height, so that a few nodes on a large stage stay near each other.
+    let max_ry = radius * (1.0 + 0.75 * nodes.len() as f64);
     // The ellipse's semi-axes `rx` and `ry` are bounded by the area and by the aspect ratio.
-    let max_x = (area.width - 2.0 * x_margin).max(0.0) / span_x;
-    let max_y = (area.height - top_margin - bottom_margin).max(0.0) / span_y;
+    let fitting_rx = (area.width - 2.0 * x_margin).max(0.0) / span_x;
+    let fitting_ry = (area.height - top_margin - bottom_margin).max(0.0) / span_y;
     let max_tallness = if side_labels { 1.1 } else { 1.5 };
-    let ry = max_y.min(limit).min(max_x * max_tallness);
+    let ry = fitting_ry.min(max_ry).min(fitting_rx * max_tallness);
     // An island, or a stage that is too short for labels, needs a wide ring to leave space for
     // messages.
     let min_aspect = if style.is_island && nodes.len() > 2 {
@@ -205,7 +212,7 @@ fn ring(area: Rect, nodes: &[u64], style: Style) -> Vec<Slot> {
     } else {
         1.0
     };
-    let rx = max_x.min(ry * ASPECTS[style.flatness].max(min_aspect));
+    let rx = fitting_rx.min(ry * ASPECTS[style.flatness].max(min_aspect));
     let center_x = area.center().x;
     let center_y = area.center().y + (top_margin - bottom_margin) / 2.0;
     let slot = |(id, &(x, y)): (&u64, &(f64, f64))| Slot {

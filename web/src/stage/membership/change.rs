@@ -60,8 +60,8 @@ pub fn propose_configuration(view: &ClusterView, voters: Vec<u64>, learners: Vec
     }
 }
 
-/// The ID for a new node. `None` if the cluster is full, or if the view shows a range, whose replicas
-/// only the placement controller may add.
+/// The ID for a new node. `None` if the cluster is full, or if the view shows one Raft group (a
+/// range) of a sharded cluster. Only the placement controller may add replicas to a range.
 fn next_node_id(view: &ClusterView) -> Option<u64> {
     let last = view.nodes.iter().map(|card| card.id).max().unwrap_or(0);
     let shows_range = crate::ranges::replicas::current_replicas()
@@ -141,7 +141,7 @@ fn replace(view: &ClusterView, id: u64) -> Option<(String, Vec<Action>)> {
     let existing =
         find_running(MemberKind::Learner).or_else(|| find_running(MemberKind::NonMember));
     let new = existing.or_else(|| next_node_id(view))?;
-    // A new node must be started before it is added.
+    // A new node must be started before it is added. Without a leader, do not start it in vain.
     let join = existing
         .is_none()
         .then_some(Action::Intervene(SimAction::Join(new)));

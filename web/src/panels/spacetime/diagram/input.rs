@@ -13,13 +13,13 @@ impl DiagramState {
     }
 
     /// Converts CSS pixels to diagram units.
-    fn at(&self, (x, y): (f64, f64)) -> (f64, f64) {
+    fn in_diagram_units(&self, (x, y): (f64, f64)) -> (f64, f64) {
         (x / self.unit, y / self.unit)
     }
 
     /// Updates the hovered item from the pointer's position.
     pub fn hover(&mut self, at: (f64, f64)) {
-        let at = self.at(at);
+        let at = self.in_diagram_units(at);
         let branch = self.branch.as_ref();
         self.hovered = branch.and_then(|branch| self.scene(branch).hit_test(at));
     }
@@ -34,13 +34,13 @@ impl DiagramState {
 
     /// Handles a pointer press, which may start dragging the playhead.
     pub fn press(&mut self, starts_drag: bool) {
-        self.dragged = starts_drag;
+        self.is_dragging_playhead = starts_drag;
         self.has_seeked = false;
     }
 
     /// Ends a drag.
     pub fn release(&mut self) {
-        self.dragged = false;
+        self.is_dragging_playhead = false;
     }
 
     /// The time to seek to when the playhead is dragged to `y`.
@@ -52,7 +52,7 @@ impl DiagramState {
     /// Whether the playhead is being dragged.
     #[must_use]
     pub fn is_dragged(&self) -> bool {
-        self.dragged
+        self.is_dragging_playhead
     }
 
     /// The time at `y`, clamped to the recorded run.
@@ -68,7 +68,7 @@ impl DiagramState {
         let Some(branch) = self.branch.as_ref().filter(|_| !self.has_seeked) else {
             return Vec::new();
         };
-        let target = self.scene(branch).hit_test(self.at(at));
+        let target = self.scene(branch).hit_test(self.in_diagram_units(at));
         let time = self.time_at(at.1).unwrap_or_default();
         match target {
             Some(target) => self.actions_for(target, Some(time)),
@@ -83,7 +83,8 @@ impl DiagramState {
         let Some(branch) = &self.branch else {
             return Vec::new();
         };
-        // In a range's run, the diagram uses replica IDs, but the selection uses node IDs.
+        // In a sharded cluster, the diagram uses the IDs of one Raft group's replicas, but the
+        // selection uses the IDs of the nodes that host them.
         let node_of = |replica| crate::ranges::replicas::current_replicas().node(replica);
         let select = |selection| vec![Action::Play(false), Action::Select(selection)];
         match target {
@@ -138,7 +139,7 @@ impl DiagramState {
     /// Starts a search for events that contain all words of `text`.
     pub fn search(&mut self, text: &str) {
         self.search = Search::new(text);
-        self.stale = true;
+        self.needs_redraw = true;
         if let Some(branch) = &self.branch {
             self.update_hit_count(branch);
         }
