@@ -43,7 +43,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_wire::metrics::RangeMetrics;
 use raftwerk_wire::ranges::{KeyRange, MAIN, RangesView};
 use raftwerk_wire::view::NodeCondition;
-use state::Write;
+use state::AnimatedWrite;
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -75,7 +75,7 @@ pub struct Scene {
     /// The nodes that are partitioned from the rest.
     cut_off: Vec<u64>,
     /// The writes that are being animated.
-    writes: Vec<Write>,
+    writes: Vec<AnimatedWrite>,
     /// Milliseconds between animation steps, or 0 while paused.
     tick_ms: u32,
     /// The cluster's status, or the reason that it cannot be shown.

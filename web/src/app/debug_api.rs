@@ -13,8 +13,8 @@ use std::rc::Rc;
 use wasm_bindgen::JsValue;
 use wasm_bindgen::prelude::Closure;
 
-/// The maximum number of events for `trail`, which is about a second of work.
-const MAX_TRAIL_EVENTS: u64 = 200_000;
+/// The maximum number of events for `state_hashes`, which is about a second of work.
+const MAX_HASHED_EVENTS: u64 = 200_000;
 
 /// Formats a hash as 16 hexadecimal digits.
 #[must_use]
@@ -72,7 +72,7 @@ pub fn install(shared: &Rc<RefCell<Shared>>) {
     set_property(
         &object,
         "trail",
-        &Closure::<dyn Fn(f64, f64) -> Array>::new(trail).into_js_value(),
+        &Closure::<dyn Fn(f64, f64) -> Array>::new(state_hashes).into_js_value(),
     );
     set_property(&window, "raftwerk", &object);
 }
@@ -95,7 +95,8 @@ fn stats(shared: &Shared) -> JsValue {
 /// A setup with about `messages` messages in flight at any time. It shortens the heartbeat interval
 /// and duplicates every message.
 fn stress_setup(nodes: u64, messages: u64) -> Setup {
-    let mut setup = Setup::playground(nodes, 1);
+    let seed = 1;
+    let mut setup = Setup::playground(nodes, seed);
     setup.network.duplicate_per_million = 1_000_000;
     // Per peer, a heartbeat round has six messages: two copies of the AppendEntries, and two copies
     // of the response to each.
@@ -109,8 +110,8 @@ fn stress_setup(nodes: u64, messages: u64) -> Setup {
 }
 
 /// State hashes after each of the first events of a run, the same on every platform.
-fn trail(seed: f64, events: f64) -> Array {
-    let count = (events.max(0.0) as u64).min(MAX_TRAIL_EVENTS);
+fn state_hashes(seed: f64, events: f64) -> Array {
+    let count = (events.max(0.0) as u64).min(MAX_HASHED_EVENTS);
     raftwerk_sim::state_hashes(seed.max(0.0) as u64, count)
         .into_iter()
         .map(|hash| JsValue::from(hex(hash)))

@@ -8,6 +8,7 @@ use crate::live::timeline_data::LiveTimeline;
 use crate::panels::narration::{self, Line, Sources};
 use crate::playground::driver::real_now;
 use crate::ranges::replicas;
+use crate::widgets::playback_controls::EventPosition;
 use crate::widgets::timeline;
 use raftwerk_sim::{BranchInfo, Timeline, TimelineMarker};
 use raftwerk_wire::view::{ClientView, ClusterView, EventView, NodeCard};
@@ -25,8 +26,10 @@ const FAST_SNAPSHOT_INTERVAL: f64 = 40.0;
 const LIVE_SNAPSHOT_INTERVAL: f64 = 340.0;
 const TIMELINE_INTERVAL: f64 = 500.0;
 const ANNOUNCE_INTERVAL: f64 = 1_000.0;
-const LISTED_ACTIONS: usize = 60;
-const TIMELINE_REQUESTS: usize = 200;
+/// The panels list at most this many faults, and as many client requests.
+const MAX_LISTED_ACTIONS: usize = 60;
+/// The timeline marks at most this many client requests.
+const MAX_TIMELINE_REQUESTS: usize = 200;
 
 /// The data of the panels. Lists are ordered newest last.
 #[derive(Clone, Default)]
@@ -54,10 +57,10 @@ pub struct Feed {
     pub branches: Rc<Vec<BranchInfo>>,
     /// The simulation's state hash, in hexadecimal.
     pub hash: AttrValue,
-    /// The numbers of the current and the last event.
-    pub position: (u64, u64),
-    /// The text for screen readers.
-    pub announce: AttrValue,
+    /// The simulation's position as of `snapshot`.
+    pub position: EventPosition,
+    /// The sentence that screen readers read out.
+    pub announcement: AttrValue,
     /// When each part was last updated, in milliseconds since page load.
     snapshot_at: f64,
     timeline_at: f64,
@@ -78,8 +81,8 @@ impl Feed {
         let cluster = shared.cluster();
         let now = real_now();
         self.view = replicas.view(cluster.stage_view());
-        let replaced = shared.live.as_ref().filter(|_| shared.replay.is_some());
-        self.present = replaced.map(Cluster::stage_view);
+        let live_behind_replay = shared.live.as_ref().filter(|_| shared.replay.is_some());
+        self.present = live_behind_replay.map(Cluster::stage_view);
         let roles_changed = !same_roles(&self.view, &self.snapshot.view);
         let is_live = cluster.capabilities().is_live();
         // The minimum time between snapshots. A paused view, a slow-motion replay and a role change
@@ -103,11 +106,9 @@ impl Feed {
         // A refresh normally follows an event. If the interval has held back the snapshot of the
         // latest event, schedule a refresh, so that the panels catch up even if no further event
         // arrives.
-        let (snapshot_event, _) = self.position;
-        let is_stale = shared.simulation().is_some_and(|driver| {
-            let (current_event, _) = driver.status().position;
-            current_event != snapshot_event
-        });
+        let is_stale = shared
+            .simulation()
+            .is_some_and(|driver| driver.status().position.current != self.position.current);
         shared.refresh_at = if is_stale {
             self.snapshot_at + interval
         } else {
@@ -116,8 +117,8 @@ impl Feed {
     }
 
     /// Rebuilds the timeline of whichever source is shown: a replay, a live cluster or the
-    /// simulator. `is_due` limits the rate for the last two. A live timeline is also rebuilt when
-    /// its `age` changes, which is the time since the last report once the nodes have gone silent.
+    /// simulator. The last two are rebuilt only if `is_due`. If a live cluster's nodes go silent,
+    /// its timeline is also rebuilt whenever the `age` of their last report changes.
     fn update_timeline(&mut self, shared: &mut Shared, now: f64, is_due: bool) {
         let replicas = replicas::current_replicas();
         self.phases = None;
@@ -141,9 +142,10 @@ impl Feed {
         } else if let Some(driver) = shared.simulation().filter(|_| is_due) {
             self.timeline_at = now;
             let mut timeline = driver.timeline();
+            let end_of_run = u64::MAX;
             timeline
                 .marks
-                .extend(driver.requests(u64::MAX, TIMELINE_REQUESTS));
+                .extend(driver.requests(end_of_run, MAX_TIMELINE_REQUESTS));
             hide_scripted_messages(shared, &mut timeline.marks);
             timeline.marks.sort_by_key(|mark| mark.position);
             self.timeline = Rc::new(replicas.timeline(timeline));
@@ -162,7 +164,7 @@ impl Feed {
         self.snapshot = Snapshot {
             view: replicas.view(Rc::new(cluster.full_view())),
             events: Rc::new(replicas.events(cluster.listed_events())),
-            faults: Rc::new(replicas.marks(cluster.recent_faults(LISTED_ACTIONS))),
+            faults: Rc::new(replicas.marks(cluster.recent_faults(MAX_LISTED_ACTIONS))),
         };
         let mut actions = self.snapshot.faults.to_vec();
         let mut writes = Vec::new();
@@ -170,8 +172,8 @@ impl Feed {
         if let Some(driver) = shared.simulation() {
             self.position = driver.status().position;
             self.hash = debug_api::hex(driver.hash()).into();
-            let (current_event, _) = self.position;
-            actions.extend(replicas.marks(driver.requests(current_event, LISTED_ACTIONS)));
+            let current_event = self.position.current;
+            actions.extend(replicas.marks(driver.requests(current_event, MAX_LISTED_ACTIONS)));
             writes = driver.recent_writes();
             hide_scripted_messages(shared, &mut actions);
         }
@@ -186,10 +188,10 @@ impl Feed {
         // Announce the newest sentence to screen readers, at a limited rate.
         if let Some(newest) = lines
             .first()
-            .filter(|line| line.text != self.announce.as_str())
+            .filter(|line| line.text != self.announcement.as_str())
             && now - self.announced_at >= ANNOUNCE_INTERVAL
         {
-            self.announce = newest.text.clone().into();
+            self.announcement = newest.text.clone().into();
             self.announced_at = now;
         }
         if lines != *self.lines {

@@ -322,8 +322,8 @@ impl Shared {
 
     /// Ends a frame that began at `start`: draws the space-time diagram and records the frame time.
     fn finish(&mut self, start: f64) {
-        let work_ms = real_now() - start;
-        self.diagram.frame(&self.driver, work_ms);
+        let elapsed_ms = real_now() - start;
+        self.diagram.frame(&self.driver, elapsed_ms);
         self.stats.push(real_now() - start);
     }
 
@@ -385,6 +385,7 @@ fn run_frame(shared: &Rc<RefCell<Shared>>, on_change: &Callback<()>, timestamp: 
     yew::platform::spawn_local(async move {
         let mut shared = shared.borrow_mut();
         let now = shared.now();
+        // Yew's render has positioned the messages, so only the indicators are left to draw.
         shared.drawn_time = now;
         shared.draw_indicators(now);
         shared.finish(start);

@@ -37,11 +37,15 @@ pub fn Help(props: &HelpProps) -> Html {
         });
     }
     let caps = props.caps;
-    // The Ranges view supports only some shortcuts. A row's first key stands for the whole row.
-    let is_available = |row: &ShortcutRow| !props.ranges || row.keys[0].1.is_for_ranges();
+    // The Ranges view supports only some shortcuts.
+    let is_available = |row: &ShortcutRow| !props.ranges || row.first_shortcut().is_for_ranges();
     let key_row = |row: &ShortcutRow| match row.description(caps).filter(|_| is_available(row)) {
         // The time step keys move further in the Ranges view, so their row has its own description.
-        Some(_) if props.ranges && caps.is_simulated() && row.keys[0].1 == Shortcut::BackTime => {
+        Some(_)
+            if props.ranges
+                && caps.is_simulated()
+                && row.first_shortcut() == Shortcut::BackTime =>
+        {
             html! { <><dt>{ row.key_labels() }</dt><dd>{ t!("help.range_step") }</dd></> }
         }
         Some(description) => html! { <><dt>{ row.key_labels() }</dt><dd>{ description }</dd></> },

@@ -47,7 +47,7 @@ const MODES: [(Host, &str); 7] = [
     (Host::Ended, "ended"),
 ];
 
-fn tag() -> Option<Element> {
+fn mode_tag() -> Option<Element> {
     let document = web_sys::window()?.document()?;
     document
         .query_selector("meta[name=\"raftwerk-mode\"]")
@@ -58,14 +58,14 @@ impl Host {
     /// Reads the current page's tag.
     #[must_use]
     pub fn current() -> Host {
-        let mode = tag().and_then(|tag| tag.get_attribute("content"));
+        let mode = mode_tag().and_then(|tag| tag.get_attribute("content"));
         Host::from_mode(&mode.unwrap_or_default())
     }
 
     /// Whether a node serves the UI directly. The UI then opens in Live mode.
     #[must_use]
     pub fn is_node() -> bool {
-        tag()
+        mode_tag()
             .and_then(|tag| tag.get_attribute("content"))
             .as_deref()
             == Some(NODE_MODE)
@@ -131,18 +131,19 @@ pub fn watch(changed: Callback<Host>) {
         let host = match http::send(&request).await {
             Ok(reply) => Host::from_html(&reply.body),
             Err(http::HttpError::ConnectionFailed) => Host::Ended,
-            // Other errors can occur while the cluster is starting. `Unknown` is not in `MODES`, so
-            // the status stays unchanged until the next poll.
+            // Other errors can occur while the cluster is starting. `Unknown` has no value for the
+            // meta tag in `MODES`, so the code below keeps the old status.
             Err(_) => Host::Unknown,
         };
         // Write a changed status to this page's own meta tag, which `Host::current` reads.
         if host != Host::current()
             && let Some((_, mode)) = MODES.iter().find(|(candidate, _)| *candidate == host)
-            && let Some(tag) = tag()
+            && let Some(tag) = mode_tag()
         {
             let _ = tag.set_attribute("content", mode);
             changed.emit(host);
         }
+        // Schedule the next poll.
         watch(changed);
     };
     Timeout::new(POLL_INTERVAL_MS, || wasm_bindgen_futures::spawn_local(poll)).forget();

@@ -1,5 +1,6 @@
 //! Maps key presses to actions, unless a text field, button or dialog should receive them.
 
+use super::panels::FormFocus;
 use super::views::View;
 use super::{App, Tab, panels};
 use crate::app::action::{Action, FaultSupport, LessonCommand, LivePage, Selection};
@@ -65,12 +66,13 @@ impl App {
             return false;
         }
         // Some keys keep their usual meaning on a button or in a scrollable pane.
-        let is_reserved = match name {
+        let is_left_to_browser = match name {
             "Space" | "Enter" => dom::targets_button(event),
             "ArrowUp" | "ArrowDown" | "PageUp" | "PageDown" => dom::targets_scrollable_pane(event),
+            // The user can turn off the shortcuts that are a single character.
             _ => !self.prefs.character_keys && shortcuts::is_character_key(name),
         };
-        !is_reserved
+        !is_left_to_browser
     }
 
     /// Executes the command that a shortcut resolved to.
@@ -92,15 +94,16 @@ impl App {
                 let speed = self.shared.borrow().playback().status().speed + delta;
                 self.perform(ctx, Action::Speed(speed));
             }
-            KeyCommand::Menu => self.stage.menu_requests += 1,
+            // The stage opens the context menu whenever this counter changes.
+            KeyCommand::OpenContextMenu => self.stage.menu_requests += 1,
             KeyCommand::Nudge(right, down) => {
                 // The counter lets the node diagram notice a repeated move in the same direction.
                 let (count, ..) = self.stage.nudge;
                 self.stage.nudge = (count + 1, right, down);
             }
-            KeyCommand::Arrange => self.stage.move_tool = !self.stage.move_tool,
+            KeyCommand::ToggleMoveTool => self.stage.move_tool = !self.stage.move_tool,
             // Presentations and embeds have no request form.
-            KeyCommand::FocusRequestForm(_) | KeyCommand::ReadMode
+            KeyCommand::FocusRequestForm(_) | KeyCommand::FocusReadMode
                 if matches!(self.current_view(), View::Presentation | View::Check) =>
             {
                 self.show_toast(ctx, t!("app.requests-elsewhere").to_string(), None);
@@ -109,23 +112,29 @@ impl App {
             KeyCommand::FocusRequestForm(_) if self.router.shows_ranges => self.focus_range_key(),
             // A cluster that accepts no faults, such as a production cluster, has no demo clients
             // either. Open the key browser instead.
-            KeyCommand::FocusRequestForm(_) | KeyCommand::ReadMode
+            KeyCommand::FocusRequestForm(_) | KeyCommand::FocusReadMode
                 if self.faults() == FaultSupport::None =>
             {
                 self.open_live_page(ctx, LivePage::Data)
             }
-            KeyCommand::FocusRequestForm(_) | KeyCommand::ReadMode
+            KeyCommand::FocusRequestForm(_) | KeyCommand::FocusReadMode
                 if self.feed.view.clients.is_empty() =>
             {
                 self.show_toast(ctx, t!("kv.no-clients").to_string(), None);
             }
             KeyCommand::FocusRequestForm(op) => {
                 self.open_tab(Tab::Clients);
-                self.panels.request_focus = Some((op, "#kv-key"));
+                self.panels.form_focus = Some(FormFocus {
+                    op,
+                    field_selector: "#kv-key",
+                });
             }
-            KeyCommand::ReadMode => {
+            KeyCommand::FocusReadMode => {
                 self.open_tab(Tab::Clients);
-                self.panels.request_focus = Some(("get", "#kv-read"));
+                self.panels.form_focus = Some(FormFocus {
+                    op: "get",
+                    field_selector: "#kv-read",
+                });
             }
             KeyCommand::NextPanel => self.open_tab(self.next_tab()),
             KeyCommand::ContinueLesson => {
@@ -147,10 +156,11 @@ impl App {
                 let next = crate::learn::course::lesson_after(&lesson.id)
                     .map(|next| LessonCommand::Start(next.id));
                 let next_rule =
-                    || crate::learn::rules::next_button(&lesson.id).map(|(.., command)| command);
+                    || crate::learn::rules::next_button(&lesson.id).map(|button| button.command);
                 next.or_else(next_rule).unwrap_or(LessonCommand::Continue)
             }
-            // The Ranges view may keep playing while a task is pending. `Skip` does nothing then.
+            // The Ranges view may keep playing while the lesson waits for the reader's task. `Skip`
+            // would do nothing then, so perform the task.
             Some(lesson) if self.router.shows_ranges && lesson.task.is_some() => {
                 LessonCommand::Continue
             }

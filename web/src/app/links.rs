@@ -76,7 +76,7 @@ impl App {
         self.remember_page();
         // A URL cannot refer to a local file, so leave it unchanged while one is shown. The
         // exception is the bundled example, which a static site shows in place of a live cluster.
-        let shows_local_file = self.shows_recording() && !self.replays.is_site_example;
+        let shows_local_file = self.shows_recording() && !self.replays.shows_bundled_recording;
         if shows_local_file || self.router.is_loading_recording {
             return false;
         }
@@ -211,7 +211,7 @@ impl App {
     pub(super) fn open_file(&mut self, ctx: &Context<Self>, result: OpenResult) {
         // A static site has no live cluster and fetches a bundled recording instead. If such a
         // fetch was pending, this file is that recording.
-        self.replays.is_site_example =
+        self.replays.shows_bundled_recording =
             self.router.is_loading_recording && self.host == Host::StaticSite;
         self.router.is_loading_recording = false;
         let (page, run, ranges) = match result {
@@ -220,9 +220,8 @@ impl App {
             Ok(OpenedFile::Ranges(link)) if link.in_lesson => (Page::Guided, None, Some(*link)),
             Ok(OpenedFile::Ranges(link)) => (Page::Workspace, None, Some(*link)),
             Ok(OpenedFile::Run(recording)) => {
-                // Stay on the current page if it can show a run. "Break a rule" depends on this: it
-                // opens the run's recording with the rule enabled again, and the user should stay
-                // on the same page.
+                // Stay on the current page if it can show a run. The button that replays a run with
+                // every Raft rule enabled also calls this function, and must not change the page.
                 let page = if self.router.page.has_run() {
                     self.router.page
                 } else {
@@ -244,7 +243,8 @@ impl App {
             data: None,
             metrics: false,
         };
-        self.open_url_state(ctx, state, None);
+        let playing_override = None;
+        self.open_url_state(ctx, state, playing_override);
     }
 
     /// Shows a recording of a live cluster. This needs no server.

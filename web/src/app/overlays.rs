@@ -68,7 +68,7 @@ impl App {
             { self.confirmation() }
             // A lesson with a large caption announces it to screen readers itself.
             if !(self.has_large_caption() && self.has_lesson()) {
-                <p class="visually-hidden" role="status" aria-live="polite">{ &self.feed.announce }</p>
+                <p class="visually-hidden" role="status" aria-live="polite">{ &self.feed.announcement }</p>
             }
         </> }
     }

@@ -85,30 +85,37 @@ impl Tab {
 pub struct Panels {
     pub tab: Tab,
     /// Whether to scroll the side card into view after the next render.
-    pub reveal: bool,
-    /// The client operation to select and the field to focus after the next render.
-    pub request_focus: Option<(&'static str, &'static str)>,
+    pub scrolls_into_view: bool,
+    /// What to focus in the client request form after the next render.
+    pub form_focus: Option<FormFocus>,
+}
+
+/// The operation to select in the client request form, such as "get", and the field to focus.
+pub struct FormFocus {
+    pub op: &'static str,
+    pub field_selector: &'static str,
 }
 
 impl Panels {
     pub fn load() -> Panels {
         Panels {
             tab: Tab::stored(),
-            reveal: false,
-            request_focus: None,
+            scrolls_into_view: false,
+            form_focus: None,
         }
     }
 
     /// Call after each render.
     pub fn rendered(&mut self) {
         // On a phone, most of the side card is below the fold.
-        if std::mem::take(&mut self.reveal)
+        if std::mem::take(&mut self.scrolls_into_view)
             && let Some(card) = find(".side-card")
         {
-            card.scroll_into_view_with_bool(false);
+            let align_to_top = false;
+            card.scroll_into_view_with_bool(align_to_top);
         }
-        if let Some((op, field)) = self.request_focus.take() {
-            focus_request_form(op, field);
+        if let Some(FormFocus { op, field_selector }) = self.form_focus.take() {
+            focus_request_form(op, field_selector);
         }
     }
 }
@@ -118,7 +125,7 @@ impl App {
     pub(super) fn open_tab(&mut self, tab: Tab) {
         panes::reveal(Pane::Right);
         self.panels.tab = tab;
-        self.panels.reveal = true;
+        self.panels.scrolls_into_view = true;
         if let Some(storage) = storage().filter(|_| self.caps().is_simulated()) {
             let _ = storage.set_item(STORED_TAB, tab.id());
         }
@@ -162,7 +169,7 @@ impl App {
         let is_violated = tab == Tab::Checks && self.feed.snapshot.view.violation.is_some();
         html! {
             <button role="tab" id={tab.id()} class={is_violated.then_some("violated")} aria-selected={(tab == shown).to_string()}
-                title={shortcuts::tooltip(t!("panel.next"), Shortcut::Panel)} onclick={ctx.link().callback(move |_| Msg::Tab(tab))}>
+                title={shortcuts::tooltip(t!("panel.next"), Shortcut::NextPanel)} onclick={ctx.link().callback(move |_| Msg::Tab(tab))}>
                 { tab.name() }</button>
         }
     }
@@ -237,6 +244,7 @@ fn focus_request_form(op: &str, field: &'static str) {
     let select = document.and_then(|document| document.get_element_by_id("kv-op"));
     if let Some(Ok(select)) = select.map(JsCast::dyn_into::<web_sys::HtmlSelectElement>) {
         select.set_value(op);
+        // Setting the value fires no event, so send the one that the form listens for.
         let init = web_sys::EventInit::new();
         init.set_bubbles(true);
         if let Ok(event) = web_sys::Event::new_with_event_init_dict("change", &init) {

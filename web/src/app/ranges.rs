@@ -73,7 +73,8 @@ impl App {
         self.refresh_all_views();
     }
 
-    /// Loads the sharded run from a link. Returns a warning to show, if any.
+    /// Loads the sharded run from a link. `playing` overrides the playback state if it is set.
+    /// Returns a warning to show, if any.
     pub(super) fn open_ranges(&mut self, link: &Link, playing: Option<bool>) -> Option<String> {
         // Pause the playground's single Raft group, which the Ranges view hides.
         self.shared.borrow_mut().driver.play(false);

@@ -27,7 +27,7 @@ pub struct Replays {
     /// The last replay shown, which the user can repeat or save.
     last: Option<Rc<Replay>>,
     /// Whether the last opened file is the bundled recording that a static site shows in Live mode.
-    pub is_site_example: bool,
+    pub shows_bundled_recording: bool,
 }
 
 impl Replays {
@@ -37,7 +37,7 @@ impl Replays {
             automatic: stored.and_then(|value| value.parse().ok()),
             latest_request: 0,
             last: None,
-            is_site_example: false,
+            shows_bundled_recording: false,
         }
     }
 }

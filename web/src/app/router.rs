@@ -174,9 +174,9 @@ impl App {
             self.overlays.host_notice = true;
             return;
         }
-        let leaves_page = self.router.page != Page::Workspace;
+        let is_outside_workspace = self.router.page != Page::Workspace;
         // The user is already in this mode, so the link only closes the Ranges view.
-        if mode == self.mode() && !leaves_page && !self.shows_recording() {
+        if mode == self.mode() && !is_outside_workspace && !self.shows_recording() {
             if self.router.shows_ranges {
                 self.show_ranges(ctx, false);
             }
@@ -188,12 +188,12 @@ impl App {
         if self.shows_recording() {
             self.set_mode(ctx, Mode::Playground);
         }
-        if leaves_page {
+        if is_outside_workspace {
             self.router.shows_ranges = false;
         }
         // A user who leaves a lesson through the top bar gets a new run. To keep the lesson's run,
         // the lesson page has a separate button that opens it in the workspace.
-        if leaves_page && self.has_lesson() {
+        if is_outside_workspace && self.has_lesson() {
             self.stage.names = Default::default();
             let driver = &mut self.shared.borrow_mut().driver;
             driver.restart(url_state::default_setup());

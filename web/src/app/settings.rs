@@ -118,17 +118,18 @@ pub fn Settings(props: &SettingsProps) -> Html {
 
 /// Switches between the paper's rules and the production rules. With a custom mix, neither is pressed.
 pub fn presets(current: Switches, dispatch: &Callback<Action>) -> Html {
-    let button = |id: &'static str, name: &str, title: &'static str, production: bool| {
-        let switches = preset(current, production);
+    let button = |id: &'static str, name: &str, title: &'static str, switches: Switches| {
         let is_active = switches == current;
         let onclick =
             (!is_active).then(|| dispatch.reform(move |_: MouseEvent| Action::SetRules(switches)));
         html! { <button {id} {title} aria-pressed={is_active.to_string()} {onclick}>{ name }</button> }
     };
+    let [paper_rules, production_rules] =
+        [false, true].map(|production| preset(current, production));
     html! {
         <div class="segments" role="group" aria-label={t!("settings.rules")}>
-            { button("rules-paper", "Paper", t!("bar.paper-hint"), false) }
-            { button("rules-production", t!("bar.production"), t!("bar.production-hint"), true) }
+            { button("rules-paper", "Paper", t!("bar.paper-hint"), paper_rules) }
+            { button("rules-production", t!("bar.production"), t!("bar.production-hint"), production_rules) }
         </div>
     }
 }

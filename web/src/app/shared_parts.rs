@@ -68,27 +68,18 @@ impl App {
     /// The notice above the stage: the run limit, a note on the current event, or the live connection's status.
     pub(super) fn notice(&self) -> Html {
         let shared = self.shared.borrow();
-        let Some(live) = &shared.live else {
-            if let Some(notice) = shared
-                .driver
-                .limit_notice()
-                .filter(|_| !self.router.shows_ranges)
-            {
-                return html! { <p id="run-full" class="notice" role="status">{ notice }</p> };
-            }
-            let annotation = shared
-                .driver
-                .history()
-                .annotation_here()
-                .filter(|_| !self.router.shows_ranges);
-            return annotation.map_or_else(
-                || self.range_notice().unwrap_or_default(),
-                |text| {
-                    html! { <p id="remark" class="notice" role="status" translate="no">{ text }</p> }
-                },
-            );
-        };
-        self.live_notice(live)
+        if let Some(live) = &shared.live {
+            return self.live_notice(live);
+        }
+        // The Ranges view hides the playground's run, and with it that run's notices.
+        let shows_playground_run = !self.router.shows_ranges;
+        if shows_playground_run && let Some(notice) = shared.driver.limit_notice() {
+            return html! { <p id="run-full" class="notice" role="status">{ notice }</p> };
+        }
+        if shows_playground_run && let Some(text) = shared.driver.history().annotation_here() {
+            return html! { <p id="remark" class="notice" role="status" translate="no">{ text }</p> };
+        }
+        self.range_notice().unwrap_or_default()
     }
 
     /// Renders the active lesson's text and controls.
@@ -114,10 +105,9 @@ impl App {
         let status = shared.playback().status();
         let animated = &shared.animated;
         let position = self.feed.position;
-        let (current_event, last_event) = position;
         html! { <>
-            { playback_controls::buttons(dispatch, self.playing(), &Labels::of_run(self.playing())) }
-            <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now} at_end={current_event == last_event}
+            { playback_controls::buttons(dispatch, self.playing(), &Labels::new(self.playing())) }
+            <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now} at_end={position.current == position.last}
                 shows_ranges={self.router.shows_ranges} playhead={&animated.playhead} {lang} {dispatch} />
             <SpeedMenu speed={status.speed} skips_idle={(!self.router.shows_ranges).then_some(status.skips_idle)} {position}
                 hash={&self.feed.hash} branches={self.feed.branches.clone()} branch={status.branch}

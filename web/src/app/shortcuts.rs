@@ -32,11 +32,11 @@ pub enum Shortcut {
     Faster,
     LessonBack,
     LessonContinue,
-    Node,
-    Neighbor,
-    Message,
-    Link,
-    Menu,
+    SelectNode,
+    SelectNeighbor,
+    SelectMessage,
+    SelectLink,
+    ContextMenu,
     Escape,
     Crash,
     Freeze,
@@ -44,8 +44,11 @@ pub enum Shortcut {
     SplitVote,
     Isolate,
     Transfer,
+    /// Cuts or restores a link in one direction.
     CutOne,
+    /// Cuts or restores a link in both directions.
     CutBoth,
+    /// Holds back or releases a message, or all messages on a link.
     Hold,
     Partition,
     Heal,
@@ -54,11 +57,13 @@ pub enum Shortcut {
     Duplicate,
     Write,
     Read,
+    /// Focuses the choice of how clients read.
     ReadMode,
+    /// Toggles the tool that moves nodes.
     Arrange,
     ResetLayout,
-    Nudge,
-    Panel,
+    NudgeNode,
+    NextPanel,
     SpaceTime,
     CopyLink,
     Present,
@@ -72,9 +77,9 @@ impl Shortcut {
         use Shortcut as S;
         !matches!(
             self,
-            S::Message
-                | S::Link
-                | S::Menu
+            S::SelectMessage
+                | S::SelectLink
+                | S::ContextMenu
                 | S::TimeOut
                 | S::SplitVote
                 | S::Transfer
@@ -89,8 +94,8 @@ impl Shortcut {
                 | S::ReadMode
                 | S::Arrange
                 | S::ResetLayout
-                | S::Nudge
-                | S::Panel
+                | S::NudgeNode
+                | S::NextPanel
                 | S::SpaceTime
         )
     }
@@ -127,7 +132,7 @@ pub enum LiveSupport {
     /// It works as in the playground.
     Same,
     /// It works, but has this description instead.
-    Described(&'static str),
+    DescribedAs(&'static str),
     /// It is unavailable.
     Unavailable,
 }
@@ -151,9 +156,16 @@ impl ShortcutRow {
     pub fn description(&self, caps: Capabilities) -> Option<&'static str> {
         match (caps.is_simulated(), self.live) {
             (true, _) | (false, LiveSupport::Same) => Some(text::get(self.description)),
-            (false, LiveSupport::Described(description)) => Some(description),
+            (false, LiveSupport::DescribedAs(description)) => Some(description),
             (false, LiveSupport::Unavailable) => None,
         }
+    }
+
+    /// The command of the first key, which stands for the whole row.
+    #[must_use]
+    pub fn first_shortcut(&self) -> Shortcut {
+        let (_, shortcut) = self.keys[0];
+        shortcut
     }
 
     /// Renders the keys as `<kbd>` elements.

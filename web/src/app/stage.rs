@@ -35,8 +35,8 @@ impl App {
             .is_some_and(|lesson| lesson.challenge.is_some())
     }
 
-    /// The replay that a phone shows. Its messages need the space of the buttons, and that of the
-    /// client unless the client takes part.
+    /// The current replay, if the screen is as narrow as a phone. To make room for its messages,
+    /// the stage then hides the action buttons, and also the client unless a request is replayed.
     fn phone_replay(&self) -> Option<Rc<Replay>> {
         let shared = self.shared.borrow();
         let player = shared.replay.as_ref().filter(|_| self.prefs.narrow)?;
@@ -50,7 +50,7 @@ impl App {
         // buttons. Elsewhere, a caption takes their place.
         let is_free_play = matches!(view, View::Playground | View::Console) || self.in_challenge();
         let summary = is_free_play.then(|| ViewProp(self.feed.snapshot.view.clone()));
-        // Recent events and faults tell the headline whether the cluster is recovering.
+        // `Repair` tells the headline whether the cluster is recovering from a fault.
         let repair = Repair::of(&self.feed.snapshot.events, &self.feed.snapshot.faults);
         let has_controls = view == View::Playground && !self.has_lesson() && !self.prefs.narrow;
         html! {
@@ -89,8 +89,9 @@ impl App {
                 .as_ref()
                 .map_or(basic, DisplayOptions::of_lesson),
         };
+        let inspector_adds_details = self.panels.tab == Tab::Inspect && !options.is_lesson;
         DisplayOptions {
-            details: options.details || self.panels.tab == Tab::Inspect && !options.is_lesson,
+            details: options.details || inspector_adds_details,
             ..options
         }
     }

@@ -117,8 +117,8 @@ impl UrlState {
         let recorded = hash
             .strip_prefix(URL_FRAGMENT)
             .map(|token| Recording::from_token(token).map_err(UserError::new));
-        // A URL without parameters opens Live in two cases: a node serves the page, or a cluster's
-        // server does and the URL requests a display mode, such as a presentation.
+        // A URL without parameters opens Live if a single node serves the page. The demo cluster of
+        // `raftwerk play` opens Live only if the URL requests a display mode, such as presentation.
         let has_no_parameters =
             recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
         let has_display_mode = get(display_mode::PARAMETER).is_some();
@@ -214,8 +214,8 @@ impl UrlState {
                 (Page::Lessons, _) => params.set("lessons", ""),
                 (Page::Challenges, _) => params.set("challenges", ""),
                 (Page::Rules, _) => params.set("break", ""),
-                // A lesson's run in the fragment opens the lesson page without any parameter. The
-                // fragment is left out if the run does not fit in a URL.
+                // A lesson's run in the fragment opens the lesson page by itself. If the run is too
+                // long for the fragment, the URL opens the playground instead.
                 (Page::Guided, _) if fits => {}
                 (Page::Guided | Page::Workspace, _) => params.set("mode", "playground"),
             }
@@ -279,8 +279,8 @@ fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
     setup.clients = number("clients").unwrap_or(2).clamp(1, MAX_CLIENTS);
     // `lies` is the number of acknowledged fsyncs that a faulty disk loses in a crash.
     setup.disk.volatile_syncs = number("lies").map_or(0, |count| count.min(64) as u32);
-    // The default run uses the paper's rules. A link with any of these parameters keeps the
-    // production rules, so that links from earlier releases show the same run.
+    // `setup` has the production rules so far. A link with any of these parameters keeps them, so
+    // that links from earlier releases show the same run. Other runs use the paper's rules.
     if ["nodes", "seed", "clients", "lies", "autopilot"]
         .iter()
         .all(|name| get(name).is_none())

@@ -63,8 +63,8 @@ impl App {
     /// Wraps a view in the top bar and the overlays. `scope` is the root class of its style sheet.
     fn frame(&self, ctx: &Context<Self>, scope: Classes, content: Html) -> Html {
         let narrow = self.prefs.narrow.then_some("narrow");
-        // Mark a cluster's past with a style. A run of `raftwerk check` has no present to confuse
-        // it with.
+        // A special style warns that a live cluster is shown at an earlier time. A recording from
+        // `raftwerk check` is entirely in the past, so it needs no warning.
         let past = self.is_past() && self.current_view() != View::Check;
         html! {
             <div class={classes!("app", scope, narrow, past.then_some("is-past"))}>

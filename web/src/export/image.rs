@@ -65,12 +65,9 @@ pub fn capture(view: &ClusterView, display: &DisplayOptions, caption: &str) -> O
     let clients = document.query_selector_all(".client").ok()?;
     for index in 0..clients.length() {
         if let Some(Ok(element)) = clients.item(index).map(JsCast::dyn_into::<HtmlElement>) {
-            draw_client(
-                &mut body,
-                &element,
-                (stage.left(), stage.top() - top),
-                &colors,
-            );
+            // Where the image's top left corner would be on the screen.
+            let origin = (stage.left(), stage.top() - top);
+            draw_client(&mut body, &element, origin, &colors);
         }
     }
     top += stage.height() + 12.0;
@@ -100,7 +97,9 @@ pub fn theme_colors(window: &Window, document: &Document) -> Option<Colors> {
     // Class `t0` is for term 0, and `t1` to `t8` are the hues that later terms cycle through.
     for hue in 0..=8 {
         probe.set_class_name(&format!("t{hue}"));
-        terms.push((read("--hue"), read("--on-hue")));
+        let fill = read("--hue");
+        let text_on_fill = read("--on-hue");
+        terms.push((fill, text_on_fill));
     }
     let colors = Colors {
         danger: read("--danger"),
@@ -181,6 +180,14 @@ fn copy_children(out: &mut String, window: &Window, element: &Element) {
     }
 }
 
+/// The parts of a shape that one copy of it paints.
+#[derive(PartialEq)]
+enum Paint {
+    StrokeOnly,
+    FillOnly,
+    Both,
+}
+
 /// Copies an element, with its computed style as attributes.
 fn copy_element(out: &mut String, window: &Window, element: &Element) {
     let Ok(Some(style)) = window.get_computed_style(element) else {
@@ -189,11 +196,13 @@ fn copy_element(out: &mut String, window: &Window, element: &Element) {
     let get = |name: &str| portable_color(style.get_property_value(name).unwrap_or_default());
     let name = element.tag_name();
     let is_hidden = || {
+        // The stage parks its unused message sprites off screen.
         let transform = element.get_attribute("transform").unwrap_or_default();
         get("display") == "none"
             || get("opacity") == "0"
             || transform.starts_with(OFFSCREEN_TRANSFORM)
     };
+    // An SVG `title` is a tooltip, which the exported image does not need.
     if name == "title" || is_hidden() {
         return;
     }
@@ -217,21 +226,22 @@ fn copy_element(out: &mut String, window: &Window, element: &Element) {
     // With `paint-order: stroke`, the outline is painted under the fill, as a halo. Few SVG viewers
     // support that, so draw such a shape twice: first only its outline, then only its fill.
     let halo = get("paint-order").starts_with("stroke") && is_visible(&stroke) && is_visible(&fill);
-    // Each layer is a pair of flags: whether it is filled, and whether it is stroked.
-    let layers: &[(bool, bool)] = if halo {
-        &[(false, true), (true, false)]
+    let layers: &[Paint] = if halo {
+        &[Paint::StrokeOnly, Paint::FillOnly]
     } else {
-        &[(true, true)]
+        &[Paint::Both]
     };
-    for (filled, stroked) in layers {
+    for paint in layers {
+        let is_filled = *paint != Paint::StrokeOnly;
+        let is_stroked = *paint != Paint::FillOnly;
         open_tag(out, element, &name);
-        attribute(out, "fill", if *filled { &fill } else { "none" });
+        attribute(out, "fill", if is_filled { &fill } else { "none" });
         for property in ["fill-opacity", "opacity"] {
             if get(property) != "1" {
                 attribute(out, property, &get(property));
             }
         }
-        if *stroked && is_visible(&stroke) {
+        if is_stroked && is_visible(&stroke) {
             attribute(out, "stroke", &stroke);
             for property in STROKE_PROPERTIES {
                 attribute(out, property, &get(property).replace("px", ""));

@@ -7,8 +7,9 @@ use crate::text::t;
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition};
 use std::fmt::Write;
 
-/// The width and height of a cell, and the gap between cells.
-const CELL: (f64, f64) = (56.0, 36.0);
+const CELL_WIDTH: f64 = 56.0;
+const CELL_HEIGHT: f64 = 36.0;
+/// The space between cells.
 const GAP: f64 = 8.0;
 const NAMES_WIDTH: f64 = 44.0;
 const RULER_HEIGHT: f64 = 20.0;
@@ -19,8 +20,11 @@ const MAX_COLUMNS: u64 = 60;
 /// The current theme's colors.
 #[derive(Clone, Debug, Default)]
 pub struct Colors {
+    /// The color of text.
     pub ink: String,
+    /// The color of secondary text.
     pub soft: String,
+    /// The background color.
     pub paper: String,
     pub danger: String,
     /// The fill and the text color for term 0, and then for each hue.
@@ -59,15 +63,18 @@ pub fn draw(
     // The columns run from the lowest log index that any node's view includes to the highest, but
     // only the newest `MAX_COLUMNS` are drawn.
     let last = nodes().map(|node| node.log.last).max().unwrap_or(0).max(1);
-    let starts = nodes().filter(|node| !node.log.entries.is_empty());
-    let first = starts.map(|node| node.log.first_shown).min().unwrap_or(1);
+    let with_entries = nodes().filter(|node| !node.log.entries.is_empty());
+    let first = with_entries
+        .map(|node| node.log.first_shown)
+        .min()
+        .unwrap_or(1);
     let first = first.max((last + 1).saturating_sub(MAX_COLUMNS));
-    let x = |index: u64| NAMES_WIDTH + (index - first) as f64 * (CELL.0 + GAP);
+    let x = |index: u64| NAMES_WIDTH + (index - first) as f64 * (CELL_WIDTH + GAP);
     // The ruler of log indexes.
     for index in first..=last {
         text(
             out,
-            (x(index) + CELL.0 / 2.0, top + 12.0),
+            (x(index) + CELL_WIDTH / 2.0, top + 12.0),
             INDEX_FONT_SIZE,
             &colors.soft,
             &index.to_string(),
@@ -76,7 +83,7 @@ pub fn draw(
     // One row per node: its name, its entries, and a vertical bar at its commitIndex.
     let committed = CommittedLog::of(view);
     for (row, card) in view.nodes.iter().enumerate() {
-        let y = top + RULER_HEIGHT + row as f64 * (CELL.1 + GAP);
+        let y = top + RULER_HEIGHT + row as f64 * (CELL_HEIGHT + GAP);
         let is_running = card.condition != NodeCondition::Crashed;
         let _ = write!(
             out,
@@ -108,43 +115,44 @@ pub fn draw(
                 out,
                 r#"<path d="M{left} {}v{}" stroke="{ink}" stroke-width="3"/>"#,
                 y - 2.0,
-                CELL.1 + 4.0
+                CELL_HEIGHT + 4.0
             );
         }
         out.push_str("</g>");
     }
     (
         x(last + 1) + GAP,
-        RULER_HEIGHT + view.nodes.len() as f64 * (CELL.1 + GAP),
+        RULER_HEIGHT + view.nodes.len() as f64 * (CELL_HEIGHT + GAP),
     )
 }
 
 /// Draws one log entry in its term's color. An uncommitted entry is pale with a dashed outline.
 fn cell(out: &mut String, (x, y): (f64, f64), entry: &EntryView, status: Status, colors: &Colors) {
-    let (width, height) = CELL;
-    let (hue, on_hue) = colors.for_term(entry.term);
+    let width = CELL_WIDTH;
+    let height = CELL_HEIGHT;
+    let (fill, text_on_fill) = colors.for_term(entry.term);
     let pending = r#" fill-opacity="0.14" stroke-dasharray="5 3""#;
-    let (stroke, style, ink) = match status {
-        Status::Committed => (hue, "", on_hue),
-        Status::Pending => (hue, pending, colors.ink.as_str()),
+    let (stroke, style, text_color) = match status {
+        Status::Committed => (fill, "", text_on_fill),
+        Status::Pending => (fill, pending, colors.ink.as_str()),
         Status::Conflicting => (colors.danger.as_str(), pending, colors.ink.as_str()),
     };
     let _ = write!(
         out,
-        r#"<rect x="{x}" y="{y}" width="{width}" height="{height}" rx="7" fill="{hue}" stroke="{stroke}" stroke-width="2"{style}/>"#
+        r#"<rect x="{x}" y="{y}" width="{width}" height="{height}" rx="7" fill="{fill}" stroke="{stroke}" stroke-width="2"{style}/>"#
     );
     text(
         out,
         (x + width / 2.0, y + 16.0),
         LABEL_FONT_SIZE,
-        ink,
+        text_color,
         &truncate(entry::label(entry), MAX_LABEL_CHARS),
     );
     text(
         out,
         (x + width / 2.0, y + 29.0),
         TERM_FONT_SIZE,
-        ink,
+        text_color,
         &t!("node.term", term = entry.term),
     );
 }

@@ -64,11 +64,11 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
     let hints_shown = use_state(|| 0_usize);
     let lesson = &props.lesson;
     let ChallengeView {
-        reached,
+        reached: goals_reached,
         near_miss,
         verdict,
     } = props.progress;
-    // `remaining` starts at the current challenge. Its second item is the challenge to offer next.
+    // The first item is the current challenge, and the second is the challenge to offer next.
     let mut remaining = ALL.iter().skip_while(|file| file.id != lesson.id);
     let Some((file, challenge)) = remaining
         .next()
@@ -76,6 +76,7 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
     else {
         return html! {};
     };
+    let next_challenge = remaining.next();
     let (status, message) = match verdict {
         None => ("going", lesson.text.as_str()),
         Some(Verdict::Solved) => ("solved", text(file, "solved")),
@@ -117,9 +118,9 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
             <div class="telling" role="status">
                 <p class="said">if solved { <b>{ t!("challenge.solved") }{ " " }</b> }{ message }</p>
                 <ol class="goals">{ for challenge.goals.iter().enumerate().map(|(index, goal)| html! {
-                    <li data-reached={(index < reached).to_string()}>
+                    <li data-reached={(index < goals_reached).to_string()}>
                         { text(file, &goal.text) }
-                        if index < reached { <span class="visually-hidden">{ ": " }{ t!("lesson.done") }</span> }
+                        if index < goals_reached { <span class="visually-hidden">{ ": " }{ t!("lesson.done") }</span> }
                     </li>
                 }) }</ol>
                 if let Some(miss) = near_miss {
@@ -131,7 +132,7 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
                 if solved {
                     <button id="challenge-link" class="primary" onclick={props.dispatch.reform(|_| Action::CopyLink)}>
                         { t!("challenge.copy") }</button>
-                    if let Some(next) = remaining.next() {
+                    if let Some(next) = next_challenge {
                         <button id="challenge-next" onclick={start_lesson(next.id.clone())}>{ t!("challenge.next") }</button>
                     }
                 } else {

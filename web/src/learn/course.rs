@@ -89,7 +89,7 @@ pub fn challenges(dispatch: &Callback<Action>) -> Html {
                 { next_button(dispatch, &all, &done) }
             </header>
             <section>
-                <div class="track"><h2>{ t!("challenge.order") }</h2>{ progress(&all, &done, false) }</div>
+                <div class="track"><h2>{ t!("challenge.order") }</h2>{ progress(&all, &done, &ProgressLabel::Plain) }</div>
                 <ol class="cards">{ for all.iter().map(|entry| card(dispatch, entry, &done)) }</ol>
             </section>
         </div>
@@ -117,19 +117,24 @@ fn next_button(dispatch: &Callback<Action>, entries: &[Entry], done: &[String]) 
     })
 }
 
-/// A progress bar for the completed entries. `are_lessons` selects a label that says "lessons".
-fn progress(entries: &[Entry], done: &[String], are_lessons: bool) -> Html {
+/// The wording of a progress bar's label.
+enum ProgressLabel {
+    /// Says "lessons", because a track also shows cards that do not count, such as the story.
+    Lessons,
+    /// Does not say what it counts.
+    Plain,
+}
+
+/// A progress bar for the completed entries. `done` holds their IDs.
+fn progress(entries: &[Entry], done: &[String], label: &ProgressLabel) -> Html {
     let count = entries.len();
     let done = entries
         .iter()
         .filter(|entry| done.contains(&entry.id))
         .count();
-    // A track also shows cards that do not count here, such as the story, so its label says
-    // "lessons".
-    let label = if are_lessons {
-        t!("course.lessons_done", done, count)
-    } else {
-        t!("course.progress", done, count)
+    let label = match label {
+        ProgressLabel::Lessons => t!("course.lessons_done", done, count),
+        ProgressLabel::Plain => t!("course.progress", done, count),
     };
     html! {
         <label class="progress">
@@ -154,7 +159,7 @@ fn track(dispatch: &Callback<Action>, track: Track, all: &[Entry], done: &[Strin
     let is_first = track == Track::Basics;
     html! {
         <section>
-            <div class="track"><h2>{ title }</h2><p>{ about }</p>{ progress(&entries, done, true) }</div>
+            <div class="track"><h2>{ title }</h2><p>{ about }</p>{ progress(&entries, done, &ProgressLabel::Lessons) }</div>
             <ol class="cards">
                 if is_first { { story_card(dispatch) } }
                 if track == Track::Systems { { failover_card(dispatch) } }

@@ -48,15 +48,16 @@ pub fn find(id: &str) -> Result<Arc<ScenarioFile>, UserError> {
 
 /// Every version of a lesson that a link may refer to, current version first.
 pub fn versions(id: &str) -> impl Iterator<Item = Arc<ScenarioFile>> {
-    let earlier = EARLIER
+    let earlier_versions = EARLIER
         .iter()
         .filter_map(|text| ScenarioFile::parse_trusted(text).ok());
     // An earlier version has up to two variants with IDs of their own: the solution of a challenge,
     // and a "Break a rule" scenario with the Raft rule enabled.
-    let earlier = earlier.flat_map(|file| [file.solution(), file.without_mutant(), Some(file)]);
-    let earlier = earlier.flatten().filter(move |file| file.id == id);
-    let earlier = earlier.map(Arc::new);
-    find(id).into_iter().chain(earlier)
+    let variants = earlier_versions
+        .flat_map(|file| [file.solution(), file.without_mutant(), Some(file)])
+        .flatten();
+    let matching = variants.filter(move |file| file.id == id).map(Arc::new);
+    find(id).into_iter().chain(matching)
 }
 
 /// The IDs of the lessons completed in this browser.

@@ -42,6 +42,12 @@ pub fn scenario_for(id: &str) -> Option<Arc<ScenarioFile>> {
     ALL.with(|all| all.iter().find(|file| file.id == rule).cloned())
 }
 
+/// Whether `id` names a scenario with its Raft rule disabled, not its variant with the rule enabled.
+#[must_use]
+pub fn disables_rule(id: &str) -> bool {
+    scenario_for(id).is_some_and(|file| file.id == id)
+}
+
 /// Finds a scenario. If `id` ends in [`WITHOUT_MUTANT_SUFFIX`], returns its variant with the Raft
 /// rule enabled.
 #[must_use]

@@ -186,10 +186,11 @@ impl Component for Chapter {
             .map_or(&self.free_play.lesson, |lesson| &lesson.id);
         let rule = rules::scenario_for(id);
         // A chapter about a Raft rule shows the rule's source code. The lines appear deleted while
-        // the scenario runs without the rule. Its variant with the rule enabled has a different ID.
+        // the scenario runs without the rule.
+        let is_deleted = self.is_started && rules::disables_rule(id);
         let source_toggle = rule
             .as_ref()
-            .map(|rule| self.source_toggle(rule, self.is_started && *id == rule.id));
+            .map(|rule| self.source_toggle(rule, is_deleted));
         let display = match &lesson {
             Some(lesson) => DisplayOptions::of_lesson(lesson),
             None => DisplayOptions {
@@ -198,7 +199,7 @@ impl Component for Chapter {
                 ..self.free_play.display.clone()
             },
         };
-        let is_free = lesson.is_none();
+        let is_free_play = lesson.is_none();
         let reduced_motion = ctx.props().reduced_motion;
         let dispatch = &self.dispatch;
         let restart = Action::Lesson(LessonCommand::Start(id.clone()));
@@ -226,14 +227,14 @@ impl Component for Chapter {
             side_panel: display.logs.then(|| html! { <Logs ..logs /> }),
             stage: html! {
                 <Stage view={ViewProp(self.driver.view())} display={display.clone()} selection={self.free_play.selection}
-                    summary={is_free.then(|| ViewProp(self.full_view.clone()))} actions={is_free} picked={self.free_play.picked.clone()}
+                    summary={is_free_play.then(|| ViewProp(self.full_view.clone()))} actions={is_free_play} picked={self.free_play.picked.clone()}
                     caps={Capabilities::SIMULATED} past=false reduced_motion={reduced_motion} menu=0 layout={self.layout.clone()}
                     move_tool=false nudge={(0, 0, 0)} layer={self.layer.clone()} large=true dispatch={dispatch.clone()} />
             },
             caption: html! {
                 if let Some(lesson) = lesson {
                     <LessonStrip lesson={Rc::new(lesson)} display={display} view={ViewProp(self.full_view.clone())} {playing}
-                        chapter=true dispatch={dispatch.clone()} />
+                        is_in_story=true dispatch={dispatch.clone()} />
                 } else {
                     <div class="row free">
                         if self.full_view.violation.is_some() {
@@ -250,7 +251,7 @@ impl Component for Chapter {
             },
             nodes: self.full_view.nodes.len(),
             playing,
-            inert: !is_free,
+            inert: !is_free_play,
         };
         // A chapter about breaking a Raft rule shows only the rule's source code until the reader
         // starts it.
@@ -265,7 +266,8 @@ impl Component for Chapter {
         // away.
         let overflow = || placeholder.get_bounding_client_rect().bottom() - screen_height();
         if max_scroll > 0.0 && (1.0..max_scroll).contains(&overflow()) {
-            placeholder.scroll_into_view_with_bool(false);
+            let align_to_top = false;
+            placeholder.scroll_into_view_with_bool(align_to_top);
         }
     }
 
@@ -357,6 +359,7 @@ impl Chapter {
         let elapsed = time - self.last_frame.replace(time).unwrap_or(time);
         self.driver.set_reduced_motion(props.reduced_motion);
         let changed = self.driver.frame(elapsed);
+        // A lesson pauses at each new caption, which may push the buttons out of view.
         if !self.driver.playing() {
             self.max_scroll = MAX_AUTO_SCROLL;
         }

@@ -61,7 +61,7 @@ pub fn all(props: &PanelProps) -> Html {
                 <LinkControls quality={settings.links} changed={settings.links_changed} dispatch={dispatch.clone()} />
                 { matrix(props, settings, &nodes.collect::<Vec<u64>>()) }
             </> }) }
-            { advice(settings) }
+            { timeout_warning(settings) }
             { section("timeouts", t!("knobs.timeouts"), &settings.timeouts.to_string(), html! {
                 <TimeoutControls timeouts={settings.timeouts} changed={settings.timeouts_changed}
                     dispatch={dispatch.clone()} />
@@ -139,7 +139,7 @@ fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
     };
     // A single node has no links. Otherwise, the table is an upper triangle, so the last node needs
     // no row and the first node no column.
-    let Some((last, _)) = nodes.split_last().filter(|(_, rest)| !rest.is_empty()) else {
+    let [_, .., last] = nodes else {
         return html! {};
     };
     let rows = nodes.iter().filter(|id| *id != last);
@@ -159,7 +159,7 @@ fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
 }
 
 /// A warning if a RequestVote round trip can exceed the election timeout (paper, section 5.6).
-fn advice(settings: &RunSettings) -> Html {
+fn timeout_warning(settings: &RunSettings) -> Html {
     let Timeouts {
         election_min,
         election_max,

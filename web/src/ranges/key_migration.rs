@@ -52,12 +52,11 @@ impl Scene {
             keys: 0,
             revision: 0,
         };
-        // While keys are being copied, `unrouted_range` is set only if the target is a new range.
-        if self
+        // Until the switch, a new range owns no keys, and so waits in `unrouted_range`.
+        let copies_to_new_range = self
             .copying()
-            .is_some_and(|migration| migration.unrouted_range.is_some())
-            && let Some(decision) = map.migration_decision(switch)
-        {
+            .is_some_and(|migration| migration.unrouted_range.is_some());
+        if copies_to_new_range && let Some(decision) = map.migration_decision(switch) {
             map.apply(&decision);
         }
         map.ranges
@@ -76,17 +75,19 @@ impl RangesProps {
         let name = &range.name;
         // A range that is not in the map yet exists only as the target of the current migration.
         map.named(name).filter(|_| self.allows_changes())?;
+        // An empty `to` means that the range has no upper bound, so nothing follows it.
         let is_adjacent =
             |first: &KeyRange, next: &KeyRange| !first.to.is_empty() && first.to == next.from;
         let mut others = map.ranges.iter();
         let neighbor = others.find(|other| is_adjacent(other, range) || is_adjacent(range, other));
-        // A split names its new range after this one, with a suffix that grows with each key
-        // migration and so is unique. Before any migration, splitting "carts" gives "carts-2".
+        // A split names its new range after this one, plus a unique number. Splitting "carts"
+        // gives "carts-2" at first, and every key migration in the cluster raises the number.
+        const FIRST_SUFFIX: u64 = 2;
         let stem = name.split('-').next()?;
-        let new = format!("{stem}-{}", map.migration_count + 2);
+        let new_name = format!("{stem}-{}", FIRST_SUFFIX + map.migration_count);
         let remove = Event::Change(RangeChange::Remove { name: name.clone() });
         let mut buttons =
-            vec![self.change_button("Split", t!("ranges.split"), split(name, None, &new))];
+            vec![self.change_button("Split", t!("ranges.split"), split(name, None, &new_name))];
         if let Some(other) = neighbor {
             buttons.push(self.change_button("Merge", t!("ranges.merge"), merge(name, &other.name)));
         }

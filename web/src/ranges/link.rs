@@ -4,7 +4,7 @@ use super::key_migration::{merge, split, split_main};
 use super::link_v1;
 use super::script::{Lesson, lesson_named};
 use super::simulation::MAX_TICKS;
-use super::state::{State, write};
+use super::state::{State, client_write};
 use crate::text::{UserError, t};
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{History, MAX_FILE, Recording, decode, decode_token, strip_code_fence};
@@ -113,7 +113,8 @@ impl Link {
                 link_v1::convert(&String::from_utf8_lossy(&bytes)).ok_or_else(unsupported)?
             }
         };
-        Link::validated(run, !token.starts_with(VERSION))
+        let is_from_version_1 = !token.starts_with(VERSION);
+        Link::validated(run, is_from_version_1)
     }
 
     #[must_use]
@@ -145,7 +146,10 @@ impl Link {
             _ if file["version"].as_u64() > Some(FILE_VERSION) => {
                 Err(UserError::new(t!("ranges.unsupported-run")))
             }
-            Ok(run) => Link::validated(run, false),
+            Ok(run) => {
+                let is_from_version_1 = false;
+                Link::validated(run, is_from_version_1)
+            }
             Err(err) => Err(UserError::new(t!("ranges.malformed-file", why = err))),
         })
     }
@@ -157,9 +161,9 @@ impl Link {
     ) -> Result<Link, UserError> {
         run.check_limits(MAX_RECORDED_TICKS, MAX_ACTIONS)
             .map_err(UserError::new)?;
-        // One event is one tick here, and `check_limits` limits the events, not time. A recording
-        // may also place its position or an action by time alone, with an event number that is
-        // missing or 0. Such a time could be arbitrarily late, so reject it.
+        // `check_limits` limits event numbers, which are ticks here, but not times. An event number
+        // that is missing or 0 means that only the time places the position or the action. That
+        // time could be arbitrarily late, so reject such a run.
         let mut actions = run.branches.iter().flat_map(|branch| &branch.actions);
         if run.position.event.is_none() || actions.any(|action| action.event == 0) {
             return Err(UserError::new(t!("ranges.unnumbered-event")));
@@ -184,7 +188,8 @@ impl Link {
         if self.is_from_version_1 {
             return Some(t!("ranges.migrated-link"));
         }
-        (self.run.as_ref()?.position.hash != hash as u32).then(|| t!("app.replay-differs"))
+        let authors_hash = self.run.as_ref()?.position.hash;
+        (authors_hash != hash as u32).then(|| t!("app.replay-differs"))
     }
 }
 
@@ -220,7 +225,8 @@ fn encode_action(event: &Event) -> String {
         }
         Event::Change(RangeChange::Split { name, at, to, new }) => {
             let at = at.as_deref().unwrap_or_default();
-            // Only a split of the main group has an end key, so `k` needs no source name.
+            // `p` splits the range `name`. `k` splits the main group, the only kind of split that
+            // has an end key.
             return match to {
                 Some(to) => format!("k\t{new}\t{at}\t{to}"),
                 None => format!("p\t{name}\t{at}\t{new}"),
@@ -256,7 +262,7 @@ pub(super) fn decode_action(text: &str) -> Option<Event> {
         ["m", name, into] => merge(name, into),
         ["r", name] => Event::Change(RangeChange::Remove { name: name.into() }),
         ["b"] => Event::Change(RangeChange::Abort {}),
-        ["w", key] => write(key),
+        ["w", key] => client_write(key),
         ["d", _] => Event::Change(RangeChange::Drain { node: node()? }),
         ["u", _] => Event::Change(RangeChange::Undrain { node: node()? }),
         ["j"] => Event::Join,
@@ -279,7 +285,8 @@ mod tests {
     #[test]
     fn truncated_or_invalid_link_is_rejected() {
         let history = History::starting_at(State::new(lesson_named("scaling")));
-        let mut link = Link::to(&history, true);
+        let in_lesson = true;
+        let mut link = Link::to(&history, in_lesson);
         let token = link.to_token().unwrap();
         // Trailing punctuation is ignored, but every truncation is detected.
         assert!(Link::from_token(&format!("{token}).")).unwrap().in_lesson);

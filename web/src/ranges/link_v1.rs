@@ -85,7 +85,7 @@ fn is_ready(state: &State, action: &Event) -> bool {
     let cluster = &state.cluster;
     let progress = state.progress;
     // Whether the lesson's current task is done and its next step has not begun.
-    let is_between_steps = progress.completed_at.is_some() && progress.left_script_at.is_none();
+    let is_between_steps = progress.task_done_at.is_some() && progress.follows_script();
     let lesson = state.lesson.filter(|_| is_between_steps);
     let next_task = lesson.and_then(|lesson| lesson.task(progress.step + 1, cluster));
     let migrates = matches!(
@@ -188,7 +188,8 @@ mod tests {
         assert!(map.named("goods").is_some() && map.named("kits").is_some());
     }
 
-    /// Each link holds a full run of one lesson, as version 1 recorded it.
+    /// Each link holds a full run of one lesson, as version 1 recorded it. After the header, each
+    /// line is a tick, an action's letter and its arguments.
     #[test]
     fn completed_lessons_from_version_1_still_reach_their_last_step() {
         for text in [
@@ -213,7 +214,9 @@ mod tests {
         let lesson = driver.lesson_view().unwrap();
         // The delayed action counts as the task of step 2, so the run still follows the script.
         assert!(lesson.is_on_branch);
-        assert_eq!(lesson.caption_number.0, 2);
+        let (step, _) = lesson.caption_number;
+        assert_eq!(step, 2);
+        // The task is done, so the step's caption no longer describes the cluster.
         assert!(!lesson.is_current);
     }
 }

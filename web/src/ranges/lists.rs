@@ -1,7 +1,7 @@
 //! The controls, node list and placement decisions of the full Ranges view.
 
 use super::RangesProps;
-use super::state::write;
+use super::state::client_write;
 use crate::app::action::{Action, Selection};
 use crate::text::{self, t};
 use raftwerk_sim::ranges::Event;
@@ -45,7 +45,7 @@ impl RangesProps {
         };
         html! { <>
             if !self.scene.is_live {
-                { self.form(&[KEY_FIELD], ("range-write", t!("kv.write")), || write(&input_value(KEY_FIELD.0))) }
+                { self.form(&[KEY_FIELD], ("range-write", t!("kv.write")), || client_write(&input_value(KEY_FIELD.0))) }
             }
             if self.is_editable { { self.form(&RANGE_FIELDS, ("range-add", t!("ranges.add")), add) } }
         </> }
@@ -91,6 +91,7 @@ impl RangesProps {
     fn node_summary(&self, node: u64, condition: NodeCondition) -> String {
         let view = &self.scene.view;
         let label = view.map.label(node);
+        // The node's state as a member of the main group, if it has joined.
         let member = view.nodes.iter().find(|state| state.id == node);
         let health = member.map(|state| state.health);
         let zone = t!("ranges.zone", zone = label.zone);
@@ -150,7 +151,7 @@ impl RangesProps {
                 Event::Change(RangeChange::Drain { node }),
             )
         };
-        let power = match condition {
+        let crash_or_start = match condition {
             NodeCondition::Unknown => return vec![drain],
             NodeCondition::Up => button("crash", t!("ranges.crash"), Event::Crash(node)),
             _ => button("start", t!("ranges.start"), Event::Start(node)),
@@ -158,7 +159,7 @@ impl RangesProps {
         vec![
             drain,
             button("stop", t!("ranges.stop"), Event::Stop(node)),
-            power,
+            crash_or_start,
         ]
     }
 

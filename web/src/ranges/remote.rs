@@ -2,7 +2,7 @@
 //! the Ranges view can follow the timeline into the past.
 
 use super::Scene;
-use super::state::{REACHES_LEADER_AGE, REPLICATION_TICKS, Write, animate_migration};
+use super::state::{AnimatedWrite, REPLICATION_TICKS, TICKS_TO_REACH_LEADER, animate_migration};
 use crate::app::action::Action;
 use crate::live::Live;
 use crate::live::console::stats;
@@ -42,7 +42,7 @@ struct Responses {
     /// When to poll next, in milliseconds since page load. Infinite while a request is in flight.
     next_poll: f64,
     next_animation: f64,
-    writes: Vec<Write>,
+    writes: Vec<AnimatedWrite>,
     /// The replicas of the range that the stage shows.
     replicas: Replicas,
 }
@@ -57,36 +57,37 @@ impl Remote {
     pub fn scene(&self, live: &Live) -> Scene {
         let responses = self.0.borrow();
         let now = live.now();
-        let is_following = live.is_following();
-        // At the present, use the latest response. In the past, use one from shortly before that time.
+        let shows_present = live.is_following();
+        // `now` is the time being viewed. In the past, use a response from shortly before that
+        // time. At the present, use the latest response, however old.
         let covers_now =
-            |(at, _): &&(u64, _)| is_following || (*at..at + MAX_RESPONSE_AGE).contains(&now);
+            |(at, _): &&(u64, _)| shows_present || (*at..at + MAX_RESPONSE_AGE).contains(&now);
         let view = responses
             .history
             .iter()
             .rfind(covers_now)
             .map(|(_, view)| view.clone());
         let status = match view {
-            _ if is_following => &responses.poll_error,
+            _ if shows_present => &responses.poll_error,
             Some(_) => "",
             None => NO_DATA_MESSAGE,
         };
         let view = view.unwrap_or_default();
         // Metrics have no history, so they are shown only for the present.
         let cached = stats::poll(live);
-        let measured = cached
+        let current_stats = cached
             .stats
             .as_ref()
-            .filter(|_| is_following && cached.age_if_stale().is_none());
+            .filter(|_| shows_present && cached.age_if_stale().is_none());
         // A live cluster does not report whether a node is running, crashed or frozen.
-        let unknown = view
+        let nodes = view
             .nodes
             .iter()
             .map(|node| (node.id, NodeCondition::Unknown));
         Scene {
-            nodes: unknown.collect(),
+            nodes: nodes.collect(),
             view,
-            writes: if is_following {
+            writes: if shows_present {
                 responses.writes.clone()
             } else {
                 Vec::new()
@@ -94,7 +95,7 @@ impl Remote {
             tick_ms: ANIMATION_TICK_MS,
             status: status.to_string(),
             is_live: true,
-            stats: measured.map_or_else(Vec::new, |metrics| metrics.ranges.clone()),
+            stats: current_stats.map_or_else(Vec::new, |metrics| metrics.ranges.clone()),
             ..Scene::default()
         }
     }
@@ -148,8 +149,9 @@ impl Remote {
             // a write is acknowledged, so use the moment when its animation reaches the leader.
             responses.writes.retain_mut(|write| {
                 write.age += 1;
-                write.acked_at = (write.age >= REACHES_LEADER_AGE).then_some(REACHES_LEADER_AGE);
-                write.age < REACHES_LEADER_AGE + REPLICATION_TICKS
+                write.acked_at =
+                    (write.age >= TICKS_TO_REACH_LEADER).then_some(TICKS_TO_REACH_LEADER);
+                write.age < TICKS_TO_REACH_LEADER + REPLICATION_TICKS
             });
         }
         std::mem::take(&mut responses.needs_redraw)
@@ -176,14 +178,15 @@ impl Responses {
             let can_animate = !is_drawn && self.writes.len() < MAX_ANIMATED_WRITES;
             if can_animate && before.is_some() && revision(&view) > before {
                 let key = range.from.clone();
-                self.writes.push(Write {
+                self.writes.push(AnimatedWrite {
                     key,
-                    ..Write::default()
+                    ..AnimatedWrite::default()
                 });
             }
         }
-        if let Some(state) = &view.map.migration {
-            animate_migration(&mut self.writes, &view.map, &state.from);
+        // Likewise, the first key of a migrating interval stands for all of its keys.
+        if let Some(migration) = &view.map.migration {
+            animate_migration(&mut self.writes, &view.map, &migration.from);
         }
         // Keep only the newest response of each second.
         if last.is_some_and(|(at, _)| at / SECOND == now / SECOND) {

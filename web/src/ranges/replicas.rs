@@ -33,16 +33,17 @@ thread_local! {
     static CURRENT: RefCell<Rc<Replicas>> = RefCell::default();
     /// The highest replica ID in the view that [`Replicas::view`] last translated. A mapping covers
     /// the whole run, so after a rewind it includes higher IDs, whose replicas do not exist yet.
-    static NEWEST_REPLICA: Cell<u64> = const { Cell::new(u64::MAX) };
+    static HIGHEST_SHOWN_REPLICA_ID: Cell<u64> = const { Cell::new(u64::MAX) };
 }
 
 /// Maps one range's replicas to their nodes. The default is `main`, whose replica IDs are node IDs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replicas {
+    /// The range's name, or `None` for the main group.
     range: Option<String>,
     /// Sorted by replica ID.
     known: Vec<Replica>,
-    /// The nodes of a live cluster that their peers can reach.
+    /// The nodes that a live cluster reports as alive. Empty in a simulation.
     pub reachable: Vec<u64>,
 }
 
@@ -138,7 +139,8 @@ impl Replicas {
         self.known.iter().find(|known| known.id == replica)
     }
 
-    /// A replica's node, or 0 if the replica was removed before the UI saw it.
+    /// A replica's node, or 0 if the replica was removed before the UI saw it. In the main group,
+    /// replica IDs are node IDs already.
     #[must_use]
     pub fn node(&self, replica: u64) -> u64 {
         match self.range {
@@ -147,10 +149,12 @@ impl Replicas {
         }
     }
 
-    /// The replica of a node at the moment shown; 0 if it has none.
+    /// The ID of a node's newest replica, or 0 if it has none. After a rewind, this skips the
+    /// replicas that were created later than the moment shown.
     #[must_use]
     pub fn replica_on(&self, node: u64) -> u64 {
-        let is_on_node = |known: &&Replica| known.node == node && known.id <= NEWEST_REPLICA.get();
+        let is_on_node =
+            |known: &&Replica| known.node == node && known.id <= HIGHEST_SHOWN_REPLICA_ID.get();
         match self.range {
             Some(_) => self
                 .known
@@ -168,7 +172,7 @@ impl Replicas {
         let so_far = self
             .known
             .iter()
-            .filter(|known| known.id <= NEWEST_REPLICA.get());
+            .filter(|known| known.id <= HIGHEST_SHOWN_REPLICA_ID.get());
         self.range()
             .map(|_| so_far.map(|known| known.node).collect())
     }
@@ -243,20 +247,19 @@ impl Replicas {
         }
         let cluster = Rc::make_mut(&mut view);
         // Remember which replicas exist at the time being viewed. `replica_on` ignores later ones.
-        NEWEST_REPLICA.set(cluster.nodes.iter().map(|card| card.id).max().unwrap_or(0));
+        HIGHEST_SHOWN_REPLICA_ID.set(cluster.nodes.iter().map(|card| card.id).max().unwrap_or(0));
         let states = cluster.nodes.iter().filter_map(|card| card.view.as_ref());
         // The most up-to-date replica provides the current configuration.
         let newest = states.max_by_key(|state| (state.term, state.commit));
-        // A node may have held several replicas of this range in turn. Show only its newest. Hide
-        // that one too once it is gone, which means that it is retired, stopped and no longer a
-        // voter.
+        // A node may have held several replicas of this range in turn. Show only its newest, and
+        // only while that replica is still assigned to the node, a voter, or running.
         let is_visible = |card: &&NodeCard| {
             let is_listed = |list: &Vec<u64>| list.contains(&card.id);
-            let is_member =
+            let is_voter =
                 newest.is_some_and(|state| is_listed(&state.voters) || is_listed(&state.outgoing));
             self.find(card.id).is_some_and(|known| {
                 let is_present =
-                    !known.is_retired || is_member || card.condition == NodeCondition::Up;
+                    !known.is_retired || is_voter || card.condition == NodeCondition::Up;
                 is_present && self.replica_on(known.node) == card.id
             })
         };
@@ -266,9 +269,9 @@ impl Replicas {
             .filter(is_visible)
             .map(|card| card.id)
             .collect();
-        // The browser opens one event stream per node in turn, which can take seconds. To avoid
-        // showing that as lost contact, hide all replicas of a live range until every reachable
-        // node has reported or its stream has timed out.
+        // A live range reports through one event stream per node, and opening them all can take
+        // seconds. A node whose stream is not open yet would look unreachable. So hide all replicas
+        // until every reachable node has reported, or has been silent for `STREAM_OPEN_TIMEOUT`.
         let is_awaited = |card: &NodeCard| {
             let is_expected =
                 self.reachable.contains(&self.node(card.id)) && card.age < STREAM_OPEN_TIMEOUT;
@@ -301,7 +304,7 @@ impl Replicas {
         if self.range.is_none() {
             return timeline;
         }
-        timeline.marks = self.marks_in(timeline.marks, &timeline.lanes);
+        timeline.marks = self.marks_with_lanes(timeline.marks, &timeline.lanes);
         let mut lanes: Vec<Lane> = Vec::new();
         for mut lane in timeline.lanes {
             // The simulator deletes a replica by crashing it, which must not look like a node crash.
@@ -320,13 +323,18 @@ impl Replicas {
         timeline
     }
 
-    /// Translates the actions and descriptions of timeline marks to node IDs.
+    /// Translates the actions and descriptions of timeline marks to node IDs. Without the lanes,
+    /// the mark of an election cannot name the winner.
     #[must_use]
     pub fn marks(&self, marks: Vec<TimelineMarker>) -> Vec<TimelineMarker> {
-        self.marks_in(marks, &[])
+        self.marks_with_lanes(marks, &[])
     }
 
-    fn marks_in(&self, mut marks: Vec<TimelineMarker>, lanes: &[Lane]) -> Vec<TimelineMarker> {
+    fn marks_with_lanes(
+        &self,
+        mut marks: Vec<TimelineMarker>,
+        lanes: &[Lane],
+    ) -> Vec<TimelineMarker> {
         for mark in &mut marks {
             mark.text = self.mark_text(mark, lanes);
             for id in mark.action.iter_mut().flat_map(ids::node_ids_mut) {
@@ -391,16 +399,20 @@ mod tests {
     /// to 9, and replica 4, which replaces replica 1, on node 6. No node ID equals a replica ID.
     fn run_with_moved_replica() -> (History, Replicas) {
         // Draining node 1 moves its replica. Node 2 is then partitioned off for a while.
-        let mut cluster = Cluster::playground(4, 1);
+        let node_count = 4;
+        let range_count = 1;
+        let mut cluster = Cluster::playground(node_count, range_count);
         let drain = raftwerk_wire::ranges::RangeChange::Drain { node: 1 };
         cluster.act_when_idle(vec![Event::Change(drain)]);
         cluster.act_when_idle(vec![Event::CutOff(vec![2])]);
         (0..30).for_each(|_| cluster.tick());
         cluster.heal();
+        // With no events, this only waits until the cluster is idle.
         cluster.act_when_idle(Vec::new());
         // The text lists the nodes of the four replicas in order, and `-` marks a retired replica.
         let replicas = Replicas::parse("carts.-7.8.9.6", 4).unwrap();
-        (History::of_run(&cluster.run_of(1)), replicas)
+        let range_group = 1;
+        (History::of_run(&cluster.run_of(range_group)), replicas)
     }
 
     #[test]
@@ -482,6 +494,7 @@ mod tests {
     #[test]
     fn errors_and_marks_name_the_nodes() {
         let (history, replicas) = run_with_moved_replica();
+        // Replicas 1 to 3 are on nodes 7 to 9.
         let err = raftwerk_sim::ActionError::NotRunning(1);
         assert_eq!(replicas.error_text(err.into()), "S7 is not running.");
         let marks = replicas.timeline(history.timeline()).marks;

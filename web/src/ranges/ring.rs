@@ -17,6 +17,8 @@ const NODE_ORBIT_RADIUS: f64 = 112.0;
 const ALPHABET: &str = "abcdefghijklmnopqrstuvwxyz";
 /// A range's minimum width in letters, so that its name fits.
 const MIN_RANGE_LETTERS: usize = 3;
+/// Longer range names are truncated on the ring.
+const MAX_NAME_CHARS: usize = 14;
 /// The width of a character on the ring, in turns.
 const CHAR_WIDTH: f64 = 1.0 / 120.0;
 
@@ -42,6 +44,7 @@ fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
         bounds.push((Some(range), &range.from, &range.to));
         end = &range.to;
     }
+    // The main group also owns the keys after the last range, unless that range is unbounded.
     if ranges.is_empty() || !end.is_empty() {
         bounds.push((None, end, ""));
     }
@@ -49,11 +52,17 @@ fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
     let mut arcs = Vec::new();
     let mut total = 0.0;
     for (owner, first, end) in bounds {
+        // An arc's labels are its first key, and each later letter before its end key.
         let all = (0..ALPHABET.len()).map(|index| &ALPHABET[index..=index]);
         let mut letters = vec![first];
         letters.extend(all.filter(|letter| *letter > first && (end.is_empty() || *letter < end)));
         let from = total;
-        total += letters.len().max(owner.map_or(1, |_| MIN_RANGE_LETTERS)) as f64;
+        let min_letters = if owner.is_some() {
+            MIN_RANGE_LETTERS
+        } else {
+            1
+        };
+        total += letters.len().max(min_letters) as f64;
         arcs.push(Arc {
             owner,
             from,
@@ -174,12 +183,13 @@ impl RangesProps {
     /// Renders a group's arc on the outer ring, with its name.
     fn render_owner(&self, arc: &Arc) -> Html {
         let name = owner_name(arc.owner);
-        let max_chars = (((arc.to - arc.from) / CHAR_WIDTH) as usize).min(14);
-        // The main group, which has no `owner`, shows its name in full or not at all.
-        let max_chars = if arc.owner.is_none() && max_chars < name.len() {
+        let fitting_chars = (((arc.to - arc.from) / CHAR_WIDTH) as usize).min(MAX_NAME_CHARS);
+        // The main group shows its name in full or not at all.
+        let is_main_group = arc.owner.is_none();
+        let max_chars = if is_main_group && fitting_chars < name.len() {
             0
         } else {
-            max_chars
+            fitting_chars
         };
         let written_class = self.is_written(arc.owner).then_some("written");
         // While a split or merge copies keys, highlight the range that starts at the first of those
@@ -190,7 +200,7 @@ impl RangesProps {
             .filter(|(range, migration)| range.from == migration.from)
             .map(|_| "handed");
         html! {
-            <g class={classes!("owner", arc.owner.is_none().then_some("rest"), written_class, migration_class)}
+            <g class={classes!("owner", is_main_group.then_some("rest"), written_class, migration_class)}
                 onclick={self.click(Action::ShowGroup(name.to_string()))}>
                 { arc.path(RING_RADIUS, "") }
                 <text transform={text_transform(RING_RADIUS, (arc.from + arc.to) / 2.0)}>{ ellipsize(name, max_chars) }</text>
@@ -233,7 +243,10 @@ impl RangesProps {
             let leads = self.scene.replica_role(arc.owner, node)? == ReplicaRole::Leader;
             Some((leads, self.scene.term(arc.owner).unwrap_or(0)))
         });
-        let (leads, term) = replicas.max().filter(|_| is_reachable).unwrap_or_default();
+        let (leads, term) = replicas
+            .max()
+            .filter(|_| is_reachable)
+            .unwrap_or((false, 0));
         let role = if leads {
             ReplicaRole::Leader
         } else {
@@ -241,10 +254,12 @@ impl RangesProps {
         };
         let model = NodeModel {
             id: node,
-            condition: match down {
-                None => NodeCondition::Up,
-                Some(_) if has_crashed => NodeCondition::Crashed,
-                Some(_) => NodeCondition::Unknown,
+            condition: if is_reachable {
+                NodeCondition::Up
+            } else if has_crashed {
+                NodeCondition::Crashed
+            } else {
+                NodeCondition::Unknown
             },
             ..role.model(term)
         };
@@ -274,15 +289,15 @@ impl RangesProps {
         let [from_x, from_y, to_x, to_y] = [from_x, from_y, to_x, to_y].map(|value| value * scale);
         // One end of the arrowhead: 15% closer to the center than the tip, and offset sideways by
         // `side` times the tip's distance from the center.
-        let barb = |side: f64| {
+        let arrowhead_corner = |side: f64| {
             format!(
                 "{:.1} {:.1}",
                 0.85 * to_x + side * to_y,
                 0.85 * to_y - side * to_x
             )
         };
-        let left = barb(0.1);
-        let right = barb(-0.1);
+        let left = arrowhead_corner(0.1);
+        let right = arrowhead_corner(-0.1);
         Some(html! {
             <g class="move">
                 <path d={format!("M{from_x:.1} {from_y:.1}Q0 0 {to_x:.1} {to_y:.1}M{left}L{to_x:.1} {to_y:.1} {right}")} />

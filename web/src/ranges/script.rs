@@ -2,7 +2,7 @@
 //! next step starts when the cluster is idle again. A test checks the captions' claims.
 
 use super::key_migration::split;
-use super::state::write;
+use super::state::client_write;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::ranges::RangeChange;
 
@@ -20,7 +20,7 @@ pub struct Lesson {
     /// The initial number of ranges.
     pub initial_ranges: usize,
     /// The step at which background clients start writing.
-    pub load_from_step: usize,
+    pub background_writes_from_step: usize,
     /// The steps, in order.
     pub steps: &'static [LessonStep],
 }
@@ -74,11 +74,11 @@ pub static LESSONS: [Lesson; 2] = [
         question: "course.ranges_store",
         initial_nodes: 5,
         initial_ranges: 0,
-        load_from_step: 4,
+        background_writes_from_step: 4,
         steps: &[
             LessonStep {
                 text: "ranges.store.1",
-                task: Some(|_| write("zebra")),
+                task: Some(|_| client_write("zebra")),
             },
             LessonStep {
                 text: "ranges.store.2",
@@ -86,7 +86,7 @@ pub static LESSONS: [Lesson; 2] = [
             },
             LessonStep {
                 text: "ranges.store.3",
-                task: Some(|_| write("cup")),
+                task: Some(|_| client_write("cup")),
             },
             LessonStep {
                 text: "ranges.store.4",
@@ -116,7 +116,7 @@ pub static LESSONS: [Lesson; 2] = [
         question: "course.ranges_scaling",
         initial_nodes: 3,
         initial_ranges: 4,
-        load_from_step: 0,
+        background_writes_from_step: 0,
         steps: &[
             LessonStep {
                 text: "ranges.scaling.1",
@@ -148,12 +148,13 @@ mod tests {
     use crate::app::action::LessonCommand;
     use crate::playground::driver::{Driver, Sharded};
     use crate::ranges::Link;
+    use raftwerk_wire::ranges::MAIN_GROUP;
 
     #[test]
     fn captions_hold_at_any_reading_speed() {
         // Each row is the cluster that one step's caption describes. The columns are: nodes, voters
-        // of the main group, nodes with replicas, most replicas on one node, and nodes that lead a
-        // range.
+        // of the main group, nodes with replicas, most replicas on one node, and the minimum number
+        // of nodes that lead a range.
         let partitioned_store: &[[usize; 5]] = &[
             [5, 5, 0, 0, 0], // At the start, there are no ranges.
             [5, 5, 0, 0, 0], // After writing a key.
@@ -164,6 +165,7 @@ mod tests {
             [5, 5, 4, 3, 2], // While "carts" is being split.
             [4, 3, 3, 3, 2], // After crashing the leader of "carts".
         ];
+        // Nodes, voters, nodes with replicas, most replicas on one node, minimum nodes that lead.
         let scaling: &[[usize; 5]] = &[
             [3, 3, 3, 4, 2], // At the start, every node has all four ranges.
             [4, 3, 4, 3, 2], // After S4 joins.
@@ -171,15 +173,14 @@ mod tests {
             [4, 3, 4, 3, 2], // After S5 leaves.
             [3, 3, 3, 4, 2], // After S1 crashes.
         ];
-        for (lesson, claims) in LESSONS.iter().zip([partitioned_store, scaling]) {
-            assert_eq!(lesson.steps.len(), claims.len());
-            // `pause` is the number of ticks that the reader spends on each caption.
-            for pause in [0, 7, 33, 200] {
+        for (lesson, expected_rows) in LESSONS.iter().zip([partitioned_store, scaling]) {
+            assert_eq!(lesson.steps.len(), expected_rows.len());
+            for ticks_per_caption in [0, 7, 33, 200] {
                 let mut run = Driver::of_link(&Link::start(lesson.id));
-                for (step, claim) in claims.iter().enumerate() {
+                for (step, expected) in expected_rows.iter().enumerate() {
                     assert_eq!(run.state().progress.step, step, "{}", lesson.id);
                     let [counts @ .., leading_nodes] = measure(&run);
-                    let [expected_counts @ .., min_leading_nodes] = *claim;
+                    let [expected_counts @ .., min_leading_nodes] = *expected;
                     assert_eq!(counts, expected_counts, "{} at {step}", lesson.id);
                     assert!(
                         leading_nodes >= min_leading_nodes,
@@ -190,7 +191,7 @@ mod tests {
                     let is_splitting = (lesson.id, step) == ("partitioned-store", 6);
                     assert_eq!(run.scene().copying().is_some(), is_splitting);
 
-                    (0..pause).for_each(|_| assert!(run.forward()));
+                    (0..ticks_per_caption).for_each(|_| assert!(run.forward()));
                     // Perform the step's task, and play until the next caption.
                     run.handle_lesson_command(&LessonCommand::Continue).unwrap();
                     run.handle_lesson_command(&LessonCommand::Skip).unwrap();
@@ -207,7 +208,7 @@ mod tests {
         let cluster = &run.state().cluster;
         let view = cluster.view();
         let nodes = || cluster.nodes().map(|(id, _)| id);
-        let loads = || nodes().map(|id| view.map.groups_on(id).count());
+        let replica_counts = || nodes().map(|id| view.map.groups_on(id).count());
         let leads = |id: &u64| {
             let mut ranges = view.map.ranges.iter();
             ranges
@@ -215,10 +216,9 @@ mod tests {
         };
         [
             nodes().count(),
-            // Group 0 is the main group, whose members are the nodes.
-            cluster.group(0).members().voters.len(),
-            loads().filter(|load| *load > 0).count(),
-            loads().max().unwrap(),
+            cluster.group(MAIN_GROUP).members().voters.len(),
+            replica_counts().filter(|count| *count > 0).count(),
+            replica_counts().max().unwrap(),
             nodes().filter(leads).count(),
         ]
     }

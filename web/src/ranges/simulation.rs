@@ -39,9 +39,10 @@ impl Simulation for State {
     /// older release may contain an action that the cluster now rejects. That action stays in the
     /// run, and its timeline marker shows the error.
     fn act_at(&mut self, action: &Operation, _: u64) -> Result<(), ActionError> {
-        let has_ended = !self.run_tick(Some(&action.0));
-        if has_ended {
-            return Err(ActionError::Custom(self.status(has_ended)));
+        let has_run = self.run_tick(Some(&action.0));
+        if !has_run {
+            let cannot_continue = true;
+            return Err(ActionError::Custom(self.status(cannot_continue)));
         }
         Ok(())
     }
@@ -89,6 +90,7 @@ impl State {
                 Ok(()) => action_label(&action),
                 Err(err) => format!("{}: {err}", action_label(&action)),
             };
+            // Every user action is marked as a `Fault`, even a harmless one such as a write.
             self.notes.insert(0, Note::new(Fault, text));
         }
         true
@@ -121,6 +123,7 @@ impl Counters {
     }
 
     /// Markers for the joins, placement decisions and elections since these counters were taken.
+    /// The main group commits joins and placement decisions, so those are `Commit` markers.
     fn changes(&self, cluster: &Cluster) -> Vec<Note> {
         let now = Counters::of(cluster);
         let map = cluster.map();

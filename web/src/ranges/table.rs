@@ -49,8 +49,9 @@ impl RangesProps {
             }
         };
         let title = t!("ranges.show-group");
+        let group = owner.map_or(raftwerk_wire::ranges::MAIN_GROUP, |range| range.group);
         html! {
-            <tr key={owner.map_or(0, |range| range.group)} data-row={name.to_string()}
+            <tr key={group} data-row={name.to_string()}
                 class={classes!(self.is_written(owner).then_some("written"))}>
                 <th scope="row">
                     <button data-range={name.to_string()} {title}

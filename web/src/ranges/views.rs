@@ -64,8 +64,9 @@ impl State {
                 age: 0,
                 last_event: None,
             });
-            let others = self.cluster.nodes().map(|(other, _)| (id, other));
-            cuts.extend(others.filter(|(_, to)| cut_off.contains(&id) != cut_off.contains(to)));
+            // A link is cut if exactly one of its ends is among the nodes that are cut off.
+            let links = self.cluster.nodes().map(|(other, _)| (id, other));
+            cuts.extend(links.filter(|(_, to)| cut_off.contains(&id) != cut_off.contains(to)));
         }
         ClusterView {
             now: self.tick * TICK,
@@ -81,8 +82,8 @@ impl State {
         let progress = self.progress;
         let step_number = progress.step + 1;
         let step_count = lesson.steps.len();
-        // `Task::action` is an action on a single Raft group, and cannot express a change to the
-        // sharded cluster. The UI only uses it to pick a hint, and `StopFaults` has none.
+        // `Task::action` cannot express a change to the sharded cluster. The UI uses that field only
+        // to pick a hint, so `StopFaults`, which has no hint, serves as a placeholder.
         let to_task = |event| Task {
             text: action_label(&event),
             action: SimAction::StopFaults,
@@ -93,7 +94,8 @@ impl State {
             sections: Vec::new(),
             caption_number: (step_number, step_count),
             text: text::get(lesson.steps[progress.step].text).to_string(),
-            is_current: progress.completed_at.is_none(),
+            // The caption describes the cluster before the step's task is done.
+            is_current: progress.task_done_at.is_none(),
             question: None,
             task: self.task().map(to_task),
             status: if step_number == step_count {
@@ -103,7 +105,7 @@ impl State {
             },
             // Whether the run still follows the script. The last step has no task, so any action is
             // fine.
-            is_on_branch: progress.left_script_at.is_none() || step_number == step_count,
+            is_on_branch: progress.follows_script() || step_number == step_count,
             forks: Vec::new(),
             challenge: None,
         })
@@ -113,6 +115,7 @@ impl State {
     pub fn group_recording(&self, name: &str) -> (Recording, Replicas) {
         let cluster = &self.cluster;
         let Some(range) = cluster.map().groups().find(|range| range.name == name) else {
+            // Any other name means the main group, whose IDs need no mapping.
             return (cluster.run_of(MAIN_GROUP).into(), Replicas::default());
         };
         // The current map omits replicas that have moved away, so read every earlier map too.

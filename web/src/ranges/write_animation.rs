@@ -6,7 +6,8 @@
 
 use super::ring::{Arc, RING_RADIUS, ellipsize, polar_point};
 use super::state::{
-    LEAVES_RING_AGE, REACHES_LEADER_AGE, REACHES_RING_AGE, REPLICATION_TICKS, Write,
+    AnimatedWrite, REPLICATION_TICKS, TICKS_TO_LEAVE_RING, TICKS_TO_REACH_LEADER,
+    TICKS_TO_REACH_RING,
 };
 use super::{Owner, RangesProps, owner_name};
 use crate::stage::glyph::{Glyph, Shape};
@@ -14,14 +15,15 @@ use yew::prelude::*;
 
 type Point = (f64, f64);
 
+const CENTER: Point = (0.0, 0.0);
 /// From a node's edge to the center of a write that has reached it.
 const CLEARANCE: f64 = 32.0;
 
 impl RangesProps {
-    fn owner_of(&self, write: &Write) -> Owner<'_> {
+    fn owner_of(&self, write: &AnimatedWrite) -> Owner<'_> {
         let map = &self.scene.view.map;
         match write.migration {
-            Some((_, target)) => map.group(target),
+            Some(route) => map.group(route.target),
             None => map.range_of(write.key.as_bytes()),
         }
     }
@@ -30,12 +32,13 @@ impl RangesProps {
     pub(super) fn is_written(&self, owner: Owner) -> bool {
         let mut writes = self.scene.writes.iter();
         writes.any(|write| {
-            write.age >= REACHES_RING_AGE && owner_name(self.owner_of(write)) == owner_name(owner)
+            write.age >= TICKS_TO_REACH_RING
+                && owner_name(self.owner_of(write)) == owner_name(owner)
         })
     }
 
     pub(super) fn animated_writes(&self, arcs: &[Arc]) -> Html {
-        let mut writes: Vec<&Write> = Vec::new();
+        let mut writes: Vec<&AnimatedWrite> = Vec::new();
         // The key identifies a write's DOM element, so keep only the newest write to each key.
         for write in &self.scene.writes {
             writes.retain(|other| other.key != write.key);
@@ -49,30 +52,31 @@ impl RangesProps {
     }
 
     /// Renders one write and, once it is acknowledged, its copies moving to the followers.
-    fn render_write(&self, write: &Write, arcs: &[Arc]) -> Option<Html> {
+    fn render_write(&self, write: &AnimatedWrite, arcs: &[Arc]) -> Option<Html> {
         let owner = self.owner_of(write);
         let key_angle = arcs.iter().rev().find_map(|arc| arc.angle_of(&write.key))?;
         // The write pauses just inside the ring, next to its key.
         let ring = polar_point(RING_RADIUS - 28.0, key_angle);
         let leader = self.scene.leader(owner);
+        // Without a leader, the write stays at the ring.
         let end = leader
-            .and_then(|node| self.inner_edge(node))
+            .and_then(|node| self.point_beside_node(node))
             .unwrap_or(ring);
         // A migrating key starts at its source range's leader, and a client write at the center.
         let source = write
             .migration
-            .map(|(source, _)| self.scene.view.map.group(source));
-        let start = source.and_then(|source| self.inner_edge(self.scene.leader(source)?));
+            .map(|route| self.scene.view.map.group(route.source));
+        let start = source
+            .and_then(|source| self.point_beside_node(self.scene.leader(source)?))
+            .unwrap_or(CENTER);
         // The write first moves to the ring, and later from there to the leader.
         let position = match write.age {
-            age @ ..LEAVES_RING_AGE => {
-                self.interpolate(start.unwrap_or_default(), ring, age, REACHES_RING_AGE)
-            }
+            age @ ..TICKS_TO_LEAVE_RING => self.interpolate(start, ring, age, TICKS_TO_REACH_RING),
             age => self.interpolate(
                 ring,
                 end,
-                age - LEAVES_RING_AGE,
-                REACHES_LEADER_AGE - LEAVES_RING_AGE,
+                age - TICKS_TO_LEAVE_RING,
+                TICKS_TO_REACH_LEADER - TICKS_TO_LEAVE_RING,
             ),
         };
         // After the acknowledgment, a dot moves from the leader to each reachable follower.
@@ -80,7 +84,9 @@ impl RangesProps {
             self.scene
                 .replica_role(owner, *node)
                 .filter(|_| self.scene.is_reachable(*node))?;
-            let to = self.inner_edge(*node).filter(|_| leader != Some(*node))?;
+            let to = self
+                .point_beside_node(*node)
+                .filter(|_| leader != Some(*node))?;
             let ticks_since_ack = write.age.checked_sub(write.acked_at?)?;
             // The write is removed after `REPLICATION_TICKS`, so the dot arrives one tick earlier.
             let position = self.interpolate(end, to, ticks_since_ack, REPLICATION_TICKS - 1);
@@ -104,7 +110,7 @@ impl RangesProps {
             <g key={write.key.clone()} class={classes!("trip", self.scene.color(owner), write.migration.map(|_| "handed"))} data-key={label.clone()}
                 data-to={owner_name(owner).to_string()}>
                 <g>{ for self.scene.nodes.iter().filter_map(follower_dot) }</g>
-                <g class={classes!("written-key", write.acked_at.is_some_and(|done| write.age > done).then_some("arrived"))}
+                <g class={classes!("written-key", write.acked_at.is_some_and(|acked_at| write.age > acked_at).then_some("arrived"))}
                     style={translate_style(position)}>
                     { glyph.static_html() }
                 </g>
@@ -113,7 +119,7 @@ impl RangesProps {
     }
 
     /// The point inside the ring at which a write touches a node without covering it.
-    fn inner_edge(&self, node: u64) -> Option<Point> {
+    fn point_beside_node(&self, node: u64) -> Option<Point> {
         let (x, y) = self.node_center(node)?;
         // The diagram's center is (0, 0), so scaling moves the point from the node toward the
         // center.

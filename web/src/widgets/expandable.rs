@@ -43,6 +43,7 @@ pub fn ExpandableText(props: &ExpandableTextProps) -> Html {
             fetched.set(None);
         });
     }
+    // If the full text must be fetched, `props.text` is already just its beginning.
     let short = match &props.fetch {
         Some(_) => Some(props.text.to_string()),
         None => shortened(&props.text),

@@ -78,7 +78,7 @@ pub fn names(nodes: impl Iterator<Item = u64>) -> Html {
 
 /// A period in which a node's state and term did not change.
 pub struct LaneSegment {
-    /// The start and end positions.
+    /// The start and end, as fractions of the lane's width.
     pub extent: (f64, f64),
     /// The state, as a CSS class.
     pub state: &'static str,
@@ -152,7 +152,8 @@ impl<K: PartialEq> MarkerRow<K> {
     }
 }
 
-/// A clickable marker above the lanes. `key` must be unique among markers of its kind.
+/// A clickable marker above the lanes. `key` must be unique among markers of its kind, and `at` is
+/// a fraction of the lanes' width.
 pub fn mark(
     key: u64,
     kind: &'static str,

@@ -44,6 +44,15 @@ impl Pane {
         self == Pane::Right
     }
 
+    /// How much the pane grows when its handle moves down or right by `distance` pixels. The logs
+    /// pane is above its handle, so it grows. The side column is to the right, so it shrinks.
+    fn growth(self, distance: f64) -> f64 {
+        match self {
+            Pane::Logs => distance,
+            Pane::Right => -distance,
+        }
+    }
+
     /// The minimum and maximum size in CSS pixels. The style sheet reserves space for the other panes.
     fn limits(self) -> (f64, f64) {
         match self {
@@ -122,6 +131,7 @@ fn css_variable(pane: Pane) -> String {
     format!("--{}-size", pane.id())
 }
 
+/// Sets a pane's size in CSS pixels. `None` restores the default size.
 fn set_size(pane: Pane, size: Option<f64>) {
     let Some(root) = root() else { return };
     let (min, max) = pane.limits();
@@ -202,13 +212,7 @@ pub fn Edge(props: &EdgeProps) -> Html {
         Callback::from(move |event: PointerEvent| {
             if let Some((from, size)) = *drag_start.borrow() {
                 let delta = pointer_position(&event) - from;
-                // The logs pane is above its handle, so it grows when the pointer moves down. The
-                // side column is to the right of its handle, so it shrinks when the pointer moves
-                // right.
-                set_size(
-                    pane,
-                    Some(size + if pane == Pane::Logs { delta } else { -delta }),
-                );
+                set_size(pane, Some(size + pane.growth(delta)));
             }
         })
     };
@@ -232,26 +236,26 @@ pub fn Edge(props: &EdgeProps) -> Html {
     let onkeydown = {
         let toggle = toggle.clone();
         Callback::from(move |event: KeyboardEvent| {
-            let delta = match event.key().as_str() {
-                "ArrowRight" | "ArrowDown" => KEY_STEP,
-                "ArrowLeft" | "ArrowUp" => -KEY_STEP,
-                "Enter" => 0.0,
+            // An arrow key moves the handle. Enter collapses or expands the pane instead.
+            let distance = match event.key().as_str() {
+                "ArrowRight" | "ArrowDown" => Some(KEY_STEP),
+                "ArrowLeft" | "ArrowUp" => Some(-KEY_STEP),
+                "Enter" => None,
                 _ => return,
             };
             event.prevent_default();
             event.stop_propagation();
-            if event.key() == "Enter" {
-                toggle();
-            } else if let Some(size) = pane.size() {
-                set_size(
-                    pane,
-                    Some(size + if pane == Pane::Logs { delta } else { -delta }),
-                );
+            let Some(distance) = distance else {
+                return toggle();
+            };
+            if let Some(size) = pane.size() {
+                set_size(pane, Some(size + pane.growth(distance)));
                 save();
             }
         })
     };
     let fold = Callback::from(move |_: MouseEvent| toggle());
+    let (min_size, max_size) = pane.limits();
     let name = pane.name();
     let label = if *closed {
         t!("panel.open", name)
@@ -265,7 +269,7 @@ pub fn Edge(props: &EdgeProps) -> Html {
                     aria-label={t!("panel.resize", name = pane.name())}
                     aria-orientation={if pane.has_vertical_edge() { "vertical" } else { "horizontal" }}
                     aria-valuenow={pane.size().unwrap_or_default().round().to_string()}
-                    aria-valuemin={pane.limits().0.to_string()} aria-valuemax={pane.limits().1.to_string()}
+                    aria-valuemin={min_size.to_string()} aria-valuemax={max_size.to_string()}
                     onpointerdown={on_down} onpointermove={on_move} ondblclick={reset}
                     onpointerup={stop.clone()} onpointercancel={stop} />
             }

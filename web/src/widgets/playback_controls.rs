@@ -15,7 +15,7 @@ const BACK: &str = "M16 5V19L7 12Z";
 const FORWARD: &str = "M8 5V19L17 12Z";
 const END: &str = "M5 5V19L14.5 12ZM15.5 5V19H18V5Z";
 
-/// The tooltips that differ between a simulation and a live cluster.
+/// The labels of the Start, Play and End buttons. Play reads "Pause" during playback.
 pub struct Labels {
     pub start: &'static str,
     pub play: &'static str,
@@ -24,7 +24,7 @@ pub struct Labels {
 
 impl Labels {
     #[must_use]
-    pub fn of_run(playing: bool) -> Labels {
+    pub fn new(playing: bool) -> Labels {
         Labels {
             start: t!("time.start"),
             play: if playing {
@@ -50,7 +50,7 @@ pub fn buttons(dispatch: &Callback<Action>, playing: bool, labels: &Labels) -> H
     html! {
         <div class="playback">
             { button("prev", t!("time.step_back"), t!("time.previous"), Shortcut::PreviousNotableEvent, previous) }
-            { button("play", Labels::of_run(playing).play, labels.play, Shortcut::TogglePlay, Action::TogglePlay) }
+            { button("play", Labels::new(playing).play, labels.play, Shortcut::TogglePlay, Action::TogglePlay) }
             { button("next", t!("time.step"), t!("time.next"), Shortcut::NextNotableEvent, next) }
         </div>
     }
@@ -61,12 +61,12 @@ pub fn seek_buttons(dispatch: &Callback<Action>, labels: &Labels) -> Html {
     let button = |id: &'static str,
                   name: &'static str,
                   key: Shortcut,
-                  d: &'static str,
+                  icon_path: &'static str,
                   action: Action| {
         html! {
             <button {id} class="icon" title={shortcuts::tooltip(name, key)} aria-label={name}
                 aria-keyshortcuts={shortcuts::name(key)} onclick={dispatch.reform(move |_| action.clone())}>
-                <svg viewBox="0 0 24 24" aria-hidden="true"><path {d} /></svg>
+                <svg viewBox="0 0 24 24" aria-hidden="true"><path d={icon_path} /></svg>
             </button>
         }
     };
@@ -80,13 +80,22 @@ pub fn seek_buttons(dispatch: &Callback<Action>, labels: &Labels) -> Html {
     }
 }
 
+/// A position in a simulated run, as event numbers.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct EventPosition {
+    /// The event that is shown.
+    pub current: u64,
+    /// The last recorded event. It is ahead of `current` after a rewind.
+    pub last: u64,
+}
+
 #[derive(Properties, PartialEq)]
 pub struct SpeedMenuProps {
+    /// The position of the speed slider.
     pub speed: i32,
     /// Whether idle time runs faster. `None` if the simulation has no idle time.
     pub skips_idle: Option<bool>,
-    /// The numbers of the current and the last event.
-    pub position: (u64, u64),
+    pub position: EventPosition,
     /// The state hash as of the last snapshot.
     pub hash: AttrValue,
     pub branches: Rc<Vec<BranchInfo>>,
@@ -107,7 +116,11 @@ pub struct SpeedMenuProps {
 pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
     let dispatch = &props.dispatch;
     let level = props.speed;
-    let (position, end) = props.position;
+    let position = props.position.current;
+    let end = props.position.last;
+    // The seek buttons use only the Start and End labels, which do not depend on playback.
+    let playing = false;
+    let seek_labels = Labels::new(playing);
     let oninput = dispatch.reform(|event: InputEvent| {
         Action::Speed(
             event
@@ -139,7 +152,7 @@ pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
                         { t!("time.skip") }</label>
                 }
                 <div class="row between">
-                    { seek_buttons(dispatch, &Labels::of_run(false)) }
+                    { seek_buttons(dispatch, &seek_labels) }
                     <span id="position" class="soft" data-position={position.to_string()} data-end={end.to_string()}>
                         { t!("time.position", position, end) }</span>
                 </div>
@@ -198,7 +211,9 @@ mod tests {
 
     #[test]
     fn speed_is_relative_to_real_time() {
-        let labels = [0, SLOWEST, FASTEST, 16].map(speed_label);
+        let default_level = 0;
+        let real_time_level = 16;
+        let labels = [default_level, SLOWEST, FASTEST, real_time_level].map(speed_label);
         assert_eq!(
             labels,
             ["40× slower", "2000× slower", "4× faster", "real time"]

@@ -160,6 +160,7 @@ fn Track(props: &TrackProps) -> Html {
             matches!(phase, Phase::Measured(measured) if measured.is_shortened)
                 .then_some("shortened"),
         );
+        // Skip a period that is narrower than a pixel. The tooltip has the longest label.
         (drawn_width >= 1.0).then(|| html! {
             <span {class} title={labels[0].clone()}
                 style={format!("left:{left:.1}px;width:{:.1}px", (drawn_width - 2.0).max(1.0))}>{ label.cloned() }</span>
@@ -211,11 +212,12 @@ fn Track(props: &TrackProps) -> Html {
             });
         }
     }
+    // A replay's phase in which a node already leads is drawn as a bracket above that node's term.
     let bracket = bracket.map(|bracket| {
         let left = x(bracket.offsets.start);
         let width = x(bracket.offsets.end) - left;
         let labels = measurement_labels(bracket.measurement);
-        // A long label extends to the right, since the space on the left is the election's.
+        // A long label extends to the right, because the election's caption is on the left.
         let label = labels
             .iter()
             .find(|label| left + text_width(label) <= props.width);
@@ -229,25 +231,26 @@ fn Track(props: &TrackProps) -> Html {
                 style={format!("left:{left:.1}px;width:{width:.1}px")} />
         }
     });
-    let (buttons, captions): (Vec<_>, Vec<_>) = captions::place(captions, props.width)
+    let (replay_labels, captions): (Vec<_>, Vec<_>) = captions::place(captions, props.width)
         .into_iter()
         .partition(|(_, caption)| caption.rank == Rank::Replay);
     let caption = |(left, caption): (f64, Caption)| {
         html! { <span class="caption" style={format!("left:{left:.1}px")}>{ caption.text }</span> }
     };
-    // Each mark is a clickable dot. Of overlapping dots, only the last and the important ones are
-    // drawn. An election is a button instead, with a label if there is room.
+    // Each mark is a clickable dot. Of overlapping dots, only the last is drawn, but elections,
+    // commits and violations always are. An election's mark is the button that replays it.
     let mark = |(index, mark): (usize, &&TimelineMarker)| {
         let left = x(mark.time);
-        let button = |mark: &TimelineMarker| {
-            let is_its_own = |(_, button): &&(f64, Caption)| button.x == x(mark.time);
-            let own = buttons.iter().find(is_its_own);
-            own.filter(|_| mark.kind == TimelineMarkerKind::Leader)
+        // The label of an election's replay button, if there was room for it.
+        let replay_label = |mark: &TimelineMarker| {
+            let is_at_mark = |(_, label): &&(f64, Caption)| label.x == x(mark.time);
+            let found = replay_labels.iter().find(is_at_mark);
+            found.filter(|_| mark.kind == TimelineMarkerKind::Leader)
         };
         let is_covered = marks
             .get(index + 1)
-            .is_some_and(|next| x(next.time) - left < MARK_WIDTH && button(next).is_none());
-        let label = button(mark).map(|(_, button)| button.text.clone());
+            .is_some_and(|next| x(next.time) - left < MARK_WIDTH && replay_label(next).is_none());
+        let label = replay_label(mark).map(|(_, label)| label.text.clone());
         let is_violation = mark.kind == TimelineMarkerKind::Violation;
         let is_commit = mark.kind == TimelineMarkerKind::Commit;
         let is_election = mark.kind == TimelineMarkerKind::Leader;
@@ -294,7 +297,8 @@ fn measurement_labels(measured: Measurement) -> Vec<String> {
     shortened.into_iter().chain(others).collect()
 }
 
-/// The term that colors a period, and its labels from longest to shortest.
+/// The term that colors a period, and its labels from longest to shortest. A period without a term
+/// gets the color of term 0.
 fn labels(phase: Phase) -> (u64, Vec<String>) {
     match phase {
         Phase::Unknown => (0, vec![t!("live.no_reports").to_string()]),

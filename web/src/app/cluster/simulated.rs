@@ -6,11 +6,12 @@ use crate::live::SeekOutcome;
 use crate::playground::driver::{Driver, Model, Undo};
 use crate::ranges::replicas::{self, Replicas};
 use crate::text::t;
+use crate::widgets::playback_controls::EventPosition;
 use raftwerk_sim::{Action as SimAction, BranchInfo, Timeline, TimelineMarker};
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 use std::rc::Rc;
 
-const LISTED_EVENTS: usize = 400;
+const MAX_LISTED_EVENTS: usize = 400;
 
 /// The simulator's playback interface. It hides whether the [`Driver`] runs one Raft group or a
 /// sharded cluster.
@@ -38,8 +39,7 @@ pub struct Status {
     /// Whether idle time is being fast-forwarded right now.
     pub is_skipping_idle: bool,
     pub branch: usize,
-    /// The numbers of the current and the last event.
-    pub position: (u64, u64),
+    pub position: EventPosition,
 }
 
 impl<M: Model> Playback for Driver<M> {
@@ -58,7 +58,10 @@ impl<M: Model> Playback for Driver<M> {
             skips_idle: self.skips_idle(),
             is_skipping_idle: self.is_skipping_idle(),
             branch: history.branch(),
-            position: (history.position(), history.end()),
+            position: EventPosition {
+                current: history.position(),
+                last: history.end(),
+            },
         }
     }
 
@@ -105,6 +108,7 @@ impl<M: Model> Cluster for Driver<M> {
     }
 
     fn is_past(&self) -> bool {
+        // Only a live cluster has a read-only past. Acting in a rewound simulation starts a branch.
         false
     }
 
@@ -129,7 +133,7 @@ impl<M: Model> Cluster for Driver<M> {
     }
 
     fn listed_events(&self) -> Vec<EventView> {
-        self.recent_events(LISTED_EVENTS)
+        self.recent_events(MAX_LISTED_EVENTS)
     }
 
     fn recent_events(&self, limit: usize) -> Vec<EventView> {
@@ -146,6 +150,7 @@ impl<M: Model> Cluster for Driver<M> {
 
     fn position_at(&self, time: u64) -> u64 {
         let history = self.history();
+        // After a rewind, the history also holds events that have not been shown yet.
         history.position_of_time(time).min(history.position())
     }
 

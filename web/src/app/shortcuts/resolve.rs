@@ -20,13 +20,13 @@ pub enum KeyCommand {
     /// Moves the selected node by this many steps right and down.
     Nudge(i8, i8),
     /// Toggles the tool that moves nodes.
-    Arrange,
+    ToggleMoveTool,
     /// Opens the selection's context menu.
-    Menu,
+    OpenContextMenu,
     /// Focuses the request form, with this operation selected.
     FocusRequestForm(&'static str),
     /// Focuses the read mode selector.
-    ReadMode,
+    FocusReadMode,
     /// Shows the next panel.
     NextPanel,
     /// Goes to the lesson's previous caption.
@@ -58,9 +58,9 @@ pub fn resolve_key(name: &str, context: KeyContext<'_>) -> Option<KeyCommand> {
         return dispatch(Action::Toast(t!("lock.locked").to_string()));
     }
     match shortcut {
-        Shortcut::Node => node(name, context.view),
-        Shortcut::Neighbor => select_neighbor(context, direction(name)),
-        Shortcut::Nudge => nudge(name, context.selection),
+        Shortcut::SelectNode => node(name, context.view),
+        Shortcut::SelectNeighbor => select_neighbor(context, direction(name)),
+        Shortcut::NudgeNode => nudge(name, context.selection),
         _ => global(shortcut, context).or_else(|| on_selection(shortcut, context)),
     }
 }
@@ -90,19 +90,19 @@ fn global(shortcut: Shortcut, context: KeyContext<'_>) -> Option<KeyCommand> {
         Shortcut::Faster => Some(KeyCommand::ChangeSpeed(1)),
         Shortcut::LessonBack => in_lesson(KeyCommand::PreviousCaption),
         Shortcut::LessonContinue => in_lesson(KeyCommand::ContinueLesson),
-        Shortcut::Message => step_message(context, 1).map(pause_and_select),
-        Shortcut::Link => next_link(context),
-        Shortcut::Menu => Some(KeyCommand::Menu),
+        Shortcut::SelectMessage => step_message(context, 1).map(pause_and_select),
+        Shortcut::SelectLink => next_link(context),
+        Shortcut::ContextMenu => Some(KeyCommand::OpenContextMenu),
         Shortcut::Escape => dispatch(Action::Escape),
         Shortcut::SplitVote => split_vote(context.view),
         Shortcut::Partition => dispatch(partition::begin(context.view)),
         Shortcut::Heal => inject(SimAction::Heal),
         Shortcut::Write => Some(KeyCommand::FocusRequestForm("put")),
         Shortcut::Read => Some(KeyCommand::FocusRequestForm("get")),
-        Shortcut::ReadMode => Some(KeyCommand::ReadMode),
-        Shortcut::Arrange => Some(KeyCommand::Arrange),
+        Shortcut::ReadMode => Some(KeyCommand::FocusReadMode),
+        Shortcut::Arrange => Some(KeyCommand::ToggleMoveTool),
         Shortcut::ResetLayout => dispatch(Action::ResetLayout),
-        Shortcut::Panel => Some(KeyCommand::NextPanel),
+        Shortcut::NextPanel => Some(KeyCommand::NextPanel),
         Shortcut::SpaceTime => dispatch(Action::SpaceTime),
         Shortcut::CopyLink => dispatch(Action::CopyLink),
         Shortcut::Present => dispatch(Action::SetDisplayMode(DisplayMode::Presentation)),
@@ -214,7 +214,7 @@ fn step_message(context: KeyContext<'_>, step: i64) -> Option<Action> {
 /// Selects a node's first link, or the next link of the same node.
 fn next_link(context: KeyContext<'_>) -> Option<KeyCommand> {
     let view = context.view;
-    let (from, after) = match context.selection {
+    let (from, current_to) = match context.selection {
         Selection::Node(id) => (id, None),
         Selection::Link(from, to) => (from, Some(to)),
         _ => (view.nodes.first()?.id, None),
@@ -225,8 +225,8 @@ fn next_link(context: KeyContext<'_>) -> Option<KeyCommand> {
         .map(|card| card.id)
         .filter(|id| *id != from)
         .collect();
-    let next = after.and_then(|after| others.iter().position(|id| *id == after));
-    let to = others.get(next.map_or(0, |index| (index + 1) % others.len()))?;
+    let current_index = current_to.and_then(|to| others.iter().position(|id| *id == to));
+    let to = others.get(current_index.map_or(0, |index| (index + 1) % others.len()))?;
     dispatch(Action::Select(Selection::Link(from, *to)))
 }
 
@@ -291,7 +291,8 @@ mod tests {
     }
 
     fn press(key: &str, selection: Selection) -> Option<KeyCommand> {
-        press_in(Capabilities::SIMULATED, false, key, selection)
+        let unlocked = false;
+        press_in(Capabilities::SIMULATED, unlocked, key, selection)
     }
 
     #[test]
@@ -357,9 +358,10 @@ mod tests {
             let unlocked = press_unlocked(key);
             assert!(unlocked.is_some() && unlocked != toast, "{key}");
         }
-        // Read-only shortcuts work while locked. Simulator-only shortcuts never work.
-        assert_eq!(press_locked("Enter"), Some(KeyCommand::Menu));
+        // Read-only shortcuts work while locked.
+        assert_eq!(press_locked("Enter"), Some(KeyCommand::OpenContextMenu));
         assert_eq!(press_locked("Y"), dispatch(Action::CopyLink));
+        // Transferring leadership, slowing down and dropping a message need the simulator.
         for key in ["G", "-", "D"] {
             assert_eq!(press_unlocked(key), None, "{key}");
         }

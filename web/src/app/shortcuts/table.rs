@@ -30,32 +30,32 @@ const fn labeled_row(
 }
 
 const DIGITS: &[(&str, Shortcut)] = &[
-    ("1", Shortcut::Node),
-    ("2", Shortcut::Node),
-    ("3", Shortcut::Node),
-    ("4", Shortcut::Node),
-    ("5", Shortcut::Node),
-    ("6", Shortcut::Node),
-    ("7", Shortcut::Node),
-    ("8", Shortcut::Node),
-    ("9", Shortcut::Node),
+    ("1", Shortcut::SelectNode),
+    ("2", Shortcut::SelectNode),
+    ("3", Shortcut::SelectNode),
+    ("4", Shortcut::SelectNode),
+    ("5", Shortcut::SelectNode),
+    ("6", Shortcut::SelectNode),
+    ("7", Shortcut::SelectNode),
+    ("8", Shortcut::SelectNode),
+    ("9", Shortcut::SelectNode),
 ];
 const ARROWS: &[(&str, Shortcut)] = &[
-    ("ArrowLeft", Shortcut::Neighbor),
-    ("ArrowRight", Shortcut::Neighbor),
-    ("ArrowUp", Shortcut::Neighbor),
-    ("ArrowDown", Shortcut::Neighbor),
+    ("ArrowLeft", Shortcut::SelectNeighbor),
+    ("ArrowRight", Shortcut::SelectNeighbor),
+    ("ArrowUp", Shortcut::SelectNeighbor),
+    ("ArrowDown", Shortcut::SelectNeighbor),
 ];
 const SHIFT_ARROWS: &[(&str, Shortcut)] = &[
-    ("Shift+ArrowLeft", Shortcut::Nudge),
-    ("Shift+ArrowRight", Shortcut::Nudge),
-    ("Shift+ArrowUp", Shortcut::Nudge),
-    ("Shift+ArrowDown", Shortcut::Nudge),
+    ("Shift+ArrowLeft", Shortcut::NudgeNode),
+    ("Shift+ArrowRight", Shortcut::NudgeNode),
+    ("Shift+ArrowUp", Shortcut::NudgeNode),
+    ("Shift+ArrowDown", Shortcut::NudgeNode),
 ];
 
 /// All shortcuts, grouped by the catalog key of their heading.
 pub const KEYS: &[(&str, &[ShortcutRow])] = {
-    use LiveSupport::{Described, Same, Unavailable};
+    use LiveSupport::{DescribedAs, Same, Unavailable};
     use Shortcut as S;
     // Each row has its keys, the catalog key of its description, and its behavior on a live cluster.
     &[
@@ -65,7 +65,7 @@ pub const KEYS: &[(&str, &[ShortcutRow])] = {
                 row(
                     &[("Space", S::TogglePlay), ("K", S::TogglePlay)],
                     "keys.play",
-                    Described("pause the view, or follow the cluster"),
+                    DescribedAs("pause the view, or follow the cluster"),
                 ),
                 row(&[(",", S::Back), (".", S::Forward)], "keys.step", Same),
                 row(
@@ -76,12 +76,12 @@ pub const KEYS: &[(&str, &[ShortcutRow])] = {
                 row(
                     &[("Shift+,", S::BackTime), ("Shift+.", S::ForwardTime)],
                     "keys.shift",
-                    Described("back, forward one second"),
+                    DescribedAs("back, forward one second"),
                 ),
                 row(
                     &[("Home", S::Start), ("End", S::End)],
                     "keys.ends",
-                    Described("to the oldest moment, to now"),
+                    DescribedAs("to the oldest moment, to now"),
                 ),
                 row(
                     &[("-", S::Slower), ("=", S::Faster)],
@@ -100,9 +100,9 @@ pub const KEYS: &[(&str, &[ShortcutRow])] = {
             &[
                 labeled_row(DIGITS, "keys.digits", "keys.node"),
                 labeled_row(ARROWS, "keys.arrows", "keys.neighbor"),
-                row(&[("N", S::Link)], "keys.links", Same),
-                row(&[("J", S::Message)], "keys.messages", Same),
-                row(&[("Enter", S::Menu)], "keys.menu", Same),
+                row(&[("N", S::SelectLink)], "keys.links", Same),
+                row(&[("J", S::SelectMessage)], "keys.messages", Same),
+                row(&[("Enter", S::ContextMenu)], "keys.menu", Same),
                 row(&[("Escape", S::Escape)], "keys.escape", Same),
             ],
         ),
@@ -150,7 +150,7 @@ pub const KEYS: &[(&str, &[ShortcutRow])] = {
                 row(&[("A", S::Arrange)], "keys.arrange", Same),
                 labeled_row(SHIFT_ARROWS, "keys.shift-arrows", "keys.push"),
                 row(&[("L", S::ResetLayout)], "keys.ring", Same),
-                row(&[("V", S::Panel)], "keys.panel", Same),
+                row(&[("V", S::NextPanel)], "keys.panel", Same),
                 row(&[("S", S::SpaceTime)], "keys.spacetime", Unavailable),
                 row(&[("Y", S::CopyLink)], "keys.copy", Same),
                 row(&[("F", S::Present)], "keys.present", Same),

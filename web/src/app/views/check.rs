@@ -15,7 +15,7 @@ impl App {
             return html! { <p class="notice" role="status">{ t!("app.loading") }</p> };
         };
         let dispatch = &self.callbacks.dispatch;
-        let labels = Labels::of_run(live.is_playing());
+        let labels = Labels::new(live.is_playing());
         let cards = Cards {
             stage: html! { <><p id="caption" role="status">{ live.caption() }</p>{ self.stage() }</> },
             lesson: None,

@@ -148,8 +148,9 @@ impl App {
         let past = self.is_past();
         let cached = self.cached_metrics();
         let allows_faults = self.faults() != FaultSupport::None;
-        // Whether the cluster keeps its quorum if one more voter fails.
-        let has_spare = cached.current().and_then(|stats| stats.spare_voters) > Some(0);
+        // The number of voters that can still fail without costing the cluster its quorum.
+        let spare_voters = cached.current().and_then(|stats| stats.spare_voters);
+        let has_spare = spare_voters.is_some_and(|count| count > 0);
         // The server hides some statistics from a caller without the root role.
         let signed_out = cached.stats.as_ref().is_some_and(|stats| stats.hidden);
         // The health summary offers to undo injected faults only if it is given the cluster view.

@@ -86,7 +86,7 @@ impl App {
         let dispatch = &self.callbacks.dispatch;
         let shared = self.shared.borrow();
         let playing = shared.cluster().is_running();
-        let labels = Labels::of_run(playing);
+        let labels = Labels::new(playing);
         let end = dispatch.reform(|_: MouseEvent| Action::SetDisplayMode(DisplayMode::Normal));
         html! {
             <footer class="controls" aria-label={t!("time.name")}>

@@ -47,8 +47,8 @@ impl App {
                     { tab("tab-ranges", t!("bar.ranges"), LivePage::Ranges) }
                 </div>
             }
-            // Offer the lock once a node is known. A user without tabs always gets it, to edit
-            // keys.
+            // The lock button allows or forbids changes to the cluster. It appears once a node is
+            // known. A user who only sees the Data tab always gets it, to edit keys.
             if status.total > 0 || !has_tabs {
                 <button id="arm" class={unlocked.then_some("unlocked")} onclick={dispatch.reform(move |_| Action::Unlock(!unlocked))}>
                     <span class="long">{ long }</span><span class="short">{ short }</span>
@@ -81,7 +81,7 @@ impl App {
                 { other_consoles(&metrics, node) }
                 if !self.has_work_in_progress() { { automatic_switch(&metrics, node) } }
             </> },
-            _ if live.is_saved_replay() && self.replays.is_site_example => {
+            _ if live.is_saved_replay() && self.replays.shows_bundled_recording => {
                 t!("replay.on_site").into()
             }
             _ if status.message.is_empty() => return html! {},
@@ -92,24 +92,24 @@ impl App {
         html! { <p id="live-notice" class={classes!("notice", is_alone.then_some("alone"))} role="status">{ content }</p> }
     }
 
-    /// Whether leaving the page could lose the user's place in the history, or a change in
-    /// progress. Key edits and failover tests need the lock open, and happen outside the Cluster
-    /// tab.
+    /// Whether leaving the page could lose the user's place in the history, or a change in progress.
     fn has_work_in_progress(&self) -> bool {
-        self.is_past() || self.lock.unlocked && !self.shows_cluster()
+        // Key edits and failover tests need changes unlocked, and happen outside the Cluster tab.
+        let may_be_making_changes = self.lock.unlocked && !self.shows_cluster();
+        self.is_past() || may_be_making_changes
     }
 
     /// A caption that replaces the diagram's headline during a replay or a lost connection, because
     /// the headline describes the present.
     pub(in crate::app) fn live_caption(&self) -> Option<Html> {
         self.replay_caption().or_else(|| {
-            let age = self
+            let time_since_update = self
                 .live()?
                 .disconnected_for()
                 .filter(|_| !self.is_past())?;
             Some(html! { <>
                 <h2>{ t!("live.last_known") }</h2>
-                <p>{ t!("live.last_update", time = format_coarse(age)) }</p>
+                <p>{ t!("live.last_update", time = format_coarse(time_since_update)) }</p>
             </> })
         })
     }
@@ -133,8 +133,10 @@ impl App {
         });
         // The cursor is the past moment that is shown, if any.
         let is_present = !is_replay && timeline.cursor.is_none();
+        // `age` is set only once the newest report is too old to count as live.
+        let is_fresh = timeline.age.is_none();
         html! { <>
-            { playback_controls::buttons(dispatch, is_running, &Labels::of_run(is_running)) }
+            { playback_controls::buttons(dispatch, is_running, &Labels::new(is_running)) }
             <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now.saturating_sub(timeline_start)} at_end={is_present}
                 is_live=true replay={self.feed.phases.clone()} shows_ranges=false playhead={&shared.animated.playhead}
                 lang={text::language()} dispatch={seek} />
@@ -145,7 +147,7 @@ impl App {
                         <b>{ format!("+{}", format_duration(player.elapsed())) }</b><small>{ player.replay().speed() }</small>
                     </div>
                 } else {
-                    <div id="live-moment" class="moment" data-live={is_present.to_string()} data-fresh={timeline.age.is_none().to_string()}>
+                    <div id="live-moment" class="moment" data-live={is_present.to_string()} data-fresh={is_fresh.to_string()}>
                         <b>{ timeline.time_label() }</b>
                         if let Some(caveat) = timeline.caveat() { <small>{ caveat }</small> }
                     </div>

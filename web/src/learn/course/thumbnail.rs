@@ -136,7 +136,8 @@ fn cluster(view: &ClusterView, has_links: bool) -> Html {
         node(position(card.id), radius, role(card), term)
     });
     // Show the newest log indexes, with one row per node.
-    let columns = last.clamp(4, COLUMNS);
+    let min_columns = 4;
+    let columns = last.clamp(min_columns, COLUMNS);
     let first = last.saturating_sub(columns) + 1;
     let row_height = (LOGS_HEIGHT / count as f64).min(20.0);
     let top = MIDDLE - row_height * count as f64 / 2.0;
@@ -189,6 +190,7 @@ fn row(
         let class = match entries.iter().find(|(entry, _)| entry.index == index) {
             Some((entry, Status::Committed)) => classes!("solid", term_class(entry.term)),
             Some((entry, _)) => classes!("pending", term_class(entry.term)),
+            // A snapshot has replaced the entries before `node.first`.
             None if index < node.first => classes!("compacted"),
             None => classes!("vacant"),
         };
@@ -253,14 +255,18 @@ pub fn story() -> Html {
 
 /// A dead leader and its successor, above the three phases of the failover.
 pub fn failover() -> Html {
-    // Each phase is a bar, given as (x, width). `node` takes the center, radius, role and term.
+    let radius = 17.0;
+    let crashed = None;
+    let old_term = 1;
+    let new_term = 2;
+    // Each phase is a bar, given as (x, width).
     let phases = [(36.0, 44.0), (84.0, 72.0), (160.0, 44.0)];
     html! {
         <svg viewBox={VIEW_BOX} aria-hidden="true">
             <path class="wire" d="M120 44H182" />
-            { node((58.0, 44.0), 17.0, None, 1) }
-            { node((120.0, 44.0), 17.0, Some(Role::Leader), 2) }
-            { node((182.0, 44.0), 17.0, Some(Role::Follower), 2) }
+            { node((58.0, 44.0), radius, crashed, old_term) }
+            { node((120.0, 44.0), radius, Some(Role::Leader), new_term) }
+            { node((182.0, 44.0), radius, Some(Role::Follower), new_term) }
             { for phases.map(|(x, width)| rect(classes!("compacted"), (x, 82.0), (width, 10.0))) }
         </svg>
     }

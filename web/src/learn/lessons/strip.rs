@@ -26,7 +26,7 @@ pub struct StripProps {
     pub playing: bool,
     /// Whether the lesson is a chapter of the story, which supplies its own title and navigation.
     #[prop_or_default]
-    pub chapter: bool,
+    pub is_in_story: bool,
     /// Receives the reader's actions.
     pub dispatch: Callback<Action>,
 }
@@ -34,7 +34,7 @@ pub struct StripProps {
 impl StripProps {
     /// Omits element IDs in the story, where many lessons share one page.
     fn id(&self, id: &'static str) -> Option<&'static str> {
-        (!self.chapter).then_some(id)
+        (!self.is_in_story).then_some(id)
     }
 
     fn on_click(&self, command: LessonCommand) -> Callback<MouseEvent> {
@@ -75,7 +75,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
     html! {
         <section id={props.id("lesson")} class="lesson" lang={props.display.lang}
             aria-label={lesson.title.clone()} data-standing={status(lesson)}>
-            if !props.chapter { { head(props) } }
+            if !props.is_in_story { { head(props) } }
             <div class="steps" aria-hidden="true">
                 { for (0..caption_count).map(|index| html! { <i class={(index < captions_read).then_some("read")} /> }) }
             </div>
@@ -100,13 +100,10 @@ pub fn LessonStrip(props: &StripProps) -> Html {
 /// The lesson's title, progress, cited paper sections and close button.
 fn head(props: &StripProps) -> Html {
     let lesson = &props.lesson;
+    let (step, steps) = lesson.caption_number;
     let progress = match lesson.challenge {
         Some(_) => t!("challenge.label").to_string(),
-        None => t!(
-            "lesson.place",
-            step = lesson.caption_number.0,
-            steps = lesson.caption_number.1
-        ),
+        None => t!("lesson.place", step, steps),
     };
     let sections = section(&lesson.sections.join(", "));
     html! {
@@ -165,13 +162,11 @@ fn question_view(props: &StripProps, question: &Question) -> Html {
 fn primary_button(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let is_running = lesson.status == LessonStatus::Running;
-    let next = || lesson_after(&lesson.id).filter(|_| !props.chapter);
-    // A "Break a rule" scenario runs with one Raft rule disabled. It is followed by a replay with
-    // the rule enabled, and then by the next rule's scenario. Inside the story, only the replay is
-    // offered. The replay's ID is the scenario's ID plus a suffix.
-    let is_same_rule = |(.., command): &(_, _, LessonCommand)| matches!(command, LessonCommand::Start(id) if id.starts_with(&lesson.id));
-    let rule_next =
-        rules::next_button(&lesson.id).filter(|next| !props.chapter || is_same_rule(next));
+    // The story has its own order, so it never offers the next lesson or the next "Break a rule"
+    // scenario. It only offers to replay such a scenario with the Raft rule enabled again.
+    let next_lesson = || lesson_after(&lesson.id).filter(|_| !props.is_in_story);
+    let rule_button = rules::next_button(&lesson.id)
+        .filter(|_| !props.is_in_story || rules::disables_rule(&lesson.id));
     // The first case that applies gives the button's element ID, class, label and command.
     // `is_on_branch` is false once the reader has left the lesson's script.
     let (id, class, label, command) = if !lesson.is_on_branch {
@@ -203,8 +198,8 @@ fn primary_button(props: &StripProps) -> Html {
             t!("lesson.on").into(),
             LessonCommand::Continue,
         )
-    } else if let Some((id, label, command)) = rule_next {
-        (id, "primary", label, command)
+    } else if let Some(button) = rule_button {
+        (button.element_id, "primary", button.label, button.command)
     } else if let Some(id) = challenges::solved_by(&lesson.id) {
         // This lesson showed a challenge's solution, so let the reader try the challenge.
         (
@@ -213,7 +208,7 @@ fn primary_button(props: &StripProps) -> Html {
             t!("story.free_play").into(),
             LessonCommand::Start(id.to_string()),
         )
-    } else if let Some(next) = next() {
+    } else if let Some(next) = next_lesson() {
         let label: String = t!("lesson.next", title = next.title);
         (
             "lesson-next",
@@ -235,23 +230,24 @@ fn secondary_buttons(props: &StripProps) -> Html {
     let fork_button = |(name, label): &(String, String)| {
         html! { <button class="way" onclick={props.on_click(LessonCommand::TakeFork(name.clone()))}>{ label }</button> }
     };
+    let (current_caption, _) = lesson.caption_number;
     let is_finished = lesson.is_on_branch && lesson.status == LessonStatus::Finished;
     // The "Break a rule" scenario that disables the Raft rule which this lesson teaches, if any.
-    let rule = rules::of_lesson(&lesson.id).filter(|_| is_finished && !props.chapter);
+    let rule = rules::of_lesson(&lesson.id).filter(|_| is_finished && !props.is_in_story);
     // After a run with a disabled Raft rule, the primary button replays it with the rule enabled.
     // The free play button is then not highlighted.
-    let offers_replay = rules::scenario_for(&lesson.id).is_some_and(|rule| rule.id == lesson.id);
+    let offers_replay = rules::disables_rule(&lesson.id);
     // The primary button already offers a restart after the last lesson.
     let primary_restarts = is_finished
         && lesson_after(&lesson.id).is_none()
         && rules::scenario_for(&lesson.id).is_none();
     html! { <>
         if lesson.is_on_branch { { for lesson.forks.iter().map(fork_button) } }
-        if props.chapter && is_finished {
+        if props.is_in_story && is_finished {
             <button class={classes!("free-play", (!offers_replay).then_some("primary"))}
                 onclick={props.on_click(LessonCommand::Leave)}>{ t!("story.free_play") }</button>
         }
-        if props.chapter && lesson.caption_number.0 > 1 {
+        if props.is_in_story && current_caption > 1 {
             <button class="quiet previous" aria-label={t!("lesson.previous")} title={t!("lesson.previous")}
                 onclick={props.on_click(LessonCommand::Previous)}>{ "\u{2190}" }</button>
         }
@@ -261,7 +257,7 @@ fn secondary_buttons(props: &StripProps) -> Html {
         }
         if let Some(task) = &lesson.task {
             <span class="soft how">{ task_hint(&task.action) }</span>
-        } else if !props.chapter && !primary_restarts && lesson.caption_number.0 > 1 {
+        } else if !props.is_in_story && !primary_restarts && current_caption > 1 {
             <button id="lesson-again" class="quiet" onclick={props.on_click(LessonCommand::Start(lesson.id.clone()))}>
                 { t!("lesson.again") }</button>
         }

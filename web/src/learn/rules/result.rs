@@ -2,7 +2,7 @@
 //! its end. For other lessons, these functions render nothing.
 
 use super::source::source;
-use super::{ALL, scenario_for, text};
+use super::{ALL, disables_rule, scenario_for, text};
 use crate::app::action::LessonCommand;
 use crate::text::t;
 use raftwerk_sim::scenario::{LessonStatus, LessonView, WITHOUT_MUTANT_SUFFIX};
@@ -45,24 +45,32 @@ pub fn verdict(view: &ClusterView) -> Html {
     }
 }
 
-/// The button after a rule scenario: its element ID, label and command. It replays with the rule
-/// enabled, or continues to the next rule.
+/// The button at the end of a "Break a rule" scenario.
+pub struct NextButton {
+    pub element_id: &'static str,
+    pub label: String,
+    pub command: LessonCommand,
+}
+
+/// After a run with a disabled Raft rule, the button replays the run with the rule enabled. After
+/// that replay, it starts the next rule's scenario. Other lessons have no such button.
 #[must_use]
-pub fn next_button(id: &str) -> Option<(&'static str, String, LessonCommand)> {
+pub fn next_button(id: &str) -> Option<NextButton> {
     let file = scenario_for(id)?;
-    // `id` equals the scenario's own ID only while the rule is disabled. The replay has a suffix.
-    if file.id == id {
-        let label = t!("rules.keep");
-        return Some((
-            "rule-keep",
-            label.into(),
-            LessonCommand::Start(format!("{id}{WITHOUT_MUTANT_SUFFIX}")),
-        ));
+    if disables_rule(id) {
+        return Some(NextButton {
+            element_id: "rule-keep",
+            label: t!("rules.keep").into(),
+            command: LessonCommand::Start(format!("{id}{WITHOUT_MUTANT_SUFFIX}")),
+        });
     }
     let next = ALL.with(|all| {
         let index = all.iter().position(|other| other.id == file.id)?;
         all.get((index + 1) % all.len()).cloned()
     })?;
-    let label = t!("rules.next", title = text(&next, "title"));
-    Some(("rule-next", label, LessonCommand::Start(next.id.clone())))
+    Some(NextButton {
+        element_id: "rule-next",
+        label: t!("rules.next", title = text(&next, "title")),
+        command: LessonCommand::Start(next.id.clone()),
+    })
 }

@@ -80,8 +80,8 @@ impl Component for Cover {
             last_frame: 0.0,
             _poll: Interval::new(POLL_INTERVAL_MS, move || poll_link.send_message(Msg::Poll)),
         };
-        // Start with a value on every node.
-        cover.write();
+        // Play the first write before the first render, so that every node starts with a value.
+        cover.write_if_due();
         while cover.driver.history().now() < cover.next_write && cover.driver.forward() {}
         cover.driver.play(!ctx.props().reduced_motion);
         cover
@@ -105,7 +105,7 @@ impl Component for Cover {
                 self.last_frame = time;
                 let changed = self.driver.frame(elapsed_ms);
                 if changed {
-                    self.write();
+                    self.write_if_due();
                 } else {
                     // No event ran, so move the messages without a render.
                     self.layer
@@ -170,7 +170,7 @@ impl Component for Cover {
 
 impl Cover {
     /// Sends the next write, if one is due and the previous one has finished.
-    fn write(&mut self) {
+    fn write_if_due(&mut self) {
         let view = self.driver.view();
         let Some(leader) = menus::newest_leader(&view).filter(|_| view.now >= self.next_write)
         else {

@@ -50,7 +50,8 @@ pub(super) fn Sizes(_: &SliderProps) -> Html {
     </> }
 }
 
-/// A cluster in which the last `down` nodes have crashed.
+/// A cluster in which the last `down` nodes have crashed. Node 1 leads, and has a link to each
+/// running follower.
 fn ring(nodes: u64, down: u64) -> Html {
     let position = |id: u64| {
         let angle = TAU * (id - 1) as f64 / nodes as f64;

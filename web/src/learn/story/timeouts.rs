@@ -10,6 +10,7 @@ use yew::prelude::*;
 
 const NODES: u64 = 5;
 const ELECTIONS: u64 = 100;
+const FIRST_TERM: u64 = 1;
 /// The largest spread, in milliseconds. It is the paper's: 150 to 300 ms.
 const MAX_SPREAD: u64 = 150;
 /// The time at the right edge of the timer bars, in milliseconds.
@@ -17,9 +18,17 @@ const AXIS_MAX_MS: f64 = 310.0;
 
 /// The first term of a new cluster.
 struct Election {
-    /// Each node's timeout in microseconds, and whether it campaigned.
-    timers: Vec<(u64, bool)>,
+    /// One timer per node, in ID order.
+    timers: Vec<Timer>,
+    /// `None` after a split vote.
     winner: Option<u64>,
+}
+
+/// One node's election timer.
+struct Timer {
+    timeout_us: u64,
+    /// Whether the node became a candidate in term 1.
+    campaigned: bool,
 }
 
 /// Simulates a new cluster until a node wins term 1, or a split vote leads to term 2. `spread` is
@@ -31,15 +40,19 @@ fn elect(spread: u64, seed: u64) -> Election {
     setup.timing.election_max = Span(setup.timing.election_min.0 + (spread * 1_000).max(1));
     let mut world = World::new(&setup);
     let views = world.stage(0, None).nodes.into_iter();
-    // The run starts at time 0, so a timer's due time is its timeout. No node has campaigned yet.
-    let timeouts = views.filter_map(|card| Some((card.view?.election?.due, false)));
-    let mut timers = Vec::from_iter(timeouts);
+    // The run starts at time 0, so a timer's due time is its timeout.
+    let mut timers = Vec::from_iter(views.filter_map(|card| {
+        Some(Timer {
+            timeout_us: card.view?.election?.due,
+            campaigned: false,
+        })
+    }));
     while world.newest_leader().is_none() && world.step() {
-        for (node, (_, campaigned)) in (1..).zip(&mut timers) {
-            // The status is (role, term, condition). Any term above 1 means that the vote was split.
+        for (node, timer) in (1..).zip(&mut timers) {
             match world.node_status(node) {
-                Some((Role::Candidate, 1, _)) => *campaigned = true,
-                Some((_, 2.., _)) => {
+                Some((Role::Candidate, FIRST_TERM, _)) => timer.campaigned = true,
+                // A later term means that the vote was split.
+                Some((_, term, _)) if term > FIRST_TERM => {
                     return Election {
                         timers,
                         winner: None,
@@ -71,7 +84,8 @@ pub(super) fn Timeouts(_: &SliderProps) -> Html {
     let all = use_memo(*spread, |spread| elections(*spread));
     let count = split_votes(&all);
     // The example shows the more common outcome.
-    let is_typical = |election: &Election| election.winner.is_none() == (2 * count > all.len());
+    let most_are_split = 2 * count > all.len();
+    let is_typical = |election: &Election| election.winner.is_none() == most_are_split;
     let example = all.iter().position(is_typical).unwrap_or(0);
     let dot = |(index, election): (usize, &Election)| {
         let split = election.winner.is_none().then_some("split");
@@ -101,18 +115,20 @@ pub(super) fn Timeouts(_: &SliderProps) -> Html {
 
 /// One bar per node, as long as its timeout.
 fn timers(election: &Election) -> Html {
-    let bar = |(node, (timeout, campaigned)): (u64, &(u64, bool))| {
-        let (class, role) = match campaigned {
-            _ if election.winner == Some(node) => ("won", t!("slider.leader")),
-            true => ("campaigned", t!("slider.candidate")),
-            false => ("voted", t!("slider.follower")),
+    let bar = |(node, timer): (u64, &Timer)| {
+        let (class, role) = if election.winner == Some(node) {
+            ("won", t!("slider.leader"))
+        } else if timer.campaigned {
+            ("campaigned", t!("slider.candidate"))
+        } else {
+            ("voted", t!("slider.follower"))
         };
         // Microseconds to a percentage of the axis: divide by 1,000 and multiply by 100.
-        let style = format!("width:{:.1}%", *timeout as f64 / 10.0 / AXIS_MAX_MS);
+        let style = format!("width:{:.1}%", timer.timeout_us as f64 / 10.0 / AXIS_MAX_MS);
         html! {
             <li {class}>
                 <b>{ format!("S{node}") }</b>
-                <span class="bar"><span {style}>{ format!("{} ms", timeout / 1_000) }</span></span>
+                <span class="bar"><span {style}>{ format!("{} ms", timer.timeout_us / 1_000) }</span></span>
                 <span>{ role }</span>
             </li>
         }

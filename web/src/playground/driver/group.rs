@@ -39,7 +39,8 @@ impl Model for Group {
 
     fn after_playback(driver: &mut Driver) {
         driver.stop_at_violation();
-        driver.playing &= driver.limit_notice().is_none();
+        let is_at_max_length = driver.limit_notice().is_some();
+        driver.playing &= !is_at_max_length;
     }
 
     fn next_notable_event(driver: &mut Driver) -> bool {
@@ -104,10 +105,9 @@ impl Driver {
         limit_notice(self.history.position())
     }
 
-    /// The setup of this run with other optional Raft rules. If these match the paper's preset, the
-    /// run also uses the paper's simpler log, which has no client sessions. If they match the
-    /// production preset, it uses the production log. Any other combination keeps the current kind
-    /// of log.
+    /// The setup of this run with other optional Raft rules. The paper's preset also selects the
+    /// paper's simpler log, which has no client sessions. The production preset selects the
+    /// production log, and a custom mix keeps the current log.
     #[must_use]
     pub fn setup_with(&self, switches: Switches) -> Setup {
         let mut setup = self.history.setup().clone();
@@ -215,8 +215,8 @@ impl Driver {
             && let Some(lesson) = &mut self.model.lesson
             && (leaves_lesson || lesson.is_challenge())
         {
-            let ended = lesson.check_goals(&self.history);
-            self.play(!ended);
+            let challenge_has_ended = lesson.check_goals(&self.history);
+            self.play(!challenge_has_ended);
         }
         self.clamp_playhead();
         self.refresh();

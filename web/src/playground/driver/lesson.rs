@@ -144,8 +144,13 @@ impl Driver {
             lesson.advance(&mut self.history, until)
         }) {
             // No lesson controls playback here, so play one event of the run if it is due.
-            Advance::Uncontrolled if self.history.run_until(until, 1) == 1 => Advance::Played,
-            Advance::Uncontrolled => Advance::NotDue,
+            Advance::Uncontrolled => {
+                let max_events = 1;
+                match self.history.run_until(until, max_events) {
+                    0 => Advance::NotDue,
+                    _ => Advance::Played,
+                }
+            }
             result => result,
         }
     }

@@ -63,13 +63,16 @@ impl Driver {
     /// Pauses at the first event that violates a check. Lessons choose their own pauses.
     pub(super) fn stop_at_violation(&mut self) {
         let lesson_branch = self.model.lesson.as_ref().map(|lesson| lesson.branch());
-        if lesson_branch == Some(self.history.branch()) {
+        let follows_lesson = lesson_branch == Some(self.history.branch());
+        if follows_lesson {
             return;
         }
-        let found = self.history.world().violation().map(|found| found.event);
+        let violating_event = self.history.world().violation().map(|found| found.event);
         // Pause only once. `self.view` is from before this frame, so if it has no violation yet,
         // the violation has just happened.
-        if let (Some(event), None) = (found, &self.view.violation) {
+        if let Some(event) = violating_event
+            && self.view.violation.is_none()
+        {
             self.playing = false;
             self.is_skipping_idle = false;
             self.history.seek(event);

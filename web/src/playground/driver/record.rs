@@ -64,10 +64,11 @@ impl Driver {
         if recording.lesson.is_some() && self.model.lesson.is_none() {
             return Some(t!("app.lesson-changed").to_string());
         }
-        // Only a recording from a command-line tool gets an introductory notice. A recording that
-        // the UI saved needs no notice, and is recognized by the event number in its position.
+        // Only a recording from a command-line tool gets an introductory notice. Unlike those
+        // tools, the UI saves an event number with the position.
+        let is_saved_by_ui = position.event.is_some();
         match confirmed_claim {
-            _ if position.event.is_some() => None,
+            _ if is_saved_by_ui => None,
             Some(claim) => Some(t!("app.claim", check = claim.check, detail = claim.detail)),
             None => Some(t!("app.recorded-run").to_string()),
         }

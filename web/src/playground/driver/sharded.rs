@@ -33,7 +33,8 @@ impl Model for Sharded {
         if driver.cannot_continue() {
             return Advance::Stop;
         }
-        let ticks_played = driver.history.run_until(until, 1);
+        let max_ticks = 1;
+        let ticks_played = driver.history.run_until(until, max_ticks);
         if ticks_played == 0 {
             return Advance::NotDue;
         }
@@ -123,7 +124,8 @@ impl Driver<Sharded> {
     /// If the cluster rejected a request in the last tick, stores the reason for the UI to show.
     /// Otherwise an earlier reason that the UI has not shown yet stays in place.
     fn record_rejection(&mut self) {
-        self.model.rejection = self.state().rejection.clone().or(self.take_rejection());
+        let earlier = self.take_rejection();
+        self.model.rejection = self.state().rejection.clone().or(earlier);
     }
 
     /// Whether the ticks recorded on all branches of the run have reached the limit for a link.
@@ -209,28 +211,28 @@ impl Driver<Sharded> {
                 }
             }
             // Skip only works once the step's task is done. It plays until the lesson pauses again.
-            LessonCommand::Skip if progress.completed_at.is_some() => {
-                let lesson_paused = self.step_until(|_| false);
+            LessonCommand::Skip if progress.task_done_at.is_some() => {
+                let never = |_: &Self| false;
+                let lesson_paused = self.step_until(never);
                 self.playing = !lesson_paused;
                 self.sync_playhead();
             }
             LessonCommand::Previous => {
                 self.play(false);
-                // If the current step's task is done, go back to the start of this step. Otherwise
-                // go to the start of the previous step: the first seek lands on that step's last
-                // tick, which makes it the current step for the second seek.
-                if progress.completed_at.is_none() {
-                    self.seek(progress.started_at.saturating_sub(1));
+                // Go back to the start of this step if its task is done, and otherwise to the start
+                // of the previous step. To find that, first seek to the previous step's last tick.
+                if progress.task_done_at.is_none() {
+                    self.seek(progress.step_started_at.saturating_sub(1));
                 }
-                self.seek(self.state().progress.started_at);
+                self.seek(self.state().progress.step_started_at);
             }
             LessonCommand::Return => {
                 // Rewind to the tick where the reader left the lesson's script. A new branch from
                 // there omits the reader's own actions. Pause if the step's task is still to do.
-                if let Some(tick) = progress.left_script_at {
+                if let Some(tick) = progress.first_unscripted_action_at {
                     self.seek(tick);
                     self.history.branch_here().map_err(UserError::new)?;
-                    self.play(progress.completed_at.is_some());
+                    self.play(progress.task_done_at.is_some());
                 }
             }
             LessonCommand::Leave => {

@@ -48,14 +48,16 @@ impl Driver {
         // Take the last two faults and the last two requests, because the latest of each may be at
         // the current position, and is then skipped.
         let actions = [history.recent_faults(2), history.requests(position, 2)].concat();
-        let results = self.operation_ends().filter(|time| *time < history.now());
+        let end_times = self.operation_ends().filter(|time| *time < history.now());
         let candidates = events
             .chain(actions.iter().map(|action| action.position))
-            .chain(results.map(|time| history.position_of_time(time)));
+            .chain(end_times.map(|time| history.position_of_time(time)));
         let previous = candidates.filter(|candidate| *candidate < position).max();
-        previous
-            .map(|previous| self.history.seek(previous))
-            .is_some()
+        let Some(previous) = previous else {
+            return false;
+        };
+        self.history.seek(previous);
+        true
     }
 
     /// When each client's last operation ended.

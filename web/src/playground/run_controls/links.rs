@@ -40,8 +40,9 @@ pub struct LinkControlsProps {
 pub fn LinkControls(props: &LinkControlsProps) -> Html {
     let ends = props.ends;
     let current = props.quality;
+    // With a quality of `None`, the action restores the default.
     let set = move |quality| Action::Intervene(SimAction::Link { ends, quality });
-    let prefix = if ends.is_some() { "link" } else { "links" };
+    let id_prefix = if ends.is_some() { "link" } else { "links" };
     // A dropdown for one parameter. `update` applies the chosen value to the link quality.
     let choice = |id: &str,
                   name: &'static str,
@@ -51,20 +52,20 @@ pub fn LinkControls(props: &LinkControlsProps) -> Html {
         let on_change = props
             .dispatch
             .reform(move |value: u64| set(Some(update(current, value))));
-        let id = format!("{prefix}-{id}");
+        let id = format!("{id_prefix}-{id}");
         html! { <Dropdown {id} label={name} {options} current={value} {on_change} /> }
     };
     // Each dropdown option is a value and its label. The values are microseconds for times, and
     // parts per million for rates.
-    let times = |millis: &[u64]| -> Vec<(u64, String)> {
+    let time_options = |millis: &[u64]| -> Vec<(u64, String)> {
         let times = millis.iter().map(|time| time * 1_000);
         times.map(|time| (time, ms(time))).collect()
     };
-    let rates = || -> Vec<(u64, String)> {
+    let rate_options = || -> Vec<(u64, String)> {
         let option = |percent: &u64| (percent * u64::from(PERCENT), format!("{percent} %"));
         RATES.iter().map(option).collect()
     };
-    let rate = |rate: u32| {
+    let rate_option = |rate: u32| {
         let name = format!("{} %", f64::from(rate) / f64::from(PERCENT));
         (u64::from(rate), name)
     };
@@ -89,25 +90,25 @@ pub fn LinkControls(props: &LinkControlsProps) -> Html {
     html! { <>
         <div class="row">
             { for PRESETS.map(preset) }
-            <button id={format!("{prefix}-back")} class="small" disabled={!props.changed} onclick={reset}>
+            <button id={format!("{id_prefix}-back")} class="small" disabled={!props.changed} onclick={reset}>
                 { reset_label }</button>
         </div>
         // Changing the delay keeps the jitter, which is the difference between maximum and minimum.
         <div class="fields">
-            { choice("delay", t!("knobs.delay"), times(&DELAYS), (current.delay_min, ms(current.delay_min)), |current, delay| LinkQuality {
+            { choice("delay", t!("knobs.delay"), time_options(&DELAYS), (current.delay_min, ms(current.delay_min)), |current, delay| LinkQuality {
                 delay_min: delay,
                 delay_max: delay + current.delay_max - current.delay_min,
                 ..current
             }) }
-            { choice("jitter", t!("knobs.jitter"), times(&JITTERS), (jitter, ms(jitter)), |current, jitter| LinkQuality {
+            { choice("jitter", t!("knobs.jitter"), time_options(&JITTERS), (jitter, ms(jitter)), |current, jitter| LinkQuality {
                 delay_max: current.delay_min + jitter,
                 ..current
             }) }
-            { choice("lost", t!("knobs.loss"), rates(), rate(current.loss_per_million), |current, rate| LinkQuality {
+            { choice("lost", t!("knobs.loss"), rate_options(), rate_option(current.loss_per_million), |current, rate| LinkQuality {
                 loss_per_million: rate as u32,
                 ..current
             }) }
-            { choice("doubled", t!("knobs.duplicates"), rates(), rate(current.duplicate_per_million), |current, rate| LinkQuality {
+            { choice("doubled", t!("knobs.duplicates"), rate_options(), rate_option(current.duplicate_per_million), |current, rate| LinkQuality {
                 duplicate_per_million: rate as u32,
                 ..current
             }) }

@@ -52,8 +52,9 @@ pub fn MemberControls(props: &MemberControlsProps) -> Html {
         .map(|(index, (_, name))| (index, text::get(name).to_string()))
         .collect();
     let node_choice = |node: &(u64, MemberKind)| {
-        let id = node.0;
-        let current = option_index(staged_kind(node));
+        let (id, _) = *node;
+        let selected = option_index(staged_kind(node));
+        let (_, selected_name) = MEMBER_KINDS[selected];
         let on_change = {
             let staged = staged.clone();
             Callback::from(move |index: u64| {
@@ -67,7 +68,7 @@ pub fn MemberControls(props: &MemberControlsProps) -> Html {
         };
         html! {
             <Dropdown key={id} id={format!("part-{id}")} label={format!("S{id}")} options={options.clone()}
-                current={(current as u64, text::get(MEMBER_KINDS[current].1).to_string())} {on_change} />
+                current={(selected as u64, text::get(selected_name).to_string())} {on_change} />
         }
     };
     let nodes_with = |kind: MemberKind| -> Vec<u64> {
@@ -80,10 +81,11 @@ pub fn MemberControls(props: &MemberControlsProps) -> Html {
     // Changing more than one voter needs joint consensus, which the hint explains.
     let is_voter = |kind: MemberKind| kind == MemberKind::Voter;
     let nodes = || props.member_kinds.iter();
+    let current_kind = |(_, kind): &(u64, MemberKind)| *kind;
     let voter_changes = nodes()
-        .filter(|node| is_voter(staged_kind(node)) != is_voter(node.1))
+        .filter(|node| is_voter(staged_kind(node)) != is_voter(current_kind(node)))
         .count();
-    let is_unchanged = nodes().all(|node| staged_kind(node) == node.1);
+    let is_unchanged = nodes().all(|node| staged_kind(node) == current_kind(node));
     let hint = match (is_unchanged, voter_changes) {
         (true, _) => t!("members.choose").to_string(),
         (false, 0 | 1) => t!("members.single").to_string(),

@@ -83,16 +83,16 @@ pub fn rewrite_view(view: &mut ClusterView, replicas: &Replicas) {
     }
 }
 
-/// Rewrites the replica IDs in a message. `node_fields` holds the fields that contain IDs as typed
-/// values, and `fields` holds the display text of all fields, so that text is generated again.
+/// Rewrites the replica IDs in a message. The IDs are in `node_fields`, as typed values. Each of
+/// those fields also has display text in `fields`, which is generated again from the new value.
 fn rewrite_message(message: &mut MessageView, replicas: &Replicas) {
     for (name, value) in &mut message.node_fields {
         match value {
             NodeField::Node(id) => id.0 = replicas.node(id.0),
             NodeField::Configuration(members) => rewrite_configuration(members, replicas),
         }
-        if let Some(field) = message.fields.iter_mut().find(|field| field.0 == *name) {
-            field.1 = value.to_string();
+        if let Some((_, text)) = message.fields.iter_mut().find(|(other, _)| *other == *name) {
+            *text = value.to_string();
         }
     }
     if let Some(entry) = &mut message.last_entry {
@@ -166,7 +166,7 @@ fn rewrite_node(view: &mut NodeView, replicas: &Replicas) {
     ids.extend(view.transfer.as_mut().map(|transfer| &mut transfer.to));
     if let Some(change) = &mut view.change {
         lists.extend([&mut change.voters, &mut change.learners]);
-        ids.extend(change.rounds.iter_mut().map(|round| &mut round.0));
+        ids.extend(change.rounds.iter_mut().map(|(peer, ..)| peer));
     }
     ids.into_iter().for_each(|id| *id = replicas.node(*id));
     for list in lists {
@@ -203,7 +203,7 @@ pub fn rewrite_event(event: &mut Event, replicas: &Replicas) {
             why: Refusal::NotLeader { hint: id, .. },
             ..
         } => ids.extend(id),
-        // Events whose reason or subject names a peer. `ids` collects each replica ID to rewrite.
+        // Events whose reason or subject names a peer.
         Kind::BecameFollower {
             reason:
                 FollowerReason::HigherTerm { from: id, .. }

@@ -52,8 +52,9 @@ pub fn place(mut captions: Vec<Caption>, width: f64) -> Vec<(f64, Caption)> {
         .filter(|caption| caption.rank == Rank::Replay);
     let elections = Vec::from_iter(elections.map(|caption| caption.x));
     captions.retain(|caption| {
-        let is_under = |x: &f64| caption.x < *x && *x < caption.x + REPLAY_INDENT + caption.width();
-        caption.rank != Rank::Replay || !elections.iter().any(is_under)
+        let right_edge = caption.x + REPLAY_INDENT + caption.width();
+        let covers_later_election = elections.iter().any(|x| caption.x < *x && *x < right_edge);
+        caption.rank != Rank::Replay || !covers_later_election
     });
     captions.sort_by(|a, b| a.rank.cmp(&b.rank).then(b.x.total_cmp(&a.x)));
     let mut placed: Vec<(f64, Caption)> = Vec::new();
@@ -69,7 +70,7 @@ pub fn place(mut captions: Vec<Caption>, width: f64) -> Vec<(f64, Caption)> {
         let Some(index) = placed.iter().position(is_nearby_fault) else {
             continue;
         };
-        let (left, fault) = placed.remove(index);
+        let (fault_left, fault) = placed.remove(index);
         let text = if fault.x <= caption.x {
             format!("{}, {}", fault.text, caption.text)
         } else {
@@ -78,13 +79,14 @@ pub fn place(mut captions: Vec<Caption>, width: f64) -> Vec<(f64, Caption)> {
         let merged = Caption {
             x: fault.x.midpoint(caption.x),
             text,
-            // Requests are only merged into a `Fault`, so this rank keeps a second request out.
+            // A request merges only with a caption of rank `Fault`. With this rank instead, the
+            // merged caption cannot absorb a second request.
             rank: Rank::Request,
         };
         // If the merged caption does not fit, restore the fault's caption.
         let entry = match find_free_position(&merged, &placed, width) {
-            Some(left) => (left, merged),
-            None => (left, fault),
+            Some(merged_left) => (merged_left, merged),
+            None => (fault_left, fault),
         };
         placed.insert(index, entry);
     }
@@ -145,6 +147,7 @@ mod tests {
             caption(Rank::Replay, 100.5, "Replay"),
         ];
         let edges = Vec::from_iter(place(captions, 300.0).into_iter().map(|(left, _)| left));
+        // The button starts `REPLAY_INDENT` after its mark, and the crash's caption moves left.
         assert_eq!(edges, [112.5, 41.0]);
 
         // The second button has no room, and the first would cover its mark.

@@ -35,6 +35,7 @@ pub struct Measurement {
 /// A phase of a replay in which a node leads. It is drawn above that node's term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bracket {
+    /// Its start and end on the timeline's axis.
     pub offsets: Range<u64>,
     pub term: u64,
     pub measurement: Measurement,

@@ -123,6 +123,7 @@ fn a_run_at_the_action_limit_still_has_a_link() {
     driver.seek(10);
     let err = driver.change(Event::Join).unwrap_err();
     assert!(err.to_string().contains("limit"));
+    // This panics unless the link reproduces the run.
     reopen_from_link(&driver);
 }
 
@@ -138,6 +139,7 @@ fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
     ] {
         driver.handle_lesson_command(&command).unwrap();
     }
+    // The task took one tick, and the run is still on its original branch.
     assert_eq!(driver.history.position(), 1);
     assert_eq!(driver.history.branch(), 0);
     // An action outside the script leaves the lesson, and Return resumes it.
@@ -148,5 +150,7 @@ fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
         .unwrap();
     driver.handle_lesson_command(&LessonCommand::Skip).unwrap();
     let lesson = reopen_from_link(&driver).lesson_view().unwrap();
-    assert_eq!((lesson.is_on_branch, lesson.caption_number.0), (true, 2));
+    let (step, _) = lesson.caption_number;
+    assert!(lesson.is_on_branch);
+    assert_eq!(step, 2);
 }
