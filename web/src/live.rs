@@ -86,7 +86,8 @@ struct Inner {
     /// The time being viewed.
     cursor: Cell<Cursor>,
     clients: RefCell<ClientTable>,
-    /// The faults of each unfinished action. The first is being sent.
+    /// The fault injection requests to send, with one list per user action. The list at the front
+    /// is being sent.
     pending_faults: RefCell<VecDeque<Vec<Chaos>>>,
     socket: RefCell<Option<Socket>>,
     /// The node that serves the UI. `None` if the UI is served by a supervisor, the process that
@@ -98,8 +99,9 @@ struct Inner {
     /// The timer that emits `changed`.
     ticker: RefCell<Option<Interval>>,
     retry_delay: Cell<u32>,
-    /// Whether the socket is delivering reports, and whether it ever has.
+    /// Whether the socket is delivering reports.
     open: Cell<bool>,
+    /// Whether the socket has ever delivered a report.
     ever_open: Cell<bool>,
     /// While disconnected, the time of the last report.
     lost_at: Cell<Option<u64>>,
@@ -107,15 +109,17 @@ struct Inner {
     dirty: Cell<bool>,
     /// The connection error or notice to show. Empty if there is none.
     message: RefCell<String>,
-    /// The time at which the stream was interrupted, until the missed history is requested from the
-    /// nodes (a backfill). 0 stands for everything before the page load.
+    /// The start of a period whose reports the browser missed, or 0 for all time before the page
+    /// load. It is cleared when the UI reconnects and requests that period's history from the
+    /// nodes, which is called a backfill.
     gap_start: Cell<Option<u64>>,
     /// Whether the initial backfill has finished or failed.
     is_backfilled: Cell<bool>,
     /// The page load time in Unix microseconds. It is corrected to the cluster's clock once that is
     /// known, so that a link refers to the same time in every browser.
     page_loaded_at: Cell<u64>,
-    /// A link's Unix time in milliseconds, to seek to once the backfill has finished.
+    /// The time in the URL that opened the page, in Unix milliseconds. The view seeks to it once
+    /// the backfill has finished.
     pending_seek: Cell<Option<u64>>,
     /// The time and message of the last fault that the server rejected.
     last_rejection: RefCell<Option<(u64, String)>>,
@@ -141,8 +145,8 @@ impl Live {
     /// The time being viewed, in microseconds on the timeline clock.
     #[must_use]
     pub fn now(&self) -> u64 {
-        let recorded = self.0.recorded.as_ref().and_then(Recorded::now);
-        let moment = recorded.or(self.0.cursor.get().0);
+        let playback_time = self.0.recorded.as_ref().and_then(Recorded::playback_time);
+        let moment = playback_time.or(self.0.cursor.get().paused_at);
         // While the connection is lost, the view stays at the time of the last report.
         moment.or(self.0.lost_at.get()).unwrap_or_else(browser_now)
     }
@@ -159,7 +163,7 @@ impl Live {
     /// Whether the view tracks the present, as opposed to being paused at an earlier time.
     #[must_use]
     pub fn is_following(&self) -> bool {
-        self.0.cursor.get().0.is_none()
+        self.0.cursor.get().paused_at.is_none()
     }
 
     /// Moves the view to another time in the history, or back to the present.
@@ -178,13 +182,15 @@ impl Live {
     /// stage) does not draw.
     #[must_use]
     pub fn stage_snapshot(&self) -> ClusterView {
-        self.build_view(false)
+        let with_logs_and_keys = false;
+        self.build_view(with_logs_and_keys)
     }
 
     /// The cluster at the time being viewed, including logs and keys.
     #[must_use]
     pub fn complete_view(&self) -> ClusterView {
-        self.build_view(true)
+        let with_logs_and_keys = true;
+        self.build_view(with_logs_and_keys)
     }
 
     /// The clients' current state, even while an earlier time is being viewed.
@@ -239,7 +245,7 @@ impl Live {
     #[must_use]
     pub fn timeline_data(&self) -> LiveTimeline {
         let aggregator = self.0.aggregator.borrow();
-        let cursor = self.0.cursor.get().0;
+        let cursor = self.0.cursor.get().paused_at;
         LiveTimeline {
             age: self.age(),
             overview: overview::overview(aggregator.history(), self.latest_time()),

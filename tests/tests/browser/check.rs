@@ -45,6 +45,7 @@ async fn failure_viewer_shows_the_rule_and_logs() -> Result<()> {
     browser
         .find(".figure2 .broken[data-name='AppendEntries 3']")
         .await?;
+    // HTML in the checked program's output is shown as text, and creates no element.
     browser
         .wait_for_text(".streams", "<img src=x id=injected>")
         .await?;

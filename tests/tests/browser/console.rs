@@ -61,8 +61,8 @@ async fn failover_test_loses_no_write_and_fits_a_phone() -> Result<()> {
     browser.find("#kill:disabled").await?;
     start_load(&browser, &url).await?;
     browser.find("#kill:enabled").await?;
-    // The state `kept` means that every acknowledged write was read back.
     browser.click("#kill").await?;
+    // `#drill` is the failover test. Its state is `kept` if every acknowledged write was read back.
     browser.find("#drill[data-state='kept']").await?;
     let summary = browser.script("return document.getElementById('drill-result').textContent");
     let summary = summary.await?;
@@ -106,6 +106,7 @@ async fn failover_test_loses_no_write_and_fits_a_phone() -> Result<()> {
     start_load(&browser, &url).await?;
     browser.wait_for_text("#drill", "lose quorum").await?;
     browser.find("#kill:disabled").await?;
+    // The suggested remedy restarts the killed node.
     browser.click("#remedy").await?;
     browser.find("#health[data-state='well']").await?;
     let restart = format!("#curve-store .mark.recovery[title*='S{old_leader} was started']");
@@ -312,7 +313,8 @@ async fn the_lock_guards_client_writes_and_the_load() -> Result<()> {
     })
     .await?;
     let browser = open(&url, Viewport::DESKTOP).await?;
-    // A write needs confirmation while changes are locked. Dismissing the dialog sends nothing.
+    // While changes are locked, a write (W, then Enter) needs confirmation. The second Enter
+    // dismisses the dialog, so nothing is sent.
     browser.click("#tab-cluster").await?;
     browser.press("w").await?;
     browser.find("#kv-key:focus").await?;
@@ -345,10 +347,12 @@ async fn a_production_console_has_no_demo_controls() -> Result<()> {
         .wait_for("return document.title === 'Healthy · beef · ' + location.host")
         .await?;
     browser.find(&format!("#nodes a[href='{url}']")).await?;
+    // Switch the charts to a span of two minutes.
     browser
         .click("#curves .segments button:nth-child(2)")
         .await?;
     browser.wait_for_text("#curve-store .axis", "2:00").await?;
+    // There is no failover test (`#drill`), and there are no controls for faults or test clients.
     ensure!(
         browser
             .script("return !document.querySelector('#drill')")
@@ -363,6 +367,7 @@ async fn a_production_console_has_no_demo_controls() -> Result<()> {
         #inspector .actions button')].map(one => one.textContent)";
     let demo = browser.script(demo).await?;
     ensure!(demo == json!([]), "{demo}");
+    // The W (write) shortcut opens the Data tab instead of a test client's form.
     browser.press("w").await?;
     browser.find(".data").await?;
     browser.ensure_no_console_errors().await

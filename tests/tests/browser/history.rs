@@ -94,6 +94,7 @@ async fn history_before_page_load_is_shown_and_can_be_saved() -> Result<()> {
     browser.wait_for(&click_crash_line).await?;
     let crashed = format!("[data-node='{old_leader}'][data-condition='crashed']");
     browser.find(&crashed).await?;
+    // One event before the crash, the node still leads.
     browser.press(",").await?;
     browser
         .find(&format!("[data-node='{old_leader}'][data-role='leader']"))

@@ -62,11 +62,13 @@ async fn stream_is_flow_controlled_and_sampled_under_load() -> Result<()> {
     cli(&url, &["bench", "--clients", "16", "--requests", "1000"])?;
     wait_until_current(&browser, &url).await?;
     browser.wait_for("return spy.drawn > 0").await?;
+    // Copy the counters that `SPY` keeps, without its sockets, which cannot be serialized.
     let spy = browser.script("return {...spy, sockets: 0}").await?;
     let count = |name: &str| spy[name].as_u64().unwrap_or(0);
     // Flow control: the server sends at most one batch per request.
     ensure!((1..=count("asked")).contains(&count("batches")), "{spy}");
-    // At most a heartbeat, an append and a response on each of two links, for two rounds or terms.
+    // `drawn` is the peak number of AppendEntries messages on screen. The limit allows a heartbeat,
+    // an append and a response for each of the two followers, twice over.
     ensure!(count("drawn") <= 12 && spy["lost"] == false, "{spy}");
 
     // Routine events are hidden until the user asks for them.
@@ -112,6 +114,7 @@ async fn blocked_page_catches_up_and_misses_no_fault() -> Result<()> {
         browser.wait_for(&feed_has_incident).await?;
         wait_until_current(&browser, &url).await?;
     }
+    // The UI must never have reported a lost connection.
     ensure!(browser.script("return spy.lost").await? == false);
     Ok(())
 }

@@ -68,6 +68,7 @@ async fn one_node_shows_and_injects_faults_into_all() -> Result<()> {
             "{leader} return l.length > 0 && +l[0].dataset.node !== {first}"
         ))
         .await?;
+    // H heals the network, and the old leader steps down.
     browser.press("h").await?;
     let has_one_leader =
         "return document.querySelectorAll('[data-role=leader][data-node]').length === 1";
@@ -113,6 +114,7 @@ async fn range_can_be_added_inspected_and_drained() -> Result<()> {
         .await?;
     browser.find("[data-role='leader']").await?;
     browser.click("#tab-ranges").await?;
+    // Unlock changes, and add the range `users` for the keys from `u` to `v`.
     browser.click("#ranges-arm").await?;
     browser.find("#drain-3").await?;
     let fill = "const all = document.querySelectorAll('#ranges input'); \
@@ -133,7 +135,8 @@ async fn range_can_be_added_inspected_and_drained() -> Result<()> {
     browser.find("[data-role='leader']").await?;
     browser.click("#tab-ranges").await?;
     browser.click("#ranges-arm").await?;
-    // With only three nodes, a replica is drained only from a node that is down.
+    // Draining moves a node's replicas elsewhere. With only three nodes, that happens only if the
+    // node is down.
     nodes.kill(3);
     browser.wait_for_text("#ranges", "silent").await?;
     browser
@@ -220,6 +223,7 @@ async fn live_range_shows_writes_and_labels_replicas_by_node() -> Result<()> {
     browser
         .script("fetch('v1/kv/uma', {method: 'PUT', body: 'x'.repeat(3200)})")
         .await?;
+    // The write is animated on its way to the range.
     browser.find(".trip[data-to='users']").await?;
     browser
         // The row shows the key count and the size, which is a little over 3 kB.

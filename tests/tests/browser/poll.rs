@@ -26,8 +26,9 @@ const PROBE_PERMISSIONS: &str = "const [id, password] = location.hash.slice(1).s
     const tries = [['GET', question], ['PUT', question], ['GET', 'kv/x'], ['PUT', 'kv/x'], ['GET', 'access']];
     return Promise.all(tries.map(status)).then(all => all.join())";
 
-/// Defines `put()`, which writes through a second client that has no watch. That client learns of a
-/// key migration only from a rejected request. Its key does not count as a vote.
+/// Defines `put()`, which writes through a second client. That client has no watch, so it learns of
+/// a key migration only from a rejected request. It votes as the voter "blind" for answer 9, which
+/// does not exist and so changes no count.
 const WRITER: &str = "return import('/poll/poll.js').then(({ Poll }) => {
     const { student, votes } = new Poll(location.hash.slice(1));
     window.put = () => student.transact({ then: [{ do: 'put', key: votes + 'blind', value: '9' }] });
@@ -58,6 +59,8 @@ async fn start_poll(port: u16) -> Result<(Browser, Browser)> {
     screen
         .goto(&format!("http://127.0.0.1:{port}/poll"))
         .await?;
+    // Browsers expose each element as a global named after its ID. These scripts use `login`,
+    // `password`, `text`, `link` and `code`, which is the link's QR code.
     screen.wait_for("return !login.hidden").await?;
     screen
         .script("password.value = 'pw'; text.value = '<b>How many?'")
@@ -97,7 +100,8 @@ async fn wait_for_node_state(screen: &Browser, node: usize, state: &str) -> Resu
 /// then to `high`, and back to `main`. The counts are the votes for each of the four answers.
 async fn votes_follow_their_keys(screen: &Browser, phone: &Browser, port: u16) -> Result<()> {
     phone.script("return put()").await?;
-    // This vote is applied before the split and retried after it.
+    // Hold back the next vote's lost response until `release()` is called. The vote is then applied
+    // before the first migration, and retried after it.
     phone
         .script("window.held = new Promise(go => window.release = go)")
         .await?;
@@ -137,7 +141,7 @@ async fn poll_survives_a_leader_crash() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let leader = enable_auth(ports[0])?;
     let (screen, phone) = start_poll(ports[leader - 1]).await?;
-    // A student may read the question, and nothing else that is tried.
+    // A student may read the question, but not write it, access other keys or list the users.
     ensure!(phone.script(PROBE_PERMISSIONS).await? == "200,403,403,403,403");
     // Clearing the storage makes the phone a new student.
     phone
@@ -156,6 +160,7 @@ async fn poll_survives_a_leader_crash() -> Result<()> {
     phone.wait_for("return answers === 4").await?;
     wait_for_counts(&screen, "1,1,0,0").await?;
     wait_for_counts(&phone, "1,1,0,0").await?;
+    // The page came from the killed node, so the link and its QR code must now use another node.
     screen
         .wait_for("return link.origin !== location.origin && code.complete && code.naturalWidth")
         .await?;
@@ -204,6 +209,7 @@ async fn shared_port_serves_the_poll_but_rejects_faults() -> Result<()> {
         );
         format!("return fetch('/v1/chaos', {request}).then(answer => answer.ok)")
     };
+    // The phone uses the shared port, which rejects faults. The main port accepts them.
     ensure!(phone.script(&fault("crash")).await? == false);
     screen
         .goto(&format!("http://127.0.0.1:{port}/healthz"))

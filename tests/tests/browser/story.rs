@@ -163,6 +163,8 @@ async fn figure_accepts_keys_and_pauses_off_screen() -> Result<()> {
     browser
         .wait_for(&format!("{button}?.focus(); return !!{button}"))
         .await?;
+    // Enter starts the figure. Its caption (`.said`) is faded until playback reaches the next one,
+    // which must not happen while the figure is scrolled out of view.
     browser.press("Enter").await?;
     browser.find(&format!("{first} .said.faded")).await?;
     browser.script("scrollTo(0, 1e6)").await?;
@@ -303,6 +305,7 @@ async fn phone_figure_fits_after_a_wrong_answer() -> Result<()> {
     let figure = "const figure = document.querySelector('[data-chapter=two-leaders]'), \
         box = css => figure.querySelector(css).getBoundingClientRect();";
     browser.find(&chapter("two-leaders")).await?;
+    // Advance through the chapter, choosing each question's first answer, until one is wrong.
     let answer = "if (figure.querySelector('[data-right=false][aria-pressed=true]')) return true; \
         figure.scrollIntoView(false); \
         figure.querySelector('.ask:not(:has([aria-pressed=true])) button, .row button').click()";
@@ -373,7 +376,8 @@ async fn every_figure_fits_a_short_screen() -> Result<()> {
         browser.click("#delete-line").await?;
         for id in CHAPTERS.into_iter().chain(["e5-no-check"]) {
             browser.find(&chapter(id)).await?;
-            // Play the chapter to its end, tracking the figure's greatest height.
+            // `wait_for` repeats this script. Each run records the figure's height and clicks the
+            // next button, until the chapter ends in free play (`.free`).
             let tallest = format!(
                 "const figure = document.querySelector('[data-chapter={id}] .figure'); \
                  window.tallest = Math.max(window.tallest ?? 0, figure.offsetHeight); \

@@ -67,6 +67,8 @@ impl Live {
 
 /// Sends one fault at a time, so that a heal cannot overtake the partition before it.
 async fn send_faults(inner: Rc<Inner>) {
+    // The emptied list stays in the queue until its faults are sent. A nonempty queue tells later
+    // actions that this task is still running, so that they do not start a second one.
     let next = || {
         inner
             .pending_faults

@@ -26,10 +26,18 @@ const MAX_EVENT_IDS: usize = 20_000;
 const MAX_NODES: usize = 32;
 /// A message that is reported later than this is not animated (microseconds).
 const MAX_MESSAGE_DELAY: u64 = 2_000_000;
+/// A state report that seems to arrive later than this resets the estimate of its node's clock
+/// offset (microseconds).
+const MAX_STATE_DELAY: u64 = MAX_MESSAGE_DELAY / 4;
 /// Stream items normally get increasing timestamps. An item that precedes the previous item by more
 /// than this many microseconds keeps its own timestamp, because it came over another socket or was
 /// read late.
 const MAX_REORDERING: u64 = 5_000;
+/// The number of a report that is not part of its node's numbered sequence.
+const UNNUMBERED: u64 = 0;
+
+/// Identifies a reported event by its node, that node's boot ID, and the node's own ID for it.
+type EventKey = (u64, u64, u64);
 
 /// Everything received so far.
 #[derive(Default)]
@@ -41,23 +49,23 @@ pub struct Aggregator {
     last_reports: BTreeMap<u64, (u64, u64)>,
     history: LiveHistory,
     flights: Flights,
-    /// Maps (node, boot, the node's event ID) to the UI's event ID, for resolving causes.
-    event_ids: BTreeMap<(u64, u64, u64), u64>,
+    /// The UI-wide ID of each recent event, for resolving causes and recognizing duplicates.
+    event_ids: BTreeMap<EventKey, u64>,
     /// The keys of `event_ids` in insertion order, for eviction.
-    event_keys_in_order: VecDeque<(u64, u64, u64)>,
+    event_keys_in_order: VecDeque<EventKey>,
     /// The last UI-wide event ID that was assigned.
-    next_event: u64,
-    /// The time of the newest item.
-    last: u64,
-    /// When the last batch arrived.
-    arrived: u64,
-    /// Whether the server sampled the last batch, so that missing report numbers are not gaps.
-    is_sample: bool,
+    last_event_id: u64,
+    newest_item_at: u64,
+    /// When the last batch of items arrived over a WebSocket.
+    batch_arrived_at: u64,
+    /// Whether the server left routine reports out of the last batch on purpose. Skipped report
+    /// numbers then do not mean that reports were lost.
+    is_sampled: bool,
     /// Whether the stream comes from a supervisor, the process that runs all nodes of a local
     /// cluster.
-    supervisor: bool,
+    has_supervisor: bool,
     /// Whether the server accepts fault injection requests.
-    chaos: bool,
+    allows_faults: bool,
     /// The serving node's warning if it runs without TLS or authentication.
     pub security_warning: String,
 }
@@ -68,15 +76,15 @@ impl Aggregator {
     pub fn new(started_at: u64) -> Aggregator {
         Aggregator {
             started_at,
-            last: started_at,
+            newest_item_at: started_at,
             ..Aggregator::default()
         }
     }
 
-    /// Starts a batch. Its items arrived at `now`, whenever they were created.
-    pub fn on_batch(&mut self, now: u64, is_sample: bool) {
-        self.arrived = now;
-        self.is_sample = is_sample;
+    /// Must be called before the items of a WebSocket message that arrived at `now` are handled.
+    pub fn on_batch(&mut self, now: u64, is_sampled: bool) {
+        self.batch_arrived_at = now;
+        self.is_sampled = is_sampled;
     }
 
     /// When the newest report of any node was made.
@@ -91,24 +99,25 @@ impl Aggregator {
     /// Handles an item of the supervisor's stream.
     pub fn on_item(&mut self, now: u64, item: SupervisorEvent) {
         let at = self.unique_time(now);
-        self.supervisor = true;
+        self.has_supervisor = true;
         match item {
             SupervisorEvent::Processes { nodes, chaos } => {
-                self.chaos = chaos;
+                self.allows_faults = chaos;
                 for process in nodes {
                     self.on_process(at, process);
                 }
             }
             SupervisorEvent::Node(report) => {
-                self.connect(report.node, true);
-                self.apply_report(at, at, at.max(self.arrived), *report);
+                self.apply_streamed_report(at, *report);
             }
             SupervisorEvent::Cached { age_ms, report } => {
+                // The supervisor kept this report from earlier, so the node may have stopped since.
                 let reported_at = at.saturating_sub(age_ms.saturating_mul(1_000));
-                self.apply_report(at, reported_at, reported_at, *report);
+                let alive_until = reported_at;
+                self.apply_report(at, reported_at, alive_until, *report);
             }
             SupervisorEvent::Stream { node, connected } => {
-                self.connect(node, connected);
+                self.set_connected(node, connected);
                 self.record_state(at, node);
             }
         }
@@ -117,11 +126,21 @@ impl Aggregator {
     /// Handles an item of a node's own stream, when that node serves the web UI.
     pub fn on_report(&mut self, now: u64, report: Report) {
         let at = self.unique_time(now);
-        self.connect(report.node, true);
-        self.apply_report(at, at, at.max(self.arrived), report);
+        self.apply_streamed_report(at, report);
     }
 
-    /// Handles an item from a node's stored history. `created_at` may be earlier than the oldest time shown.
+    /// Applies a report that a connected node made at `at`. A busy page may read the report much
+    /// later. The node must not look silent because of that, so it counts as running until the
+    /// report was read.
+    fn apply_streamed_report(&mut self, at: u64, report: Report) {
+        self.set_connected(report.node, true);
+        let reported_at = at;
+        let alive_until = at.max(self.batch_arrived_at);
+        self.apply_report(at, reported_at, alive_until, report);
+    }
+
+    /// Handles a report from a node's stored history. The report takes effect at `now`, which is
+    /// later than `created_at` only for a report from before the oldest time that the UI shows.
     pub fn on_backfilled(
         &mut self,
         now: u64,
@@ -131,8 +150,8 @@ impl Aggregator {
     ) {
         let at = self.unique_time(now);
         // Nodes store only a few of their reports, so skipped numbers are not a gap.
-        report.number = 0;
-        self.connect(report.node, true);
+        report.number = UNNUMBERED;
+        self.set_connected(report.node, true);
         let id = report.node;
         let event = backfill::event(&report);
         self.apply_report(at, created_at, alive_until, report);
@@ -162,10 +181,11 @@ impl Aggregator {
         self.history.record_gap(id, gap);
     }
 
-    /// Merges the nodes' stored history for a period that the browser missed.
+    /// Merges the nodes' stored history for the period `from..to`, which the browser missed.
+    /// `stored` numbered its events from 1, so their IDs are shifted past the IDs already in use.
     pub fn backfill(&mut self, stored: Aggregator, from: u64, to: u64) {
         self.history
-            .backfill(stored.history, Gap { from, to }, self.next_event);
+            .backfill(stored.history, Gap { from, to }, self.last_event_id);
         // A stream that opens later sends some of these events again. Remember their IDs, so that
         // the duplicates are recognized.
         let retained_ids = self
@@ -174,16 +194,16 @@ impl Aggregator {
             .flat_map(|(_, node_history)| node_history.events().notable());
         let retained_ids = BTreeSet::from_iter(retained_ids.map(|record| record.event.id));
         for (key, ui_id) in stored.event_ids {
-            let ui_id = ui_id + self.next_event;
+            let ui_id = ui_id + self.last_event_id;
             if retained_ids.contains(&ui_id) {
-                self.map_event_id(key, ui_id);
+                self.remember_event_id(key, ui_id);
             }
         }
-        self.next_event += stored.next_event;
+        self.last_event_id += stored.last_event_id;
     }
 
-    /// Maps an event's (node, boot, id) to its number in the UI.
-    fn map_event_id(&mut self, key: (u64, u64, u64), ui_id: u64) {
+    /// Remembers an event's UI-wide ID, and forgets the oldest ID if the map is full.
+    fn remember_event_id(&mut self, key: EventKey, ui_id: u64) {
         if self.event_keys_in_order.len() >= MAX_EVENT_IDS
             && let Some(old) = self.event_keys_in_order.pop_front()
         {
@@ -203,39 +223,44 @@ impl Aggregator {
         matches!(&report.kind, ReportKind::Event(event) if self.event_ids.contains_key(&key(event)))
     }
 
-    /// Handles another node's report, relayed by the serving node. Faults are requested from the serving
-    /// node, so the other node's chaos flag and security warning are ignored.
+    /// Handles another node's report, relayed by the serving node. The UI talks only to the serving
+    /// node, so it keeps that node's fault injection setting and security warning, which the other
+    /// node's `Hello` report would overwrite.
     pub fn on_relayed(&mut self, now: u64, report: Report) {
-        let chaos = self.chaos;
+        let allows_faults = self.allows_faults;
         let security_warning = std::mem::take(&mut self.security_warning);
         self.on_report(now, report);
-        self.chaos = chaos;
+        self.allows_faults = allows_faults;
         self.security_warning = security_warning;
     }
 
     /// Marks a node as unreachable after its stream closed.
     pub fn on_stream_closed(&mut self, now: u64, id: u64) {
         let at = self.unique_time(now);
-        if let Some(node) = self.node(id) {
+        if let Some(node) = self.node_or_insert(id) {
             node.connected = false;
             node.is_unreachable = true;
         }
         self.record_state(at, id);
     }
 
-    /// Assigns an item a strictly increasing time, unless it is much older than the previous item.
+    /// Returns the timestamp for an item of time `now`. Timestamps strictly increase, so that the
+    /// user can step through items one by one. The exception is an item that is much older than
+    /// the previous one, which keeps its own time.
     fn unique_time(&mut self, now: u64) -> u64 {
-        if now + MAX_REORDERING < self.last {
+        if now + MAX_REORDERING < self.newest_item_at {
             return now;
         }
-        self.last = now.max(self.last + 1);
-        self.last
+        self.newest_item_at = now.max(self.newest_item_at + 1);
+        self.newest_item_at
     }
 
-    fn connect(&mut self, id: u64, connected: bool) {
-        if let Some(node) = self.node(id) {
+    fn set_connected(&mut self, id: u64, connected: bool) {
+        if let Some(node) = self.node_or_insert(id) {
             node.connected = connected;
-            node.is_unreachable &= !connected;
+            if connected {
+                node.is_unreachable = false;
+            }
         }
     }
 
@@ -245,35 +270,38 @@ impl Aggregator {
         let id = report.node;
         let boot = report.boot;
         let clock = report.clock;
-        let Some(node) = self.node(id) else { return };
+        let Some(node) = self.node_or_insert(id) else {
+            return;
+        };
         let previously_seen = node.last_seen;
         // A new boot ID means that the node has restarted, with a new clock and no cut links.
         if node.boot != boot {
             node.boot = boot;
-            node.offset = None;
+            node.clock_offset = None;
             node.cuts.clear();
         }
         node.last_seen = Some(previously_seen.map_or(alive_until, |seen| seen.max(alive_until)));
         // The smallest observed difference between the clocks includes the least network delay.
         let observed_offset = signed(reported_at) - signed(clock);
         let mut offset = node
-            .offset
+            .clock_offset
             .map_or(observed_offset, |known| known.min(observed_offset));
         // A node resends old events on a new stream, but never an old state. A state that seems
         // late therefore means that a clock drifted or was suspended, so reset the offset.
         if matches!(report.kind, ReportKind::View(_))
-            && observed_offset - offset > signed(MAX_MESSAGE_DELAY / 4)
+            && observed_offset - offset > signed(MAX_STATE_DELAY)
         {
             offset = observed_offset;
         }
-        node.offset = Some(offset);
-        // Animate a message from its arrival in the browser, or only the end of its flight would be visible.
-        let animated_at = at.max(self.arrived);
+        node.clock_offset = Some(offset);
+        // The cluster diagram animates each Raft message. Start that animation when the report
+        // reaches the browser, because otherwise only its end would be visible.
+        let animated_at = at.max(self.batch_arrived_at);
         // How long after its creation the report reached the browser, beyond the fastest report.
         let delay = observed_offset - offset + signed(animated_at - at);
         let is_recent = delay < signed(MAX_MESSAGE_DELAY);
         let link = |from, boot, to| Link { from, boot, to };
-        self.detect_gap(at, previously_seen, &report);
+        self.track_report_number(at, previously_seen, &report);
         // Reports that change the node's state are recorded at the end. The others return early.
         match report.kind {
             ReportKind::Hello {
@@ -301,9 +329,13 @@ impl Aggregator {
                     .sent(animated_at, link(id, boot, to), serial, content);
                 return self.record_contact(at, id);
             }
-            ReportKind::Received { serial, from, boot } if is_recent => {
+            ReportKind::Received {
+                serial,
+                from,
+                boot: sender_boot,
+            } if is_recent => {
                 self.flights
-                    .received(animated_at, link(from, boot, id), serial);
+                    .received(animated_at, link(from, sender_boot, id), serial);
                 return self.record_contact(at, id);
             }
             ReportKind::Dropped { serial, to, .. } => {
@@ -323,33 +355,34 @@ impl Aggregator {
         self.record_state(at, id);
     }
 
-    /// Records a gap since the node's last report if report numbers were skipped.
-    fn detect_gap(&mut self, at: u64, previously_seen: Option<u64>, report: &Report) {
-        let missing = match &report.kind {
+    /// Remembers the report's number, and records a gap if reports before it were lost.
+    fn track_report_number(&mut self, at: u64, previously_seen: Option<u64>, report: &Report) {
+        let has_lost_reports = match &report.kind {
             ReportKind::Gap { .. } => true,
-            // Number 0 marks an unnumbered report, and a sampled batch skips numbers on purpose.
-            _ if report.number == 0 || self.is_sample => false,
+            // A sampled batch skips numbers on purpose.
+            _ if report.number == UNNUMBERED || self.is_sampled => false,
             _ => {
                 // Numbering restarts with each boot, and the first report seen never implies a gap.
                 let known = self.last_reports.get(&report.node);
                 known.is_some_and(|(boot, last)| *boot == report.boot && report.number > last + 1)
             }
         };
-        let last = match &report.kind {
+        let last_number = match &report.kind {
             ReportKind::Gap { to, .. } => *to,
             _ => report.number,
         };
-        if last > 0 {
-            self.last_reports.insert(report.node, (report.boot, last));
+        if last_number != UNNUMBERED {
+            self.last_reports
+                .insert(report.node, (report.boot, last_number));
         }
         // For an item that was read late, the last contact may be later than `at`.
-        if missing && let Some(seen) = previously_seen {
+        if has_lost_reports && let Some(seen) = previously_seen {
             let from = seen.min(at);
             self.history.record_gap(report.node, Gap { from, to: at });
         }
     }
 
-    /// Records the current state of a node.
+    /// Adds a node's current state to the history, and evicts expired Raft messages.
     fn record_state(&mut self, at: u64, id: u64) {
         if let Some(node) = self.nodes.get(&id) {
             self.history.record_state(at, id, node);
@@ -364,7 +397,8 @@ impl Aggregator {
         }
     }
 
-    /// Handles the loss of the browser's connection. All known state ages from here on.
+    /// Handles the loss of the browser's connection. Each node keeps its last reported state, but
+    /// whether it is running is now unknown.
     pub fn on_disconnect(&mut self, now: u64) {
         let at = self.unique_time(now);
         for node in self.nodes.values_mut() {
@@ -385,14 +419,14 @@ impl Aggregator {
 
     /// Whether fault injection is enabled.
     #[must_use]
-    pub fn chaos(&self) -> bool {
-        self.chaos
+    pub fn allows_faults(&self) -> bool {
+        self.allows_faults
     }
 
     /// Whether the stream comes from a supervisor and not from a single node.
     #[must_use]
-    pub fn supervisor(&self) -> bool {
-        self.supervisor
+    pub fn has_supervisor(&self) -> bool {
+        self.has_supervisor
     }
 
     /// Adds the members in a node's reported configuration, including those that joined after the
@@ -402,7 +436,7 @@ impl Aggregator {
             return;
         };
         for member in [&state.voters[..], &state.outgoing, &state.learners].concat() {
-            let _ = self.node(member);
+            let _ = self.node_or_insert(member);
         }
     }
 
@@ -424,7 +458,7 @@ impl Aggregator {
         &self.history
     }
 
-    /// The earliest time from which all messages are retained.
+    /// The earliest time from which all animated Raft messages (flights) are retained.
     #[must_use]
     pub fn flights_from(&self) -> u64 {
         let from = self.history.complete_from().max(self.started_at);
@@ -434,7 +468,7 @@ impl Aggregator {
     /// The boot ID and report number at which to resume a node's stream. `None` with a supervisor.
     #[must_use]
     pub fn resume_position(&self, id: u64) -> Option<(u64, u64)> {
-        let position = self.last_reports.get(&id).filter(|_| !self.supervisor);
+        let position = self.last_reports.get(&id).filter(|_| !self.has_supervisor);
         position.copied()
     }
 
@@ -488,7 +522,7 @@ impl Aggregator {
     }
 
     /// A node's state, which is created on first use. `None` beyond [`MAX_NODES`].
-    fn node(&mut self, id: u64) -> Option<&mut Node> {
+    fn node_or_insert(&mut self, id: u64) -> Option<&mut Node> {
         if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(&id) {
             return None;
         }
@@ -496,7 +530,7 @@ impl Aggregator {
     }
 
     fn on_process(&mut self, at: u64, process: ProcessView) {
-        let Some(node) = self.node(process.node) else {
+        let Some(node) = self.node_or_insert(process.node) else {
             return;
         };
         node.process = Some(process.condition);
@@ -507,12 +541,13 @@ impl Aggregator {
     }
 
     fn on_hello(&mut self, members: &[(u64, String)], chaos: bool) {
-        if !self.supervisor {
-            self.chaos = chaos;
+        // A supervisor reports its own fault injection setting, which takes precedence.
+        if !self.has_supervisor {
+            self.allows_faults = chaos;
         }
         for (id, _) in members {
             // Create the member's entry, so that it is shown even if it never reports.
-            let _ = self.node(*id);
+            let _ = self.node_or_insert(*id);
         }
     }
 
@@ -522,16 +557,17 @@ impl Aggregator {
         if self.event_ids.contains_key(&key) {
             return;
         }
-        self.next_event += 1;
+        self.last_event_id += 1;
         let mut event = original.clone();
-        event.id = self.next_event;
+        event.id = self.last_event_id;
         event.cause = original
             .cause
             .and_then(|cause| self.event_ids.get(&(id, boot, cause)).copied());
-        let offset = self.nodes.get(&id).and_then(|node| node.offset);
+        let offset = self.nodes.get(&id).and_then(|node| node.clock_offset);
         event.event.at.0 = shifted(event.event.at.0, offset.unwrap_or(0));
-        self.map_event_id(key, event.id);
+        self.remember_event_id(key, event.id);
         self.history.record_event(at, id, event);
+        // Show a change such as a new role at once, without waiting for the next state report.
         if self.has_state(id) && priority(&original.event.kind) != EventPriority::Routine {
             self.apply_event(at, id, &original.event);
         }
@@ -539,9 +575,9 @@ impl Aggregator {
     }
 }
 
-/// Identifies an event as (node, boot ID, event ID). Releases up to 0.4.0 report their `Booted`
-/// event twice under different IDs, so that event always gets ID 0.
-fn event_key(node: u64, boot: u64, view: &EventView) -> (u64, u64, u64) {
+/// Releases up to 0.4.0 report their `Booted` event twice under different IDs. That event always
+/// gets ID 0 here, so that the second report is recognized as a duplicate.
+fn event_key(node: u64, boot: u64, view: &EventView) -> EventKey {
     match view.event.kind {
         Kind::Booted { .. } => (node, boot, 0),
         _ => (node, boot, view.id),

@@ -63,8 +63,8 @@ fn mark_missing_starts(aggregator: &mut Aggregator, captured_at: u64) {
     }
 }
 
-/// Applies an event to its node's state. Returns `None` if it changes nothing or the state is
-/// newer.
+/// Returns a node's state after `event`. Returns `None` if the event changes nothing, or if `view`
+/// is newer than the event.
 #[must_use]
 pub fn apply_event(view: Option<&SharedView>, event: &Event) -> Option<SharedView> {
     let mut state = match view {
@@ -80,7 +80,7 @@ pub fn apply_event(view: Option<&SharedView>, event: &Event) -> Option<SharedVie
         return None;
     }
     Some(match view {
-        Some(view) => view.with(state),
+        Some(view) => view.with_summary(state),
         None => SharedView::new(state, None),
     })
 }

@@ -170,18 +170,22 @@ impl Operation {
         snapshot: &OperationView,
         time: u64,
     ) -> Option<InFlightClientMessage> {
+        // The request's arrival time is unknown until the response arrives. It is then taken to be
+        // the nominal travel time, or less if the response came sooner.
         let due = snapshot.ended.map(|ended| {
             ended
                 .min(snapshot.started + TRAVEL_TIME)
                 .max(snapshot.started + 1)
         });
         let in_flight = due.is_none_or(|due| time <= due);
-        let mut flight = self.flight(client, snapshot.started, false);
+        let is_reply = false;
+        let mut flight = self.flight(client, snapshot.started, is_reply);
         flight.due = due;
         in_flight.then_some(flight)
     }
 
-    /// The response, shown for as long as other messages. `None` if no response arrived.
+    /// The response message. Its animation starts when the operation ends, and lasts for
+    /// [`TRAVEL_TIME`]. `None` at other times, or if the outcome is unknown.
     fn response(
         &self,
         client: u64,
@@ -193,7 +197,8 @@ impl Operation {
         if outcome == Some("unknown") || time > ended + TRAVEL_TIME {
             return None;
         }
-        let mut flight = self.flight(client, ended, true);
+        let is_reply = true;
+        let mut flight = self.flight(client, ended, is_reply);
         flight.due = Some(ended + TRAVEL_TIME);
         flight.content.kind = "Answer".to_string();
         flight.content.reply = true;

@@ -28,7 +28,7 @@ impl Live {
         if let Some(unix_time) = self.0.pending_seek.get() {
             return Some(unix_time);
         }
-        let moment = self.0.cursor.get().0?;
+        let moment = self.0.cursor.get().paused_at?;
         // The timeline clock counts microseconds, and reads `PAGE_LOAD_TIME` when the page loads.
         // `page_loaded_at` is the Unix time of the page load.
         let unix_time = moment.saturating_add(self.0.page_loaded_at.get());
@@ -44,6 +44,8 @@ impl Live {
             self.0.pending_seek.set(Some(unix_time));
             return SeekOutcome::Moved;
         }
+        // Convert to the timeline clock, which counts microseconds and reads `PAGE_LOAD_TIME` at
+        // the Unix time `page_loaded_at`.
         let moment = unix_time
             .saturating_mul(1_000)
             .saturating_add(PAGE_LOAD_TIME);

@@ -39,7 +39,7 @@ impl Live {
             idle_ticks.set(idle_ticks.get() + 1);
             // The cursor is set while the user views an earlier time. New reports do not change
             // that view, so it is only redrawn occasionally, to update the label with its age.
-            let paused = inner.cursor.get().0.is_some();
+            let paused = inner.cursor.get().paused_at.is_some();
             if (inner.dirty.replace(false) && !paused) || idle_ticks.get() >= MAX_IDLE_TICKS {
                 idle_ticks.set(0);
                 if inner.open.get() && inner.gap_start.get().is_none() {
@@ -56,13 +56,15 @@ impl Live {
 /// Opens the WebSocket, resuming after the last report received if possible.
 fn open(inner: &Rc<Inner>) {
     let weak = Rc::downgrade(inner);
-    // A different replica may serve a range's stream this time, so it cannot be resumed.
+    // When a key range is observed, a different replica may serve the stream this time. Forget the
+    // previous one, and do not resume its stream.
     let serving_node = inner.serving_node.get().filter(|_| inner.range.is_none());
     inner.serving_node.set(serving_node);
     let resume = serving_node.and_then(|node| inner.aggregator.borrow().resume_position(node));
-    let socket = Socket::open(inner.range.as_deref(), None, resume, move |report| {
+    let relayed_node = None;
+    let socket = Socket::open(inner.range.as_deref(), relayed_node, resume, move |event| {
         if let Some(inner) = weak.upgrade() {
-            on_socket_event(&inner, report);
+            on_socket_event(&inner, event);
         }
     });
     match socket {
@@ -81,18 +83,20 @@ fn on_socket_event(inner: &Rc<Inner>, event: SocketEvent) {
     }
     match event {
         SocketEvent::Message(batch) => {
-            if !inner.open.replace(true) {
+            let was_open = inner.open.replace(true);
+            if !was_open {
                 inner.ever_open.set(true);
                 inner.lost_at.set(None);
                 inner.retry_delay.set(MIN_RETRY_DELAY_MS);
                 inner.message.borrow_mut().clear();
             }
-            // Nodes record history only for `main`.
+            // Nodes record history only for the default Raft group, and not for key ranges.
             if let Some(since) = inner.gap_start.take().filter(|_| inner.range.is_none()) {
                 start_backfill(inner, since);
             }
             apply_batch(inner, batch);
         }
+        // The stream was working, so reconnect at once, without showing an error.
         SocketEvent::Interrupted => {
             inner.peers.clear();
             let delay_ms = 0;
@@ -134,12 +138,13 @@ fn start_backfill(inner: &Rc<Inner>, since: u64) {
         let Some(inner) = weak.upgrade() else { return };
         if let Some(mut recording) = recording {
             // The first backfill (`since` is 0) corrects the page load time to the cluster's wall
-            // clock. `taken` is in Unix milliseconds.
+            // clock, so that shared URLs do not depend on the browser's clock.
             if since == 0 {
-                let unix_time = recording.taken.saturating_mul(1_000);
+                let cluster_unix_micros = recording.taken.saturating_mul(1_000);
+                let since_page_load = requested_at - PAGE_LOAD_TIME;
                 inner
                     .page_loaded_at
-                    .set(unix_time.saturating_sub(requested_at - PAGE_LOAD_TIME));
+                    .set(cluster_unix_micros.saturating_sub(since_page_load));
             }
             let mut aggregator = inner.aggregator.borrow_mut();
             recording

@@ -123,8 +123,8 @@ fn note(props: &ConsoleProps) -> Option<String> {
     if props.live_timeline.cursor.is_some() {
         return Some(t!("console.metrics_current").to_string());
     }
-    let older = metrics.nodes.iter().any(|node| node.older);
-    older.then(|| t!("console.metrics_older").to_string())
+    let has_node_without_metrics = metrics.nodes.iter().any(|node| node.older);
+    has_node_without_metrics.then(|| t!("console.metrics_older").to_string())
 }
 
 /// The address of a node's console. Addresses come from the cluster, so other schemes are not linked.

@@ -19,20 +19,31 @@ pub enum SeekOutcome {
     NotHandled,
 }
 
-/// The time shown. `None` follows the present.
+/// Selects the time that the UI shows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Cursor(pub Option<u64>);
+pub struct Cursor {
+    /// `None` while the view follows the present.
+    pub paused_at: Option<u64>,
+}
 
 impl Cursor {
+    /// A cursor that is paused at `time`.
+    #[must_use]
+    pub fn paused(time: u64) -> Cursor {
+        Cursor {
+            paused_at: Some(time),
+        }
+    }
+
     /// Applies a playback action. `now` is on the browser's clock.
     pub fn seek(&mut self, action: &Action, aggregator: &Aggregator, now: u64) -> SeekOutcome {
-        let current = self.0.unwrap_or(now);
+        let current = self.paused_at.unwrap_or(now);
         let history = aggregator.history();
         let backward = true;
         let forward = false;
         let target = match action {
-            Action::TogglePlay if self.0.is_some() => return self.follow(),
-            Action::Play(true) | Action::End => return self.follow(),
+            Action::TogglePlay if self.paused_at.is_some() => return self.follow_present(),
+            Action::Play(true) | Action::End => return self.follow_present(),
             Action::TogglePlay | Action::Play(false) => Some(current),
             Action::Back => history.adjacent_event_time(current, backward),
             Action::Forward => history.adjacent_event_time(current, forward),
@@ -49,9 +60,9 @@ impl Cursor {
         };
         match target {
             // Seeking past the present resumes following it.
-            Some(target) if target > now => self.follow(),
+            Some(target) if target > now => self.follow_present(),
             Some(target) => {
-                self.0 = Some(target.max(history.complete_from().min(now)));
+                self.paused_at = Some(target.max(history.complete_from().min(now)));
                 SeekOutcome::Moved
             }
             None if matches!(action, Action::Seek(_)) => {
@@ -64,8 +75,8 @@ impl Cursor {
         }
     }
 
-    fn follow(&mut self) -> SeekOutcome {
-        self.0 = None;
+    fn follow_present(&mut self) -> SeekOutcome {
+        self.paused_at = None;
         SeekOutcome::Moved
     }
 }

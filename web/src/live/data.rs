@@ -19,7 +19,7 @@ use crate::app::action::Action;
 use crate::live::requests::{encode, encode_bytes};
 use crate::text::t;
 use item::KeyDetails;
-use list::{ListMode, ListQuery, ListResult};
+use list::{ListMode, ListQuery, ListResult, PageDirection};
 use query::{PollHandle, Query, QueryError, QueryResult};
 use wasm_bindgen::JsCast;
 use web_sys::{HtmlElement, HtmlInputElement};
@@ -136,8 +136,7 @@ pub enum Msg {
     /// Toggles whether the search includes values.
     ToggleValues,
     SetMode(ListMode),
-    /// Goes to the next page (true) or the previous one.
-    ChangePage(bool),
+    ChangePage(PageDirection),
     Response(QueryResult),
 }
 
@@ -183,7 +182,7 @@ impl Component for Data {
                 self.load_first_page(ctx, SEARCH_DEBOUNCE_MS);
             }
             Msg::ToggleValues => {
-                self.query.values = !self.query.values;
+                self.query.searches_values = !self.query.searches_values;
                 self.load_first_page(ctx, NO_DELAY);
             }
             Msg::SetMode(mode) => {
@@ -193,11 +192,11 @@ impl Component for Data {
                 }
                 self.load_first_page(ctx, NO_DELAY);
             }
-            Msg::ChangePage(forward) => {
+            Msg::ChangePage(direction) => {
                 let Some(listed) = self.listed.as_ref().filter(|_| !self.is_pending()) else {
                     return false;
                 };
-                match listed.next().filter(|_| forward) {
+                match listed.next().filter(|_| direction == PageDirection::Next) {
                     Some(start) => self.query.page_starts.push(start),
                     None => drop(self.query.page_starts.pop()),
                 }
@@ -279,7 +278,7 @@ impl Data {
         let mut params = format!("&show={}", query.effective_mode().parameter());
         if !query.search.is_empty() {
             let find = encode_bytes(&bytes::unescape_key(&query.search));
-            params += &format!("&contains={find}&values={}", query.values);
+            params += &format!("&contains={find}&values={}", query.searches_values);
         }
         let cursor = query.page_starts.last().map(|start| start.cursor.clone());
         let request = Query::list(&query.prefix, &params, cursor);
@@ -304,7 +303,7 @@ impl Data {
                 <input id="data-find" type="search" spellcheck="false" autocapitalize="off"
                     placeholder={hint.clone()} aria-label={hint} value={self.query.search.clone()} {oninput} />
                 <label class="check">
-                    <input id="data-values" type="checkbox" checked={self.query.values}
+                    <input id="data-values" type="checkbox" checked={self.query.searches_values}
                         onchange={link.callback(|_| Msg::ToggleValues)} />
                     { t!("data.include_values") }
                 </label>

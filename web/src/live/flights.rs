@@ -68,11 +68,12 @@ pub struct Flights {
     /// The history is complete from this time on.
     complete_from: u64,
     /// The serial number of the last arrival on each link.
-    arrived: Vec<(Link, u64)>,
+    last_arrivals: Vec<(Link, u64)>,
 }
 
 impl Flights {
-    /// Records a sent message, unless a recent one on the same link already represents it.
+    /// Records a sent message. It is skipped if a similar message was just sent on the same link,
+    /// because a busy cluster sends far more messages than can be animated.
     pub fn sent(&mut self, now: u64, link: Link, serial: u64, content: MessageView) {
         let recent = self.list.iter().rev();
         let mut recent =
@@ -87,9 +88,10 @@ impl Flights {
         } else {
             now
         };
-        let mut arrived = self.arrived.iter();
+        // The nodes report independently, so the receiver's report may have come first.
+        let mut arrivals = self.last_arrivals.iter();
         let has_arrived =
-            arrived.any(|(other, last_serial)| *other == link && *last_serial >= serial);
+            arrivals.any(|(other, last_serial)| *other == link && *last_serial >= serial);
         let flight = InFlightMessage {
             id: flight_id(link.from, link.boot, serial),
             from: link.from,
@@ -112,13 +114,14 @@ impl Flights {
         }
     }
 
-    /// Records an arrival, which also confirms the link's earlier messages.
+    /// Records that message `serial` has arrived. Earlier messages on the link count as arrived
+    /// too. Each of them gets a `due` time, at which its animation ends.
     pub fn received(&mut self, now: u64, link: Link, serial: u64) {
-        self.arrived.retain(|(other, _)| *other != link);
-        if self.arrived.len() >= MAX_LINKS {
-            self.arrived.remove(0);
+        self.last_arrivals.retain(|(other, _)| *other != link);
+        if self.last_arrivals.len() >= MAX_LINKS {
+            self.last_arrivals.remove(0);
         }
-        self.arrived.push((link, serial));
+        self.last_arrivals.push((link, serial));
         for record in self
             .recent(now, link)
             .filter(|record| record.serial <= serial)
@@ -276,7 +279,7 @@ mod tests {
             flights.received(id * SAMPLE_INTERVAL, Link { boot: id, ..LINK }, id);
         }
         assert!(flights.list.len() <= MAX_MESSAGES && flights.bytes <= MAX_BYTES);
-        assert!(flights.arrived.len() <= MAX_LINKS);
+        assert!(flights.last_arrivals.len() <= MAX_LINKS);
         assert!(
             flights.complete_from() > MAX_MESSAGES as u64 * SAMPLE_INTERVAL,
             "the history is incomplete where messages were evicted"

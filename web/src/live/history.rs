@@ -44,6 +44,11 @@ pub struct Gap {
 }
 
 impl Gap {
+    /// Whether this is the period before the UI was opened, which is marked by a `from` of 0.
+    fn is_before_page_load(self) -> bool {
+        self.from == 0
+    }
+
     /// Whether the time is strictly inside the gap.
     fn contains(self, moment: u64) -> bool {
         self.from < moment && moment < self.to
@@ -54,8 +59,8 @@ impl Gap {
 #[derive(Default)]
 pub struct NodeHistory {
     states: VecDeque<State>,
-    /// The number of oldest states that each tier of [`MERGE_INTERVALS`] has processed.
-    merged: [usize; 2],
+    /// For each tier of [`MERGE_INTERVALS`], the index in `states` up to which it has thinned them.
+    thinned_up_to: [usize; 2],
     /// The estimated memory use of `states`.
     state_bytes: usize,
     /// The time before which states have been evicted, or 0 if none have.
@@ -68,8 +73,8 @@ pub struct NodeHistory {
 #[derive(Default)]
 pub struct LiveHistory {
     nodes: BTreeMap<u64, NodeHistory>,
-    /// The time of the first item.
-    first: Option<u64>,
+    /// When the first state of any node was recorded.
+    first_state_at: Option<u64>,
     /// The first time at which every node had reported.
     all_reported_at: Option<u64>,
 }
@@ -77,7 +82,7 @@ pub struct LiveHistory {
 impl LiveHistory {
     /// Appends a node's state, unless it is unchanged.
     pub fn record_state(&mut self, at: u64, id: u64, node: &Node) {
-        self.first.get_or_insert(at);
+        self.first_state_at.get_or_insert(at);
         let history = self.nodes.entry(id).or_default();
         if history.states.back().is_some_and(|last| last.node == *node) {
             return;
@@ -86,7 +91,7 @@ impl LiveHistory {
         let node = node.clone();
         let at = history.states.back().map_or(at, |last| at.max(last.at));
         history.states.push_back(State { at, node });
-        history.merge_states(at);
+        history.thin_states(at);
         history.evict(at);
         if self.all_reported_at.is_none() && self.nodes.values().all(NodeHistory::is_known) {
             self.all_reported_at = Some(at);
@@ -119,13 +124,14 @@ impl LiveHistory {
     }
 
     /// Merges the history that the nodes stored during a period that the browser missed.
-    /// `id_offset` is added to the stored event IDs. For the initial backfill, which covers
-    /// everything before the UI was opened, `missed.from` is 0.
+    /// `id_offset` is added to the stored event IDs.
     pub fn backfill(&mut self, stored: LiveHistory, missed: Gap, id_offset: u64) {
-        let is_initial = missed.from == 0;
+        let is_initial = missed.is_before_page_load();
         for (id, stored_node) in stored.nodes {
             let history = self.nodes.entry(id).or_default();
-            // A stream's first items only say that the node is up, so the stored states replace them.
+            // A new stream starts with items that only say that the node is up, before its first
+            // state report. Drop the states made from those items if the stored ones can replace
+            // them.
             let mut states = history.states.iter();
             let first_reported = states.position(|state| state.node.reported_state().is_some());
             if let Some(first_reported) =
@@ -138,9 +144,10 @@ impl LiveHistory {
             // Insert the stored states that precede the first one received after the gap.
             let mut times = history.states.iter().map(|state| state.at);
             let resumed_at = times.find(|at| is_initial || *at >= missed.to);
-            let from = missed.from;
-            let to = resumed_at.unwrap_or(u64::MAX);
-            let missed = Gap { from, to };
+            let missed = Gap {
+                from: missed.from,
+                to: resumed_at.unwrap_or(u64::MAX),
+            };
             for state in stored_node
                 .states
                 .into_iter()
@@ -149,9 +156,10 @@ impl LiveHistory {
                 let index = history
                     .states
                     .partition_point(|existing| existing.at <= state.at);
-                // `merged` holds the positions up to which states were thinned. Shift those that
-                // lie behind the inserted state.
-                history.merged = history.merged.map(|done| done + usize::from(index <= done));
+                // The insertion moves later states up by one, so the thinning indexes must follow.
+                history.thinned_up_to = history
+                    .thinned_up_to
+                    .map(|done| done + usize::from(index <= done));
                 history.state_bytes += state.node.estimated_size();
                 history.states.insert(index, state);
             }
@@ -162,19 +170,19 @@ impl LiveHistory {
                 continue;
             }
             history.states_from = stored_node.states_from;
-            // The stored gaps all precede the stream, so they go in front and end where it starts.
+            // Prepend the gaps in the stored history, cut off where the streamed states begin.
             for gap in stored_node
                 .gaps
                 .into_iter()
                 .rev()
-                .filter(|gap| gap.from < to)
+                .filter(|gap| gap.from < missed.to)
             {
-                let to = gap.to.min(to);
+                let to = gap.to.min(missed.to);
                 history.gaps.push_front(Gap { to, ..gap });
             }
         }
         if is_initial {
-            self.first = stored.first.or(self.first);
+            self.first_state_at = stored.first_state_at.or(self.first_state_at);
             self.all_reported_at = stored.all_reported_at.or(self.all_reported_at);
         }
     }
@@ -226,8 +234,9 @@ impl LiveHistory {
             last.sort_by_key(|record| record.at);
             all.extend(&last[last.len().saturating_sub(limit)..]);
         }
-        // A node resends old events on a new stream. Place them on the timeline (`step`) at the
-        // time when they happened instead of the time when they arrived.
+        // An event's `step` is its position on the timeline, which is normally its arrival time.
+        // However, a node resends old events on a new stream. Place those at the time when they
+        // happened.
         let at_original_time = |record: &&EventRecord| {
             let mut view = EventView::clone(&record.event);
             if record.at.saturating_sub(view.event.at.0) > super::STALE_AFTER {
@@ -248,12 +257,12 @@ impl LiveHistory {
             .find_map(|history| history.events.find(id))
     }
 
-    /// The moment of the nearest event before or after another.
+    /// The time of the nearest event before `moment` if `backward` is set, and after it otherwise.
     #[must_use]
     pub fn adjacent_event_time(&self, moment: u64, backward: bool) -> Option<u64> {
         let histories = self.nodes.values();
         closest(
-            histories.filter_map(|history| history.events.step(moment, backward)),
+            histories.filter_map(|history| history.events.adjacent_time(moment, backward)),
             backward,
         )
     }
@@ -262,20 +271,20 @@ impl LiveHistory {
     /// been evicted.
     #[must_use]
     pub fn complete_from(&self) -> u64 {
-        let dropped = self.nodes.values().map(|history| history.states_from).max();
-        let all_reported_at = self.all_reported_at.or(self.first).unwrap_or(0);
-        all_reported_at.max(dropped.unwrap_or(0))
+        let retained_from = self.nodes.values().map(|history| history.states_from).max();
+        let all_reported_at = self.all_reported_at.or(self.first_state_at).unwrap_or(0);
+        all_reported_at.max(retained_from.unwrap_or(0))
     }
 
     /// The earliest time from which all events are retained.
     #[must_use]
     pub fn events_from(&self) -> u64 {
-        let dropped = self
+        let retained_from = self
             .nodes
             .values()
             .map(|history| history.events.complete_from())
             .max();
-        self.complete_from().max(dropped.unwrap_or(0))
+        self.complete_from().max(retained_from.unwrap_or(0))
     }
 
     /// Each node's ID and history.
@@ -319,28 +328,27 @@ impl NodeHistory {
         &self.gaps
     }
 
-    /// Thins old states. A state is removed if it resembles its predecessor, and if that
-    /// predecessor and its successor are less than the tier's interval apart.
-    fn merge_states(&mut self, now: u64) {
+    /// Thins old states, the more so the older they are. Of three consecutive states, the middle
+    /// one is removed if it resembles the first, and all three lie within the tier's interval.
+    fn thin_states(&mut self, now: u64) {
         for (tier, (age, interval)) in MERGE_INTERVALS.into_iter().enumerate() {
             let cutoff = now.saturating_sub(age);
-            while let Some(next) = self.states.get(self.merged[tier] + 2)
+            while let Some(next) = self.states.get(self.thinned_up_to[tier] + 2)
                 && next.at <= cutoff
             {
-                let index = self.merged[tier] + 1;
+                let index = self.thinned_up_to[tier] + 1;
                 let before = &self.states[index - 1];
                 let candidate = &self.states[index];
                 if next.at - before.at >= interval || !candidate.node.is_similar(&before.node) {
-                    self.merged[tier] += 1;
+                    self.thinned_up_to[tier] += 1;
                     continue;
                 }
                 if let Some(removed) = self.states.remove(index) {
                     self.state_bytes -= removed.node.estimated_size();
                 }
-                // Each tier of thinning remembers how far it has processed `states`. Shift the
-                // positions behind the removed state.
-                for count in self.merged.iter_mut().filter(|count| **count >= index) {
-                    *count -= 1;
+                // The removal moves later states down by one, so the thinning indexes must follow.
+                for done in self.thinned_up_to.iter_mut().filter(|done| **done >= index) {
+                    *done -= 1;
                 }
             }
         }
@@ -358,7 +366,7 @@ impl NodeHistory {
         {
             if let Some(removed) = self.states.pop_front() {
                 self.state_bytes -= removed.node.estimated_size();
-                self.merged = self.merged.map(|count| count.saturating_sub(1));
+                self.thinned_up_to = self.thinned_up_to.map(|done| done.saturating_sub(1));
                 self.states_from = self.states[0].at.max(oldest);
             }
         }

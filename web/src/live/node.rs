@@ -24,7 +24,7 @@ pub struct Node {
     /// When it last sent any report.
     pub last_seen: Option<u64>,
     /// Browser time minus node time: the minimum seen in this incarnation.
-    pub offset: Option<i64>,
+    pub clock_offset: Option<i64>,
     /// The peers to which its links are cut.
     pub cuts: Vec<u64>,
 }
@@ -109,7 +109,7 @@ pub fn card(id: u64, node: Option<&Node>, options: CardOptions, in_gap: bool) ->
         NodeCondition::Up if in_gap => NodeCondition::Unknown,
         condition => condition,
     };
-    let offset = node.offset.unwrap_or(0);
+    let offset = node.clock_offset.unwrap_or(0);
     let view = node.view.as_ref();
     NodeCard {
         id,
@@ -130,8 +130,8 @@ pub fn card(id: u64, node: Option<&Node>, options: CardOptions, in_gap: bool) ->
 /// The safety violation for which a node stopped itself, if any. A node can detect two of them.
 #[must_use]
 pub fn violation(card: &NodeCard) -> Option<ViolationView> {
-    let reason = card.view.as_ref()?.fenced.as_deref()?;
-    let (check, seen) = match reason {
+    let halt_reason = card.view.as_ref()?.fenced.as_deref()?;
+    let (check, seen) = match halt_reason {
         "TwoLeaders" => ("Election safety", "two leaders in one term"),
         "CommittedCut" => (
             "Leader completeness",

@@ -2,7 +2,7 @@
 //! marks for elections and faults. Gaps are never interpolated.
 
 use super::history::{LiveHistory, NodeHistory, RETENTION, State};
-use super::node::SILENCE_TIMEOUT;
+use super::node::{Node, SILENCE_TIMEOUT};
 use crate::panels::narration::node_list;
 use crate::ranges::replicas;
 use crate::text::t;
@@ -108,13 +108,9 @@ pub fn overview(history: &LiveHistory, now: u64) -> Overview {
     let length = (now - oldest.min(now)).clamp(MIN_SPAN, RETENTION);
     let from = now.saturating_sub(length);
     let lane = |(node, node_history): (u64, &NodeHistory)| {
-        let mut all = inferred_leader_spans(
-            history,
-            node,
-            from,
-            node_history.known_from().unwrap_or(now),
-        );
-        all.extend(spans(node_history, from, now));
+        let first_report_at = node_history.known_from().unwrap_or(now);
+        let mut all = inferred_leader_spans(history, node, from, first_report_at);
+        all.extend(visible_spans(node_history, from, now));
         Lane {
             node,
             spans: all,
@@ -138,8 +134,8 @@ pub fn overview(history: &LiveHistory, now: u64) -> Overview {
 fn merge_link_changes(mut marks: Vec<Mark>) -> Vec<Mark> {
     marks.sort_by_key(|mark| mark.at);
     marks.dedup_by(|next, first| {
-        let is_same = next.is_link_change && first.is_link_change && next.kind == first.kind;
-        let is_same = is_same && next.at - first.at < PARTITION_MERGE_WINDOW;
+        let is_alike = next.is_link_change && first.is_link_change && next.kind == first.kind;
+        let is_same = is_alike && next.at - first.at < PARTITION_MERGE_WINDOW;
         if is_same {
             first.text = match first.kind {
                 MarkKind::Fault => t!("live.partitioned").to_string(),
@@ -155,7 +151,7 @@ fn merge_link_changes(mut marks: Vec<Mark>) -> Vec<Mark> {
 fn marks(history: &LiveHistory) -> impl Iterator<Item = Mark> + '_ {
     let nodes = history.nodes();
     let reported = nodes.flat_map(|(node, node_history)| {
-        faults(node, node_history).chain(election_marks(node, node_history))
+        fault_marks(node, node_history).chain(election_marks(node, node_history))
     });
     reported.chain(inferred_leader_failures(history))
 }
@@ -199,7 +195,8 @@ fn inferred_leader_failures(history: &LiveHistory) -> Vec<Mark> {
                 },
                 _,
             ) => *leader,
-            // If the leader's connection closes, followers start a pre-vote without a timeout.
+            // `Cause::Link` means that the connection to that node closed. If it was the leader,
+            // followers start a pre-vote without waiting for a timeout.
             (Kind::StartedPreVote { .. }, Cause::Link(leader)) => *leader,
             _ => continue,
         };
@@ -289,10 +286,10 @@ fn inferred_leader_spans(history: &LiveHistory, node: u64, from: u64, until: u64
 
 /// A node's spans, with those too short to see merged into their predecessor. A leader's span is
 /// always kept.
-fn spans(node_history: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
+fn visible_spans(node_history: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
     let min_length = (now - from) / RESOLUTION;
     let mut spans: Vec<Span> = Vec::new();
-    for span in exact_spans(node_history, from, now) {
+    for span in unmerged_spans(node_history, from, now) {
         let short = span.to - span.from < min_length && span.state != SpanState::Leader;
         match spans.last_mut() {
             Some(last) if last.to == span.from && (short || last.has_same_state(&span)) => {
@@ -304,13 +301,13 @@ fn spans(node_history: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
     spans
 }
 
-/// A node's spans at full resolution.
-fn exact_spans(node_history: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
-    let mut exact_spans: Vec<Span> = Vec::new();
-    let mut add = |span: Span| match exact_spans.last_mut() {
+/// A span for every change of a node's term or state, however short.
+fn unmerged_spans(node_history: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
+    let mut spans: Vec<Span> = Vec::new();
+    let mut add = |span: Span| match spans.last_mut() {
         _ if span.to <= span.from => {}
         Some(last) if last.to == span.from && last.has_same_state(&span) => last.to = span.to,
-        _ => exact_spans.push(span),
+        _ => spans.push(span),
     };
     let states = node_history.states();
     for (index, state) in states.iter().enumerate() {
@@ -335,7 +332,7 @@ fn exact_spans(node_history: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
         add(span(begin, unknown_from, span_state(state, begin)));
         add(span(unknown_from, until, span_state(state, unknown_from)));
     }
-    exact_spans
+    spans
 }
 
 fn span_state(state: &State, moment: u64) -> SpanState {
@@ -358,11 +355,15 @@ fn gaps(node_history: &NodeHistory, from: u64) -> Vec<(u64, u64)> {
 }
 
 /// Marks for changes to a node's process and links.
-fn faults(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Mark> + '_ {
-    // Skip states from while the UI was disconnected, which say nothing about the node.
-    let states = node_history.states().iter().filter(|State { node, .. }| {
-        node.connected || node.process.is_some() || node.is_unreachable
-    });
+fn fault_marks(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Mark> + '_ {
+    // Skip the states that were recorded while the UI itself was disconnected. It could not observe
+    // the node then, so they say nothing about the node's faults.
+    let was_observed =
+        |node: &Node| node.connected || node.process.is_some() || node.is_unreachable;
+    let states = node_history
+        .states()
+        .iter()
+        .filter(move |state| was_observed(&state.node));
     states
         .clone()
         .zip(states.skip(1))
@@ -397,10 +398,10 @@ fn change(node: u64, before: &State, after: &State) -> Option<(MarkKind, String)
         _ if old.cuts == new.cuts || old.boot != new.boot => return None,
         _ if new.cuts.is_empty() => (Recovery, t!("live.links_restored", node)),
         _ => {
-            let has_new = new.cuts.iter().any(|cut| !old.cuts.contains(cut));
+            let has_new_cut = new.cuts.iter().any(|cut| !old.cuts.contains(cut));
             let peers = Vec::from_iter(new.cuts.iter().map(|peer| replicas.node(*peer)));
             let text = t!("live.links_cut", node, peers = node_list(&peers));
-            (if has_new { Fault } else { Recovery }, text)
+            (if has_new_cut { Fault } else { Recovery }, text)
         }
     })
 }

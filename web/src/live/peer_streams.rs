@@ -35,7 +35,7 @@ impl PeerStreams {
 /// Opens a stream for each known peer that has none.
 pub fn follow(inner: &Rc<Inner>) {
     let serving_node = match inner.serving_node.get() {
-        Some(serving_node) if !inner.aggregator.borrow().supervisor() => serving_node,
+        Some(serving_node) if !inner.aggregator.borrow().has_supervisor() => serving_node,
         _ => return,
     };
     inner.aggregator.borrow_mut().discover_members(serving_node);
@@ -50,9 +50,9 @@ pub fn follow(inner: &Rc<Inner>) {
 fn open(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
     let weak = Rc::downgrade(inner);
     let resume = inner.aggregator.borrow().resume_position(node);
-    let socket = Socket::open(inner.range.as_deref(), Some(node), resume, move |report| {
+    let socket = Socket::open(inner.range.as_deref(), Some(node), resume, move |event| {
         if let Some(inner) = weak.upgrade() {
-            on_socket_event(&inner, node, report);
+            on_socket_event(&inner, node, event);
         }
     });
     let failed = socket.is_err();
@@ -83,6 +83,7 @@ fn on_socket_event(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
                 *inner.message.borrow_mut() = t!("live.other_version").to_string();
             }
         }
+        // The stream was working, so reconnect at once.
         SocketEvent::Interrupted => schedule_retry(inner, node, 0),
         SocketEvent::Failed => {
             inner
@@ -106,11 +107,11 @@ fn schedule_retry(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
     let Some(stream) = streams.get_mut(&node) else {
         return;
     };
-    let next = (retry_delay_ms * 2).clamp(MIN_RETRY_DELAY_MS, MAX_RETRY_DELAY_MS);
+    let next_delay_ms = (retry_delay_ms * 2).clamp(MIN_RETRY_DELAY_MS, MAX_RETRY_DELAY_MS);
     let weak: Weak<Inner> = Rc::downgrade(inner);
     stream._retry = Some(Timeout::new(retry_delay_ms, move || {
         if let Some(inner) = weak.upgrade() {
-            open(&inner, node, next);
+            open(&inner, node, next_delay_ms);
         }
     }));
 }

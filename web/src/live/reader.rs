@@ -24,7 +24,7 @@ pub enum Item {
 pub struct Batch {
     /// The items with their timestamps.
     pub items: Vec<(u64, Item)>,
-    /// Whether the message is a batch. Batches omit most routine reports.
+    /// False for a single report from an older server. A true batch omits most routine reports.
     pub is_batch: bool,
     /// Whether some item could not be parsed, which suggests a different server version.
     pub has_unknown_items: bool,
@@ -38,13 +38,14 @@ pub struct Reader {
     /// When the first message arrived.
     pub first_message_at: Option<u64>,
     /// Browser time minus node time, the minimum seen, keyed by node ID and boot ID.
-    clocks: Vec<((u64, u64), i64)>,
+    clock_offsets: Vec<((u64, u64), i64)>,
 }
 
 impl Reader {
     /// Parses a message that arrived at `now`.
     pub fn read(&mut self, text: &str, now: u64) -> Batch {
         self.first_message_at.get_or_insert(now);
+        // An older server sends each report as one JSON object.
         let mut batch = Batch {
             is_batch: !text.starts_with('{'),
             ..Batch::default()
@@ -73,14 +74,18 @@ impl Reader {
         };
         let incarnation = (report.node, report.boot);
         let observed_offset = signed(now) - signed(report.clock);
-        if let Some((_, offset)) = self.clocks.iter_mut().find(|clock| clock.0 == incarnation) {
+        if let Some((_, offset)) = self
+            .clock_offsets
+            .iter_mut()
+            .find(|(known, _)| *known == incarnation)
+        {
             *offset = observed_offset.min(*offset);
             return shifted(report.clock, *offset);
         }
-        if self.clocks.len() >= MAX_CLOCKS {
-            self.clocks.remove(0);
+        if self.clock_offsets.len() >= MAX_CLOCKS {
+            self.clock_offsets.remove(0);
         }
-        self.clocks.push((incarnation, observed_offset));
+        self.clock_offsets.push((incarnation, observed_offset));
         now
     }
 }

@@ -54,7 +54,7 @@ impl Playback {
 pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterRecording>, String>> {
     let text = decode(bytes)?;
     let text = strip_code_fence(&text);
-    // Only a recording has a field named `past`, which holds its format version. Text inside a JSON
+    // Only a recording has a JSON field named `past`, which is its `version`. Text inside a JSON
     // string cannot match, because its quotes would be escaped.
     let mut after_name = text.split("\"past\"").skip(1);
     if !after_name.any(|rest| rest.trim_start().starts_with(':')) {
@@ -63,7 +63,6 @@ pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterRecording>, String>> {
     // Use `from_str`, as the event stream does. `from_slice` would add a second copy of every
     // deserializer to the Wasm binary.
     Some(match serde_json::from_str::<ClusterRecording>(text) {
-        // The field `past` holds the format version.
         Ok(recording) if recording.version > VERSION => Err(t!("recording.newer").to_string()),
         Ok(recording) if recording.items.is_empty() => Err(t!("recording.empty").to_string()),
         Ok(recording) => Ok(Box::new(recording)),
@@ -94,7 +93,7 @@ impl Live {
             recorded: Some(recorded),
             ..Inner::new(aggregator, on_change, Callback::noop())
         });
-        inner.cursor.set(Cursor(Some(END)));
+        inner.cursor.set(Cursor::paused(END));
         // The timer redraws during playback, and pauses at the end of the span.
         let weak = Rc::downgrade(&inner);
         *inner.ticker.borrow_mut() = Some(Interval::new(TICK_MS, move || {
@@ -102,8 +101,8 @@ impl Live {
                 && let Some(recorded) = &inner.recorded
                 && let Some(playback) = recorded.playback.get()
             {
-                if recorded.now() == Some(playback.until) {
-                    inner.cursor.set(Cursor(Some(playback.until)));
+                if recorded.playback_time() == Some(playback.until) {
+                    inner.cursor.set(Cursor::paused(playback.until));
                     recorded.playback.set(None);
                 }
                 inner.changed.emit(());
@@ -147,7 +146,7 @@ impl Recorded {
     }
 
     /// The time shown during playback, or `None` while paused.
-    pub fn now(&self) -> Option<u64> {
+    pub fn playback_time(&self) -> Option<u64> {
         let Playback { since, from, until } = self.playback.get()?;
         Some((from + browser_now().saturating_sub(since)).min(until))
     }
@@ -159,11 +158,12 @@ impl Recorded {
         action: &Action,
         aggregator: &Aggregator,
     ) -> SeekOutcome {
-        let current = self.now().or(cursor.0).unwrap_or(END);
-        cursor.0 = Some(current);
+        let current = self.playback_time().or(cursor.paused_at).unwrap_or(END);
+        cursor.paused_at = Some(current);
+        // Every playback action first pauses. Any other action restores the playback below.
         let playback = self.playback.take();
-        if let Some(target) = self.step(current, action) {
-            cursor.0 = Some(target);
+        if let Some(target) = self.step_through_check(current, action) {
+            cursor.paused_at = Some(target);
             return SeekOutcome::Moved;
         }
         match action {
@@ -184,7 +184,7 @@ impl Recorded {
             self.playback.set(playback);
         }
         // A recording has no present to follow, so "now" means its end.
-        cursor.0.get_or_insert(END);
+        cursor.paused_at.get_or_insert(END);
         outcome
     }
 

@@ -186,37 +186,39 @@ impl Replay {
     /// Numbers the events, and links each to its cause, which may be on another node.
     fn link_events(&self, arrivals: &BTreeMap<usize, usize>) -> Vec<EventView> {
         let mut events = Vec::new();
+        // Maps a process and its own ID for an event to the event's new ID.
         let mut ids = BTreeMap::new();
-        // Both maps are keyed by node. They hold the ID of its last event, and the ID of the remote
-        // event that caused the last message that it received.
+        // The ID of each node's last event.
         let mut last_event = BTreeMap::new();
-        let mut last_sender = BTreeMap::new();
-        // The event that sent a message, by the index of its arrival.
-        let mut senders = BTreeMap::new();
+        // A message's cause is its sender's last event before sending. The cause is kept by the
+        // index of the message's arrival while it is in flight, and then by the receiving node.
+        let mut cause_in_flight = BTreeMap::new();
+        let mut cause_received = BTreeMap::new();
         for (index, step) in self.steps.iter().enumerate() {
             match step.report() {
                 Some(ReportKind::Sent { .. }) => {
-                    let sender = last_event.get(&step.node).copied();
-                    senders.extend(arrivals.get(&index).map(|arrival| (*arrival, sender)));
+                    let cause = last_event.get(&step.node).copied();
+                    cause_in_flight.extend(arrivals.get(&index).map(|arrival| (*arrival, cause)));
                 }
                 Some(ReportKind::Received { .. }) => {
-                    last_sender.insert(step.node, senders.remove(&index).flatten());
+                    cause_received.insert(step.node, cause_in_flight.remove(&index).flatten());
                 }
                 Some(ReportKind::Event(original)) => {
                     let id = events.len() as u64 + 1;
                     let cause = match (original.cause, original.event.cause) {
                         (Some(cause), _) => ids.get(&(step.process(), cause)).copied(),
-                        (None, Cause::Message { .. }) => last_sender.remove(&step.node).flatten(),
+                        (None, Cause::Message { .. }) => {
+                            cause_received.remove(&step.node).flatten()
+                        }
                         _ => None,
                     };
                     let mut event = original.event.clone();
                     event.at = Time(self.elapsed(step));
                     ids.insert((step.process(), original.id), id);
                     last_event.insert(step.node, id);
-                    let step = self.positions[index];
                     events.push(EventView {
                         id,
-                        step,
+                        step: self.positions[index],
                         cause,
                         event,
                     });
@@ -227,8 +229,8 @@ impl Replay {
         events
     }
 
-    /// Builds the animated messages. One without a recorded arrival is only shown as lost if a link
-    /// was cut.
+    /// Builds the animated messages. An arrival may be missing from the recording, so a message
+    /// that never arrives is shown as lost only if its link was cut.
     fn build_flights(&self, arrivals: &BTreeMap<usize, usize>) -> Vec<InFlightMessage> {
         let mut state = self.initial.clone();
         let mut flights = Vec::new();
@@ -245,8 +247,9 @@ impl Replay {
             let sent = self.positions[index];
             let arrival = arrivals.get(&index);
             let lost = arrival.is_none() && state.is_cut(step.node, *to);
-            // A message to a crashed node needs a due time, but is not marked as lost, because the
-            // cluster diagram already stops it at that node.
+            // A message that cannot be delivered still needs a `due` time to end its animation. If
+            // the receiver has crashed, the message is not marked as lost, because the cluster
+            // diagram already stops it at that node.
             let is_undeliverable = lost || state.condition(*to) == NodeCondition::Crashed;
             let due = arrival.map(|arrival| self.positions[*arrival]);
             let mut content = content.clone();
@@ -280,14 +283,15 @@ impl Replay {
         flights
     }
 
-    /// The last index in the AppendEntries request at step index `sent`, if a new leader sent it
-    /// before it received anything from the follower. Such a request starts at the leader's no-op,
-    /// so its entries are known even if it never arrives.
+    /// Infers the last log index in the AppendEntries request at step `sent`, which may never have
+    /// arrived. Until a new leader hears from a follower, its requests start at its no-op, so the
+    /// number of entries gives the last index. Returns `None` for any other message.
     fn first_probe_end(&self, sent: usize, follower: u64, content: &MessageView) -> Option<u64> {
         let later_entries = content.entries.checked_sub(1)?;
         let process = self.steps[sent].process();
-        // A gap could hide a response.
-        if self.gaps.iter().any(|gap| gap.node == process.0) {
+        let leader = self.steps[sent].node;
+        // A gap in the leader's recording could hide the follower's response.
+        if self.gaps.iter().any(|gap| gap.node == leader) {
             return None;
         }
         let earlier = self.steps[..sent].iter().rev();

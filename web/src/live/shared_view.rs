@@ -54,7 +54,7 @@ impl SharedView {
 
     /// A copy with the same log and keys, but with all other fields from `summary`.
     #[must_use]
-    pub fn with(&self, summary: NodeView) -> SharedView {
+    pub fn with_summary(&self, summary: NodeView) -> SharedView {
         let size = size_of::<NodeView>() + heap_size(&summary);
         SharedView {
             summary: Rc::new(summary),

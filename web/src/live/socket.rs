@@ -48,7 +48,7 @@ impl Socket {
         range: Option<&str>,
         node: Option<u64>,
         resume: Option<(u64, u64)>,
-        report: impl Fn(SocketEvent) + Clone + 'static,
+        on_event: impl Fn(SocketEvent) + Clone + 'static,
     ) -> Result<Socket, String> {
         let mut url = observe_url().ok_or(t!("live.no_address"))?;
         let range = range.map(|name| format!("range={}", encode(name)));
@@ -64,6 +64,7 @@ impl Socket {
         }
         let socket = WebSocket::new(&url).map_err(|_| t!("live.socket_blocked"))?;
         let reader = Rc::new(RefCell::new(Reader::default()));
+        // For flow control, the server sends a batch of reports only when the browser requests it.
         let request_batch = {
             let socket = socket.clone();
             let reader = reader.clone();
@@ -74,7 +75,7 @@ impl Socket {
             }
         };
         let open = Closure::<dyn FnMut()>::new(request_batch.clone());
-        let on_message = report.clone();
+        let on_message = on_event.clone();
         let message_reader = reader.clone();
         let text = Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
             let Some(text) = event.data().as_string() else {
@@ -88,7 +89,9 @@ impl Socket {
         });
         let closed = Closure::<dyn FnMut()>::new(move || {
             let first_message_at = reader.borrow().first_message_at;
-            report(match first_message_at {
+            // A stream that closes before it has worked for a while counts as failed, so that the
+            // caller backs off before reconnecting.
+            on_event(match first_message_at {
                 Some(first_message_at) if browser_now() >= first_message_at + MIN_WORKING_TIME => {
                     SocketEvent::Interrupted
                 }

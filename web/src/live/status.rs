@@ -54,6 +54,8 @@ impl Live {
         let aggregator = self.0.aggregator.borrow();
         let (connected_nodes, total) = aggregator.connected(self.latest_time());
         let rejection = self.0.last_rejection.borrow().clone();
+        // Show the first of these that applies: a recording's description, a recently rejected
+        // fault, a connection message, the observed range, and the server's security warning.
         let message = match rejection {
             _ if self.recorded_at().is_some() => {
                 let recorded = self.0.recorded.as_ref();
@@ -69,8 +71,8 @@ impl Live {
         LiveStatus {
             connected_nodes,
             total,
-            chaos_allowed: aggregator.chaos(),
-            supervisor: aggregator.supervisor(),
+            chaos_allowed: aggregator.allows_faults(),
+            supervisor: aggregator.has_supervisor(),
             serving_node: self.0.serving_node.get(),
             message,
         }

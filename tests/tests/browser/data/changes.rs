@@ -112,6 +112,7 @@ async fn versions_can_be_compared_and_restored() -> Result<()> {
     open_row(&browser, "config").await?;
     browser.find("[data-version='4']").await?;
     browser.ensure_no_console_errors().await?;
+    // Compact the history up to the revision of the third version of `config`.
     send(&browser, "POST", "v3/kv/compaction", r#"'{"revision":5}'"#).await?;
     browser
         .wait_for_text("#data-versions", "Versions 1 to 2 are no longer kept")
@@ -159,6 +160,7 @@ async fn saving_preserves_line_endings_and_lease() -> Result<()> {
         press(&browser, button).await?;
         press(&browser, "edit").await
     };
+    // `save` presses a button that saves the value, and then opens the editor again.
     append("x").await?;
     save("save").await?;
     assert_stored("\u{feff}one\r\ntwo\rthree\nx", LEASED)?;
@@ -168,7 +170,8 @@ async fn saving_preserves_line_endings_and_lease() -> Result<()> {
     press(&browser, "save").await?;
     browser.find("#data-conflict").await?;
     browser.screenshot(&artifact("data-lease.png")).await?;
-    // Adopt the other writer's value and edit it. Then overwrite a second conflicting write.
+    // Adopt the other writer's value (`theirs`) and edit it. Then overwrite a second conflicting
+    // write (`mine`).
     press(&browser, "theirs").await?;
     append("y").await?;
     put("overwritten")?;

@@ -100,6 +100,7 @@ async fn browser_history_restores_each_run() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     let original = create_two_branches(&browser).await?;
     browser.click("#settings-open").await?;
+    // Changing a rule starts a new run, which has no branches and gets its own history entry.
     browser.click("#rule-pre-vote").await?;
     browser
         .wait_for("return document.getElementById('branch') === null")

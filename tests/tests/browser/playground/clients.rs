@@ -64,9 +64,10 @@ async fn request_and_response_are_animated() -> Result<()> {
         Ok(all.into_iter().find(|(_, other, ..)| *other == id))
     })
     .await?;
+    let (_, _, later_x, later_y) = later;
     let distance_to_node = |(x, y): (f64, f64)| (x - node.0).hypot(y - node.1);
     ensure!(
-        distance_to_node((later.2, later.3)) < distance_to_node((x, y)) - 20.0,
+        distance_to_node((later_x, later_y)) < distance_to_node((x, y)) - 20.0,
         "{later:?} should be nearer to {node:?} than {x}, {y}"
     );
     browser

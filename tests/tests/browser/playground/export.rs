@@ -65,6 +65,7 @@ async fn image_caption_is_the_remark_or_last_fault() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     speed_up(&browser).await?;
     let follower = leader(&browser).await? % 5 + 1;
+    // Pause, select the follower and crash it.
     for key in ["Space", &follower.to_string(), "x"] {
         browser.press(key).await?;
     }
@@ -110,6 +111,7 @@ async fn events_export_as_text_json_and_shiviz() -> Result<()> {
     )
     .await?;
     let log = String::from_utf8(log)?;
+    // Each event takes two lines: its description, and then its host and vector clock.
     ensure!(log.lines().count() == 2 * data.len());
     // ShiViz's default regular expression matches every event, and some clocks include other nodes.
     let read = format!(

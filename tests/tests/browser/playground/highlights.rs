@@ -67,6 +67,7 @@ async fn first_lesson_highlights_mentioned_values() -> Result<()> {
 async fn captions_reveal_terms_and_highlight_indexes() -> Result<()> {
     let (mut browser, server) =
         open_playground_with(Viewport::DESKTOP, "&lesson=cold-start").await?;
+    // Whatever the caption mentions is highlighted with the class `named`.
     page_to_caption(&browser, "so S5 is the leader").await?;
     ensure!(map_elements(&browser, ".node.named", "e.dataset.node").await? == json!(["5"]));
     ensure!(texts(&browser, ".node:has(.crown) .label").await? == json!(["leader"]));
@@ -112,6 +113,7 @@ async fn the_playground_shows_values_with_terms_and_no_fractions() -> Result<()>
         .wait_for_text(".cell.write", "x=<i>7\nterm 1")
         .await?;
     browser.script("document.activeElement.blur()").await?;
+    // Select the leader and isolate it. The other four nodes then start an election.
     for key in [&leader.to_string(), "i"] {
         browser.press(key).await?;
     }

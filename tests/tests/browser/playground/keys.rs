@@ -103,7 +103,7 @@ async fn clogging_and_releasing_a_link_are_explained() -> Result<()> {
 #[tokio::test]
 async fn message_can_be_held_released_and_dropped() -> Result<()> {
     let (mut browser, _server, _) = open_paused().await?;
-    // Step until a message is in flight.
+    // Step forward (.) until there is a message in flight for J to select.
     until_true("a message", async || {
         browser.press(".").await?;
         browser.press("j").await?;
@@ -134,6 +134,7 @@ async fn shortcuts_navigate_panels_and_lessons() -> Result<()> {
     browser
         .wait_for_text("#lesson .said", "five nodes have just")
         .await?;
+    // V cycles through the tabs.
     for tab in ["checks", "clients", "events", "time", "feed", "figure2"] {
         browser.press("v").await?;
         browser
@@ -188,6 +189,7 @@ async fn shortcuts_are_ignored_while_typing() -> Result<()> {
         .await?;
     browser.press("Enter").await?;
     browser.script("document.activeElement.blur()").await?;
+    // K resumes playback, so that the read can complete.
     browser.press("k").await?;
     wait_for_outcome(&browser, "get", "ok").await?;
     browser.ensure_no_console_errors().await
@@ -197,6 +199,7 @@ async fn shortcuts_are_ignored_while_typing() -> Result<()> {
 async fn disabled_shortcuts_persist_and_are_hidden() -> Result<()> {
     let (mut browser, server) = open_playground(Viewport::DESKTOP).await?;
     browser.click("#settings-open").await?;
+    // Turn off single-character shortcuts. After a reload, 1 and ? do nothing, but arrow keys work.
     browser.click("#letters").await?;
     browser.goto(&format!("{}?seed=7", server.url())).await?;
     browser.find("[data-node='1']").await?;

@@ -41,10 +41,12 @@ async fn presentation_supports_detours_forks_and_next_lesson() -> Result<()> {
     let (mut browser, _server) =
         open_playground_with(PROJECTOR, "&lesson=figure-8&view=present").await?;
     browser.find(".wall #lesson .deed").await?;
+    // Deviate from the lesson by crashing S2. Paging forward returns to the lesson.
     browser.press("2").await?;
     browser.press("x").await?;
     browser.find("#lesson-back").await?;
     page_to_caption(&browser, "(c)").await?;
+    // The lesson forks after step (c) of Figure 8. Take the alternative ending.
     browser.click(".way").await?;
     page_to_caption(&browser, "has survived").await?;
     browser.find("#lesson-next").await?;
@@ -59,6 +61,7 @@ async fn seven_logs_are_legible_on_a_projector() -> Result<()> {
     let (mut browser, _server) = open_playground_with(PROJECTOR, "&lesson=figure-7").await?;
     browser.find("#lesson").await?;
     speed_up(&browser).await?;
+    // F opens the presentation view (`.wall`).
     browser.press("f").await?;
     browser.find(".wall").await?;
     page_to_caption(&browser, "seven logs").await?;

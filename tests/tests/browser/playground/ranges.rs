@@ -25,11 +25,25 @@ async fn press_until(browser: &Browser, key: &str, script: &str) -> Result<()> {
     .await
 }
 
+/// Reloads the page, and waits until the new page has replaced the old one.
+async fn reload(browser: &Browser) -> Result<()> {
+    browser
+        .script("window.old = true; location.reload()")
+        .await?;
+    browser.wait_for("return !window.old").await.map(drop)
+}
+
 /// Opens a new run, paused at its start.
 async fn open_paused() -> Result<(Browser, FileServer)> {
     let (browser, server) = open_ranges("ranges").await?;
     browser.press("Home").await?;
     Ok((browser, server))
+}
+
+/// Adds a fourth node, and steps through the notable events until a replica is being moved.
+async fn run_until_a_replica_moves(browser: &Browser) -> Result<()> {
+    browser.click("#ranges-join").await?;
+    press_until(browser, "]", "document.querySelector('#ranges .move')").await
 }
 
 async fn wait_for_hash(browser: &Browser, hash: &str) -> Result<()> {
@@ -57,8 +71,7 @@ async fn earlier_decisions_follow_a_language_switch() -> Result<()> {
 #[tokio::test]
 async fn links_and_branches_restore_the_same_state() -> Result<()> {
     let (mut browser, server) = open_paused().await?;
-    browser.click("#ranges-join").await?;
-    press_until(&browser, "]", "document.querySelector('#ranges .move')").await?;
+    run_until_a_replica_moves(&browser).await?;
     browser
         .screenshot(&artifact("playground-ranges.png"))
         .await?;
@@ -75,10 +88,7 @@ async fn links_and_branches_restore_the_same_state() -> Result<()> {
     browser
         .wait_for(&format!("return location.href === '{link}'"))
         .await?;
-    browser
-        .script("window.old = true; location.reload()")
-        .await?;
-    browser.wait_for("return !window.old").await?;
+    reload(&browser).await?;
     wait_for_hash(&browser, &hash_during_move).await?;
 
     // An action in the past starts a branch, and the original is kept.
@@ -111,8 +121,7 @@ async fn links_and_branches_restore_the_same_state() -> Result<()> {
 #[tokio::test]
 async fn a_saved_run_opens_from_another_view() -> Result<()> {
     let (mut browser, server) = open_paused().await?;
-    browser.click("#ranges-join").await?;
-    press_until(&browser, "]", "document.querySelector('#ranges .move')").await?;
+    run_until_a_replica_moves(&browser).await?;
     let hash_during_move = hash(&browser).await?;
     let saved = super::address::save_run(&browser).await?;
 
@@ -148,10 +157,7 @@ async fn version_1_link_warns_once_and_then_replays_exactly() -> Result<()> {
     browser
         .wait_for("return location.hash.startsWith('#ranges=2')")
         .await?;
-    browser
-        .script("window.old = true; location.reload()")
-        .await?;
-    browser.wait_for("return !window.old").await?;
+    reload(&browser).await?;
     browser.find("#ranges").await?;
     browser.press("End").await?;
     wait_for_hash(&browser, &split).await?;
@@ -200,6 +206,7 @@ async fn write_is_routed_to_its_range_leader() -> Result<()> {
     browser
         .wait_for(&format!("return {} === 'k'", nearest(".letter")))
         .await?;
+    // The leader then replicates the write to its two followers.
     let copies = "document.querySelectorAll('[data-key=kiwi] .copy').length === 2";
     press_until(&browser, ".", copies).await?;
     let leader = "document.querySelector('[data-row=items] td:has(.is-leader)').dataset.on";
@@ -233,6 +240,8 @@ async fn split_migrates_keys_and_merge_undoes_it() -> Result<()> {
         press_until(&browser, ".", &arrived).await?;
     }
     browser.click("[data-row=items] [data-do=Split]").await?;
+    // The split creates `items-2`, and migrates the key `lime` to it. `#hand-over` is the panel
+    // that shows a migration in progress.
     let is_migrating = "document.querySelector('.trip.handed[data-key=lime][data-to=items-2]')";
     press_until(&browser, ".", is_migrating).await?;
     browser.wait_for_text(".owner.handed", "items-2").await?;
@@ -300,6 +309,7 @@ async fn range_group_is_labeled_with_node_ids() -> Result<()> {
         replica_nodes.len() == 5 && !replica_nodes.contains('1'),
         "{replica_nodes}"
     );
+    // The diagram of the range's Raft group must name these nodes, and not the replica IDs.
     let leader = "return document.querySelector('[data-row=orders] td:has(.is-leader)').dataset.on";
     let leader = script_text(&browser, leader).await?;
     browser.click("[data-range='orders']").await?;
@@ -308,10 +318,7 @@ async fn range_group_is_labeled_with_node_ids() -> Result<()> {
          === '{replica_nodes}' && location.search.includes('group=orders')"
     );
     browser.wait_for(&shows_replica_nodes).await?;
-    browser
-        .script("window.old = true; location.reload()")
-        .await?;
-    browser.wait_for("return !window.old").await?;
+    reload(&browser).await?;
     browser.wait_for(&shows_replica_nodes).await?;
     browser
         .wait_for_text(".situation h2", &format!("S{leader} leads"))
@@ -353,6 +360,7 @@ async fn lesson_has_tasks_and_is_fully_translated() -> Result<()> {
         .match(/\\b(the|keys?|range|nodes?|learner|leaving|write|show)\\b/gi)?.join() ?? ''";
     let english = script_text(&browser, english).await?;
     ensure!(english.is_empty(), "{english}");
+    // Deviate from the lesson by crashing S3. Returning to the lesson undoes the crash.
     browser.press("3").await?;
     browser.press("x").await?;
     browser.click("#lesson-back").await?;

@@ -45,6 +45,7 @@ async fn old_links_open_in_changed_lessons() -> Result<()> {
 #[tokio::test]
 async fn old_mutant_link_reaches_its_violation() -> Result<()> {
     let (mut browser, _server) = open_url(Viewport::DESKTOP, BROKEN_RULE).await?;
+    // Jump to the violation, and then replay the run with the rule restored.
     browser.click("#rule-harm").await?;
     browser
         .wait_for_text("#banner-violation", "is violated")

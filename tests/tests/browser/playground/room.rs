@@ -92,6 +92,7 @@ async fn partition_with_election_has_no_overlap() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     speed_up(&browser).await?;
     let old = leader(&browser).await?;
+    // Select the leader and isolate it. Each side of the partition is drawn as an `.island`.
     browser.press(&old.to_string()).await?;
     browser.press("i").await?;
     browser.find(".stage:not(.sliding) .island").await?;
@@ -237,11 +238,13 @@ async fn inspector_and_diagram_fit() -> Result<()> {
             dd.getBoundingClientRect().left + dd.scrollWidth > card.right).map(dd => dd.textContent)";
     let overflowing = browser.script(overflowing).await?;
     ensure!(overflowing == json!([]), "{overflowing}");
+    // X crashes the follower. The explanation of the crash stays after Escape deselects the node.
     browser.press("x").await?;
     let crash = format!("S{follower} crashes.");
     browser.wait_for_text(".why .what", &crash).await?;
     browser.press("Escape").await?;
     browser.wait_for_text(".why .what", &crash).await?;
+    // S opens the space-time diagram.
     browser.press("s").await?;
     let large = "const r = document.querySelector('.spacetime .sheet')?.getBoundingClientRect(); \
         return r?.width > 470 && r?.height > 440";

@@ -40,6 +40,7 @@ async fn acknowledged_write_is_lost_without_rule() -> Result<()> {
     // The URL includes the rule and the playback position, so it can be shared.
     let url_matches = "return location.search === '?break=e5-no-check' && location.hash.length > 0";
     browser.wait_for(url_matches).await?;
+    // Replay the same run with the rule restored.
     browser.click("#rule-keep").await?;
     browser.wait_for_text("#lesson .said", "is back").await?;
     finish_lesson(&browser).await?;

@@ -66,6 +66,7 @@ async fn slow_network_prevents_elections() -> Result<()> {
     browser
         .wait_for_text(".toast", "Raise it, or shorten the heartbeat")
         .await?;
+    // With the timeouts and links reset to their defaults, a leader is elected.
     browser.click("#timeouts-back").await?;
     browser.click("#knobs-network summary").await?;
     browser.click("#links-back").await?;
@@ -107,6 +108,7 @@ async fn membership_change_draws_both_quorums() -> Result<()> {
     browser.screenshot(&artifact("knobs-joint.png")).await?;
     browser.wait_for("return [...document.querySelectorAll('.cell.pending')].some(cell => cell.textContent.includes('joint'))").await?;
     browser.click("#play").await?;
+    // Speed playback up again.
     for _ in 0..11 {
         browser.press("=").await?;
     }
@@ -123,7 +125,7 @@ async fn membership_change_draws_both_quorums() -> Result<()> {
     browser
         .wait_for_text("#knobs-members summary", "6 voters")
         .await?;
-    // Without a leader, the UI explains why the node was not added.
+    // Crash every node. Adding a member then fails, and the UI explains why.
     let all: Vec<u64> = (1..=6).collect();
     for node in &all {
         browser.press(&node.to_string()).await?;
@@ -145,6 +147,7 @@ async fn link_controls_work_on_phone() -> Result<()> {
     browser
         .click(".matrix button[aria-label^='S1 to S3']")
         .await?;
+    // The loss rate is in parts per million.
     set_field(&browser, "link-lost", "500000").await?;
     browser.wait_for_text("#inspector", "50 % lost").await?;
     browser.screenshot(&artifact("knobs-phone.png")).await?;

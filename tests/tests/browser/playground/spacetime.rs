@@ -32,6 +32,7 @@ async fn diagram_selects_messages_and_search_seeks() -> Result<()> {
             .await?
             == json!(true)
     );
+    // S opens the diagram. Clicking a message in its list selects that message.
     browser.press("s").await?;
     click_item(&browser, "RequestVote: S").await?;
     // The selected message is in flight on the stage, and the inspector shows its fields.
@@ -70,6 +71,7 @@ async fn diagram_shows_only_the_current_branch() -> Result<()> {
     speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
+    // S opens the diagram. Clicking an item in its list seeks to that event.
     browser.press("s").await?;
     click_item(&browser, "wins term").await?;
     let elected = position(&browser).await?;

@@ -116,6 +116,7 @@ async fn alt_drag_and_arrow_keys_move_node() -> Result<()> {
     })
     .await?;
     browser.find(".node.selected[data-node='5']").await?;
+    // This button returns all nodes to their places on the ring.
     browser.click("#ring").await?;
     until_true("both on the ring", async || {
         Ok(near(node_center(&browser, 3).await?, origin)
@@ -147,6 +148,7 @@ async fn character_shortcuts_can_be_disabled() -> Result<()> {
     browser.click("#letters").await?;
     browser.press("Escape").await?;
     browser.script("document.activeElement.blur()").await?;
+    // The help, partition and select-node shortcuts now do nothing.
     browser.press("?").await?;
     browser.press("p").await?;
     browser.press("1").await?;

@@ -8,6 +8,8 @@ use raftwerk_wire::view::{MessageView, NodeView, TimerView};
 /// The boot IDs of a node before and after a restart.
 const BOOT: u64 = 7;
 const NEXT_BOOT: u64 = 8;
+/// The commitIndex in every state report.
+const COMMIT_INDEX: u64 = 4;
 /// Whether a cluster view includes logs and keys.
 const WITH_DETAILS: bool = true;
 const WITHOUT_DETAILS: bool = false;
@@ -36,7 +38,7 @@ fn state_report(node: u64, term: u64, role: Role) -> ReportKind {
         clock: 1_000,
         election: Some(timer),
         voters: vec![1, 2, 3],
-        commit: 4,
+        commit: COMMIT_INDEX,
         ..NodeView::default()
     }))
 }
@@ -56,7 +58,7 @@ fn processes(conditions: [NodeCondition; 3]) -> SupervisorEvent {
 }
 
 /// An election timeout on S1, at 900 µs on its clock. `cause` is the ID of an earlier event.
-fn event(id: u64, cause: Option<u64>) -> ReportKind {
+fn timeout_event(id: u64, cause: Option<u64>) -> ReportKind {
     let kind = Kind::ElectionTimedOut {
         waited: Span(5),
         leader: None,
@@ -99,7 +101,7 @@ fn leaders_of_different_terms_are_both_shown() {
         .map(|view| (view.id, view.term))
         .collect();
     assert_eq!(leaders, [(1, 2), (3, 3)]);
-    assert_eq!(view.committed, 4);
+    assert_eq!(view.committed, COMMIT_INDEX);
 }
 
 #[test]
@@ -124,7 +126,7 @@ fn silent_node_is_unknown_and_reports_show_their_age() {
     assert_eq!(view.nodes[0].age, 200_000);
     assert_eq!(view.nodes[1].condition, NodeCondition::Unknown);
     assert!(view.nodes[1].view.is_none());
-    assert!(aggregator.chaos() && !aggregator.supervisor());
+    assert!(aggregator.allows_faults() && !aggregator.has_supervisor());
     aggregator.on_disconnect(201_000);
     let view = aggregator.view(301_000, WITH_DETAILS);
     assert_eq!(view.nodes[0].condition, NodeCondition::Unknown);
@@ -212,11 +214,11 @@ fn timers_are_converted_to_the_browser_clock() {
 #[test]
 fn causes_resolve_within_one_incarnation() {
     let mut aggregator = Aggregator::default();
-    aggregator.on_report(5_000, report(1, BOOT, 1_000, event(1, None)));
-    aggregator.on_report(5_001, report(1, BOOT, 1_001, event(2, Some(1))));
+    aggregator.on_report(5_000, report(1, BOOT, 1_000, timeout_event(1, None)));
+    aggregator.on_report(5_001, report(1, BOOT, 1_001, timeout_event(2, Some(1))));
     // Event 2 is reported again, and then a new incarnation reports its own event 2.
-    aggregator.on_report(5_002, report(1, BOOT, 1_001, event(2, Some(1))));
-    aggregator.on_report(6_000, report(1, NEXT_BOOT, 10, event(2, Some(1))));
+    aggregator.on_report(5_002, report(1, BOOT, 1_001, timeout_event(2, Some(1))));
+    aggregator.on_report(6_000, report(1, NEXT_BOOT, 10, timeout_event(2, Some(1))));
     let events = aggregator.events(u64::MAX);
     assert_eq!(events.len(), 3, "duplicate events are dropped");
     assert_eq!(events[1].cause, Some(events[0].id));
@@ -240,6 +242,9 @@ fn receive_report_confirms_a_sent_message() {
         entries: 0,
         ..MessageView::default()
     };
+    // S1 reports that it sent a message to S2. The message has no arrival time (`due`) until S2
+    // reports that it received the message.
+    let receiver_boot = 9;
     aggregator.on_report(
         100,
         report(
@@ -258,7 +263,7 @@ fn receive_report_confirms_a_sent_message() {
         150,
         report(
             2,
-            9,
+            receiver_boot,
             0,
             ReportKind::Received {
                 serial: 1,
@@ -309,8 +314,9 @@ fn stream_items_round_trip_through_json() {
 #[test]
 fn every_buffer_is_bounded() {
     let mut aggregator = Aggregator::default();
+    // Each round adds a new event of S1, and a report from a node that was unknown so far.
     for number in 0..2 * MAX_EVENT_IDS as u64 {
-        aggregator.on_report(number, report(1, BOOT, number, event(number, None)));
+        aggregator.on_report(number, report(1, BOOT, number, timeout_event(number, None)));
         aggregator.on_report(
             number,
             report(
@@ -327,7 +333,7 @@ fn every_buffer_is_bounded() {
 }
 
 /// A report from S1 with this sequence number.
-fn numbered(number: u64, kind: ReportKind) -> Report {
+fn numbered_report(number: u64, kind: ReportKind) -> Report {
     Report {
         number,
         ..report(1, BOOT, number, kind)
@@ -338,11 +344,13 @@ fn numbered(number: u64, kind: ReportKind) -> Report {
 fn past_view_shows_the_state_at_that_time() {
     let mut aggregator = Aggregator::default();
     let second = 1_000_000;
+    // S1 follows in term 1 at second 1, and reports an event at second 2. At second 3, it leads
+    // term 2 and its link to S2 is cut.
     aggregator.on_report(
         second,
         report(1, BOOT, second, state_report(1, 1, Role::Follower)),
     );
-    aggregator.on_report(2 * second, numbered(1, event(1, None)));
+    aggregator.on_report(2 * second, numbered_report(1, timeout_event(1, None)));
     aggregator.on_report(
         3 * second,
         report(1, BOOT, 3 * second, state_report(1, 2, Role::Leader)),
@@ -380,10 +388,10 @@ fn node_is_unknown_during_a_report_gap() {
         second,
         report(1, BOOT, 0, state_report(1, 1, Role::Follower)),
     );
-    aggregator.on_report(second, numbered(1, event(1, None)));
-    aggregator.on_report(2 * second, numbered(2, event(2, None)));
+    aggregator.on_report(second, numbered_report(1, timeout_event(1, None)));
+    aggregator.on_report(2 * second, numbered_report(2, timeout_event(2, None)));
     assert!(up(&aggregator, second + 500_000), "nothing is missing");
-    aggregator.on_report(3 * second, numbered(9, event(9, None)));
+    aggregator.on_report(3 * second, numbered_report(9, timeout_event(9, None)));
     assert!(
         !up(&aggregator, 2 * second + 500_000),
         "reports 3 to 8 are missing"
@@ -393,13 +401,13 @@ fn node_is_unknown_during_a_report_gap() {
         4 * second,
         report(1, BOOT, 4, ReportKind::Gap { from: 10, to: 20 }),
     );
-    aggregator.on_report(4 * second, numbered(21, event(21, None)));
+    aggregator.on_report(4 * second, numbered_report(21, timeout_event(21, None)));
     assert!(
         !up(&aggregator, 3 * second + 500_000),
         "the node reported a gap"
     );
     // A restart resets the sequence numbers, which is not a gap.
-    let mut restarted = numbered(5, event(1, None));
+    let mut restarted = numbered_report(5, timeout_event(1, None));
     restarted.boot = NEXT_BOOT;
     aggregator.on_report(5 * second, restarted);
     assert!(up(&aggregator, 4 * second + 500_000));
@@ -442,7 +450,10 @@ fn late_boot_event_keeps_its_original_time() {
         cause: None,
         event: start,
     };
-    aggregator.on_report(now + 10, numbered(1, ReportKind::Event(Box::new(start))));
+    aggregator.on_report(
+        now + 10,
+        numbered_report(1, ReportKind::Event(Box::new(start))),
+    );
     let events = aggregator.events(now + 10);
     let at = events[0].event.at.0;
     assert_eq!(now - at, uptime - 1_000, "the event keeps its age");
@@ -458,15 +469,16 @@ fn late_boot_event_keeps_its_original_time() {
 #[test]
 fn only_direct_streams_resume_from_the_last_report() {
     let mut aggregator = Aggregator::default();
-    let node = numbered(4, event(1, None)).node;
+    let node = numbered_report(4, timeout_event(1, None)).node;
     assert_eq!(aggregator.resume_position(node), None);
-    aggregator.on_report(1, numbered(4, event(1, None)));
+    aggregator.on_report(1, numbered_report(4, timeout_event(1, None)));
     assert_eq!(aggregator.resume_position(node), Some((BOOT, 4)));
     assert_eq!(
         aggregator.resume_position(node + 1),
         None,
         "it never reported"
     );
+    // Only a supervisor reports process states, and its stream cannot be resumed.
     aggregator.on_item(2, processes([NodeCondition::Up; 3]));
     assert_eq!(aggregator.resume_position(node), None);
 }
@@ -476,7 +488,7 @@ fn relayed_stream_does_not_enable_faults_and_can_close() {
     let mut aggregator = Aggregator::default();
     let hello = |node, chaos| Report {
         node,
-        ..numbered(
+        ..numbered_report(
             0,
             ReportKind::Hello {
                 protocol: 3,
@@ -491,7 +503,7 @@ fn relayed_stream_does_not_enable_faults_and_can_close() {
     aggregator.on_report(1, hello(1, false));
     aggregator.on_relayed(2, hello(2, true));
     assert_eq!(
-        (aggregator.connected(2), aggregator.chaos()),
+        (aggregator.connected(2), aggregator.allows_faults()),
         ((2, 2), false)
     );
     let relayed_node = 2;
@@ -502,14 +514,17 @@ fn relayed_stream_does_not_enable_faults_and_can_close() {
 #[test]
 fn became_leader_event_updates_the_role() {
     let mut aggregator = Aggregator::new(0);
-    aggregator.on_report(10, report(1, 1, 1_000, state_report(1, 4, Role::Candidate)));
-    let ReportKind::Event(mut won) = event(1, None) else {
+    aggregator.on_report(
+        10,
+        report(1, BOOT, 1_000, state_report(1, 4, Role::Candidate)),
+    );
+    let ReportKind::Event(mut won) = timeout_event(1, None) else {
         unreachable!()
     };
     won.event.kind = Kind::BecameLeader { votes: Vec::new() };
     won.event.at = Time(1_010);
     won.event.term = Term(5);
-    aggregator.on_report(20, report(1, 1, 1_010, ReportKind::Event(won)));
+    aggregator.on_report(20, report(1, BOOT, 1_010, ReportKind::Event(won)));
     let at = |moment| {
         let view = aggregator
             .view(moment, WITHOUT_DETAILS)
@@ -527,10 +542,10 @@ fn delayed_processing_does_not_mark_a_node_silent() {
     let mut aggregator = Aggregator::default();
     let second = 1_000_000;
     // Reports from seconds 1 and 2 reach the browser together, at second 20.
-    let is_sample = false;
-    aggregator.on_batch(20 * second, is_sample);
-    aggregator.on_report(second, numbered(1, state_report(1, 1, Role::Leader)));
-    aggregator.on_report(2 * second, numbered(9, event(1, None)));
+    let is_sampled = false;
+    aggregator.on_batch(20 * second, is_sampled);
+    aggregator.on_report(second, numbered_report(1, state_report(1, 1, Role::Leader)));
+    aggregator.on_report(2 * second, numbered_report(9, timeout_event(1, None)));
     let card = &aggregator.view(20 * second, WITHOUT_DETAILS).nodes[0];
     assert_eq!((card.condition, card.age), (NodeCondition::Up, 19 * second));
     let (_, history) = aggregator.history().nodes().next().unwrap();
@@ -540,19 +555,23 @@ fn delayed_processing_does_not_mark_a_node_silent() {
 #[test]
 fn replayed_events_are_deduplicated_and_ordered() {
     const SECOND: u64 = 1_000_000;
+    // The stored history has an event of S1 from second 50.
     let mut stored = Aggregator::default();
+    let event_at = 50 * SECOND;
     stored.on_backfilled(
-        50 * SECOND,
-        50 * SECOND,
-        50 * SECOND,
-        report(1, BOOT, 900, event(1, None)),
+        event_at,
+        event_at,
+        event_at,
+        report(1, BOOT, 900, timeout_event(1, None)),
     );
     let mut aggregator = Aggregator::default();
     aggregator.backfill(stored, 0, 60 * SECOND);
+    // At second 60, S1 has been up for 10 s and S2 for 40 s. Each resends an event from just after
+    // its boot. S1's is the stored event again, while S2's is new and happened at second 20.
     for (node, uptime) in [(1, 10), (2, 40)] {
         let state = state_report(node, 1, Role::Follower);
         aggregator.on_report(60 * SECOND, report(node, BOOT, uptime * SECOND, state));
-        aggregator.on_report(60 * SECOND, report(node, BOOT, 900, event(1, None)));
+        aggregator.on_report(60 * SECOND, report(node, BOOT, 900, timeout_event(1, None)));
     }
     let events = aggregator.history().events(61 * SECOND, 10);
     let seconds = Vec::from_iter(events.iter().map(|view| view.event.at.0 / SECOND));

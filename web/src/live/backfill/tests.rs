@@ -15,6 +15,11 @@ const NOW: u64 = 1_000 * SECOND;
 /// The boot IDs of a node before and after a restart.
 const BOOT: u64 = 7;
 const NEXT_BOOT: u64 = 8;
+/// Whether a cluster view includes logs and keys.
+const WITH_DETAILS: bool = true;
+const WITHOUT_DETAILS: bool = false;
+/// What every node's own clock reads at `NOW`.
+const NODE_CLOCK: u64 = 5_000 * SECOND;
 
 fn recording(items: Vec<RecordingItem>) -> ClusterRecording {
     ClusterRecording {
@@ -27,14 +32,14 @@ fn recording(items: Vec<RecordingItem>) -> ClusterRecording {
     }
 }
 
-/// A report that a node made `age` seconds ago. Its own clock reads 5,000 s at `NOW`.
+/// A report that a node made `age` seconds ago.
 fn report_item(age: u64, node: u64, boot: u64, kind: ReportKind) -> RecordingItem {
     let report = Report {
         node,
         boot,
         // Report numbers increase with time and skip values, as in a node's stored history.
         number: 9_000 - 2 * age,
-        clock: 5_000 * SECOND - age * SECOND,
+        clock: NODE_CLOCK - age * SECOND,
         kind,
     };
     RecordingItem {
@@ -49,7 +54,7 @@ fn state_item(age: u64, node: u64, role: Role, term: u64, leader: Option<u64>) -
         role,
         term,
         leader,
-        clock: 5_000 * SECOND - age * SECOND,
+        clock: NODE_CLOCK - age * SECOND,
         ..NodeView::default()
     };
     report_item(age, node, BOOT, ReportKind::View(Box::new(view)))
@@ -68,7 +73,7 @@ fn event_item_with_cause(
 ) -> RecordingItem {
     let event = Event {
         node: NodeId(node),
-        at: Time(5_000 * SECOND - age * SECOND),
+        at: Time(NODE_CLOCK - age * SECOND),
         term: Term(term),
         cause,
         kind,
@@ -135,21 +140,23 @@ fn late_ui_shows_earlier_leaders_and_events() {
         node: 1,
         boot: BOOT,
         number,
-        clock: 5_000 * SECOND,
+        clock: NODE_CLOCK,
         kind,
     };
-    aggregator.on_report(NOW, report(0, view(5_000 * SECOND)));
-    aggregator.backfill(rebuild(recorded, NOW + SECOND), 0, NOW);
+    aggregator.on_report(NOW, report(0, view(NODE_CLOCK)));
+    // The history arrives a second later, so its oldest item dates from 299 s before `NOW`.
+    let before_page_load = 0;
+    aggregator.backfill(rebuild(recorded, NOW + SECOND), before_page_load, NOW);
     assert_eq!(aggregator.history().complete_from(), NOW - 299 * SECOND);
     let timeline: Overview = overview(aggregator.history(), NOW + SECOND);
-    assert_eq!(leader_spans(&timeline.lanes[0])[0].0, 2);
-    assert_eq!(leader_spans(&timeline.lanes[0])[1].0, 3);
+    let led_term = |index: usize| leader_spans(&timeline.lanes[0])[index].0;
+    assert_eq!((led_term(0), led_term(1)), (2, 3));
     assert_eq!(timeline.marks.len(), 2, "one mark per election");
     // Sparse states must not be mistaken for gaps: the node was running throughout.
     assert_eq!(timeline.lanes[0].gaps, []);
     let unknown = |span: &&crate::live::overview::Span| span.state == SpanState::Unknown;
     assert_eq!(timeline.lanes[0].spans.iter().find(unknown), None);
-    let then = aggregator.view(NOW - 220 * SECOND, true);
+    let then = aggregator.view(NOW - 220 * SECOND, WITH_DETAILS);
     assert_eq!(then.nodes[0].condition, NodeCondition::Up);
     assert_eq!(aggregator.events(NOW).len(), 4);
 }
@@ -168,9 +175,10 @@ fn peers_reveal_leadership_before_a_restart() {
     let timeline = overview(aggregator.history(), NOW);
     // S1 led term 5 from 300 s ago until 100 s ago.
     assert_eq!(leader_spans(&timeline.lanes[0]), [(5, 300, 100)]);
-    let gap = timeline.lanes[0].gaps[0];
-    assert_eq!((NOW - gap.0) / SECOND, 300);
-    assert_eq!((NOW - gap.1) / SECOND, 50);
+    // S1's own reports are missing from the start of the history until its restart.
+    let (gap_start, gap_end) = timeline.lanes[0].gaps[0];
+    assert_eq!((NOW - gap_start) / SECOND, 300);
+    assert_eq!((NOW - gap_end) / SECOND, 50);
 }
 
 #[test]
@@ -199,7 +207,7 @@ fn supervisor_process_states_are_backfilled() {
         ]),
         NOW,
     );
-    let at = |ago: u64| aggregator.view(NOW - ago * SECOND, false).nodes[0].condition;
+    let at = |ago: u64| aggregator.view(NOW - ago * SECOND, WITHOUT_DETAILS).nodes[0].condition;
     assert_eq!(
         (at(150), at(98)),
         (NodeCondition::Crashed, NodeCondition::Up)
@@ -220,7 +228,8 @@ fn old_items_keep_their_timestamps() {
     ];
     let aggregator = rebuild(recording(items), NOW);
     assert_eq!(NOW - aggregator.events(NOW)[0].event.at.0, 900 * SECOND);
-    let card = &aggregator.view(NOW - 94 * SECOND, false).nodes[0];
+    // 94 s ago, the newest state was the one from 100 s ago, so it was 6 s old.
+    let card = &aggregator.view(NOW - 94 * SECOND, WITHOUT_DETAILS).nodes[0];
     assert_eq!((card.condition, card.age), (NodeCondition::Up, 6 * SECOND));
 }
 

@@ -26,7 +26,7 @@ enum Scale {
     Linear(u64),
     /// From `10^low` to `10^top`, since one slow request may take a thousand times longer than the
     /// rest. A value of 0 means that nothing was measured, and is not plotted.
-    Logarithmic(u32, u32),
+    Logarithmic { low: u32, top: u32 },
 }
 
 impl Scale {
@@ -45,6 +45,8 @@ impl Scale {
 
     /// A logarithmic scale for durations in microseconds, whose top is at least 1 ms.
     fn for_durations(min: u64, max: u64) -> Scale {
+        // `top` and `low` are exponents: `max` is rounded up to a power of ten, but no further than
+        // 10^10, and `min` is rounded down.
         let top = (max.max(1_000) - 1).ilog10().min(9) + 1;
         let low = min.max(1).ilog10().min(top - 1);
         // A tall axis labels every second power of ten, so it must span an even number of them.
@@ -54,7 +56,10 @@ impl Scale {
         } else {
             0
         };
-        Scale::Logarithmic(low, top + padding)
+        Scale::Logarithmic {
+            low,
+            top: top + padding,
+        }
     }
 
     /// A linear scale from 0 to the next power of two, and at least 1 KiB.
@@ -66,8 +71,8 @@ impl Scale {
     fn height(self, value: u64) -> Option<f64> {
         match self {
             Scale::Linear(top) => Some(value as f64 / top as f64),
-            Scale::Logarithmic(..) if value == 0 => None,
-            Scale::Logarithmic(low, top) => {
+            Scale::Logarithmic { .. } if value == 0 => None,
+            Scale::Logarithmic { low, top } => {
                 let power = (value as f64).log10();
                 Some((power - f64::from(low)) / f64::from(top - low))
             }
@@ -78,7 +83,7 @@ impl Scale {
     fn ticks(self) -> Vec<u64> {
         match self {
             Scale::Linear(top) => vec![0, top / 2, top],
-            Scale::Logarithmic(low, top) => {
+            Scale::Logarithmic { low, top } => {
                 let step = (top - low).div_ceil(MAX_AXIS_STEPS) as usize;
                 (low..=top)
                     .step_by(step)
@@ -93,23 +98,24 @@ impl Scale {
 pub fn line(class: &'static str, points: &mut dyn Iterator<Item = Option<(f64, f64)>>) -> Html {
     let mut line = String::new();
     let mut area = String::new();
-    let mut is_open = false;
+    let mut is_in_segment = false;
     // The final `None` closes the last segment's area.
     for point in points.chain([None]) {
         if let Some((x, y)) = point {
             let x = (x * VIEW_BOX_SIZE) as i32;
             let y = ((1.0 - y) * VIEW_BOX_SIZE) as i32;
-            if !is_open {
+            if !is_in_segment {
                 // Start a new segment. The line has round caps, so a lone point is drawn as a dot.
                 let _ = write!(line, "M{x} {y}");
                 let _ = write!(area, "M{x} 1000");
             }
             let _ = write!(line, "L{x} {y}");
             let _ = write!(area, "L{x} {y}");
-        } else if is_open {
+        } else if is_in_segment {
+            // Close the area: go down to the chart's bottom edge, at y = 1000, and back to its start.
             area.push_str("V1000Z");
         }
-        is_open = point.is_some();
+        is_in_segment = point.is_some();
     }
     html! {
         <svg {class} viewBox="0 0 1000 1000" preserveAspectRatio="none" aria-hidden="true">
@@ -190,12 +196,13 @@ fn format_latency(micros: u64) -> String {
 /// What all charts share.
 struct Plot<'a> {
     props: &'a ConsoleProps,
-    /// The time span and its marks.
+    /// The charts' time span, with the elections, faults and recoveries to mark in it.
     overview: Overview,
     /// The samples in that span.
-    seconds: &'a [MetricsSample],
+    samples: &'a [MetricsSample],
     /// The time under the pointer, or else the past time being viewed.
     selected: Option<u64>,
+    /// Receives the pointer's position as a fraction of a chart's width, or `None` when it leaves.
     on_point: Callback<Option<f64>>,
 }
 
@@ -265,7 +272,7 @@ impl<'a> Plot<'a> {
             .map(|x| moment_at(overview.from, overview.to, x));
         Plot {
             props,
-            seconds: &all[first..end.max(first)],
+            samples: &all[first..end.max(first)],
             selected: pointed.or(props.live_timeline.cursor),
             overview,
             on_point,
@@ -278,13 +285,13 @@ impl<'a> Plot<'a> {
             / (self.overview.to - self.overview.from).max(1) as f64
     }
 
-    /// The sample whose values are printed: the closest to the selected time, if it is recent
-    /// enough.
-    fn sample(&self) -> Option<&MetricsSample> {
+    /// The sample whose values the legends show. It is the last one that began by the selected
+    /// time, unless that is too long ago.
+    fn legend_sample(&self) -> Option<&MetricsSample> {
         let cached = &self.props.stats;
         let shown_time = self.selected.unwrap_or(self.overview.to);
         let sample = self
-            .seconds
+            .samples
             .iter()
             .rfind(|sample| cached.timeline_time(sample) <= shown_time + 500_000);
         sample.filter(|sample| cached.timeline_time(sample) + MAX_SAMPLE_AGE > shown_time)
@@ -295,7 +302,7 @@ impl<'a> Plot<'a> {
         let values = chart
             .series
             .iter()
-            .flat_map(|series| self.seconds.iter().map(series.value));
+            .flat_map(|series| self.samples.iter().map(series.value));
         let min = values.clone().filter(|value| *value > 0).min();
         // Only latency scales use the minimum. Without data, they start at 100 µs.
         let scale = (chart.scale)(min.unwrap_or(100), values.max().unwrap_or(0));
@@ -303,8 +310,8 @@ impl<'a> Plot<'a> {
         let legend_entry = |series: &Series| {
             // The legend lists failures only if the chart shows any.
             let is_plotted = series.class != "failed"
-                || self.seconds.iter().any(|sample| (series.value)(sample) > 0);
-            let value = self.sample().map(series.value);
+                || self.samples.iter().any(|sample| (series.value)(sample) > 0);
+            let value = self.legend_sample().map(series.value);
             let value = value.filter(|value| scale.height(*value).is_some());
             is_plotted.then(|| html! {
                 <span class={series.class}>{ series.name }{ " " }
@@ -347,18 +354,19 @@ impl<'a> Plot<'a> {
 
     fn line(&self, series: &Series, scale: Scale) -> Html {
         let mut points = Vec::new();
-        for (index, sample) in self.seconds.iter().enumerate() {
+        for (index, sample) in self.samples.iter().enumerate() {
             // Break the line at gaps. A busy node may skip a single sample, which is not a gap.
-            if index > 0 && sample.at > self.seconds[index - 1].at + 2 {
+            if index > 0 && sample.at > self.samples[index - 1].at + 2 {
                 points.push(None);
             }
             let time = self.props.stats.timeline_time(sample);
             let value = (series.value)(sample);
-            // An idle second has no latency, and a second without failures has no red line.
+            // The line of failed requests is drawn only for the seconds in which some failed.
             let is_plotted = series.class != "failed" || value > 0;
             let height = scale.height(value).filter(|_| is_plotted);
             // After a gap, start half a second early, so that a lone sample is a visible dash.
-            if let (Some(y), None | Some(None)) = (height, points.last()) {
+            let follows_gap = matches!(points.last(), None | Some(None));
+            if let Some(y) = height.filter(|_| follows_gap) {
                 points.push(Some((self.x(time.saturating_sub(500_000)), y)));
             }
             points.push(height.map(|y| (self.x(time), y)));

@@ -45,15 +45,16 @@ pub enum Msg {
     /// The redraw timer fired.
     Tick,
     /// Starts or stops the write load.
-    Load,
+    ToggleLoad,
     /// Kills the current leader.
     Kill,
 }
 
 /// The failover test's buttons, throughput chart and result.
 pub struct FailoverTest {
-    was_busy: bool,
-    _clock: Interval,
+    /// Whether the next tick redraws even if the test is no longer running.
+    redraws_next_tick: bool,
+    _redraw_timer: Interval,
 }
 
 impl Component for FailoverTest {
@@ -63,8 +64,8 @@ impl Component for FailoverTest {
     fn create(ctx: &Context<FailoverTest>) -> FailoverTest {
         let link = ctx.link().clone();
         FailoverTest {
-            was_busy: true,
-            _clock: Interval::new(BUCKET_MS, move || link.send_message(Msg::Tick)),
+            redraws_next_tick: true,
+            _redraw_timer: Interval::new(BUCKET_MS, move || link.send_message(Msg::Tick)),
         }
     }
 
@@ -73,9 +74,11 @@ impl Component for FailoverTest {
         let is_busy = matches!(phase, Phase::Writing | Phase::Checking);
         match (msg, leader) {
             // Redraw while the test runs, and once more after it ends.
-            (Msg::Tick, _) => return std::mem::replace(&mut self.was_busy, is_busy) || is_busy,
-            (Msg::Load, _) if is_busy => stop_load(),
-            (Msg::Load, _) => ctx.props().dispatch.emit(Action::StartLoad),
+            (Msg::Tick, _) => {
+                return std::mem::replace(&mut self.redraws_next_tick, is_busy) || is_busy;
+            }
+            (Msg::ToggleLoad, _) if is_busy => stop_load(),
+            (Msg::ToggleLoad, _) => ctx.props().dispatch.emit(Action::StartLoad),
             (Msg::Kill, Some(leader)) => {
                 CURRENT_RUN.with_borrow_mut(|run| run.killed = Some(leader));
                 ctx.props()
@@ -84,7 +87,7 @@ impl Component for FailoverTest {
             }
             _ => {}
         }
-        self.was_busy = true;
+        self.redraws_next_tick = true;
         true
     }
 
@@ -92,6 +95,7 @@ impl Component for FailoverTest {
         CURRENT_RUN.with_borrow(|run| {
             let props = ctx.props();
             let is_writing = run.phase == Phase::Writing;
+            // Each run allows one kill, and only before the leader has changed.
             let is_ready = is_writing && run.leader.is_some() && run.killed.is_none() && run.outage.is_none();
             let may_kill = is_ready && props.has_spare && !props.past;
             let may_load = is_writing || (run.phase != Phase::Checking && !props.past && !props.signed_out);
@@ -99,8 +103,8 @@ impl Component for FailoverTest {
             // `kept` means that every acknowledged write was read back, and `open` that there is no
             // result yet.
             let state = match &run.phase {
-                Phase::Checked(missing, _) if missing.is_empty() => "kept",
-                Phase::Checked(..) => "lost",
+                Phase::Checked { missing, .. } if missing.is_empty() => "kept",
+                Phase::Checked { .. } => "lost",
                 Phase::Failed(_) => "failed",
                 _ => "open",
             };
@@ -110,7 +114,7 @@ impl Component for FailoverTest {
                         <div class="row">
                             if props.signed_out { { sign_in(&props.dispatch) } }
                             <button id="load" disabled={!may_load}
-                                onclick={ctx.link().callback(|_| Msg::Load)}>
+                                onclick={ctx.link().callback(|_| Msg::ToggleLoad)}>
                                 { if is_writing { t!("drill.stop") } else { t!("drill.start") } }</button>
                             if props.can_kill {
                                 <button id="kill" disabled={!may_kill} onclick={ctx.link().callback(|_| Msg::Kill)}>
@@ -146,7 +150,8 @@ pub fn stop_load() {
 /// The range that owns the test keys, or `None` for `main`.
 fn range_of_load() -> Option<String> {
     let cached = stats::cached_stats();
-    // Skip the first range, `main`, which owns all keys outside the other ranges.
+    // Skip the first range, `main`, which owns all keys outside the other ranges. A range with an
+    // empty `to` has no upper bound.
     let mut ranges = cached.stats.as_ref()?.ranges.iter().skip(1);
     let found = ranges.find(|range| {
         let (from, to) = &range.interval;
@@ -173,8 +178,14 @@ fn status_text(run: &LoadRun, props: &FailoverTestProps) -> (String, String) {
     let error_text = error_text.unwrap_or_default();
     let hint = match (&run.phase, run.killed) {
         (Phase::Failed(err), _) => return (outage_text + err, error_text),
-        (Phase::Checked(missing, deleted), _) => {
-            let hint = match deleted {
+        (
+            Phase::Checked {
+                missing,
+                is_cleaned_up,
+            },
+            _,
+        ) => {
+            let hint = match is_cleaned_up {
                 true => t!("drill.deleted").to_string(),
                 false => t!("drill.expire", minutes = LEASE_MINUTES),
             };
@@ -235,6 +246,7 @@ fn acknowledged_by(acknowledged: &[f64], moment: f64) -> f64 {
 
 /// Charts acknowledged writes per second, in buckets that are small enough to show an election.
 fn throughput_chart(run: &LoadRun) -> Html {
+    // `from` and `to` are the times at the chart's edges. All times are in milliseconds.
     let step = f64::from(BUCKET_MS);
     // Align buckets to multiples of `step`, so that they do not shift as the chart scrolls. The
     // chart ends at least half a bucket before the present.
@@ -243,7 +255,8 @@ fn throughput_chart(run: &LoadRun) -> Html {
         .outage
         .map_or(to, |outage| outage.from - OUTAGE_LEAD_IN_MS)
         .min(to - MIN_CHART_SPAN_MS);
-    // The horizontal position and write rate of a bucket, counted back from the right edge.
+    // The horizontal position and writes per second of a bucket, counted back from the right edge.
+    // `None` for a bucket that starts before the first acknowledgment.
     let rate = |buckets_ago: u32| {
         let end = to - f64::from(buckets_ago) * step;
         let done = acknowledged_by(&run.acknowledged, end)

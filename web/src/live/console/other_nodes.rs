@@ -28,14 +28,14 @@ struct OtherNode {
 }
 
 impl OtherNode {
-    fn all_except(lost: u64, cached: &CachedStats) -> Vec<OtherNode> {
+    fn all_except(lost_node: u64, cached: &CachedStats) -> Vec<OtherNode> {
         let nodes = cached.stats.iter().flat_map(|metrics| &metrics.nodes);
         let other = |node: &NodeMetrics| {
             let url = console_url(node)?.trim_end_matches('/').to_string();
             Some(OtherNode { id: node.id, url })
         };
         nodes
-            .filter(|node| node.id != lost)
+            .filter(|node| node.id != lost_node)
             .filter_map(other)
             .collect()
     }
@@ -53,20 +53,25 @@ impl OtherNode {
     }
 }
 
-/// Links to the consoles of all nodes except `lost`.
-pub fn other_consoles(cached: &CachedStats, lost: u64) -> Option<Html> {
+/// Links to the consoles of all nodes except `lost_node`.
+pub fn other_consoles(cached: &CachedStats, lost_node: u64) -> Option<Html> {
     let link =
         |node: OtherNode| html! { <>{ " " }<a href={node.url}>{ format!("S{}", node.id) }</a></> };
-    let links = Vec::from_iter(OtherNode::all_except(lost, cached).into_iter().map(link));
+    let links = Vec::from_iter(
+        OtherNode::all_except(lost_node, cached)
+            .into_iter()
+            .map(link),
+    );
     (!links.is_empty()).then(
         || html! { <span id="other-consoles">{ " " }{ t!("console.continue_on") }{ links }</span> },
     )
 }
 
-/// Switches to a node other than `lost` after a countdown, unless the cluster requires a login.
-pub fn automatic_switch(cached: &CachedStats, lost: u64) -> Option<Html> {
-    let is_open = !cached.stats.as_ref()?.users_enabled;
-    is_open.then(|| html! { <AutomaticSwitch nodes={OtherNode::all_except(lost, cached)} /> })
+/// Switches to a node other than `lost_node` after a countdown, unless the cluster requires a login.
+pub fn automatic_switch(cached: &CachedStats, lost_node: u64) -> Option<Html> {
+    let requires_login = cached.stats.as_ref()?.users_enabled;
+    (!requires_login)
+        .then(|| html! { <AutomaticSwitch nodes={OtherNode::all_except(lost_node, cached)} /> })
 }
 
 #[derive(Properties, PartialEq)]

@@ -18,7 +18,9 @@ use yew::prelude::*;
 /// The time between requests (milliseconds).
 const POLL_INTERVAL: f64 = 1_000.0;
 /// How often a user without the root role checks that their login is still valid (milliseconds).
-const LOGIN_CHECK: f64 = 10_000.0;
+const LOGIN_CHECK_INTERVAL: f64 = 10_000.0;
+/// A poll time that never comes.
+const NEVER: f64 = f64::INFINITY;
 /// The most recent samples are fetched again, because a node may have reported them late.
 const OVERLAP_SECONDS: u64 = 4;
 /// Older metrics no longer describe the present (microseconds).
@@ -53,7 +55,7 @@ pub struct CachedStats {
     /// When the last successful response arrived, on the timeline's clock.
     arrived: u64,
     /// The timeline's clock minus the cluster's clock (microseconds).
-    offset: i64,
+    clock_offset: i64,
 }
 
 impl CachedStats {
@@ -77,8 +79,8 @@ impl CachedStats {
     /// The midpoint of a one-second sample, on the timeline clock.
     #[must_use]
     pub fn timeline_time(&self, sample: &MetricsSample) -> u64 {
-        let date = sample.at.saturating_mul(1_000_000).saturating_add(500_000);
-        date.saturating_add_signed(self.offset)
+        let unix_micros = sample.at.saturating_mul(1_000_000).saturating_add(500_000);
+        unix_micros.saturating_add_signed(self.clock_offset)
     }
 
     /// The formatted age of the metrics, if they are out of date.
@@ -89,13 +91,14 @@ impl CachedStats {
     }
 
     /// Returns the cache updated with a new response.
-    fn with(&self, mut new: ClusterMetrics, arrived: u64) -> CachedStats {
+    fn with_response(&self, mut new: ClusterMetrics, arrived: u64) -> CachedStats {
         // The browser's clock minus the cluster's, in microseconds. `taken` is in milliseconds.
         let mut offset = (arrived as i64).wrapping_sub(new.taken.wrapping_mul(1_000) as i64);
         if let Some(old) = &self.stats {
-            // The fastest response gives the best clock offset, unless a clock was stepped.
-            if offset.abs_diff(self.offset) < MAX_AGE {
-                offset = offset.min(self.offset);
+            // The smallest offset includes the least network delay, so keep it. A large change
+            // means that a clock was adjusted, and the old offset no longer applies.
+            if offset.abs_diff(self.clock_offset) < MAX_AGE {
+                offset = offset.min(self.clock_offset);
             }
             new.seconds = merge_samples(&old.seconds, &new.seconds, new.taken / 1_000);
             // An unreachable node reports no version, so keep its last known one.
@@ -111,7 +114,7 @@ impl CachedStats {
             error: None,
             access: Access::Root,
             arrived,
-            offset,
+            clock_offset: offset,
         }
     }
 }
@@ -144,7 +147,8 @@ pub fn poll(live: &Live) -> Rc<CachedStats> {
     // Poll a node even if its event stream is down. The node may have rejected the stream for lack
     // of permission, which only this request reveals.
     if NEXT_POLL.get() <= real_now() && (Host::is_node() || live.status().connected_nodes > 0) {
-        NEXT_POLL.set(f64::INFINITY);
+        // Send no other request until `fetch` has finished and scheduled the next one.
+        NEXT_POLL.set(NEVER);
         wasm_bindgen_futures::spawn_local(fetch(cached_stats()));
     }
     cached_stats()
@@ -161,7 +165,7 @@ async fn fetch(cached: Rc<CachedStats>) {
         body: None,
     };
     let mut access = cached.access;
-    let mut due = real_now() + POLL_INTERVAL;
+    let mut next_poll = real_now() + POLL_INTERVAL;
     let result = match send(&request).await {
         Ok(reply) if reply.status == 200 => {
             serde_json::from_str(&reply.body).map_err(|_| t!("live.other_version").to_string())
@@ -171,14 +175,14 @@ async fn fetch(cached: Rc<CachedStats>) {
                 // Only a new sign-in helps, which reloads the page.
                 401 => {
                     access = Access::Expired;
-                    due = f64::INFINITY;
+                    next_poll = NEVER;
                 }
                 403 => {
                     access = Access::KeysOnly;
-                    due = real_now() + LOGIN_CHECK;
+                    next_poll = real_now() + LOGIN_CHECK_INTERVAL;
                 }
                 // The server is too old to have this route.
-                404 => due = f64::INFINITY,
+                404 => next_poll = NEVER,
                 _ => {}
             }
             Err(t!("console.metrics_failed", why = describe_problem(&reply)))
@@ -186,14 +190,14 @@ async fn fetch(cached: Rc<CachedStats>) {
         Err(err) => Err(t!("console.metrics_failed", why = err)),
     };
     CACHE.set(Rc::new(match result {
-        Ok(metrics) => cached.with(metrics, browser_now()),
+        Ok(metrics) => cached.with_response(metrics, browser_now()),
         Err(problem) => CachedStats {
             error: Some(problem),
             access,
             ..CachedStats::clone(&cached)
         },
     }));
-    NEXT_POLL.set(due);
+    NEXT_POLL.set(next_poll);
 }
 
 /// A button that sends a request that needs authentication. The browser then prompts for a password, and

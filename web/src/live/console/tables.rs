@@ -48,6 +48,7 @@ pub fn nodes(props: &ConsoleProps) -> Option<Html> {
         .as_ref()
         .map_or(&[][..], |metrics| &metrics.nodes);
     let unknown = NodeMetrics::default();
+    // An empty text or a size of 0 means that the value is unknown, which is shown as a dash.
     let text = |text: String| Html::from(if text.is_empty() { DASH } else { &text });
     let bytes = |bytes: u64| {
         text(if bytes > 0 {
@@ -76,6 +77,7 @@ pub fn nodes(props: &ConsoleProps) -> Option<Html> {
                 Some(href) => html! { <a {href} title={t!("console.open_node")}>{ address }</a> },
                 None => address,
             },
+            // `older` means that the node's version is too old to report metrics.
             text(match node.older {
                 true => t!("console.older", version = node.version),
                 false => node.version.clone(),
@@ -123,8 +125,8 @@ fn newest_report(view: &ClusterView) -> Option<&NodeView> {
     Some(newest?.1)
 }
 
-/// How many committed entries a node lacks. The leader's matchIndex is preferred, because the reports of
-/// two nodes are from different moments.
+/// How many committed entries a node lacks. Two nodes report at different times, so this uses the
+/// leader's matchIndex for the node if there is one, and the node's own last log index otherwise.
 fn lag(leader: &NodeView, card: &NodeCard) -> Option<u64> {
     let peer = leader.peers.iter().find(|peer| peer.id == card.id);
     let matched = peer.map(|peer| peer.matched).filter(|matched| *matched > 0);
@@ -179,8 +181,10 @@ pub fn lists(props: &ConsoleProps, metrics: &ClusterMetrics) -> Html {
         more.then_some(t!("console.more_leases")),
     );
     let code_item = |(name, detail): (&String, String)| (html! { <code>{ name }</code> }, detail);
+    // `watched` lists the watched keys with their numbers of watchers. It may be truncated, so
+    // these numbers can add up to less than the nodes' total.
     let watched = metrics.watched.iter();
-    let listed = watched
+    let listed_watches = watched
         .clone()
         .map(|(_, count)| *count)
         .fold(0, u64::saturating_add);
@@ -194,7 +198,7 @@ pub fn lists(props: &ConsoleProps, metrics: &ClusterMetrics) -> Html {
     let watched = item_list(
         watched.collect(),
         empty_text,
-        (listed < watches).then_some(t!("console.truncated")),
+        (listed_watches < watches).then_some(t!("console.truncated")),
     );
     let users = metrics
         .users
@@ -206,7 +210,7 @@ pub fn lists(props: &ConsoleProps, metrics: &ClusterMetrics) -> Html {
         t!("console.auth_disabled"),
         more.then_some(t!("console.more_users")),
     );
-    let enabled = match (metrics.users_enabled, metrics.user_count) {
+    let user_summary = match (metrics.users_enabled, metrics.user_count) {
         (true, count) => grouped(count),
         (false, 0) => t!("settings.off").to_string(),
         (false, count) => t!("console.users_not_enabled", count = grouped(count)),
@@ -225,7 +229,7 @@ pub fn lists(props: &ConsoleProps, metrics: &ClusterMetrics) -> Html {
             } else {
                 { list("leases", "Leases", at_least(metrics.lease_count), leases) }
                 { list("watchers", t!("console.watchers"), grouped(watches), watched) }
-                { list("users", t!("console.users"), enabled, users) }
+                { list("users", t!("console.users"), user_summary, users) }
             }
         </div>
     }

@@ -80,7 +80,9 @@ pub fn hex(bytes: &[u8]) -> String {
 pub fn dump(bytes: &[u8]) -> String {
     let mut text = String::new();
     for (number, line) in bytes.chunks(BYTES_PER_LINE).enumerate() {
-        for byte in &((number * BYTES_PER_LINE) as u32).to_be_bytes()[1..] {
+        // The offset has six digits, which are its three low bytes.
+        let offset = (number * BYTES_PER_LINE) as u32;
+        for byte in &offset.to_be_bytes()[1..] {
             push_hex(&mut text, *byte);
         }
         text += "  ";

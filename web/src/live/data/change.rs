@@ -1,6 +1,6 @@
 //! Conditional writes to one key. A change applies only if the key still has the revision that was read.
 
-use super::query::{Entry, Query};
+use super::query::{Entry, LATEST_REVISION, Query};
 use crate::live::http::send_bytes;
 use crate::live::requests::{Request, describe_problem, encode_bytes};
 use crate::text::t;
@@ -72,8 +72,11 @@ impl Change {
         };
         match reply.status {
             200..=299 => Outcome::Done(reply.revision.unwrap_or_default()),
-            // The key's revision has changed. Revision 0 reads its latest version.
-            412 => match Query::full_value(&self.key, 0).fetch_first().await {
+            // The key's revision has changed.
+            412 => match Query::full_value(&self.key, LATEST_REVISION)
+                .fetch_first()
+                .await
+            {
                 Ok(Some(current)) => Outcome::Conflict(Conflict::Changed(current)),
                 Ok(None) => {
                     let ended = self.ended_lease(reply.range.clone()).await;
@@ -81,8 +84,8 @@ impl Change {
                 }
                 Err(err) => Outcome::Failed(t!("data.concurrent", why = err)),
             },
-            // Creating a key (revision 0) fails with 409 if its lease ended while the UI was
-            // offering to recreate the key.
+            // A deleted key is recreated (revision 0) with its old lease. That fails with 409 if
+            // the lease has ended in the meantime.
             409 if self.revision == 0 => match self.ended_lease(self.range.clone()).await {
                 Some(ended) => Outcome::Conflict(ended),
                 None => Outcome::Failed(describe_problem(&reply)),

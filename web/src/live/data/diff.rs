@@ -71,26 +71,27 @@ fn lines(old: &str, new: &str) -> Vec<Line> {
     let mut shown = Vec::new();
     // The first unchanged line that has not been emitted yet.
     let mut context_start = 0;
+    // The line after the previous match, in each text.
     let mut old_next = 0;
     let mut new_next = 0;
     let end = (old.len(), new.len());
     // Walk the matching lines as `(old, new)` indexes. Anything between two matches is a change.
-    for pair in unchanged(&old, &new).into_iter().chain([end]) {
-        let removed = &old[old_next..pair.0];
-        let added = &new[new_next..pair.1];
+    for (old_match, new_match) in unchanged(&old, &new).into_iter().chain([end]) {
+        let removed = &old[old_next..old_match];
+        let added = &new[new_next..new_match];
         let has_changed = !removed.is_empty() || !added.is_empty();
-        if has_changed || pair == end {
+        if has_changed || (old_match, new_match) == end {
             // Emit context after the previous change and before this one, and a note for the lines
             // between.
             let context = |is_wanted: bool| if is_wanted { CONTEXT_LINES } else { 0 };
-            let after = context(!shown.is_empty());
-            let before = context(has_changed);
-            let hidden = (old_next - context_start).saturating_sub(after + before);
+            let after_previous = context(!shown.is_empty());
+            let before_next = context(has_changed);
+            let hidden = (old_next - context_start).saturating_sub(after_previous + before_next);
             for (index, text) in old[context_start..old_next].iter().enumerate() {
                 // A note takes a line itself, so a single line is never hidden.
-                if hidden < 2 || index < after || index >= after + hidden {
+                if hidden < 2 || index < after_previous || index >= after_previous + hidden {
                     shown.push(line(' ', text, None));
-                } else if index == after {
+                } else if index == after_previous {
                     shown.push(note(t!(
                         "data.unchanged_lines",
                         count = grouped(hidden as u64)
@@ -114,10 +115,10 @@ fn lines(old: &str, new: &str) -> Vec<Line> {
                     )));
                 }
             }
-            context_start = pair.0;
+            context_start = old_match;
         }
-        old_next = pair.0 + 1;
-        new_next = pair.1 + 1;
+        old_next = old_match + 1;
+        new_next = new_match + 1;
     }
     shown
 }
@@ -127,6 +128,7 @@ pub fn view(old: &[u8], new: &[u8]) -> Html {
     if old == new {
         return html! { <p class="value soft">{ t!("data.same_values") }</p> };
     }
+    // Indenting hides a change to whitespace alone, so such JSON values are compared as text.
     let format = match (
         ValueFormat::available_for(old)[0],
         ValueFormat::available_for(new)[0],

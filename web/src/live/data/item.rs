@@ -74,6 +74,7 @@ pub struct KeyDetails {
     key: Vec<u8>,
     /// The key's versions, newest first.
     history: Option<Rc<Page>>,
+    /// The last response for `history`, if it was an error.
     failure: Option<Rc<QueryResult>>,
     /// How many times the user has requested earlier versions.
     expansions: usize,
@@ -85,7 +86,9 @@ pub struct KeyDetails {
     shows_all: bool,
     /// The key's lease, while it is being polled.
     lease: Option<PolledLease>,
+    /// The version that is open in the list of versions.
     selected: Option<Rc<SelectedVersion>>,
+    /// What the user chose to compare the open version with, if anything.
     compare: Option<Compare>,
     draft: Option<Draft>,
     /// The key's revision when the user pressed Delete, while awaiting confirmation.
@@ -94,9 +97,11 @@ pub struct KeyDetails {
     busy: bool,
     /// The last change failed, or its outcome is unknown.
     failed_change: Option<(EditKind, Rc<Outcome>)>,
-    /// The cached HTML of the value and of the selected version. A lease countdown re-renders the
-    /// component every second, which is too often for a 1 MB value.
-    rendered_values: (Html, Html),
+    /// The cached HTML of the current value. A lease countdown re-renders the component every
+    /// second, which is too often for a 1 MB value.
+    value_html: Html,
+    /// The cached HTML of the selected version.
+    selected_html: Html,
     /// The selector to focus after the next render, because the focused element is being removed.
     focus: Option<&'static str>,
 }
@@ -191,7 +196,7 @@ impl Component for KeyDetails {
                 self.pending_delete = None;
                 self.failed_change = None;
                 self.focus = Some("#data-edit");
-                if self.key.is_empty() {
+                if self.is_new_key() {
                     let props = ctx.props();
                     props
                         .dispatch
@@ -215,7 +220,8 @@ impl Component for KeyDetails {
             Msg::Finished(kind, outcome) => self.on_change_finished(ctx, kind, outcome),
         }
         if invalidates_values {
-            self.rendered_values = (self.render_value(ctx), self.render_selected(ctx));
+            self.value_html = self.render_value(ctx);
+            self.selected_html = self.render_selected(ctx);
         }
         true
     }
@@ -230,14 +236,14 @@ impl Component for KeyDetails {
             .failure
             .as_deref()
             .and_then(|result| result.as_ref().err());
-        let at_version = false;
+        let is_in_open_version = false;
         let lease = self.lease.as_ref();
         let lease =
             lease.map(|lease| lease::view(props, lease.id, &self.key, lease.result.as_deref()));
         html! {
             <section class="item" aria-labelledby="data-title">
                 <div class="heading">
-                    <h2 id="data-title" class={(!self.key.is_empty()).then_some("mono")} tabindex="-1">{ title }</h2>
+                    <h2 id="data-title" class={(!self.is_new_key()).then_some("mono")} tabindex="-1">{ title }</h2>
                     { props.link(props.location.with(None), "close", t!("common.close").into()) }
                 </div>
                 <p id="data-facts" class="soft">{ self.metadata_line() }</p>
@@ -247,10 +253,10 @@ impl Component for KeyDetails {
                     if let Some(draft) = &self.draft {
                         { self.editor(ctx, draft) }
                     } else {
-                        { self.rendered_values.0.clone() }
+                        { self.value_html.clone() }
                         { self.buttons(ctx) }
                     }
-                    { self.failure_notice(ctx, at_version) }
+                    { self.failure_notice(ctx, is_in_open_version) }
                 </div>
                 { for lease }
                 { self.versions(ctx) }
@@ -265,6 +271,11 @@ fn callback_for(ctx: &Context<KeyDetails>, msg: Msg) -> Callback<MouseEvent> {
 }
 
 impl KeyDetails {
+    /// Whether the user is creating a key. Its name is then only in the draft.
+    fn is_new_key(&self) -> bool {
+        self.key.is_empty()
+    }
+
     /// The displayed revision of the key, or 0 if it does not exist.
     fn revision(&self) -> u64 {
         self.current.as_ref().map_or(0, |entry| entry.mod_revision)
@@ -275,7 +286,7 @@ impl KeyDetails {
     }
 
     fn start_polling(&mut self, ctx: &Context<KeyDetails>) {
-        if !self.key.is_empty() {
+        if !self.is_new_key() {
             // One extra version is needed to diff the last listed one.
             let query = Query::versions(&self.key, self.version_limit() + 1);
             let on_result = ctx.link().callback(|result| Msg::History(Rc::new(result)));
@@ -292,8 +303,7 @@ impl KeyDetails {
         };
         let has_changed = self.failure.take().is_some() || self.history.as_ref() != Some(page);
         let is_first = self.history.replace(page.clone()).is_none();
-        // `deleted` is the revision of a deletion, or 0 for a version that holds a value.
-        match page.entries.first().filter(|newest| newest.deleted == 0) {
+        match page.entries.first().filter(|newest| !newest.is_deletion()) {
             Some(newest) if newest.mod_revision != self.revision() => {
                 // The list may hold a truncated value, so load the new version in full.
                 let link = ctx.link().clone();
@@ -311,11 +321,13 @@ impl KeyDetails {
                 self.busy = was_busy;
             }
             Some(_) => {}
+            // The key has just been deleted, or did not exist when it was opened.
             None if self.current.take().is_some() || is_first => {
                 self.lease = None;
                 self.selected = None;
                 self.pending_delete = None;
-                self.rendered_values = Default::default();
+                self.value_html = Html::default();
+                self.selected_html = Html::default();
                 // For a deleted key, open the last version before the deletion.
                 let before_deletion = 1;
                 self.select_version(ctx, before_deletion);
@@ -325,13 +337,13 @@ impl KeyDetails {
         has_changed || was_busy
     }
 
-    /// Shows a loaded version, unless the key was deleted or a later version arrived meanwhile.
+    /// Shows a loaded version, unless the key was deleted or a later version is already shown.
     fn set_current(&mut self, ctx: &Context<KeyDetails>, entry: Rc<Entry>) {
         let newest = self.history.as_ref().and_then(|page| page.entries.first());
         let is_current = |newest: &Rc<Entry>| {
-            let revision = entry.mod_revision;
-            let listed = newest.mod_revision;
-            newest.deleted == 0 && (revision == listed || revision > self.revision())
+            let is_newest_listed = entry.mod_revision == newest.mod_revision;
+            let is_newer_than_shown = entry.mod_revision > self.revision();
+            !newest.is_deletion() && (is_newest_listed || is_newer_than_shown)
         };
         if !newest.is_some_and(is_current) {
             return;
@@ -357,7 +369,8 @@ impl KeyDetails {
     fn change(&self, kind: EditKind, revision: u64) -> Option<Change> {
         let mut key = self.key.clone();
         let mut range = self.range();
-        let (value, base) = match kind {
+        // `source` is the version from which the new value derives. The key keeps its lease.
+        let (value, source) = match kind {
             EditKind::Delete => (None, None),
             EditKind::Restore => {
                 let (version, _) = self.selected.as_ref()?.values.as_ref().ok()?;
@@ -374,12 +387,13 @@ impl KeyDetails {
                 )
             }
         };
-        let mut lease = base.and_then(|base| base.lease);
-        // When recreating a deleted key (revision 0) after a conflict, omit a lease that has ended,
-        // or address the range that reported the deletion.
+        let mut lease = source.and_then(|source| source.lease);
+        // This edit may be a retry after a conflict.
         match self.failed_change.as_ref().map(|(_, outcome)| &**outcome) {
+            // The key was deleted when its lease ended, so recreate it (revision 0) without one.
             Some(Outcome::Conflict(Conflict::LeaseEnded(_))) if revision == 0 => lease = None,
-            Some(Outcome::Conflict(Conflict::Deleted(known))) => range.clone_from(known),
+            // A request with a lease must name the key's range, which the conflict reported.
+            Some(Outcome::Conflict(Conflict::Deleted(key_range))) => range.clone_from(key_range),
             _ => {}
         }
         Some(Change {
@@ -413,8 +427,9 @@ impl KeyDetails {
         props.dispatch.emit(Action::Toast(done));
         self.selected = None;
         self.focus = Some("#data-title");
+        // Saving closes the editor. If it created a new key, open that key.
         let draft = self.draft.take_if(|_| kind == EditKind::Save);
-        if let Some(draft) = draft.filter(|_| self.key.is_empty()) {
+        if let Some(draft) = draft.filter(|_| self.is_new_key()) {
             let created = props.location.with(Some(&bytes::unescape_key(&draft.name)));
             props.dispatch.emit(Action::Browse(created));
         }
@@ -439,7 +454,7 @@ impl KeyDetails {
                     size = t!("data.bytes", count = grouped(entry.bytes))
                 ) + &range
             }
-            (None, Some(last)) if last.deleted == 0 => t!("data.reading").to_string(),
+            (None, Some(last)) if !last.is_deletion() => t!("data.reading").to_string(),
             (None, Some(last)) => t!("data.key_deleted", at = last.deleted),
             (None, None) => t!("data.no_such_key").to_string(),
         }

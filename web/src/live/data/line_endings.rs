@@ -51,21 +51,21 @@ fn split(mut value: &str) -> (Vec<&str>, Vec<&str>) {
 /// For each new line, the index of the old line whose ending it inherits.
 fn origins(old: &[&str], new: &[&str]) -> Vec<Option<usize>> {
     let mut origins = vec![None; new.len()];
-    // The `(old, new)` indexes at which the current run of changed lines starts.
-    let mut gap = (0, 0);
-    for (from, to) in unchanged(old, new)
+    // The indexes in `old` and `new` at which the current run of changed lines starts.
+    let (mut old_changed, mut new_changed) = (0, 0);
+    for (old_at, new_at) in unchanged(old, new)
         .into_iter()
         .chain([(old.len(), new.len())])
     {
         // Pair changed lines from the end, because joining or splitting lines preserves the last
         // ending.
-        for (from, to) in (gap.0..from).rev().zip((gap.1..to).rev()) {
-            origins[to] = Some(from);
+        for (old_at, new_at) in (old_changed..old_at).rev().zip((new_changed..new_at).rev()) {
+            origins[new_at] = Some(old_at);
         }
-        if let Some(origin) = origins.get_mut(to) {
-            *origin = Some(from);
+        if let Some(origin) = origins.get_mut(new_at) {
+            *origin = Some(old_at);
         }
-        gap = (from + 1, to + 1);
+        (old_changed, new_changed) = (old_at + 1, new_at + 1);
     }
     origins
 }
@@ -84,7 +84,7 @@ pub fn unchanged(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     let new = &new[..new.len() - tail];
     let suffix_pairs = (0..tail).map(|at| (old.len() + at, new.len() + at));
     let later = common_subsequence(old, new).into_iter().chain(suffix_pairs);
-    let later = later.map(|(from, to)| (head + from, head + to));
+    let later = later.map(|(old_at, new_at)| (head + old_at, head + new_at));
     (0..head).map(|at| (at, at)).chain(later).collect()
 }
 
@@ -93,27 +93,28 @@ pub fn unchanged(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
 fn greedy_subsequence(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     let mut pairs = Vec::new();
     // The positions in `old` and `new` after the last match.
-    let mut from = 0;
-    let mut to = 0;
-    // The candidate pair skips `distance` lines in total, `skipped` of them in `old`.
+    let mut old_at = 0;
+    let mut new_at = 0;
+    // Candidate pairs are tried in order of `distance`, the total number of lines that they skip in
+    // both texts. At distance 2, for example, they skip (0, 2), (1, 1) and then (2, 0) lines.
     let mut distance = 0;
-    let mut skipped = 0;
+    let mut skipped_in_old = 0;
     for _ in 0..MAX_COMPARISONS {
-        let pair = (from + skipped, to + distance - skipped);
+        let pair = (old_at + skipped_in_old, new_at + distance - skipped_in_old);
         if old
             .get(pair.0)
             .is_some_and(|line| new.get(pair.1) == Some(line))
         {
             pairs.push(pair);
-            from = pair.0 + 1;
-            to = pair.1 + 1;
+            old_at = pair.0 + 1;
+            new_at = pair.1 + 1;
             distance = 0;
-            skipped = 0;
-        } else if skipped < distance {
-            skipped += 1;
-        } else if from + to + distance < old.len() + new.len() {
+            skipped_in_old = 0;
+        } else if skipped_in_old < distance {
+            skipped_in_old += 1;
+        } else if old_at + new_at + distance < old.len() + new.len() {
             distance += 1;
-            skipped = 0;
+            skipped_in_old = 0;
         } else {
             break;
         }
@@ -126,31 +127,31 @@ fn common_subsequence(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     if old.len().saturating_mul(new.len()) > MAX_COMPARISONS {
         return greedy_subsequence(old, new);
     }
-    // How many lines `old[from..]` and `new[to..]` have in common.
+    // How many lines `old[old_at..]` and `new[new_at..]` have in common.
     let mut longest = vec![0_u16; (old.len() + 1) * (new.len() + 1)];
-    let cell = |from: usize, to: usize| from * (new.len() + 1) + to;
-    for from in (0..old.len()).rev() {
-        for to in (0..new.len()).rev() {
-            longest[cell(from, to)] = if old[from] == new[to] {
-                longest[cell(from + 1, to + 1)] + 1
+    let cell = |old_at: usize, new_at: usize| old_at * (new.len() + 1) + new_at;
+    for old_at in (0..old.len()).rev() {
+        for new_at in (0..new.len()).rev() {
+            longest[cell(old_at, new_at)] = if old[old_at] == new[new_at] {
+                longest[cell(old_at + 1, new_at + 1)] + 1
             } else {
-                longest[cell(from + 1, to)].max(longest[cell(from, to + 1)])
+                longest[cell(old_at + 1, new_at)].max(longest[cell(old_at, new_at + 1)])
             };
         }
     }
     // Follow the table from the start to collect the matching lines.
     let mut pairs = Vec::new();
-    let mut from = 0;
-    let mut to = 0;
-    while from < old.len() && to < new.len() {
-        if old[from] == new[to] {
-            pairs.push((from, to));
-            from += 1;
-            to += 1;
-        } else if longest[cell(from + 1, to)] >= longest[cell(from, to + 1)] {
-            from += 1;
+    let mut old_at = 0;
+    let mut new_at = 0;
+    while old_at < old.len() && new_at < new.len() {
+        if old[old_at] == new[new_at] {
+            pairs.push((old_at, new_at));
+            old_at += 1;
+            new_at += 1;
+        } else if longest[cell(old_at + 1, new_at)] >= longest[cell(old_at, new_at + 1)] {
+            old_at += 1;
         } else {
-            to += 1;
+            new_at += 1;
         }
     }
     pairs
@@ -162,6 +163,7 @@ mod tests {
 
     #[test]
     fn unedited_lines_keep_their_endings() {
+        // `field` is the text field's content after an edit. A text field only has LF endings.
         for (value, field, expected) in [
             ("one\r\ntwo\r\n", "one\ntwo\nx", "one\r\ntwo\r\nx"),
             ("one\r\ntwo", "one\nnew\ntwo\n", "one\r\nnew\r\ntwo\r\n"),

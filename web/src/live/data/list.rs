@@ -41,10 +41,17 @@ pub struct ListQuery {
     pub mode: ListMode,
     /// The search text.
     pub search: String,
-    /// Whether the search includes values.
-    pub values: bool,
-    /// The start of this page and of those before it, except the first.
+    /// Whether the search looks at values as well as keys.
+    pub searches_values: bool,
+    /// The start of each page from the second up to the current one. Empty on the first page.
     pub page_starts: Vec<PageStart>,
+}
+
+/// Which page to go to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum PageDirection {
+    Previous,
+    Next,
 }
 
 /// Where a page of the list starts.
@@ -77,10 +84,12 @@ pub struct ListResult {
 /// The breadcrumb path to the prefix, with a link for each folder.
 pub fn path(props: &DataProps) -> Html {
     let prefix = bytes::unescape_key(&props.location.prefix);
+    // The offset at which each folder's name ends. For example, `a/bc/` gives 2 and 5.
     let ends = (1..=prefix.len()).filter(|end| prefix[end - 1] == b'/' || *end == prefix.len());
     let mut start = 0;
     let folder = |end: usize| {
-        let name = bytes::escape_key(&prefix[std::mem::replace(&mut start, end)..end]);
+        let name = bytes::escape_key(&prefix[start..end]);
+        start = end;
         props.link(DataLocation::of(&prefix[..end]), "mono", name.into())
     };
     let hidden = ends.clone().count().saturating_sub(MAX_PATH_DEPTH);
@@ -92,14 +101,14 @@ pub fn path(props: &DataProps) -> Html {
     }
 }
 
-/// A one-line preview of a value. Versions often share a prefix, so if the version `before` it is given,
-/// the preview starts shortly before their first difference.
+/// A one-line preview of a value. `before` is the key's previous version, if any. Versions often
+/// share a prefix, so the preview then starts shortly before their first difference.
 pub fn preview(entry: &Entry, before: Option<&Rc<Entry>>) -> Html {
     let data = &entry.data[..entry.data.len().min(PREVIEW_BYTES)];
     let differs = |before: &Rc<Entry>| data.iter().zip(&before.data).position(|(a, b)| a != b);
-    let from = before.and_then(differs).unwrap_or(0);
-    let from = if from > 2 * PREVIEW_CONTEXT_BYTES {
-        from - PREVIEW_CONTEXT_BYTES
+    let first_difference = before.and_then(differs).unwrap_or(0);
+    let from = if first_difference > 2 * PREVIEW_CONTEXT_BYTES {
+        first_difference - PREVIEW_CONTEXT_BYTES
     } else {
         0
     };
@@ -250,14 +259,15 @@ impl ListResult {
         }
     }
 
-    pub fn view(&self, props: &DataProps, on_page_change: &Callback<bool>) -> Html {
+    pub fn view(&self, props: &DataProps, on_page_change: &Callback<PageDirection>) -> Html {
         let ListResult { query, page, .. } = self;
-        let before = self.span().0;
-        let page_handler =
-            |forward: bool, enabled: bool| enabled.then(|| on_page_change.reform(move |_| forward));
+        let (keys_before, _) = self.span();
+        let page_handler = |direction: PageDirection, enabled: bool| {
+            enabled.then(|| on_page_change.reform(move |_| direction))
+        };
         // A new key makes Yew replace the element, which resets its scroll position.
         let identity = format!(
-            "{before} {} {}",
+            "{keys_before} {} {}",
             query.search,
             bytes::escape_key(&query.prefix)
         );
@@ -278,8 +288,8 @@ impl ListResult {
                     if page.restricted { { " " }{ t!("data.permitted") } }
                 </p>
                 if page.more || !query.page_starts.is_empty() {
-                    { button("data-before", t!("data.previous"), page_handler(false, !query.page_starts.is_empty())) }
-                    { button("data-next", t!("data.next"), page_handler(true, page.more)) }
+                    { button("data-before", t!("data.previous"), page_handler(PageDirection::Previous, !query.page_starts.is_empty())) }
+                    { button("data-next", t!("data.next"), page_handler(PageDirection::Next, page.more)) }
                 }
             </div>
         </> }

@@ -15,6 +15,8 @@ use std::time::Duration;
 use yew::Callback;
 use yew::platform::time::sleep;
 
+/// The revision that selects a key's newest version in a query.
+pub const LATEST_REVISION: u64 = 0;
 /// Entries on a page.
 pub const PAGE_SIZE: usize = 100;
 /// A server limits the work per search request, so filling one page can take several requests.
@@ -53,6 +55,13 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// Whether this entry records the key's deletion instead of a value.
+    #[must_use]
+    pub fn is_deletion(&self) -> bool {
+        self.deleted > 0
+    }
+
+    /// Fills in `name` and `data`. The server sends each as text or as base64.
     fn decoded(mut self) -> Rc<Entry> {
         let to_bytes = |text: &mut String, base64: Option<String>| {
             let text = std::mem::take(text);
@@ -80,11 +89,15 @@ impl Entry {
 #[derive(Default, Deserialize, PartialEq)]
 #[serde(default)]
 pub struct Page {
+    /// The entries as the server sent them. Decoding moves them to `entries`.
     items: Vec<Entry>,
     #[serde(skip)]
     pub entries: Vec<Rc<Entry>>,
+    /// The total number of keys, including those on other pages.
     pub keys: u64,
+    /// Whether more entries follow this page.
     pub more: bool,
+    /// The cursor at which the next page starts.
     pub next: Option<String>,
     /// Whether the result is limited to the keys that the user may read.
     pub restricted: bool,
@@ -151,11 +164,10 @@ impl Query {
     /// The last versions of a key.
     #[must_use]
     pub fn versions(key: &[u8], limit: usize) -> Query {
-        let latest_revision = 0;
-        Query::for_key(key, latest_revision, &format!("limit={limit}"))
+        Query::for_key(key, LATEST_REVISION, &format!("limit={limit}"))
     }
 
-    /// Reads a key's full value at a revision, or at the latest revision for 0.
+    /// Reads a key's full value at `revision`, which may be [`LATEST_REVISION`].
     #[must_use]
     pub fn full_value(key: &[u8], revision: u64) -> Query {
         Query::for_key(key, revision, "whole=true")
@@ -186,10 +198,11 @@ impl Query {
     pub async fn fetch_first(self) -> Result<Option<Rc<Entry>>, String> {
         let page = self.fetch().await.map_err(|failure| failure.message)?;
         let first = page.entries.first().cloned();
-        Ok(first.filter(|entry| entry.deleted == 0))
+        Ok(first.filter(|entry| !entry.is_deletion()))
     }
 
-    /// Fetches one page, following the cursor if a search returns a short page.
+    /// Fetches one page. The server limits the work per search request, so it may return too few
+    /// entries. While the query is being polled, further requests then fill the page.
     pub async fn fetch(&self) -> QueryResult {
         let mut page = self.read(self.cursor.as_deref()).await?;
         for _ in 1..MAX_REQUESTS_PER_PAGE {
@@ -241,6 +254,7 @@ impl Query {
         })?;
         let items = std::mem::take(&mut page.items).into_iter();
         page.entries = items.map(Entry::decoded).collect();
+        // The legacy route searches by prefix, so it may have returned a longer key instead.
         if let Some(key) = self.key.as_ref().filter(|_| is_legacy) {
             page.entries.retain(|entry| entry.name == *key);
             page.more = false;
@@ -278,6 +292,7 @@ impl Query {
                     return;
                 }
                 let document = web_sys::window().and_then(|window| window.document());
+                // Do not poll while the browser tab is hidden.
                 if !is_first && document.is_some_and(|document| document.hidden()) {
                     continue;
                 }

@@ -43,8 +43,8 @@ pub struct EventLog {
 #[derive(Default)]
 struct Ring {
     records: VecDeque<EventRecord>,
-    /// The buffer is complete from this time on.
-    from: u64,
+    /// No event at or after this time is missing from the buffer.
+    complete_from: u64,
 }
 
 impl EventLog {
@@ -57,6 +57,7 @@ impl EventLog {
         };
         let newest = self.rings().filter_map(|records| Some(records.back()?.at));
         let at = newest.max().map_or(at, |newest| at.max(newest + 1));
+        // In a live cluster, an event's position on the timeline is its timestamp.
         event.step = at;
         let event = Rc::new(event);
         self.rings[ring]
@@ -76,16 +77,16 @@ impl EventLog {
                 let Some(evicted) = ring.records.pop_front() else {
                     break;
                 };
-                ring.from = evicted.at + 1;
+                ring.complete_from = evicted.at + 1;
             }
         }
     }
 
-    /// Backfills the `missed` period from the server's history, adding `id_offset` to its event IDs.
-    /// That history omits most routine events.
-    pub fn backfill(&mut self, history: EventLog, missed: Gap, id_offset: u64) {
-        for (ring, history) in self.rings.iter_mut().zip(history.rings) {
-            for mut record in history
+    /// Inserts the events that the node stored during the `missed` period, adding `id_offset` to
+    /// their IDs.
+    pub fn backfill(&mut self, stored: EventLog, missed: Gap, id_offset: u64) {
+        for (ring, stored_ring) in self.rings.iter_mut().zip(stored.rings) {
+            for mut record in stored_ring
                 .records
                 .into_iter()
                 .filter(|record| missed.contains(record.at))
@@ -99,22 +100,27 @@ impl EventLog {
                 ring.records.insert(index, record);
             }
         }
-        // This is the initial backfill. Routine events are complete only from the start of the
-        // stream.
-        if missed.from == 0 {
+        // The stored history omits most routine events, so they are complete only from the time at
+        // which the UI connected.
+        if missed.is_before_page_load() {
             let routine = &mut self.rings[ROUTINE];
-            routine.from = routine.from.max(missed.to);
+            routine.complete_from = routine.complete_from.max(missed.to);
         }
     }
 
     /// The time from which the history is complete.
     #[must_use]
     pub fn complete_from(&self) -> u64 {
-        self.rings.iter().map(|ring| ring.from).max().unwrap_or(0)
+        self.rings
+            .iter()
+            .map(|ring| ring.complete_from)
+            .max()
+            .unwrap_or(0)
     }
 
     /// The events that are not routine.
     pub fn notable(&self) -> impl Iterator<Item = &EventRecord> {
+        // The ring buffer of routine events comes last.
         self.rings().take(ROUTINE).flatten()
     }
 
@@ -138,7 +144,7 @@ impl EventLog {
 
     /// The time of the nearest event before or after `time`.
     #[must_use]
-    pub fn step(&self, time: u64, backward: bool) -> Option<u64> {
+    pub fn adjacent_time(&self, time: u64, backward: bool) -> Option<u64> {
         let nearest = self.rings().filter_map(|records| {
             let index = if backward {
                 let before = records.partition_point(|record| record.at < time);

@@ -97,8 +97,9 @@ fn idle_node_keeps_ten_minutes_of_history() {
         node_history.states_from.max(node_history.states[0].at)
     );
     let retained = now - aggregator.history().complete_from();
+    let (_, longest_merge_interval) = MERGE_INTERVALS[1];
     assert!(
-        (RETENTION - 2 * SECOND..=RETENTION + MERGE_INTERVALS[1].1).contains(&retained),
+        (RETENTION - 2 * SECOND..=RETENTION + longest_merge_interval).contains(&retained),
         "{retained}"
     );
     assert!(
@@ -111,7 +112,7 @@ fn idle_node_keeps_ten_minutes_of_history() {
         .history()
         .state_at(1, now - 300 * SECOND)
         .unwrap();
-    assert!(now - 300 * SECOND - state.last_seen.unwrap() < 2 * MERGE_INTERVALS[1].1);
+    assert!(now - 300 * SECOND - state.last_seen.unwrap() < 2 * longest_merge_interval);
 }
 
 #[test]
@@ -185,6 +186,7 @@ fn timeline_shows_roles_faults_and_gaps() {
         ]
     );
     let last = timeline.lanes[0].spans.last().unwrap();
+    // The final `Unknown` span starts once S1 has been silent for five seconds.
     assert!(last.to == 20 * SECOND && last.from - 9 * SECOND <= 5 * SECOND + 1);
     let marks: Vec<&str> = timeline
         .marks
@@ -209,7 +211,7 @@ fn cursor_seeks_by_event_and_time() {
     let now = 10 * SECOND;
     let mut cursor = Cursor::default();
     // Returns the outcome and the time shown afterward, which is `None` for the present.
-    let mut navigate = |action: Action| (cursor.seek(&action, &aggregator, now), cursor.0);
+    let mut navigate = |action: Action| (cursor.seek(&action, &aggregator, now), cursor.paused_at);
     assert_eq!(
         navigate(Action::TogglePlay),
         (SeekOutcome::Moved, Some(now))
@@ -218,6 +220,7 @@ fn cursor_seeks_by_event_and_time() {
     assert_eq!(navigate(Action::Back).1, Some(4 * SECOND));
     assert_eq!(navigate(Action::PreviousNotableEvent).1, Some(3 * SECOND));
     assert_eq!(navigate(Action::Forward).1, Some(4 * SECOND));
+    // `BackTime` moves back by one second.
     assert_eq!(navigate(Action::BackTime).1, Some(3 * SECOND));
     assert_eq!(
         navigate(Action::Start).1,
@@ -228,10 +231,11 @@ fn cursor_seeks_by_event_and_time() {
         navigate(Action::Back),
         (SeekOutcome::Failed(_), Some(SECOND))
     ));
-    let third = aggregator.events(now)[2].step;
-    assert_eq!(navigate(Action::Seek(third)).1, Some(4 * SECOND));
+    let third_event = aggregator.events(now)[2].step;
+    assert_eq!(navigate(Action::Seek(third_event)).1, Some(4 * SECOND));
+    let before_history = 99;
     assert!(matches!(
-        navigate(Action::Seek(99)).0,
+        navigate(Action::Seek(before_history)).0,
         SeekOutcome::Failed(_)
     ));
     assert_eq!(navigate(Action::SeekTime(7 * SECOND)).1, Some(7 * SECOND));
@@ -239,6 +243,7 @@ fn cursor_seeks_by_event_and_time() {
         navigate(Action::Forward).0,
         SeekOutcome::Failed(_)
     ));
+    // Seeking past `now` returns to the present, where the cursor has no time of its own.
     assert_eq!(
         navigate(Action::SeekTime(11 * SECOND)),
         (SeekOutcome::Moved, None)

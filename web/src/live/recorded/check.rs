@@ -59,16 +59,20 @@ impl Live {
         let check = self.0.recorded.as_ref()?.check.as_ref()?;
         Some((
             check,
-            check.captions.get(position(&check.captions, self.now()))?,
+            check
+                .captions
+                .get(caption_index(&check.captions, self.now()))?,
         ))
     }
 }
 
 impl Recorded {
-    /// The target time of a stepping action. Stepping forward animates the step's message.
-    pub(super) fn step(&self, now: u64, action: &Action) -> Option<u64> {
+    /// Steps through a recording of `raftwerk check`, one caption at a time, and returns the new
+    /// time. A step forward also starts playback, to animate that step's message. Returns `None`
+    /// for other recordings and other actions.
+    pub(super) fn step_through_check(&self, now: u64, action: &Action) -> Option<u64> {
         let captions = &self.check.as_ref()?.captions;
-        let current = position(captions, now);
+        let current = caption_index(captions, now);
         let target = match action {
             Action::Start => 0,
             Action::Back | Action::BackTime | Action::PreviousNotableEvent => {
@@ -92,7 +96,7 @@ fn caption_time(caption: &Caption) -> u64 {
 
 /// The index of the last caption whose step has begun. A step begins `LEAD_TIME` before its
 /// caption's time.
-fn position(captions: &[Caption], now: u64) -> usize {
+fn caption_index(captions: &[Caption], now: u64) -> usize {
     captions
         .iter()
         .rposition(|caption| caption_time(caption) <= now + LEAD_TIME)

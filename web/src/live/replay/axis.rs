@@ -38,6 +38,7 @@ impl Axis {
         // A duration can be zero, or anything in a corrupt file.
         let duration = |(_, micros): &(Range<u64>, u64)| (*micros).clamp(1, 1 << 56);
         let total: u64 = phases.iter().map(duration).sum();
+        // A phase's width is proportional to its weight, which is its duration up to a limit.
         let weight = |phase| match total - duration(phase) {
             0 => total,
             others => duration(phase).min(others * MAX_RATIO),
@@ -48,10 +49,10 @@ impl Axis {
 
         let mut axis = Axis::default();
         axis.points.push((0, 0));
-        let mut done = 0;
+        let mut weight_before = 0;
         for phase @ (positions, _) in phases {
-            let offsets = offset(done)..offset(done + weight(phase));
-            done += weight(phase);
+            let offsets = offset(weight_before)..offset(weight_before + weight(phase));
+            weight_before += weight(phase);
             axis.points.push((positions.start, offsets.start));
             axis.points.push((positions.end, offsets.end));
             axis.phases.push(Extent {

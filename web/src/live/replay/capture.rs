@@ -39,8 +39,10 @@ pub fn is_replayed(action: &SimAction) -> bool {
 impl Live {
     /// Replays the election that was won at a position of the timeline.
     pub async fn replay_election(&self, position: u64) -> Result<Replay, ReplayError> {
+        // Depending on where the user clicked, `position` is the time at which the event was
+        // reported (`step`) or the time at which it happened.
         let win = self
-            .major_events(is_win)
+            .notable_events(is_win)
             .into_iter()
             .find(|win| [win.step, win.event.at.0].contains(&position));
         let win = win.ok_or(ReplayError::NotRecorded)?.event;
@@ -60,8 +62,8 @@ impl Live {
         )
     }
 
-    /// Waits for the outcome of an action that has just been started, and replays it. `None` if it was a
-    /// request that failed.
+    /// Waits for the outcome of a fault or client request that has just been started, and prepares
+    /// its replay. Returns `None` for a request that failed.
     pub async fn replay_action(&self, action: &SimAction) -> Option<Result<Replay, ReplayError>> {
         let started = browser_now();
         match action {
@@ -108,7 +110,7 @@ impl Live {
     /// because a node without a quorum repeats them forever.
     async fn wait_for_election(&self, since: u64) {
         let latest = |is_kind: fn(&Kind) -> bool| {
-            let events = self.major_events(is_kind);
+            let events = self.notable_events(is_kind);
             let times = events.iter().map(|event| event.step);
             times.filter(|time| *time >= since).max()
         };
@@ -122,8 +124,8 @@ impl Live {
         }
     }
 
-    /// The matching events of all nodes, among those that are never sampled.
-    fn major_events(&self, is_kind: fn(&Kind) -> bool) -> Vec<EventView> {
+    /// The matching events of all nodes. Routine events are not searched.
+    fn notable_events(&self, is_kind: fn(&Kind) -> bool) -> Vec<EventView> {
         let aggregator = self.0.aggregator.borrow();
         let records = aggregator
             .history()

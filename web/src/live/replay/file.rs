@@ -78,10 +78,12 @@ fn redact(view: &mut NodeView) {
     for entry in entries.filter(|entry| !["noop", "members"].contains(&entry.kind.as_str())) {
         let is_write = matches!(entry.command, Some(CommandView::Write(_)));
         entry.text = if is_write { "write" } else { "command" }.to_string();
-        entry.command.take_if(|_| is_write);
+        if is_write {
+            entry.command = None;
+        }
     }
     view.store.items.clear();
-    // It would confirm a guess of the data.
+    // The digest is a hash of the keys and values, so a reader could use it to confirm a guess.
     view.store.digest = 0;
     view.exclusion = None;
 }

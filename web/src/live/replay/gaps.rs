@@ -41,9 +41,11 @@ pub fn find(steps: &[RecordedStep], scope: &Scope, initial: &ClusterState) -> Ve
             (GapKind::NoMessages, scope.start)
         } else {
             // A peer received a message from this node whose sending was not recorded.
-            let unsent = shown.iter().find(|step| {
-                step.received()
-                    .is_some_and(|id @ ((sender, _), _)| sender == node && !sent.contains(&id))
+            let unmatched_arrival = shown.iter().find(|step| {
+                step.received().is_some_and(|message| {
+                    let ((sender, _boot), _serial) = message;
+                    sender == node && !sent.contains(&message)
+                })
             });
             // A complete recording continues to the winner's first commit. If the last phase is the
             // election, the winner's recording therefore ends early.
@@ -51,11 +53,11 @@ pub fn find(steps: &[RecordedStep], scope: &Scope, initial: &ClusterState) -> Ve
                 .phases
                 .last()
                 .filter(|phase| phase.kind == PhaseKind::Election);
-            let is_winner = scope.new_leader.is_some_and(|(leader, _)| leader == node);
-            let uncommitted = last_phase.filter(|_| is_winner).map(|phase| phase.time.end);
+            let is_winner = scope.new_leader.is_some_and(|leader| leader.node == node);
+            let ended_early_at = last_phase.filter(|_| is_winner).map(|phase| phase.time.end);
             let times = [
-                uncommitted,
-                unsent.map(|step| step.time),
+                ended_early_at,
+                unmatched_arrival.map(|step| step.time),
                 skipped_event(node_steps()),
             ];
             (GapKind::Incomplete, times.into_iter().flatten().min()?)

@@ -125,7 +125,8 @@ impl RecordedStep {
     }
 }
 
-/// Converts microseconds from a file, which can be anything, so that sums of them cannot overflow.
+/// Converts microseconds to `i64`. A file can hold any value, so it is capped low enough that sums
+/// cannot overflow.
 pub fn signed(micros: u64) -> i64 {
     micros.min(1 << 52).cast_signed()
 }
@@ -158,18 +159,21 @@ pub fn causal_order(items: &[RecordingItem]) -> Result<Vec<RecordedStep>, Replay
         step.time = step.time.saturating_add(offsets[&step.process()]);
     }
     Ok(merge(
-        queues.into_values().chain([conditions(items)]).collect(),
+        queues
+            .into_values()
+            .chain([process_state_steps(items)])
+            .collect(),
     ))
 }
 
 /// The steps of one process, timed by its own clock.
 fn local_steps(mut reports: Vec<(u64, &Report)>) -> VecDeque<RecordedStep> {
     reports.sort_by_key(|(_, report)| (report.clock, report.number));
-    let mut cuts = &Vec::new();
+    let mut previous_cuts = &Vec::new();
     let steps = reports.into_iter().filter_map(|(age, report)| {
         let kind = match &report.kind {
             // Keep a report of cut links only if it differs from the previous report.
-            ReportKind::Cuts { to } if std::mem::replace(&mut cuts, to) != to => {
+            ReportKind::Cuts { to } if std::mem::replace(&mut previous_cuts, to) != to => {
                 StepKind::Cuts(to.clone())
             }
             ReportKind::Cuts { .. }
@@ -190,7 +194,7 @@ fn local_steps(mut reports: Vec<(u64, &Report)>) -> VecDeque<RecordedStep> {
 }
 
 /// The process state changes that the supervisor recorded.
-fn conditions(items: &[RecordingItem]) -> VecDeque<RecordedStep> {
+fn process_state_steps(items: &[RecordingItem]) -> VecDeque<RecordedStep> {
     let mut known = BTreeMap::new();
     let mut steps = VecDeque::new();
     for item in items {
@@ -199,12 +203,13 @@ fn conditions(items: &[RecordingItem]) -> VecDeque<RecordedStep> {
         };
         for process in nodes {
             let before = known.insert(process.node, process.condition);
-            if before.unwrap_or_default() != process.condition {
+            if before.unwrap_or(NodeCondition::Up) != process.condition {
                 steps.push_back(RecordedStep {
                     // The recording ends at time 0, so an item's time is its negated age.
                     time: -signed(item.age),
                     age: item.age,
                     node: process.node,
+                    // The supervisor's report has no boot ID.
                     boot: 0,
                     kind: StepKind::Condition(process.condition),
                 });
@@ -214,7 +219,8 @@ fn conditions(items: &[RecordingItem]) -> VecDeque<RecordedStep> {
     steps
 }
 
-/// A clock's offset according to the ages of its items. The median ignores items that were delayed.
+/// Estimates what to add to a process's clock to get the common time. Each step gives one estimate,
+/// since its negated age is roughly its common time. The median ignores steps that were delayed.
 fn estimate_offset(steps: &VecDeque<RecordedStep>) -> i64 {
     let mut offsets = Vec::from_iter(steps.iter().map(|step| -signed(step.age) - step.time));
     offsets.sort_unstable();
@@ -250,7 +256,7 @@ fn transits(queues: &BTreeMap<Process, VecDeque<RecordedStep>>) -> Transits {
 /// Merges the queues by repeatedly taking the earliest step whose cause is already merged. Offsets
 /// are only estimates, so a step that would go back in time is delayed.
 fn merge(mut queues: Vec<VecDeque<RecordedStep>>) -> Vec<RecordedStep> {
-    let mut pending =
+    let mut unmerged_causes =
         BTreeSet::from_iter(queues.iter().flatten().filter_map(RecordedStep::provides));
     let mut merged: Vec<RecordedStep> = Vec::new();
     loop {
@@ -258,7 +264,7 @@ fn merge(mut queues: Vec<VecDeque<RecordedStep>>) -> Vec<RecordedStep> {
         let priority = |step: &RecordedStep| {
             let is_blocked = step
                 .requires()
-                .is_some_and(|dependency| pending.contains(&dependency));
+                .is_some_and(|dependency| unmerged_causes.contains(&dependency));
             (is_blocked, step.time)
         };
         let nonempty = queues.iter_mut().filter(|queue| !queue.is_empty());
@@ -267,7 +273,7 @@ fn merge(mut queues: Vec<VecDeque<RecordedStep>>) -> Vec<RecordedStep> {
             return merged;
         };
         if let Some(dependency) = step.provides() {
-            pending.remove(&dependency);
+            unmerged_causes.remove(&dependency);
         }
         step.time = merged
             .last()

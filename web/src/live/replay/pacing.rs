@@ -44,6 +44,7 @@ pub fn positions(
     let mut last_departure = 0;
     for (index, step) in steps.iter().enumerate() {
         if index == 0 || !is_same_input(&steps[index - 1], step) {
+            // Scale the measured pause so that the whole replay would last `STRETCHED_LENGTH`.
             let pause = step.time.abs_diff(time).saturating_mul(STRETCHED_LENGTH) / duration.max(1);
             position += pause.clamp(1, MAX_PAUSE);
         }

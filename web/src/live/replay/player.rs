@@ -40,6 +40,7 @@ pub struct Player {
 
 impl Player {
     pub fn new(replay: Rc<Replay>, at_end: AtEnd, mut clients: Vec<ClientView>) -> Player {
+        // The clients' operations are shown only in the replay of a write or a read.
         if !replay.is_request() {
             for client in &mut clients {
                 client.current = None;
@@ -81,6 +82,7 @@ impl Player {
         if !self.is_playing {
             return false;
         }
+        // Render again when another step is reached, and at least once per `TICK`.
         let progress = |position| (self.replay.steps_done(position), position / TICK);
         let next = self.position + (elapsed_ms.min(MAX_FRAME) * 1_000.0) as u64;
         let has_changed = progress(next) != progress(self.position);
@@ -217,6 +219,7 @@ impl Cluster for Player {
         let starts_playing =
             *action == Action::Play(true) || *action == Action::TogglePlay && !self.is_playing;
         let position = match action {
+            // Pressing Play at the end starts over.
             _ if starts_playing && current == length => 0,
             Action::Play(_) | Action::TogglePlay => current,
             Action::Back => self.nearest(steps, backward),

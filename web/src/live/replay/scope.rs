@@ -47,13 +47,22 @@ pub struct Scope {
     pub phases: Vec<Phase>,
     /// Whether the nodes were already without a leader when the recording starts.
     pub is_truncated: bool,
-    /// The leader and its term, before and after.
-    pub old_leader: Option<(u64, u64)>,
-    pub new_leader: Option<(u64, u64)>,
+    /// The latest known leader before the first step.
+    pub old_leader: Option<Leader>,
+    /// The latest known leader after the last step.
+    pub new_leader: Option<Leader>,
+}
+
+/// A node and the term that it leads.
+#[derive(Clone, Copy, Debug)]
+pub struct Leader {
+    pub node: u64,
+    pub term: u64,
 }
 
 impl Scope {
     pub fn find(steps: &[RecordedStep], target: ReplayTarget) -> Option<Scope> {
+        // The recording ends at time 0, so an age is a negative time.
         let first = steps.partition_point(|step| step.time < -signed(target.age));
         let search = Search { steps, first };
         match target.subject {
@@ -74,8 +83,8 @@ impl Scope {
     }
 }
 
-/// Searches causally ordered steps (recorded events, messages and faults). Its methods identify steps
-/// by their index in `steps`, so `won` and `campaign` are indexes.
+/// Searches causally ordered steps (recorded events, messages and faults). Its methods take and
+/// return steps as indexes into `steps`.
 struct Search<'a> {
     steps: &'a [RecordedStep],
     /// Earlier steps only describe the initial state.
@@ -84,7 +93,7 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// The index of the first matching event at or after `from`.
-    fn event(&self, from: usize, matches: impl Fn(&Event) -> bool) -> Option<usize> {
+    fn find_event(&self, from: usize, matches: impl Fn(&Event) -> bool) -> Option<usize> {
         (from..self.steps.len()).find(|index| self.steps[*index].event().is_some_and(&matches))
     }
 
@@ -117,8 +126,8 @@ impl Search<'_> {
         }
     }
 
-    /// The leader of the highest term that any node knew before a step, and that term.
-    fn leader_before(&self, index: usize) -> Option<(u64, u64)> {
+    /// The leader of the highest term that any node knew before the step at `index`.
+    fn leader_before(&self, index: usize) -> Option<Leader> {
         let known = self.steps[..index]
             .iter()
             .filter_map(|step| match step.report()? {
@@ -130,12 +139,13 @@ impl Search<'_> {
                 },
                 _ => None,
             });
-        known.max_by_key(|(_, term)| *term)
+        let (node, term) = known.max_by_key(|(_, term)| *term)?;
+        Some(Leader { node, term })
     }
 
     /// The election of `term`, from the first sign of the old leader's failure to the new leader's first commit.
     fn election(&self, term: u64) -> Option<Scope> {
-        let won = self.event(self.first, |event| is_win(event) && event.term.0 == term)?;
+        let won = self.find_event(self.first, |event| is_win(event) && event.term.0 == term)?;
         let Kind::BecameLeader { votes } = &self.steps[won].event()?.kind else {
             return None;
         };
@@ -151,7 +161,7 @@ impl Search<'_> {
             Kind::TransferStarted { .. } => true,
             _ => false,
         };
-        let campaign_from = |from| {
+        let first_campaign_from = |from| {
             let mut campaigns =
                 (from..won).filter(|index| self.steps[*index].event().is_some_and(is_campaign));
             campaigns.find(|index| !self.is_abandoned(*index, won))
@@ -159,9 +169,10 @@ impl Search<'_> {
         // The election starts with the first campaign after the leader's fault, if one was
         // recorded.
         let fault = self.leader_fault(search_start..won);
-        let fault = fault.filter(|fault| campaign_from(*fault).is_some());
-        let campaign = campaign_from(fault.unwrap_or(search_start)).unwrap_or(won);
+        let fault = fault.filter(|fault| first_campaign_from(*fault).is_some());
+        let campaign = first_campaign_from(fault.unwrap_or(search_start)).unwrap_or(won);
 
+        // The step that first shows that the old leader has failed.
         let first_sign = fault.or_else(|| self.leader_probe(search_start, campaign));
 
         // Without a recorded sign of the failure, work back from the election timeout that expired.
@@ -182,15 +193,22 @@ impl Search<'_> {
             time: failed_at..self.time(campaign),
         }));
         phases.push(self.phase(PhaseKind::Election, campaign, won));
-        let commit = self.no_op(won).and_then(|index| self.commit(won, index));
+        let commit = self
+            .no_op_index(won)
+            .and_then(|log_index| self.commit(won, log_index));
         phases.extend(commit.map(|commit| self.phase(PhaseKind::FirstCommit, won, commit)));
 
         let last = self.last_catch_up(commit.unwrap_or(won));
         let subject = ReplaySubject::Election { term };
-        let first = self.steps[campaign].event()?;
-        let was_leaderless = matches!(first.kind, Kind::ElectionTimedOut { leader: None, .. });
+        // If the campaigning node knew no leader, the failure precedes the recording. The exception
+        // is term 0, in which a new cluster has never had a leader.
+        let campaign_event = self.steps[campaign].event()?;
+        let was_leaderless = matches!(
+            campaign_event.kind,
+            Kind::ElectionTimedOut { leader: None, .. }
+        );
         Some(Scope {
-            is_truncated: fault.is_none() && was_leaderless && first.term.0 > 0,
+            is_truncated: fault.is_none() && was_leaderless && campaign_event.term.0 > 0,
             ..self.scope(subject, first_sign.unwrap_or(campaign), last, phases)
         })
     }
@@ -232,8 +250,9 @@ impl Search<'_> {
         })
     }
 
-    /// The index of the no-op that the winner of an election appends.
-    fn no_op(&self, won: usize) -> Option<u64> {
+    /// The log index of the no-op that the winner appends after step `won`. It follows the last
+    /// entry that the winner had when it started the election.
+    fn no_op_index(&self, won: usize) -> Option<u64> {
         let node_steps = self.steps[..won]
             .iter()
             .filter(|step| step.node == self.steps[won].node);
@@ -246,7 +265,7 @@ impl Search<'_> {
     /// Finds the last fault in `within` that stopped the leader or cut one of its links. Returns
     /// the index of that fault's first step.
     fn leader_fault(&self, within: Range<usize>) -> Option<usize> {
-        let leader = self.leader_before(within.end).map(|(node, _)| node);
+        let leader = self.leader_before(within.end).map(|leader| leader.node);
         let mut faults = within.rev().filter(|index| {
             let step = &self.steps[*index];
             match &step.kind {
@@ -267,27 +286,29 @@ impl Search<'_> {
         Some(earlier.last().unwrap_or(last))
     }
 
-    /// Finds the step at which the log entry `index` is committed by quorum. Only the node and term
-    /// of the step at index `from` count.
-    fn commit(&self, from: usize, index: u64) -> Option<usize> {
-        let leader = self.steps[from].event()?;
-        self.event(from, |event| {
+    /// Finds the step at which a leader commits `log_index`. `leader_step` is an earlier event of
+    /// that leader in the same term.
+    fn commit(&self, leader_step: usize, log_index: u64) -> Option<usize> {
+        let leader = self.steps[leader_step].event()?;
+        self.find_event(leader_step, |event| {
             let commits = matches!(
                 event.kind,
-                Kind::Committed { from, to, reason: CommitReason::Quorum { .. } } if from.0 < index && index <= to.0
+                Kind::Committed { from, to, reason: CommitReason::Quorum { .. } } if from.0 < log_index && log_index <= to.0
             );
             commits && (event.node, event.term) == (leader.node, leader.term)
         })
     }
 
-    /// Finds the last step, shortly after the commit or election win at step `index`, in which a
-    /// follower learns of it.
+    /// A replay continues briefly after the commit or election win at step `index`, to show the
+    /// followers learning of it. Returns the last step in which one does, or else `index`.
     fn last_catch_up(&self, index: usize) -> usize {
         // The leader's new commitIndex, or 0 if the step is not a commit.
         let commit_index = match self.steps[index].event().map(|event| &event.kind) {
             Some(Kind::Committed { to, .. }) => to.0,
             _ => 0,
         };
+        // `Committed` holds the previous commitIndex in `from`, and `Applying` the first index that
+        // is applied.
         let catches_up = |event: &Event| match event.kind {
             Kind::Committed { from, .. } => from.0 < commit_index,
             Kind::Applying { from, .. } => from.0 <= commit_index,
@@ -302,11 +323,14 @@ impl Search<'_> {
 
     /// The first fault and its consequences, or the election that followed it.
     fn fault(&self) -> Option<Scope> {
+        // Every step other than a node's report is a change to a process or a link.
         let is_fault = |index: &usize| self.steps[*index].report().is_none();
         let fault = (self.first..self.steps.len()).find(is_fault)?;
-        if let Some(won) = self.event(fault, is_win) {
+        if let Some(won) = self.find_event(fault, is_win) {
             return self.election(self.steps[won].event()?.term.0);
         }
+        // Without an election, the replay ends with the last notable consequence of the fault,
+        // within the limits of `FAULT_TIME`.
         let elapsed = |index: &usize| self.time(*index) - self.time(fault);
         let is_shown = |index: &usize| {
             let kind = self.steps[*index].event().map(|event| &event.kind);
@@ -320,7 +344,7 @@ impl Search<'_> {
 
     /// The write at log index `index`, from its append to its commit.
     fn write(&self, index: u64) -> Option<Scope> {
-        let appended = self.event(
+        let appended = self.find_event(
             self.first,
             |event| matches!(event.kind, Kind::AppendedCommand { id, .. } if id.index.0 == index),
         )?;
@@ -332,13 +356,13 @@ impl Search<'_> {
 
     /// The first read on `node`, from being queued to being served.
     fn read(&self, node: u64) -> Option<Scope> {
-        let queued = self.event(self.first, |event| {
+        let queued = self.find_event(self.first, |event| {
             event.node.0 == node && matches!(event.kind, Kind::ReadQueued { .. })
         })?;
         let Kind::ReadQueued { ticket: read, .. } = self.steps[queued].event()?.kind else {
             return None;
         };
-        let served = self.event(queued, |event| {
+        let served = self.find_event(queued, |event| {
             let is_served = matches!(event.kind, Kind::ReadServed { ticket, .. } if ticket == read);
             event.node.0 == node && is_served
         })?;

@@ -65,8 +65,11 @@ impl RecordedData {
     /// The entry at `index` in the log of `leader` during `term`, if it is known.
     pub fn entry(&self, leader: u64, index: u64, term: u64) -> Option<&EntryView> {
         let mut known = self.entries.range((index, 0)..=(index, term));
-        // An entry of an earlier term may be one that the leader never had.
-        let held = known.rfind(|(id, (_, holders))| id.1 == term || holders.contains(&leader));
+        // Only the leader creates entries of its own term. An entry of an earlier term counts only
+        // if it was seen in the leader's log, because other nodes may hold conflicting entries.
+        let held = known.rfind(|((_, entry_term), (_, holders))| {
+            *entry_term == term || holders.contains(&leader)
+        });
         held.map(|(_, (entry, _))| entry)
     }
 }
@@ -148,7 +151,9 @@ impl ClusterState {
             }
             return;
         }
-        if std::mem::replace(&mut node.boot, step.boot) != step.boot {
+        let has_restarted = node.boot != step.boot;
+        node.boot = step.boot;
+        if has_restarted {
             node.cuts.clear();
         }
         match &step.kind {
@@ -177,6 +182,8 @@ impl ClusterState {
             .filter(|id| self.condition(**id) == NodeCondition::Up);
         let running = Vec::from_iter(running.copied());
         let views = || self.nodes.values().filter_map(|node| node.view.as_ref());
+        // Take the voters from the most advanced node. A state that was derived from events alone
+        // lists no voters, so it ranks last.
         let newest = views().max_by_key(|view| (!view.voters.is_empty(), view.term, view.commit));
         let groups = find_partitions(
             &ids,
@@ -256,7 +263,8 @@ fn apply_replication(view: &mut NodeView, event: &Event, recorded_data: &Recorde
         });
     };
     match event.kind {
-        // These also reveal entries that were appended while the node was not recording.
+        // Each of these events names the last entry in the node's own log. That also reveals entries
+        // that the node appended while it was not recording.
         Kind::AppendedNoop { id }
         | Kind::AppendedCommand { id, .. }
         | Kind::StartedPreVote { last: id, .. }
@@ -301,8 +309,7 @@ fn extend_log<'a>(log: &mut LogView, last: u64, entry: impl Fn(u64) -> Option<&'
     if last <= log.last {
         return;
     }
-    // Collect the new entries newest first. The old entries are kept only if no unknown one
-    // intervenes.
+    // Collect the new entries newest first. Keep the old entries only if every new one was found.
     let new = (log.last + 1..=last).rev().take(SHOWN_ENTRIES);
     let mut entries = Vec::from_iter(new.map_while(entry).cloned());
     if entries.len() as u64 == last - log.last {

@@ -3,7 +3,7 @@
 use super::Replay;
 use super::gaps::GapKind;
 use super::order::{RecordedStep, StepKind};
-use super::scope::PhaseKind;
+use super::scope::{Leader, PhaseKind};
 use crate::panels::narration::node_list;
 use crate::panels::panel::format_duration;
 use crate::text::t;
@@ -104,8 +104,11 @@ impl Replay {
 
     /// The timeline and its phases, in timeline offsets.
     pub fn timeline(&self) -> (Timeline, ReplayPhases) {
-        let leader_phase = |leader: Option<(u64, u64)>| {
-            leader.map_or(Phase::Unknown, |(leader, term)| Phase::Led { term, leader })
+        let leader_phase = |leader: Option<Leader>| {
+            leader.map_or(Phase::Unknown, |Leader { node, term }| Phase::Led {
+                term,
+                leader: node,
+            })
         };
         let period = |from, phase| Period { from, phase };
         let mut periods = vec![period(0, leader_phase(self.scope.old_leader))];
@@ -118,11 +121,12 @@ impl Replay {
                 micros,
                 is_shortened: extent.is_shortened,
             };
-            // A phase in which a node leads does not interrupt that node's term.
+            // Detection and election have no leader, so each is a period of its own. Any other phase
+            // lies within a leader's term, and is drawn as a bracket on that term's period.
             if !matches!(phase.kind, PhaseKind::Detection | PhaseKind::Election) {
                 bracket = Some(Bracket {
                     offsets,
-                    term: self.scope.new_leader.map_or(0, |(_, term)| term),
+                    term: self.scope.new_leader.map_or(0, |leader| leader.term),
                     measurement,
                 });
                 continue;
@@ -132,6 +136,7 @@ impl Replay {
                 periods.push(period(offsets.end, leader_phase(self.scope.new_leader)));
             }
         }
+        // The timeline places a marker by its `time`, so set that to the marker's offset.
         let mut marks = self.timeline_markers();
         for mark in &mut marks {
             mark.time = self.axis.offset(mark.position);

@@ -44,7 +44,10 @@ fn is_message(report: &Report) -> bool {
 /// The leaders before and after the replay.
 fn leaders(replay: &Replay) -> (u64, u64) {
     let scope = &replay.scope;
-    (scope.old_leader.unwrap().0, scope.new_leader.unwrap().0)
+    (
+        scope.old_leader.unwrap().node,
+        scope.new_leader.unwrap().node,
+    )
 }
 
 fn gaps(recording: ClusterRecording) -> Vec<(u64, GapKind)> {
@@ -108,6 +111,7 @@ fn stepping_shows_each_broadcast_in_mid_flight() {
             let is_heartbeat = flight.content.kind == "Append" && flight.content.entries == 0;
             !is_heartbeat && view.now - flight.sent >= FLIGHT / 3
         });
+        // In a cluster of five, a broadcast is four copies of a message.
         for kind in ["PreVote", "Vote", "Append"] {
             let copies = under_way
                 .clone()
@@ -146,13 +150,14 @@ fn the_no_op_is_named_on_every_link() {
 #[test]
 fn the_new_term_starts_on_the_timeline_when_its_leader_wins() {
     let replay = Rc::new(Replay::new(failover()).unwrap());
-    let (leader, term) = replay.scope.new_leader.unwrap();
+    let scope::Leader { node: leader, term } = replay.scope.new_leader.unwrap();
     let (_, phases) = replay.timeline();
     let last = phases.periods.last().unwrap();
     assert_eq!(last.phase, Phase::Led { term, leader });
     assert_eq!(phases.bracket.unwrap().offsets.start, last.from);
 
     let mut player = Player::new(Rc::clone(&replay), AtEnd::Pause, Vec::new());
+    // The winner is not yet the leader just before that point on the timeline, but is just after it.
     for (offset, leads) in [(last.from - 20_000, false), (last.from + 20_000, true)] {
         player.navigate(&Action::SeekTime(offset));
         assert!(player.playhead().abs_diff(offset) < 100);
@@ -174,9 +179,11 @@ fn acknowledgments_report_the_no_op() {
 #[test]
 fn detection_starts_at_the_closed_connection_without_a_supervisor() {
     let mut recording = failover();
+    // Without the supervisor's items, nothing records the crash itself.
     let items = &mut recording.items;
     items.retain(|item| matches!(item.item, SupervisorEvent::Node(_)));
-    let term = Replay::new(failover()).unwrap().scope.new_leader.unwrap().1;
+    let complete = Replay::new(failover()).unwrap();
+    let term = complete.scope.new_leader.unwrap().term;
     recording.replay.as_mut().unwrap().subject = ReplaySubject::Election { term };
     let replay = Replay::new(recording).unwrap();
     let names = Vec::from_iter(replay.phases().map(|(name, _)| name));
@@ -241,6 +248,7 @@ fn a_drifting_clock_cannot_make_a_message_arrive_early() {
     for report in reports(&mut recording).filter(|report| report.node == winner) {
         report.clock *= 3;
     }
+    // Search the whole recording for the failover, since the drift has moved it.
     recording.replay.as_mut().unwrap().age = u64::MAX;
     assert_causal(&Replay::new(recording).unwrap());
 }
@@ -258,6 +266,7 @@ fn missing_steps_are_reported_and_not_invented() {
         report.node == new && is_message(report)
     });
     assert_eq!(gaps(older_release.clone()), [(new, GapKind::NoMessages)]);
+    // No message from that node is invented, and messages to it neither arrive nor count as lost.
     for flight in Replay::new(older_release).unwrap().flights {
         assert!(flight.from != new && (flight.to != new || flight.due.is_none() && !flight.lost));
     }

@@ -44,8 +44,13 @@ pub enum Phase {
     Writing,
     /// Finishing the last write, or reading the keys back.
     Checking,
-    /// The numbers of the acknowledged writes that are missing, and whether the keys were deleted.
-    Checked(Vec<usize>, bool),
+    /// The keys have been read back.
+    Checked {
+        /// The numbers of the acknowledged writes that were lost or changed.
+        missing: Vec<usize>,
+        /// Whether the test deleted its keys. Otherwise they remain until their lease expires.
+        is_cleaned_up: bool,
+    },
     /// The test ended without a result, for this reason.
     Failed(String),
 }
@@ -97,6 +102,8 @@ impl LoadRun {
         self.last_error = None;
     }
 
+    /// Whether to keep writing. The test runs for `MAX_DURATION_MS`, or until
+    /// `RUN_AFTER_OUTAGE_MS` after a leader change, but never for longer than their sum.
     fn should_continue(&self, started_at: f64, now: f64) -> bool {
         let end = self.outage.map_or(started_at + MAX_DURATION_MS, |outage| {
             outage.to + RUN_AFTER_OUTAGE_MS
@@ -128,10 +135,13 @@ impl Load {
         let start_error = |err| t!("drill.not_started", why = err);
         let lease = format!("{{\"seconds\":{}}}", 60 * LEASE_MINUTES);
         let lease = self
-            .open("leases", Some(lease))
+            .create_resource("leases", Some(lease))
             .await
             .map_err(start_error)?;
-        let session = self.open("sessions", None).await.map_err(start_error)?;
+        let session = self
+            .create_resource("sessions", None)
+            .await
+            .map_err(start_error)?;
         let prefix = format!("{PREFIX}{lease}/");
         self.write(&prefix, &lease, &session).await;
         let count = CURRENT_RUN.with_borrow_mut(|run| {
@@ -152,7 +162,10 @@ impl Load {
         match missing {
             _ if count == 0 => Err(t!("drill.no_writes").to_string()),
             _ if revoke_status == Some(404) => Err(t!("drill.lease_expired").into()),
-            Ok(missing) => Ok(Phase::Checked(missing, revoke_status == Some(204))),
+            Ok(missing) => Ok(Phase::Checked {
+                missing,
+                is_cleaned_up: revoke_status == Some(204),
+            }),
             Err(err) => Err(t!("drill.not_verified", why = err)),
         }
     }
@@ -166,6 +179,7 @@ impl Load {
         while CURRENT_RUN.with_borrow(|run| run.should_continue(started_at, real_now())) {
             let path = format!("kv/{prefix}{number}?lease={lease}");
             let value = number.to_string();
+            // The session and sequence number let the cluster apply a retried write only once.
             let headers = [(HEADER_SESSION, session), (HEADER_SEQUENCE, &value)];
             match self.send("PUT", path, Some(value.clone()), &headers).await {
                 Ok(reply) if reply.status == 200 => {
@@ -202,6 +216,7 @@ impl Load {
             let page = self.send_with_retries("GET", path, None).await?;
             let page: ListPage = serde_json::from_str(&page).map_err(|_| "reload the page")?;
             for item in page.items {
+                // A write is intact if its value equals the number at the end of its key.
                 let number = item
                     .key
                     .strip_prefix(prefix)
@@ -219,7 +234,7 @@ impl Load {
     }
 
     /// Creates a lease or a session, and returns its ID, which is the first number in the response.
-    async fn open(&self, route: &str, body: Option<String>) -> Result<String, String> {
+    async fn create_resource(&self, route: &str, body: Option<String>) -> Result<String, String> {
         let response = self
             .send_with_retries("POST", route.to_string(), body)
             .await?;

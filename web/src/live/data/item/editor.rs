@@ -125,10 +125,12 @@ impl KeyDetails {
     pub(super) fn buttons(&self, ctx: &Context<KeyDetails>) -> Html {
         let edit = self.change_handler(ctx, Msg::Edit(self.current.clone()));
         let history = self.history.as_ref();
-        // The key is absent if it has no versions, or if the newest is a deletion (`deleted` is
-        // then its revision).
-        let is_absent =
-            history.is_some_and(|page| page.entries.first().is_none_or(|last| last.deleted > 0));
+        // The key is absent if it has no versions, or if the newest is a deletion.
+        let is_absent = history.is_some_and(|page| {
+            page.entries
+                .first()
+                .is_none_or(|newest| newest.is_deletion())
+        });
         let buttons = match (&self.current, self.pending_delete) {
             (Some(_), Some(revision)) => html! { <>
                 <b role="alert">{ t!("data.confirm_delete") }</b>
@@ -158,7 +160,7 @@ impl KeyDetails {
             .as_ref()
             .map_or(0, |original| original.mod_revision);
         let save = self.change_handler(ctx, Msg::Send(EditKind::Save, revision));
-        let save = save.filter(|_| !self.key.is_empty() || !draft.name.is_empty());
+        let save = save.filter(|_| !self.is_new_key() || !draft.name.is_empty());
         let is_json = json::is_json(&draft.text);
         let hint = match &draft.original {
             _ if draft.was_json && !is_json => t!("data.invalid_json"),
@@ -166,7 +168,7 @@ impl KeyDetails {
             _ => "",
         };
         html! { <>
-            if self.key.is_empty() {
+            if self.is_new_key() {
                 <input id="data-name" aria-label={t!("data.key")} placeholder={t!("data.key")} spellcheck="false" autocapitalize="off"
                     readonly={draft.original.is_some()} value={draft.name.clone()} oninput={on_name_input} />
             }
@@ -181,28 +183,33 @@ impl KeyDetails {
         </> }
     }
 
-    /// Explains why the last change failed and offers a retry. The notice appears next to the button that
-    /// was pressed: in the open version if `at_version` is set, and below the value otherwise.
-    pub(super) fn failure_notice(&self, ctx: &Context<KeyDetails>, at_version: bool) -> Html {
+    /// Explains why the last change failed and offers a retry. The notice belongs next to the
+    /// button that was pressed: in the open version for Restore, and below the current value
+    /// otherwise. Both places call this function, and the wrong one gets an empty result.
+    pub(super) fn failure_notice(
+        &self,
+        ctx: &Context<KeyDetails>,
+        is_in_open_version: bool,
+    ) -> Html {
         let failed = self.failed_change.as_ref();
         let Some((kind, outcome)) =
-            failed.filter(|(kind, _)| (*kind == EditKind::Restore) == at_version)
+            failed.filter(|(kind, _)| (*kind == EditKind::Restore) == is_in_open_version)
         else {
             return html! {};
         };
         let (text, retry_label, current) = match &**outcome {
             Outcome::Done(_) => return html! {},
-            Outcome::Failed(message) => (message.clone(), "", None),
+            Outcome::Failed(message) => (message.clone(), None, None),
             Outcome::Conflict(Conflict::Deleted(_)) => {
                 let text = t!("data.was_deleted");
-                (text.to_string(), t!("data.recreate"), None)
+                (text.to_string(), Some(t!("data.recreate")), None)
             }
             Outcome::Conflict(Conflict::LeaseEnded(lease)) => {
                 let text = t!("data.lost_lease", lease);
-                (text, t!("data.recreate_without_lease"), None)
+                (text, Some(t!("data.recreate_without_lease")), None)
             }
             Outcome::Conflict(Conflict::Changed(current)) => {
-                let conflict = if self.key.is_empty() {
+                let conflict = if self.is_new_key() {
                     t!("data.exists")
                 } else {
                     t!("data.has_changed")
@@ -218,21 +225,20 @@ impl KeyDetails {
                     EditKind::Delete => t!("data.delete_anyway"),
                     EditKind::Restore => t!("data.restore_anyway"),
                 };
-                (text, retry_label, Some(current))
+                (text, Some(retry_label), Some(current))
             }
         };
+        // The retry expects the key's current revision, or 0 if the key no longer exists.
         let revision = current.map_or(0, |current| current.mod_revision);
-        // An empty label means that no retry is offered. A key that is already gone cannot be
-        // deleted again.
-        let can_repeat =
-            !retry_label.is_empty() && (current.is_some() || *kind != EditKind::Delete);
+        // A key that is already gone cannot be deleted again.
+        let retry_label = retry_label.filter(|_| current.is_some() || *kind != EditKind::Delete);
         let editable_current =
             current.filter(|current| *kind == EditKind::Save && text_of(current).is_some());
         html! {
             <div id="data-conflict" role="alert" tabindex="-1">
                 <p><b>{ text }</b></p>
                 { for current.map(|current| value::view(&current.data, None, self.expand_button(ctx))) }
-                if can_repeat {
+                if let Some(retry_label) = retry_label {
                     <div class="row">
                         { button("data-mine", retry_label, self.change_handler(ctx, Msg::Send(*kind, revision))) }
                         if editable_current.is_some() {

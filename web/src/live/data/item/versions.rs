@@ -45,12 +45,14 @@ async fn values(
 /// Describes the earlier versions that were compacted, or returns an empty string if there are none.
 fn compaction_notice(history: &Page) -> String {
     let compacted = history.compacted;
+    // The last entry is the oldest that is left. A key's versions count from 1, so a higher
+    // version number means that earlier ones were compacted.
     let lost = match history.entries.last() {
         _ if history.is_legacy => {
             return t!("data.no_history").to_string();
         }
         None if compacted > 0 => t!("data.lost_if_any").to_string(),
-        Some(last) if last.deleted > 0 => t!("data.lost_earlier").to_string(),
+        Some(last) if last.is_deletion() => t!("data.lost_earlier").to_string(),
         Some(last) if last.version == 2 => t!("data.lost_first").to_string(),
         Some(last) if last.version > 2 => t!("data.lost_up_to", last = last.version - 1),
         _ => return String::new(),
@@ -89,7 +91,7 @@ impl KeyDetails {
             history
                 .entries
                 .get(index)
-                .filter(|entry| entry.deleted == 0)
+                .filter(|entry| !entry.is_deletion())
                 .cloned()
         };
         let (Some(version), before) = (live_version(index), live_version(index + 1)) else {
@@ -115,10 +117,13 @@ impl KeyDetails {
         };
         let current = self.current.as_ref();
         let later = current.filter(|current| current.mod_revision != version.mod_revision);
-        let shown = self.compare.unwrap_or(match before.as_ref().and(current) {
-            Some(_) => Compare::Before,
-            None => Compare::Nothing,
-        });
+        // By default, show what the version changed. For a deleted key, show its plain value.
+        let default_mode = if before.is_some() && current.is_some() {
+            Compare::Before
+        } else {
+            Compare::Nothing
+        };
+        let shown = self.compare.unwrap_or(default_mode);
         let mode_button = |text, compare| {
             choice(
                 text,
@@ -146,7 +151,7 @@ impl KeyDetails {
         let entry = &entries[index];
         let revision = entry.mod_revision.max(entry.deleted);
         let fact = html! { <span class="fact">{ t!("data.revision", revision) }</span> };
-        if entry.deleted > 0 {
+        if entry.is_deletion() {
             return html! { <li key={revision}><p class="version"><b>{ t!("data.deleted") }</b><span />{ fact }</p></li> };
         }
         let selected = self
@@ -154,6 +159,7 @@ impl KeyDetails {
             .as_ref()
             .filter(|selected| selected.index == index);
         let is_current = revision == self.revision();
+        let is_in_open_version = true;
         let restore = self.change_handler(ctx, Msg::Send(EditKind::Restore, self.revision()));
         let restore = html! { <>
             { button("data-put-back", t!("data.restore"), restore) }
@@ -173,11 +179,11 @@ impl KeyDetails {
                 </button>
                 if let Some(selected) = selected {
                     <div id="data-chosen" tabindex="-1">
-                        { self.rendered_values.1.clone() }
+                        { self.selected_html.clone() }
                         if !is_current && selected.values.is_ok() {
                             <div class="row">{ KeyDetails::buttons_if_unlocked(ctx, "data-arm-back", restore) }</div>
                         }
-                        { self.failure_notice(ctx, true) }
+                        { self.failure_notice(ctx, is_in_open_version) }
                     </div>
                 }
             </li>
@@ -191,6 +197,7 @@ impl KeyDetails {
         let has_more = history.more || history.entries.len() > self.version_limit();
         let footer = match has_more {
             false => compaction_notice(history),
+            // The list can still be extended, so it ends with a button instead of a footer.
             true if self.expansions + 1 < VERSION_LIMITS.len() => String::new(),
             true => t!(
                 "data.showing_last",
@@ -200,11 +207,16 @@ impl KeyDetails {
         if history.entries.is_empty() && footer.is_empty() {
             return html! {};
         }
+        // The list is frozen while a version is open, so newer versions may be missing from it.
+        let is_outdated = self
+            .history
+            .as_ref()
+            .is_some_and(|newest| newest.entries.first() != history.entries.first());
         let rows = 0..history.entries.len().min(self.version_limit());
         html! {
             <section id="data-versions">
                 <h3>{ t!("data.versions") }</h3>
-                if self.history.as_ref().is_some_and(|newest| newest.entries.first() != history.entries.first()) {
+                if is_outdated {
                     <p class="soft">{ t!("data.close_version") }</p>
                 }
                 <ol>{ for rows.map(|index| self.version(ctx, &history.entries, index)) }</ol>
