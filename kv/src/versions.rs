@@ -40,9 +40,9 @@
 //!
 //! # Tests
 //!
-//! In `tests/store`: `reads_and_changes_match_model` (1, 2),
-//! `every_revision_of_a_long_history_is_read_as_it_was` (reads across the bookmarks of 3) and
-//! `a_replica_from_an_mvcc_snapshot_is_identical` (4).
+//! In `tests/sweeps`: `reads_and_changes_match_model` (1, 2) and
+//! `a_replica_from_an_mvcc_snapshot_is_identical` (4). In `tests/store`:
+//! `every_revision_of_a_long_history_is_read_as_it_was` (reads across the bookmarks of 3).
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,54 +1,10 @@
 //! Model checker tests: exhaustiveness, fault detection and command-line output.
 
 use raftwerk_core::Body;
-use raftwerk_lab::explore::{Budgets, Report, Scope, Validation, broken_scopes, explore, scopes};
+use raftwerk_lab::explore::{Budgets, Scope, Validation, broken_scopes, scopes};
 use std::process::{Command, Output};
 
-fn search(scope: &Scope, limit: usize) -> Report {
-    explore(scope, limit, &mut |_| true)
-}
-
-fn scope_named(name: &str) -> Scope {
-    let known = scopes().into_iter().find(|scope| scope.name == name);
-    known.expect("unknown scope")
-}
-
-/// Every scope runs, finds no violation, and reaches states in which one was possible. The weekly `explore`
-/// run searches each scope completely, with more walks.
-#[test]
-fn every_scope_passes_a_short_search() {
-    for mut scope in scopes() {
-        scope.walks = scope.walks.min(100);
-        let report = search(&scope, 2_000);
-        let message = report.violation.map(|violation| violation.to_string());
-        assert_eq!(message, None, "{}", scope.name);
-        assert!(report.reached.leaders > 0, "{}", scope.name);
-        // Traces are validated against the reference machine (the paper's rules), both during the
-        // search and on random walks. Only a scope with an injected host fault skips this.
-        let validated = report.validated;
-        let has_fault = scope.fault.is_some();
-        assert_eq!(validated.walks, scope.walks, "{}", scope.name);
-        assert_eq!(scope.walks > 0, !has_fault, "{}", scope.name);
-        // The walks must not be trivial: they produce at least 20 trace events each, on average.
-        assert!(validated.events >= 20 * validated.walks, "{}", scope.name);
-        assert_eq!(
-            scope.validation == Validation::Nothing,
-            has_fault,
-            "{}",
-            scope.name
-        );
-        // If paths are tracked, at least one leads to each state. Otherwise none are counted.
-        let tracks_paths = scope.validation == Validation::Paths;
-        assert_eq!(
-            validated.paths_visited >= report.states,
-            tracks_paths,
-            "{}",
-            scope.name
-        );
-        // `machines` counts the distinct states of the reference machine.
-        assert_eq!(validated.machines == 0, has_fault, "{}", scope.name);
-    }
-}
+use crate::search::{scope_named, search};
 
 /// With trace validation enabled, a rejected event is a violation with a shortest path. The reference machine
 /// detects the host and network faults that make a node forget its vote or count a forged vote; other checks
@@ -189,22 +145,6 @@ fn the_path_to_a_violation_is_validated() {
         ),
     ];
     assert_eq!(rejected, expected);
-}
-
-#[test]
-fn some_scopes_are_exhausted() {
-    // Each scope, with the most terms with a leader and the most committed entries that it
-    // reaches.
-    for (name, leaders, committed) in [
-        ("sticky", 2, 3),
-        ("overtaken", 2, 4),
-        ("snapshot-install", 2, 3),
-    ] {
-        let report = search(&scope_named(name), 100_000);
-        assert!(report.violation.is_none() && report.exhausted(), "{name}");
-        let reached = report.reached;
-        assert_eq!((reached.leaders, reached.committed), (leaders, committed));
-    }
 }
 
 #[test]

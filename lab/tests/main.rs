@@ -11,6 +11,7 @@ mod mutation;
 mod ranges;
 mod scenarios;
 mod scripts;
+mod search;
 mod shrink;
 mod trace_validation;
 mod transactions;

@@ -1,4 +1,4 @@
-//! The regression scripts in `lab/scripts`, and the recording, parsing and shrinking of scripts.
+//! The recording, parsing and shrinking of scripts.
 
 use raftwerk_kv::Command;
 use raftwerk_lab::profiles::{Driver, Profile, plugin};
@@ -6,29 +6,6 @@ use raftwerk_lab::runner::{CheckError, Context, Plugin, Script};
 use raftwerk_sim::Setup;
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_wire::view::NodeCondition::Frozen;
-use std::fs;
-
-fn regression_scripts() -> impl Iterator<Item = String> {
-    let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts"));
-    let read = |file: std::io::Result<fs::DirEntry>| fs::read_to_string(file?.path());
-    files
-        .expect("lab/scripts exists")
-        .map(move |file| read(file).expect("a text file"))
-}
-
-#[test]
-fn regression_scripts_pass_and_reach_their_counters() {
-    for text in regression_scripts() {
-        let script: Script = text.parse().unwrap();
-        assert!(!script.expected.is_empty(), "no `expect` line: {text}");
-        let outcome = script.run();
-        assert_eq!(outcome.failure(), None, "{text}");
-        // A skipped action usually means that the script no longer tests what it was written for. Only
-        // a script that declares `expect actions.rejected` skips an action, and then exactly one.
-        let rejections = usize::from(script.expected.contains(&"actions.rejected".into()));
-        assert_eq!(outcome.skipped.len(), rejections, "{text}");
-    }
-}
 
 #[test]
 fn a_short_run_passes_and_its_script_replays_it() {
@@ -163,29 +140,6 @@ mod mutants {
     use super::*;
     use raftwerk_lab::mutation::Mutant;
     use raftwerk_lab::runner::Outcome;
-
-    /// A comment `# Catches NAME...` lists the mutants that a script must detect.
-    #[test]
-    fn regression_scripts_catch_their_mutants() {
-        let mut missed = Vec::new();
-        for text in regression_scripts() {
-            let lists = text
-                .lines()
-                .filter_map(|line| line.strip_prefix("# Catches "));
-            for name in lists.flat_map(str::split_whitespace) {
-                let mutant = Mutant::named(name).unwrap();
-                let _active = mutant.activate();
-                let failure = text.parse::<Script>().unwrap().run().failure();
-                if !failure
-                    .as_ref()
-                    .is_some_and(|failure| failure.contains(mutant.check))
-                {
-                    missed.push((name.to_string(), failure));
-                }
-            }
-        }
-        assert_eq!(missed, []);
-    }
 
     #[test]
     fn a_migration_bug_shrinks_to_a_short_script() {

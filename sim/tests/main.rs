@@ -13,7 +13,9 @@ mod paper;
 mod random;
 mod ranges;
 mod rules;
+mod sharded;
 mod snapshots;
+mod user_steps;
 mod views;
 mod world;
 

@@ -6,73 +6,15 @@ use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Action, Counts, History, Run, Setup};
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, ReconfigureStep};
 use std::hash::{Hash, Hasher};
-use std::ops::Range;
 
-// The Raft group of the routing table (the map), and those of the first two ranges.
+use crate::sharded::{
+    GROUP_OF_S, NO_ZONES, act, create_range, loaded_cluster, move_to_4, run_until, ticks,
+    writes_per_million_ticks,
+};
+
+// The Raft group of the routing table (the map), and that of the first range.
 const MAIN_GROUP: u32 = 0;
 const GROUP_OF_R: u32 = 1;
-const GROUP_OF_S: u32 = 2;
-
-const NO_ZONES: u64 = 0;
-
-fn create_range(name: &str, keys: Range<&str>) -> Event {
-    Event::add(name, keys.start, keys.end)
-}
-
-/// Sets the rate of random writes.
-fn writes_per_million_ticks(writes: u32) -> Event {
-    Event::Load(writes)
-}
-
-fn act(cluster: &mut Cluster, event: Event) {
-    assert_eq!(cluster.act(event), Ok(()));
-}
-
-#[track_caller]
-fn run_until(cluster: &mut Cluster, condition: impl Fn(&Cluster) -> bool) {
-    assert!(
-        cluster.run_until(&condition),
-        "{:?} {:?}",
-        cluster.violation(),
-        cluster.view()
-    );
-}
-
-fn ticks(cluster: &mut Cluster, count: u64) {
-    (0..count).for_each(|_| cluster.tick());
-}
-
-/// Five nodes. Range "r" (keys "a" to "g") is Raft group 1, with replicas on nodes 1 to 3 and a
-/// snapshot of many chunks. Node 4 does not lead group 0, which stores the routing table.
-fn loaded_cluster() -> Cluster {
-    let with_seed = |seed| {
-        let mut setup = Setup::playground(5, seed);
-        setup.snapshots.chunk_bytes = 16;
-        let mut cluster = Cluster::new(setup, NO_ZONES);
-        // Write on every tick until the range has enough data, and then stop.
-        cluster.act_when_idle(vec![
-            create_range("r", "a".."g"),
-            writes_per_million_ticks(1_000_000),
-        ]);
-        run_until(&mut cluster, |cluster| cluster.totals().written > 200);
-        cluster.act_when_idle(vec![writes_per_million_ticks(0)]);
-        ticks(&mut cluster, 10);
-        cluster
-    };
-    (0..)
-        .map(with_seed)
-        .find(|cluster| cluster.view().leader != Some(4))
-        .expect("some seed has another leader")
-}
-
-/// Moves the replica of range "r" from node 3 to node 4, where it gets replica ID 4.
-fn move_to_4() -> Event {
-    Event::Change(RangeChange::Move {
-        name: "r".into(),
-        from: 3,
-        to: 4,
-    })
-}
 
 /// Splits range "r" at its median key. The new range "s" becomes Raft group 2.
 fn split() -> Event {
@@ -109,54 +51,6 @@ fn messages_to_uncreated_replica_are_harmless() {
     assert!(cluster.group(GROUP_OF_R).raft(4).is_none());
     cluster.finish().unwrap();
     assert_eq!(replica_nodes(&cluster), [1, 2, 4]);
-}
-
-/// After a power cut, a node may restart with a routing table (the map) from before a range was
-/// created, although it already has a replica of that range. The node must keep the replica's term
-/// and vote. If it destroyed and recreated the replica, the replica could vote twice in one term.
-#[test]
-fn hard_state_survives_power_cut_during_range_change() {
-    // Cut the power at varying times after the new range appears. A run is dangerous if a
-    // replica has voted and the restarted cluster's map lacks its range.
-    let mut dangerous_runs = 0;
-    for delay_ticks in 0..30 {
-        let mut cluster = loaded_cluster();
-        cluster.act_when_idle(vec![create_range("s", "g".."m"), move_to_4()]);
-        run_until(&mut cluster, |cluster| cluster.map().ranges.len() == 2);
-        ticks(&mut cluster, delay_ticks);
-        // The durable term and vote of each replica of the new range.
-        let hard_states = |cluster: &Cluster| {
-            [1, 2, 3].map(|id| {
-                cluster
-                    .group(GROUP_OF_S)
-                    .raft(id)
-                    .map(|raft| raft.view().hard_state_on_disk())
-            })
-        };
-        let before = hard_states(&cluster);
-        (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
-        cluster.heal();
-        cluster.tick();
-        let has_older_map = cluster.view().map.ranges.len() < 2;
-        // A replica does not start until its node's map has its range again.
-        run_until(&mut cluster, |cluster| {
-            hard_states(cluster).iter().all(Option::is_some)
-        });
-        for (before, after) in before.iter().zip(hard_states(&cluster)) {
-            // Requests for votes that were in flight may have arrived since.
-            let before = before.unwrap_or_default();
-            let after = after.unwrap_or_default();
-            let same_vote = before.vote.is_none() || before.vote == after.vote;
-            assert!(after.term > before.term || (after.term == before.term && same_vote));
-        }
-        let has_voted = before.iter().flatten().any(|state| state.vote.is_some());
-        dangerous_runs += u64::from(has_voted && has_older_map);
-        cluster.finish().unwrap();
-    }
-    assert!(
-        dangerous_runs > 0,
-        "no run had a vote in a range that was missing from the map after the restart"
-    );
 }
 
 /// A move to node 4 is cancelled while its new replica in Raft group 1 receives a snapshot. The

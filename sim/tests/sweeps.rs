@@ -1,8 +1,14 @@
 //! Tests that simulate many seeds, which are too slow for plain `cargo test`.
 //! Run them with `cargo test -p raftwerk-sim --test sweeps`.
 
+#[path = "sweeps/history.rs"]
+mod history;
 mod hostile;
 mod random;
+#[path = "sweeps/ranges.rs"]
+mod ranges;
+mod sharded;
+mod user_steps;
 
 use raftwerk_core::rng::Rng;
 use raftwerk_sim::{FaultCounts, Setup, World, heal};

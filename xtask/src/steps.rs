@@ -168,7 +168,7 @@ pub const STEPS: &[Step] = &[
         .needing(&[etcd::NEEDS]).building(build_server).timing_sensitive(),
     step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs",
         |workspace| passed(CHECKER.run(workspace, &[]))).running(&[CHECKER]),
-    step("sweeps", When::Default, "the core's property tests, and the simulator tests that run many seeds",
+    step("sweeps", When::Default, "property tests of the core and the store, and the simulator tests that run many seeds",
         |workspace| passed(SWEEPS.iter().try_for_each(|suite| suite.run(workspace, &[])))).running(&SWEEPS),
     step("sim-smoke", When::Default, "a few simulation runs of the main profiles", |workspace| {
         simulate(workspace, "--seeds 20")?;

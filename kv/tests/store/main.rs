@@ -10,10 +10,10 @@ mod history_limits;
 mod import;
 mod lease_log;
 mod limits;
+mod log;
 mod migrated;
 mod migration;
 mod model;
-mod properties;
 mod records;
 mod resume;
 mod revisions;
@@ -21,45 +21,13 @@ mod sessions;
 mod settings;
 mod watch;
 
-use raftwerk_kv::{Command, CommandResult, Detail, Expect, KeyValue, Payload, Request, Store};
-
-/// A limit on keys, changes or bytes that no read reaches.
-const NO_LIMIT: usize = usize::MAX;
+use log::{ENABLE_MVCC, Log, NO_LEASE, NO_LIMIT};
+use raftwerk_kv::{Command, CommandResult, Expect, KeyValue, Payload, Request, Store};
 
 /// A byte limit for `Watch::read` at which every update has exactly one event.
 const ONE_EVENT: usize = 0;
 
-/// The lease ID of a key that has no lease.
-const NO_LEASE: i64 = 0;
-
-/// A compaction at revision 0 discards nothing, but its request format makes the store keep past
-/// versions.
-const ENABLE_MVCC: Command = Command::Compact { revision: 0 };
-
-/// A store that assigns the next log index to each entry, and records the entries.
-#[derive(Default)]
-struct Log {
-    store: Store,
-    entries: Vec<Vec<u8>>,
-}
-
 impl Log {
-    fn submit(&mut self, request: impl Into<Request>) -> CommandResult {
-        self.append(request.into().encode())
-    }
-
-    fn submit_with(&mut self, request: &Request, detail: Detail) -> CommandResult {
-        self.append(request.encode_with(detail))
-    }
-
-    fn append(&mut self, entry: Vec<u8>) -> CommandResult {
-        let index = self.store.applied() + 1;
-        let timestamp = 10 * index;
-        let result = self.store.apply(index, timestamp, &entry);
-        self.entries.push(entry);
-        result
-    }
-
     fn put(&mut self, key: &str, value: &str) -> CommandResult {
         self.submit(Command::put(key, value))
     }
@@ -75,13 +43,6 @@ impl Log {
             expect,
             value,
         })
-    }
-
-    fn open_session(&mut self) -> u64 {
-        match self.submit(Command::OpenSession) {
-            CommandResult::SessionOpened { session } => session,
-            other => panic!("expected an open session, got {other:?}"),
-        }
     }
 }
 

@@ -25,8 +25,9 @@ pub const PROCESSES: Suite = Suite::new("raftwerk-native", "processes");
 pub const NETWORK: Suite = Suite::new("raftwerk-native", "network");
 pub const CHAOS: Suite = Suite::new("raftwerk-native", "chaos");
 pub const CHECKER: Suite = Suite::new("raftwerk-check", "checker");
-pub const SWEEPS: [Suite; 3] = [
+pub const SWEEPS: [Suite; 4] = [
     Suite::new("raftwerk-core", "sweeps"),
+    Suite::new("raftwerk-kv", "sweeps"),
     Suite::new("raftwerk-sim", "sweeps"),
     Suite::new("raftwerk-lab", "sweeps"),
 ];
