@@ -1,6 +1,6 @@
 //! Methods that drive and inspect a test cluster.
 
-use super::{Cluster, Input};
+use super::{CLUSTER_ID, Cluster, Input};
 use raftwerk_core::trace::{Kind, Role, Timer};
 use raftwerk_core::*;
 

@@ -210,7 +210,7 @@ fn a_large_first_revision_is_rebuilt_in_fragments() {
     let uncompacted = log.store.clone();
     log.compact_past_current();
     let mut resumed = watch.resume(&log.store).unwrap();
-    while let Some(update) = original.read(&full, 1_000).unwrap() {
+    while let Some(update) = original.read(&uncompacted, 1_000).unwrap() {
         assert_eq!(resumed.read(&log.store, 1_000), Ok(Some(update)));
         assert_eq!(
             resumed.rest_of_revision(&log.store),

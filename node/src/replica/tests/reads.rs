@@ -5,10 +5,10 @@ use super::*;
 impl Harness {
     /// Serves a confirmed read whose leader lease expires at `end`.
     fn read_under_lease(&mut self, end: Time) -> Option<Reply> {
-        let ticket = self.replica.accepted(Accepted::Read, &mut self.host);
+        let ticket = self.replica.on_accepted(Accepted::Read, &mut self.host);
         let reading = RequestState::Reading(ReadSubject::Store);
         self.replica.waiting.push(ticket, (), reading);
-        self.replica.confirm(ticket, Index(2), Some(end));
+        self.replica.on_read_confirmed(ticket, Index(2), Some(end));
         self.serve()
     }
 }

@@ -32,9 +32,17 @@ pub enum Class {
     /// The first few of its kind in each sampling window are included.
     Detail(u64),
     /// A sent message, sampled like `Routine`.
-    Sent { kind_key: u64, message_id: u64 },
+    Sent {
+        /// Identifies the kind of message for sampling.
+        kind_key: u64,
+        /// Matches the message with its `Dropped` item.
+        message_id: u64,
+    },
     /// A dropped message, included only if its `Sent` item was.
-    Dropped { message_id: u64 },
+    Dropped {
+        /// The ID in the message's `Sent` item.
+        message_id: u64,
+    },
 }
 
 impl Class {
