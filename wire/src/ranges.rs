@@ -62,7 +62,7 @@ pub struct RangeMap {
     pub generation: u64,
     /// Ranges in key order.
     pub ranges: Vec<KeyRange>,
-    /// Nodes that have a zone, have a full disk, are preemptible, or are being drained.
+    /// Nodes that have a zone, have a full disk, are preemptible or permanent, or are being drained.
     pub labels: Vec<NodeLabel>,
     /// Recent changes with their reasons, oldest first.
     pub decisions: Vec<String>,
@@ -165,10 +165,16 @@ pub struct NodeLabel {
     /// Whether the node's disk is full. Such a node is never considered steady.
     // `Health::Steady` is for a node that has been reachable for a while.
     pub full: bool,
-    /// Whether the node may be taken away without notice. Such nodes stay a minority of every group.
+    /// Whether the node may be taken away without notice. Such nodes are kept a minority of each range's
+    /// replicas and, with `--expect`, of the voters.
     // Needs no feature level: if an older node drops it, the node sets its label again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub preemptible: bool,
+    /// Whether the node has confirmed that it is not preemptible. Set only in a cluster that has
+    /// had a preemptible node.
+    // Needs no feature level, like `preemptible`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub permanent: bool,
 }
 
 /// A member of `main`.
@@ -295,6 +301,31 @@ impl RangeMap {
             node,
             ..found.cloned().unwrap_or_default()
         }
+    }
+
+    /// The label that a node sets for itself, given whether it runs with `--preemptible`.
+    #[must_use]
+    pub fn own_label(&self, node: u64, preemptible: bool) -> NodeLabel {
+        NodeLabel {
+            preemptible,
+            permanent: !preemptible && self.uses_preemptible_nodes(),
+            ..self.label(node)
+        }
+    }
+
+    /// Whether a node has yet to report if it is preemptible. A new node is reachable before it has
+    /// caught up with `main` and can set its label. Until then, it gets no vote and no replica.
+    fn awaits_label(&self, node: u64) -> bool {
+        let label = self.label(node);
+        self.uses_preemptible_nodes() && !label.preemptible && !label.permanent
+    }
+
+    /// Whether the cluster has had a preemptible node. The `permanent` labels outlast that node, so
+    /// the next ones are expected.
+    fn uses_preemptible_nodes(&self) -> bool {
+        self.labels
+            .iter()
+            .any(|label| label.preemptible || label.permanent)
     }
 
     /// Whether this map is the direct successor of `other`. Each change increments the generation.

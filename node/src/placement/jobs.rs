@@ -363,12 +363,11 @@ impl Placement {
         let old = self.view.map.label(id);
         let new = NodeLabel {
             zone: zone.clone(),
-            preemptible: self.options.preemptible,
             full: self.is_disk_full,
             // Only the `Leave` job sets this flag. It is cleared here if it is left over from an
             // earlier run, because the node was restarted before its removal.
             leaving: old.leaving && self.leaving.is_some(),
-            ..old
+            ..self.view.map.own_label(id, self.options.preemptible)
         };
         (new != old).then(|| Decision {
             reason: match zone.as_str() {

@@ -45,7 +45,7 @@ pub enum RangeChangeError {
     MoveInProgress(String),
     #[error("node {from} must have a replica of {name}, and node {to} must not")]
     InvalidMove { name: String, from: u64, to: u64 },
-    #[error("node {0} is unresponsive, drained, or not a member")]
+    #[error("node {0} is unresponsive, drained, still joining, or not a member")]
     UnusableNode(u64),
     #[error("too few replicas would be reachable after the move")]
     TooFewReplicas,

@@ -357,7 +357,8 @@ impl<'a> Planner<'a> {
     }
 
     /// Plans to remove the replica on node `from` and add one on `to`, where either is optional.
-    /// Returns `None` unless a majority of the replicas is alive afterward.
+    /// Returns `None` unless a majority of the replicas is alive afterward, or if `to` has yet to
+    /// report whether it is preemptible.
     pub fn plan_move(
         &self,
         range: &KeyRange,
@@ -372,6 +373,7 @@ impl<'a> Planner<'a> {
         let after: Vec<u64> = nodes.filter(|node| Some(*node) != from).chain(to).collect();
         let summary = match (from, to) {
             _ if !self.view.has_live_majority(&after) => return None,
+            (_, Some(node)) if self.view.map.awaits_label(node) => return None,
             (Some(from_node), Some(to_node)) => reason!("placement.move", name, from_node, to_node),
             (None, Some(node)) => reason!("placement.grow", name, node),
             (Some(node), None) if after.len() >= REPLICAS => reason!("placement.trim", name, node),
@@ -406,6 +408,7 @@ impl<'a> Planner<'a> {
         candidates.min_by_key(|host| {
             (
                 self.is_second_preemptible(range, from, host),
+                self.view.map.awaits_label(host.label.node),
                 host.label.full,
                 self.replicas_in_same_zone(range, from, host),
                 are_nodes_scarce && !host.is_voter,

@@ -174,7 +174,8 @@ impl RangesView {
                 to,
             });
         }
-        if !self.health(to).is_alive() || !self.map.label(to).accepts_replicas() {
+        let accepts_replicas = self.map.label(to).accepts_replicas() && !self.map.awaits_label(to);
+        if !self.health(to).is_alive() || !accepts_replicas {
             return Err(RangeChangeError::UnusableNode(to));
         }
         // Preemptible nodes may be taken away without notice, so the replicas on permanent nodes

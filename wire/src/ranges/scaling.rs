@@ -80,15 +80,12 @@ impl RangesView {
     /// `MAX_VOTERS`, because `may_demote` waits until the reliable voters are a majority.
     fn promote_permanent_learner(&self) -> Option<Decision> {
         let voters = self.voters().len();
-        let has_reliable_majority = 2 * self.reliable_voters().count() > voters;
-        if self.preemptible_voters() == 0 || has_reliable_majority || voters > MAX_VOTERS {
+        if self.preemptible_voters() == 0 || self.has_reliable_majority() || voters > MAX_VOTERS {
             return None;
         }
         let id = self
             .not_leaving()
-            .find(|node| {
-                !node.voter && node.health == Health::Steady && !self.is_preemptible(node.id)
-            })?
+            .find(|node| self.is_ready_learner(node) && !self.is_preemptible(node.id))?
             .id;
         let summary = reason!("placement.promote", node = id);
         Action::Members(MemberChange::Promote { id })
@@ -101,8 +98,7 @@ impl RangesView {
             |node: &&NodeState| node.health != Health::Dead && !self.map.label(node.id).leaving;
         let staying = || self.nodes.iter().filter(stays);
 
-        // A learner counts only once it has been reachable for a while (`Steady`).
-        let counted = || staying().filter(|node| node.voter || node.health == Health::Steady);
+        let counted = || staying().filter(|node| node.voter || self.is_ready_learner(node));
         let preemptible = counted()
             .filter(|node| self.is_preemptible(node.id))
             .count();
@@ -125,7 +121,7 @@ impl RangesView {
         };
         // If there are too many voters, demote one: preferably a departing or unhealthy voter, and
         // never the leader.
-        if self.voters().len() > wanted {
+        if self.voters().len() > wanted || self.dead_voter_blocks_replacement() {
             let others = self
                 .nodes
                 .iter()
@@ -135,8 +131,17 @@ impl RangesView {
             let node = others
                 .max_by_key(|node| (!stays(node), node.health, self.is_preemptible(node.id)))?;
             let id = node.id;
+            // A preemptible leader should give up its own vote rather than that of a healthy
+            // permanent node, so it lets that node lead.
+            let label = self.map.label(id);
+            let can_lead = node.health == Health::Steady && label.accepts_replicas();
+            let has_preemptible_leader = self.leader.is_some_and(|id| self.is_preemptible(id));
+            if has_preemptible_leader && label.permanent && can_lead {
+                let summary = reason!("placement.leader", node = id, name = MAIN);
+                return Action::TransferLeadership(id).with_reason(summary.due_to(cause));
+            }
             let cause = match node.health {
-                _ if self.map.label(id).leaving => reason!("placement.voter_leaving"),
+                _ if label.leaving => reason!("placement.voter_leaving"),
                 Health::Dead => reason!("placement.voter_dead"),
                 _ => cause,
             };
@@ -149,20 +154,41 @@ impl RangesView {
 
         // If there are too few voters, promote a learner that has been reachable for a while.
         let id = staying()
-            .find(|node| {
-                !node.voter && node.health == Health::Steady && self.may_promote(node.id, wanted)
-            })?
+            .find(|node| self.is_ready_learner(node) && self.may_promote(node.id, wanted))?
             .id;
         let too_few = staying().filter(|node| node.voter).count() < wanted;
         let change = too_few.then_some(MemberChange::Promote { id })?;
         Action::Members(change).with_reason(reason!("placement.promote", node = id).due_to(cause))
     }
 
+    /// Whether a node is a learner that has been reachable for a while, and has set its label.
+    fn is_ready_learner(&self, node: &NodeState) -> bool {
+        !node.voter && node.health == Health::Steady && !self.map.awaits_label(node.id)
+    }
+
+    /// Whether a preemptible learner is ready to replace a dead preemptible voter. That voter is
+    /// demoted first, because preemptible nodes would not be a minority if both had a vote.
+    fn dead_voter_blocks_replacement(&self) -> bool {
+        // A voter that died before it set its label may be preemptible too.
+        let is_blocking = |node: &NodeState| {
+            node.voter && node.health == Health::Dead && !self.map.label(node.id).permanent
+        };
+        let is_replacement =
+            |node: &NodeState| self.is_ready_learner(node) && self.is_preemptible(node.id);
+        self.not_leaving().any(is_blocking)
+            && self.not_leaving().any(is_replacement)
+            && self.has_reliable_majority()
+    }
+
     /// Whether this learner may become a voter. A permanent node always may. A preemptible node,
     /// which can be taken away without notice, may only if the quorum will not depend on it.
     fn may_promote(&self, id: u64, wanted: usize) -> bool {
         let voters_after = self.voters().len() + 1;
-        let preemptible_stay_minority = 2 * (self.preemptible_voters() + 1) < voters_after;
+        let permanent = self
+            .nodes
+            .iter()
+            .filter(|node| node.voter && self.map.label(node.id).permanent);
+        let preemptible_stay_minority = 2 * permanent.count() > voters_after;
         // Any voters beyond the `wanted` count are demoted next, so they do not count here.
         let final_voters = voters_after.min(wanted);
         let has_reliable_majority = 2 * self.reliable_voters().count() > final_voters;
@@ -175,6 +201,10 @@ impl RangesView {
         let voters_after = self.voters().len() - 1;
         let reliable = self.reliable_voters().filter(|node| node.id != id).count();
         self.is_preemptible(id) || self.preemptible_voters() == 0 || 2 * reliable > voters_after
+    }
+
+    fn has_reliable_majority(&self) -> bool {
+        2 * self.reliable_voters().count() > self.voters().len()
     }
 
     /// The voters that are responsive, and neither leaving nor preemptible.

@@ -125,20 +125,25 @@ fn migration_changes_bounds_once_and_retires_groups() {
     assert_eq!(bounds(&view), ["4 ..b", "3 b.."]);
 }
 
+/// The reports if each group follows the map instantly, and its first voter is the leader.
+fn instant_reports(view: &RangesView) -> Vec<LeaderReport> {
+    let report = |range: &KeyRange| LeaderReport {
+        group: range.group,
+        replica: range.target_voters()[0],
+        generation: view.map.generation,
+        voters: range.target_voters(),
+        settled: true,
+        ..LeaderReport::default()
+    };
+    let mut reports = Vec::from_iter(view.map.ranges.iter().map(report));
+    reports.sort_by_key(|report| report.group);
+    reports
+}
+
 /// Applies placement decisions until there are none, with at most one move at a time.
 fn run_placement(view: &mut RangesView) {
     for _ in 0..1_000 {
-        // Each group follows the map instantly, and its first voter reports as the leader.
-        let report = |range: &KeyRange| LeaderReport {
-            group: range.group,
-            replica: range.target_voters()[0],
-            generation: view.map.generation,
-            voters: range.target_voters(),
-            settled: true,
-            ..LeaderReport::default()
-        };
-        view.reports = view.map.ranges.iter().map(report).collect();
-        view.reports.sort_by_key(|report| report.group);
+        view.reports = instant_reports(view);
         let Some(decision) = view.place() else { return };
         view.map.apply(&decision);
         let moving = view.map.ranges.iter().filter(|range| range.is_moving());

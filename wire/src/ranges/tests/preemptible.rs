@@ -1,5 +1,7 @@
 //! Self-healing with preemptible nodes: the other nodes keep a majority of every group.
 
+mod outages;
+
 use super::*;
 use crate::client::MemberChange;
 
@@ -11,11 +13,21 @@ fn mixed_cluster(nodes: u64) -> RangesView {
     view
 }
 
+/// Makes a node preemptible. The other nodes then confirm their labels.
 fn mark_preemptible(view: &mut RangesView, node: u64) {
-    let label = NodeLabel {
-        preemptible: true,
-        ..view.map.label(node)
-    };
+    set_label(view, node, true);
+    for other in view.nodes.clone() {
+        let preemptible = view.map.label(other.id).preemptible;
+        set_label(view, other.id, preemptible);
+    }
+}
+
+/// Lets a node set its own label.
+fn set_label(view: &mut RangesView, node: u64, preemptible: bool) {
+    let label = view.map.own_label(node, preemptible);
+    if label == view.map.label(node) {
+        return;
+    }
     let decision = Action::Label(label).with_reason(Reason::from("label".to_string()));
     view.map.apply(&decision.unwrap());
 }
@@ -42,6 +54,7 @@ fn settled_voters(view: &mut RangesView, min_nodes: usize) -> Vec<u64> {
         match view.decide(Some(min_nodes)).map(|decision| decision.action) {
             Some(Action::Members(MemberChange::Promote { id })) => member(view, id).voter = true,
             Some(Action::Members(MemberChange::Demote { id })) => member(view, id).voter = false,
+            Some(Action::TransferLeadership(id)) => view.leader = Some(id),
             _ => {
                 let voters = view.nodes.iter().filter(|node| node.voter);
                 return voters.map(|node| node.id).collect();
@@ -141,6 +154,7 @@ fn wiped_node_is_replaced_while_another_is_down() {
             member(&mut view, 2).health = wiped_health;
             add_voter(&mut view);
             member(&mut view, 6).voter = false;
+            set_label(&mut view, 6, false);
             assert_eq!(settled_voters(&mut view, min_nodes), [1, 2, 3, 4, 6]);
             member(&mut view, 2).health = Health::Dead;
             assert_eq!(settled_voters(&mut view, min_nodes), [1, 2, 3, 4, 6]);
@@ -229,4 +243,66 @@ fn pinned_range_moves_off_a_second_preemptible_node() {
     }
     run_placement(&mut view);
     assert_eq!(hosts(&view), [1, 2, 4]);
+}
+
+/// Nodes 2 and 3 die in turn, and node 4 replaces node 2. Node 5 then joins, and is reachable for a
+/// while before it sets its label. It replaces node 3 only if it turns out to be permanent.
+#[test]
+fn new_node_replaces_nobody_before_it_sets_its_label() {
+    for (preemptible, expected) in [(true, [1, 3, 4]), (false, [1, 4, 5])] {
+        let mut view = mixed_cluster(4);
+        add_range(&mut view, "a", "b");
+        for id in [2, 3] {
+            member(&mut view, id).health = Health::Dead;
+            settled_voters(&mut view, MIN_NODES);
+            run_placement(&mut view);
+        }
+        add_voter(&mut view);
+        member(&mut view, 5).voter = false;
+        run_placement(&mut view);
+        assert_eq!(hosts(&view), [1, 3, 4]);
+        assert_eq!(settled_voters(&mut view, MIN_NODES), [1, 3, 4]);
+
+        set_label(&mut view, 5, preemptible);
+        run_placement(&mut view);
+        assert_eq!(hosts(&view), expected);
+    }
+}
+
+#[test]
+fn labels_stay_empty_without_preemptible_nodes() {
+    let mut view = cluster(3);
+    set_label(&mut view, 1, false);
+    assert!(view.map.is_unused());
+}
+
+/// The preemptible node 4 is wiped, and rejoins as node 6.
+#[test]
+fn wiped_preemptible_voter_is_replaced() {
+    for min_nodes in [3, 5] {
+        let mut view = mixed_cluster(6);
+        member(&mut view, 4).health = Health::Dead;
+        member(&mut view, 6).voter = false;
+        assert_eq!(settled_voters(&mut view, min_nodes), [1, 2, 3, 5, 6]);
+    }
+}
+
+#[test]
+fn preemptible_leader_is_demoted_instead_of_a_healthy_permanent_voter() {
+    let mut view = mixed_cluster(5);
+    view.leader = Some(4);
+    member(&mut view, 5).health = Health::Dead;
+    assert_eq!(settled_voters(&mut view, MIN_NODES), [1, 2, 3]);
+}
+
+/// Node 4 became a voter and was wiped before it set its label, so it may be preemptible like nodes
+/// 5 and 6. They must not both vote alongside it.
+#[test]
+fn dead_voter_without_a_label_is_demoted_before_its_replacement_votes() {
+    let mut view = mixed_cluster(6);
+    view.map.labels.retain(|label| label.node != 4);
+    member(&mut view, 4).health = Health::Dead;
+    member(&mut view, 6).voter = false;
+    let action = view.decide(Some(MIN_NODES)).unwrap().action;
+    assert_eq!(action, Action::Members(MemberChange::Demote { id: 4 }));
 }

@@ -51,7 +51,7 @@ fields.
   the parameter for `/v1/chaos` and `/v1/past`.
 - **Host names.** Browsers must use an IP address, `localhost`, a member's host name or a name in
   `--allowed-hosts`. On loopback listeners this applies to all clients. Cross-origin writes are
-  rejected.
+  rejected, except that a page served by another member may call the routes that the poll app needs.
 - **Proxies.** A proxy must preserve `Host` (nginx: `proxy_set_header Host $http_host`). Watch
   responses disable nginx buffering. `raftwerk play` honors `X-Forwarded-Host` from a local proxy.
 - **Event stream.** `GET /v1/observe` is a WebSocket that streams Raft events. `node` and `range`

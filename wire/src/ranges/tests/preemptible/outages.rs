@@ -1,0 +1,177 @@
+//! Seeded sequences of outages on five machines, of which the first three are permanent.
+
+use super::*;
+use proptest::test_runner::{RngAlgorithm, TestRng};
+
+const PERMANENT_MACHINES: usize = 3;
+
+struct Machines {
+    view: RangesView,
+    min_nodes: usize,
+    /// The machine of each node that ever joined, at the node's ID minus 1.
+    machine_of: Vec<usize>,
+    /// The nodes that have joined, but cannot set their labels yet.
+    catching_up: Vec<u64>,
+}
+
+impl Machines {
+    fn new(min_nodes: usize) -> Machines {
+        let mut view = mixed_cluster(3);
+        for (from, to) in [("a", "b"), ("b", "c"), ("c", "d")] {
+            add_range(&mut view, from, to);
+        }
+        Machines {
+            view,
+            min_nodes,
+            machine_of: vec![0, 1, 2],
+            catching_up: Vec::new(),
+        }
+    }
+
+    fn is_permanent(&self, node: u64) -> bool {
+        self.machine_of[node as usize - 1] < PERMANENT_MACHINES
+    }
+
+    /// The member whose data a machine has.
+    fn member_on(&self, machine: usize) -> Option<u64> {
+        let node = self.machine_of.iter().rposition(|of| *of == machine)? as u64 + 1;
+        self.view.index_of_node(node).map(|_| node)
+    }
+
+    /// The voters of `main`, and then the nodes of each range.
+    fn groups(&self) -> Vec<Vec<u64>> {
+        let voters = self.view.nodes.iter().filter(|node| node.voter);
+        let mut groups = vec![voters.map(|node| node.id).collect()];
+        for range in &self.view.map.ranges {
+            let staying = range.replicas.iter().filter(|replica| !replica.leaving);
+            groups.push(staying.map(|replica| replica.node).collect());
+        }
+        groups
+    }
+
+    fn has_every_quorum(&self, counts: impl Fn(u64) -> bool) -> bool {
+        let has_quorum =
+            |group: &Vec<u64>| 2 * group.iter().filter(|node| counts(**node)).count() > group.len();
+        self.groups().iter().all(has_quorum)
+    }
+
+    fn set_health(&mut self, machine: usize, health: Health) {
+        if let Some(node) = self.member_on(machine) {
+            member(&mut self.view, node).health = health;
+        } else if health.is_alive() {
+            self.join(machine, health);
+        }
+    }
+
+    fn join(&mut self, machine: usize, health: Health) {
+        // Until one preemptible node has set its label, the leader cannot know that there are any.
+        // So assume that the first one sets it before another node joins.
+        let mut members = self.view.nodes.iter().map(|node| node.id);
+        if let Some(first) = members.find(|node| !self.is_permanent(*node))
+            && !self.view.map.uses_preemptible_nodes()
+        {
+            set_label(&mut self.view, first, true);
+        }
+        self.machine_of.push(machine);
+        let id = self.machine_of.len() as u64;
+        let voter = false;
+        self.view.nodes.push(NodeState { id, voter, health });
+        self.catching_up.push(id);
+    }
+
+    /// Wipes and restarts a machine, unless a group would lose the majority of its data.
+    fn wipe(&mut self, machine: usize) {
+        let others = (0..5).filter(|other| *other != machine);
+        let intact = Vec::from_iter(others.filter_map(|other| self.member_on(other)));
+        if self.has_every_quorum(|node| intact.contains(&node)) {
+            self.set_health(machine, Health::Dead);
+            self.join(machine, Health::Steady);
+        }
+    }
+
+    fn relabel(&mut self) {
+        for node in self.view.nodes.clone() {
+            if node.health.is_alive() && !self.catching_up.contains(&node.id) {
+                let preemptible = !self.is_permanent(node.id);
+                set_label(&mut self.view, node.id, preemptible);
+            }
+        }
+    }
+
+    /// Applies decisions until there are none, and checks the quorums after each one.
+    fn settle(&mut self, seed: u64) {
+        for _ in 0..100 {
+            let groups = self.groups();
+            if !self.view.has_live_majority(&groups[0]) {
+                return;
+            }
+            self.relabel();
+            let view = &mut self.view;
+            let is_alive = |node: &u64| view.health(*node).is_alive();
+            let mut candidates = view
+                .leader
+                .into_iter()
+                .chain(groups[0].iter().rev().copied());
+            view.leader = candidates.find(is_alive);
+            let available =
+                |report: &LeaderReport| view.has_live_majority(&groups[report.group as usize]);
+            view.reports = instant_reports(view)
+                .into_iter()
+                .filter(available)
+                .collect();
+            let Some(decision) = view.decide(Some(self.min_nodes)) else {
+                return;
+            };
+            match decision.action {
+                Action::Members(MemberChange::Promote { id }) => member(view, id).voter = true,
+                Action::Members(MemberChange::Demote { id }) => member(view, id).voter = false,
+                Action::Members(MemberChange::Remove { id }) => {
+                    view.nodes.retain(|node| node.id != id);
+                }
+                Action::TransferLeadership(id) => view.leader = Some(id),
+                _ => view.map.apply(&decision),
+            }
+            assert!(
+                self.has_every_quorum(|node| self.is_permanent(node)),
+                "seed {seed}: {decision:?} on {:?} gives {:?}",
+                self.view.nodes,
+                self.groups()
+            );
+        }
+        panic!("seed {seed} does not converge: {:?}", self.view.nodes);
+    }
+}
+
+#[test]
+fn permanent_nodes_keep_every_quorum_and_the_cluster_heals() {
+    for seed in 0..150_u64 {
+        let mut rng = TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_le_bytes().repeat(4));
+        let mut machines = Machines::new(if seed % 2 == 0 { 3 } else { 5 });
+        for _ in 0..30 {
+            let machine = rng.next_u32() as usize % 5;
+            match rng.next_u32() % 10 {
+                0..=2 => machines.set_health(machine, Health::Steady),
+                3 => machines.set_health(machine, Health::Alive),
+                4 => machines.set_health(machine, Health::Silent),
+                5..=6 => machines.set_health(machine, Health::Dead),
+                7 => machines.wipe(machine),
+                _ => machines.catching_up.clear(),
+            }
+            machines.settle(seed);
+        }
+
+        // Once all machines run, they are the only members, and all of them vote.
+        for _ in 0..2 {
+            (0..5).for_each(|machine| machines.set_health(machine, Health::Steady));
+            machines.catching_up.clear();
+            machines.settle(seed);
+        }
+        let nodes = &machines.view.nodes;
+        let is_healed = |node: &NodeState| node.voter && node.health == Health::Steady;
+        assert!(
+            nodes.len() == 5 && nodes.iter().all(is_healed),
+            "seed {seed}: {nodes:?}, {:?}",
+            machines.groups()
+        );
+    }
+}
