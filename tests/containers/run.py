@@ -90,8 +90,7 @@ def test_sharded_scaling(options: argparse.Namespace) -> None:
     with Project(".", options.image) as project, Load(project) as load:
         up(project, 5)
         settle(project, load, 5)
-        for writer in range(1, 6):
-            project.compose(f"exec -T node1 /raftwerk range add r{writer} --prefix load/{writer}/")
+        add_ranges(project)
 
         def holders() -> set[int]:
             return {replica["node"] for each in ranges(project) for replica in each["replicas"]}
@@ -106,6 +105,29 @@ def test_sharded_scaling(options: argparse.Namespace) -> None:
         shrink_after_outage(project, load)
 
 
+def add_ranges(project: Project) -> None:
+    """Gives each writer of the load its own range."""
+    for writer in range(1, 6):
+        project.compose(f"exec -T node1 /raftwerk range add r{writer} --prefix load/{writer}/")
+
+
+def test_join_in_outage(options: argparse.Namespace) -> None:
+    """Node 5 gets no second preemptible replica of a range by joining while a node is down."""
+    with Project(".", options.image) as project, Load(project) as load:
+        up(project, 3)
+        settle(project, load, 3)
+        add_ranges(project)
+        up(project, 5, "node4")
+        for node in ["node2", "node3"]:
+            project.compose(f"stop {node}")
+            time.sleep(2 * DEAD_SECONDS)
+        up(project, 5, "node5")
+        time.sleep(DEAD_SECONDS)
+        project.compose("stop node4 node5")
+        up(project, 3)
+        settle(project, load, 3)
+
+
 def test_lost_volume(options: argparse.Namespace) -> None:
     """A node that lost its volume rejoins under a new ID, and replaces its old voter."""
     with Project(".", options.image) as project, Load(project) as load:
@@ -116,6 +138,16 @@ def test_lost_volume(options: argparse.Namespace) -> None:
         up(project, 3)
         wait_until("a new member votes", lambda: project.members().get(4) == "voter")
         settle(project, load, 3)
+
+        # The same for a preemptible node.
+        up(project, 5)
+        settle(project, load, 5)
+        newest = max(project.members())
+        project.compose("rm --stop --force node4")
+        subprocess.run(["docker", "volume", "rm", f"{NAME}_node4"], check=True)
+        up(project, 5)
+        wait_until("a new member votes", lambda: project.members().get(newest + 1) == "voter")
+        settle(project, load, 5)
 
 
 def test_lost_volume_in_outage(options: argparse.Namespace) -> None:
@@ -136,12 +168,14 @@ def test_lost_volume_in_outage(options: argparse.Namespace) -> None:
 
 
 def test_random(options: argparse.Namespace) -> None:
-    """After any commands, `up` restores the quorum and no acknowledged write is lost."""
+    """After any commands, `up` restores the quorum and no write is lost. Odd seeds use ranges."""
     rng = random.Random(options.seed)
     with Project(".", options.image) as project, Load(project) as load:
         size = 3
         up(project, size)
         settle(project, load, size)
+        if options.seed % 2 == 1:
+            add_ranges(project)
         for _ in range(options.rounds):
             for _ in range(rng.randint(0, 3)):
                 command = random_command(rng, size)
@@ -152,6 +186,11 @@ def test_random(options: argparse.Namespace) -> None:
                 # The other commands need containers.
                 if command == "down":
                     break
+            if rng.random() < 0.25:
+                node = rng.choice(["node4", "node5"])
+                print(f"  NODES=5 up {node}; wait 3 s")
+                up(project, 5, node)
+                time.sleep(3)
             size = rng.choice([3, 5])
             flags = rng.choice(["", "", "--force-recreate"])
             print(f"  NODES={size} up {flags}")
@@ -246,6 +285,7 @@ TESTS = {
     "scaling": test_scaling,
     "stale-size": test_stale_size,
     "sharded-scaling": test_sharded_scaling,
+    "join-in-outage": test_join_in_outage,
     "lost-volume": test_lost_volume,
     "lost-volume-in-outage": test_lost_volume_in_outage,
     "random": test_random,
