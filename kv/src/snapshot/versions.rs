@@ -107,8 +107,9 @@ impl Store {
         self.sessions = read_sessions(from, self, KeyFormat::WithLeases)?;
         self.read_leases(from)?;
         let compacted = from.number()?;
-        // A restore compacts the whole history, and so does a migration whose intervals the store
-        // does not track. The compaction revision cannot be older than the last of those.
+        // A restore or a key migration replaces keys without events, and makes the store skip to a
+        // later revision. The skip is *untracked* if the store does not record which keys were
+        // replaced. It then compacts the history of all keys, so `compacted` cannot be older.
         if compacted > revision || compacted < self.last_untracked_skip() {
             return Err(DecodeError::Inconsistent("compaction revision"));
         }
@@ -121,8 +122,8 @@ impl Store {
             compacted,
             self.rebuild_current_changes(changed_at_compaction),
         );
-        // Versions from before the last restore or migration (the origin) have lost their position,
-        // the index of the put within its revision.
+        // `origin` is the revision of the last skip, tracked or not. Skips remove changes from the
+        // history, so only later puts have a known position among the changes of their revision.
         versions.positions_after = self.origin();
         self.history = HistoryState::Mvcc(versions);
         self.revision = compacted.max(1);

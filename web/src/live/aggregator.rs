@@ -281,24 +281,26 @@ impl Aggregator {
             node.cuts.clear();
         }
         node.last_seen = Some(previously_seen.map_or(alive_until, |seen| seen.max(alive_until)));
-        // The smallest observed difference between the clocks includes the least network delay.
+        // An offset is the browser's time minus the node's time, and includes the report's network
+        // delay. The smallest offset, that of the fastest report, is therefore the most accurate.
         let observed_offset = signed(reported_at) - signed(clock);
-        let mut offset = node
+        let mut min_offset = node
             .clock_offset
             .map_or(observed_offset, |known| known.min(observed_offset));
         // A node resends old events on a new stream, but never an old state. A state that seems
         // late therefore means that a clock drifted or was suspended, so reset the offset.
         if matches!(report.kind, ReportKind::View(_))
-            && observed_offset - offset > signed(MAX_STATE_DELAY)
+            && observed_offset - min_offset > signed(MAX_STATE_DELAY)
         {
-            offset = observed_offset;
+            min_offset = observed_offset;
         }
-        node.clock_offset = Some(offset);
+        node.clock_offset = Some(min_offset);
         // The cluster diagram animates each Raft message. Start that animation when the report
         // reaches the browser, because otherwise only its end would be visible.
         let animated_at = at.max(self.batch_arrived_at);
-        // How long after its creation the report reached the browser, beyond the fastest report.
-        let delay = observed_offset - offset + signed(animated_at - at);
+        // How late the animation would start. The first part is how much slower this report was
+        // than the fastest one. The second is how far the animation was postponed just above.
+        let delay = observed_offset - min_offset + signed(animated_at - at);
         let is_recent = delay < signed(MAX_MESSAGE_DELAY);
         let link = |from, boot, to| Link { from, boot, to };
         self.track_report_number(at, previously_seen, &report);
@@ -338,14 +340,16 @@ impl Aggregator {
                     .received(animated_at, link(from, sender_boot, id), serial);
                 return self.record_contact(at, id);
             }
+            // This starts no animation and only marks an existing one, so it may be late.
             ReportKind::Dropped { serial, to, .. } => {
                 self.flights
                     .dropped(animated_at, link(id, boot, to), serial);
                 return self.record_contact(at, id);
             }
-            ReportKind::Cuts { to } => {
+            // Fault injection has cut this node's outgoing links to these peers.
+            ReportKind::Cuts { to: cut_peers } => {
                 if let Some(node) = self.nodes.get_mut(&id) {
-                    node.cuts = to;
+                    node.cuts = cut_peers;
                 }
             }
             ReportKind::Sent { .. } | ReportKind::Received { .. } | ReportKind::Gap { .. } => {

@@ -154,14 +154,17 @@ mod tests {
         // The hard limit is 10,000 bytes, and a `quota` of 0 sets no lower one. Another group takes
         // 1,000 writes per second. An empty `expected` means that there is no advice.
         for (nodes, quota, bytes, writes, expected) in [
-            // Around the size threshold of 80%, with the default limit and with a quota.
+            // Not above 80% of the limit, and just below `HOT_WRITES_PER_SECOND` (2,000).
             (5, 0, 8_000, 1_999, ""),
+            // Above both thresholds. Only the size is reported, because it is more severe.
             (5, 0, 8_001, 9_000, "of its 9.7 KiB limit"),
+            // Above 80% of a quota.
             (3, 1_000, 801, 0, "uses 801 B of its 1000 B limit"),
             // Splitting 6,400 MiB copies 3,200 MiB, at an estimated 40 MiB per second.
             (3, 0, 6_400 << 20, 0, "half of its keys for 80 seconds."),
-            // Each write goes to 3 replicas, so an even load is 1,800 writes on 5 nodes, and 2,250
-            // on 4 nodes. On 3 nodes, every node applies every write, and no range is hot.
+            // A hot range must also exceed a node's even share. 3,000 writes in total go to 3
+            // replicas each, so that share is 9,000 / 5 = 1,800 on 5 nodes, and 2,250 on 4 nodes.
+            // On 3 nodes, every node applies every write, and no range is hot.
             (5, 0, 0, 2_000, "is hot: it receives 2000 of 3000"),
             (4, 0, 0, 2_000, ""),
             (3, 0, 0, 50_000, ""),

@@ -221,6 +221,7 @@ impl Hosts {
             && !self.may_be_second_voter(id)
             && checker.members.contains(NodeId(id))
             && self.lost_id().is_none()
+            // The node's replacement will use up another ID.
             && self.last_machine < MAX_ID
             && world.selected().has_quorum_without(&[id])
     }
@@ -233,8 +234,10 @@ impl Hosts {
     }
 
     /// Whether all peers have recorded the disk ID of node `id`. A peer without that record would
-    /// not notice if the node came back with an empty disk.
+    /// not notice if the node came back with an empty disk. Hosts without `--id` need no record,
+    /// because such a host comes back under a new ID.
     fn is_known_to_all(&self, id: u64) -> bool {
+        // A node's ID is also the number of the simulated machine on which its host runs.
         let mut others = self.hosts.values().filter(|host| host.machine != id);
         others.all(|host| host.flags == Flags::WithoutId || host.data.known_disks.contains_key(&id))
     }

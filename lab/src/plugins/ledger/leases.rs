@@ -65,7 +65,7 @@ struct StaleCopy {
     /// How often the leader has committed new entries without deleting the copy.
     rounds: u64,
     /// The leader's last log index at the start of the round.
-    last_index: u64,
+    last_index_at_round_start: u64,
 }
 
 /// The expected lifetime of every lease.
@@ -257,8 +257,11 @@ impl ExpectedLeases {
         if let Some(previous) =
             previous.filter(|previous| (previous.term, previous.lease) == (copy.term, copy.lease))
         {
-            match applied_index > previous.last_index {
+            match applied_index > previous.last_index_at_round_start {
+                // The leader has committed a newer entry, so it has missed a chance to commit the
+                // deletion. That ends the round.
                 true => copy.rounds = previous.rounds + 1,
+                // The round continues, so keep its count and its starting index.
                 false => copy = previous,
             }
         }
@@ -295,7 +298,8 @@ fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
         return None;
     }
     // A migration can leave copies of one lease in several Raft groups. The `main` group records
-    // which of these shared leases have ended. Look for one that this range still has.
+    // which of these shared leases have ended. Look for one that this range still has. `copies` and
+    // `shared()` are both `None` for a lease that was never copied.
     let lease_log = main.store(node)?.lease_log()?;
     let has_ended = |lease: &Lease| {
         lease
@@ -310,7 +314,7 @@ fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
             .find(has_ended)?
             .id,
         rounds: 0,
-        last_index: raft.view().last().index.0,
+        last_index_at_round_start: raft.view().last().index.0,
     };
     Some((copy, store.applied()))
 }

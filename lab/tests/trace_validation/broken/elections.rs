@@ -64,6 +64,8 @@ pub fn elections() -> BTreeSet<&'static str> {
         "a leader was a candidate whose own vote is on disk",
         &mut trace,
     );
+    // S2 is still in term 0, so it cannot vote in term 1. `granted_vote` takes the candidate, the
+    // election's term, the candidate's last entry and the voter's last entry.
     trace.assert_rejects(
         S2,
         Term(1),
@@ -82,9 +84,9 @@ pub fn elections() -> BTreeSet<&'static str> {
         granted_vote(S1, Term(1), last, last),
         "a vote responds to a request from that candidate with that log",
     );
-    // S1 has sent RequestVote. S2 must not grant it for another term, or after a wrong log
-    // comparison.
+    // A candidate holds back RequestVote until its own vote is on disk. S1 now releases it.
     trace.accept(S1, Term(1), released(Held::OwnVote));
+    // S2 must not grant the vote for another term, or after a wrong log comparison.
     trace.assert_rejects(
         S2,
         Term(1),
@@ -94,12 +96,14 @@ pub fn elections() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
+        // The voter claims an entry that it does not have.
         granted_vote(S1, Term(1), last, log_id(Term(0), Index(2))),
         "a vote compares the voter's real last log entry",
     );
     trace.assert_rejects(
         S2,
         Term(1),
+        // The candidate's log is empty, and so is behind the voter's.
         granted_vote(S1, Term(1), log_id(Term(0), Index(0)), last),
         "a vote goes only to a candidate whose log is at least as up-",
     );

@@ -209,10 +209,11 @@ fn migrated_keys_are_kept_or_reported_missing() {
     }
 }
 
-/// The recovered range now owns `b..m`, and has given `m..p` away in a split. If its own store was
-/// saved with other bounds, the stores of other groups (donors) fill the gaps.
+/// If a range's own store was saved with other bounds than the range has now, the stores of other
+/// groups (donors) fill the gaps.
 #[test]
 fn each_key_comes_from_its_previous_owner() {
+    // The range now owns `b..m`. Its former end was `p`, so a split has given away `m..p`.
     let mut map = split_map(None);
     map.ranges[0].from = "b".into();
     map.ranges[0].former_to = Some("p".into());
@@ -233,19 +234,21 @@ fn each_key_comes_from_its_previous_owner() {
     // Each case has the bounds of the own store when it was saved, how many of `donors` are
     // available, the recovered keys, and whether none may be missing. In the recovered keys, `a0`
     // means that the key `a` came from the store with the value 0.
-    for (from, to, donor_count, expected, is_complete) in [
-        // `n` has been given away. `a` and `r` never belonged to the range, but a client wrote them
-        // to it explicitly, so they are kept.
+    for (saved_from, saved_to, donor_count, expected, is_complete) in [
+        // `n` is in `m..p`, so every case drops it. `a` and `r` never belonged to the range. A
+        // client wrote them to it explicitly, so they are kept.
         ("b", "m", 0, "a0c0h0r0", true),
-        // `r` was within the saved bounds, and now belongs to another group. No store has `b..g`.
+        // Only here was `r` within the saved bounds. It has since moved to another group, so it is
+        // dropped. No store covers `b..g`, so keys may be missing there.
         ("g", "x", 0, "a0c0h0", false),
-        // The partial donor adds the keys of `b..g` that follow the own store's `c`.
+        // A migration copies keys in ascending order, so the own store's `c` counts as the last key
+        // copied into `b..g`. The partial donor adds only the keys after it.
         ("g", "m", 1, "a0c0d1h0r0", false),
         // The complete donor supplies all of `b..g`, so `c` is dropped.
         ("g", "m", 2, "a0d2h0r0", true),
     ] {
         let mut planner = Planner::new(&map, SOURCE);
-        planner.add(Role::Own, range_keys(from, to), &own);
+        planner.add(Role::Own, range_keys(saved_from, saved_to), &own);
         for (role, from, to, store) in &donors[..donor_count] {
             planner.add(*role, range_keys(from, to), store);
         }

@@ -7,7 +7,8 @@ use raftwerk_disk::backup::Preamble;
 use raftwerk_kv::KeyValue;
 
 impl Cluster {
-    fn backup(&self, node: u64) -> Vec<(Preamble, Vec<KeyValue>)> {
+    /// Saves a backup to `scratch_file`, and returns the preamble and keys of each Raft group.
+    fn backup_to_scratch_file(&self, node: u64) -> Vec<(Preamble, Vec<KeyValue>)> {
         let file = self.scratch_file();
         self.run(node, &format!("backup {} --force", file.display()))
             .unwrap();
@@ -28,7 +29,7 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
         let put = old.client(1).put(key, &value).await;
         assert_eq!(put.status, 200);
     }
-    let before = old.backup(non_replica_node(&view, "low"));
+    let before = old.backup_to_scratch_file(non_replica_node(&view, "low"));
     let file = old.scratch_file().display().to_string();
     let inspected = std::process::Command::new(old.program(1))
         .args(["inspect", &file])
@@ -50,7 +51,7 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
     assert_eq!(problem(&rejected).kind, "restoring");
     let printed = new.run(4, &format!("restore {file}")).unwrap();
     assert!(printed.starts_with("wrote 6 of 6 keys"), "{printed}");
-    let after = new.backup(2);
+    let after = new.backup_to_scratch_file(2);
     assert_eq!((before.len(), after.len()), (3, 3));
     // Each group has the same keys and leases, and its revision has jumped to a value derived from
     // the clock.
@@ -78,12 +79,18 @@ async fn partial_restore_resumes_only_with_the_same_backup() {
         old.run(1, line).unwrap();
         new.run(1, line).unwrap();
     }
-    let other = old.other_scratch_file().display().to_string();
-    for line in [&format!("backup {other}"), "put a 1", "put c 1", "put n 1"] {
+    // Take two different backups: one before the keys are written, and one after.
+    let keyless_backup = old.other_scratch_file().display().to_string();
+    for line in [
+        &format!("backup {keyless_backup}"),
+        "put a 1",
+        "put c 1",
+        "put n 1",
+    ] {
         old.run(1, line).unwrap();
     }
     // One `(preamble, keys)` pair per Raft group: `main`, `low` and `high`.
-    let stores = old.backup(1);
+    let stores = old.backup_to_scratch_file(1);
     let (main_preamble, _) = &stores[0];
     let (_, low_keys) = &stores[1];
     // Send the first requests of a restore by hand, as if the command had been interrupted after it
@@ -91,25 +98,32 @@ async fn partial_restore_resumes_only_with_the_same_backup() {
     // the unfinished restore to its file.
     let nonce = 7;
     let id = main_preamble.header.restore_id(nonce);
-    let mut begin = Preamble::default();
-    begin.header.ranges = main_preamble.header.ranges.clone();
-    let empty = Preamble::default().with_keys(&[]);
-    for (range, step, chunk) in [
-        ("main", "begin", begin.with_keys(&[])),
+    // A request body has the format of a backup file, and `with_keys` encodes one.
+    let mut range_list = Preamble::default();
+    range_list.header.ranges = main_preamble.header.ranges.clone();
+    let empty_chunk = Preamble::default().with_keys(&[]);
+    for (range, step_and_params, chunk) in [
+        // `main` needs the list of ranges, so that it can create any that are missing. A range
+        // needs no body to begin.
+        ("main", "begin", range_list.with_keys(&[])),
         ("low", "begin", Vec::new()),
         ("low", "add", Preamble::default().with_keys(low_keys)),
-        ("low", "finish&keys=1&revision=9", empty),
+        // `finish` requires a body, the number of keys added, and the store's new revision, which
+        // is arbitrary here.
+        ("low", "finish&keys=1&revision=9", empty_chunk),
     ] {
         let client = new.client(1).with_headers(&[("raftwerk-range", range)]);
-        let response = client.post(&format!("/v1/restore?id={id}&do={step}"), &chunk);
-        assert_eq!(response.await.status, 204, "{range} {step}");
+        let response = client.post(&format!("/v1/restore?id={id}&do={step_and_params}"), &chunk);
+        assert_eq!(response.await.status, 204, "{range} {step_and_params}");
     }
     // A different backup cannot finish that restore, but the original one can.
-    let rejected = new.run(1, &format!("restore {other}")).unwrap_err();
+    let rejected = new
+        .run(1, &format!("restore {keyless_backup}"))
+        .unwrap_err();
     assert!(rejected.contains("with the original backup"), "{rejected}");
     new.run(1, &format!("restore {}", old.scratch_file().display()))
         .unwrap();
-    for ((_, saved_keys), (_, restored_keys)) in stores.iter().zip(new.backup(1)) {
+    for ((_, saved_keys), (_, restored_keys)) in stores.iter().zip(new.backup_to_scratch_file(1)) {
         assert_eq!(*saved_keys, restored_keys);
     }
 }

@@ -234,12 +234,16 @@ async fn record_fixtures() {
 }
 
 /// Writes enough for snapshots, and leaves the last changes in the WAL only.
-async fn populate(node: &mut Node, is_sharded: bool, can_split: bool) -> Recorded {
+/// `can_migrate_keys` says whether the release can move existing keys between ranges.
+async fn populate(node: &mut Node, is_sharded: bool, can_migrate_keys: bool) -> Recorded {
     let mut recorded = Recorded::default();
     recorded.leased.push("/v1/kv/leased".to_string());
-    if is_sharded && !can_split {
+    if is_sharded && !can_migrate_keys {
+        // This release can only add a range before its keys exist. A lease then belongs to `main`
+        // alone, so no key in the range is attached to it.
         node.run("range add users u..v");
     } else {
+        // In the sharded layout, this key later migrates to a range and takes a copy of its lease.
         recorded.leased.push("/v1/kv/user/leased".to_string());
     }
     let lease = r#"{"seconds":900000000,"id":77}"#;
@@ -253,7 +257,7 @@ async fn populate(node: &mut Node, is_sharded: bool, can_split: bool) -> Recorde
     let mut history = Vec::new();
     // Write every key twelve times, and change the ranges near the end.
     for round in 0..12 {
-        if round == 10 && is_sharded && can_split {
+        if round == 10 && is_sharded && can_migrate_keys {
             node.run("range add users u..v");
             node.run("range split users user/5 --new late");
             node.run("range add shop s..t");

@@ -5,15 +5,18 @@ use wasm_bindgen::JsCast;
 use web_sys::Element;
 
 /// An item that can be hovered or selected.
+///
+/// Nodes are identified by their replica ID in the Raft group that is shown. In the `main` group
+/// that is the node ID, but a range (shard) numbers its replicas itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HitTarget {
     /// A message, by ID.
     Message(u64),
-    /// A node.
+    /// A node, by replica ID.
     Node(u64),
     /// An entry in a node's log.
     Entry {
-        /// The node that holds it.
+        /// The replica ID of the node that holds it.
         node: u64,
         /// The log index.
         index: u64,
@@ -29,6 +32,7 @@ impl HitTarget {
         const TAGGED: &str = "[data-flight], [data-step], [data-entry], .node[data-node]";
         let found = element.closest(TAGGED).ok()??;
         let number = |name: &str| found.get_attribute(name)?.parse::<u64>().ok();
+        // `data-log` and `data-node` hold node IDs, which `replica_on` translates to replica IDs.
         let replicas = crate::ranges::replicas::current_replicas();
         let entry = || {
             let node = replicas.replica_on(number("data-log")?);

@@ -21,29 +21,32 @@ impl GroupRouter {
         caller: &Caller,
         id: i64,
     ) -> Result<bool, ApiError> {
+        // `self.search` sends a query to each group that has a copy. This first query renews
+        // nothing: it finds the copies, and checks that the caller may change them.
         let query = ReadQuery::LeaseToChange(id);
-        let (mut search, mut map) = self
+        let (mut copies, mut map) = self
             .search(group, as_user(caller), query, RENEWAL_SCOPE)
             .await?;
-        // If no copy was found, the lease has just ended. `old_map` causes a retry, which reports
-        // that.
-        let lease = search.lease().ok_or_else(old_map)?;
-        // A gap in the search is a group that should have a copy of the lease, but has none.
+        // If no copy was found, the lease has just ended. The `old_map` error only serves to make
+        // the service retry the request, and the retry reports that the lease has ended.
+        let lease = copies.lease().ok_or_else(old_map)?;
+        // A gap is a group that should have a copy of the lease, but has none.
         //
-        // During an upgrade, `main` may be unable to record a copy's expiry in its lease log. The
-        // copy's group then revokes the copy by itself, and `main` never learns of it. So until the
-        // lease appears in the lease log, also renew each copy directly. A copy that is being
-        // revoked then shows up as a gap.
-        if !search.has_gap() && !Box::pin(self.is_in_lease_log(lease)).await {
+        // The lease log is unusable while a member runs an old version. A group then revokes its
+        // expired copy without telling `main`. So a lease that is not in the lease log yet may be
+        // losing a copy right now. To find out, send `KeepAlive` to the copies: it renews a live
+        // copy, and a copy that is being revoked shows up as a gap. This runs with the node's own
+        // permissions, because the caller's were checked above.
+        if !copies.has_gap() && !Box::pin(self.is_in_lease_log(lease)).await {
             let renewal = self.search(
                 group,
                 RequestContext::NODE,
                 ReadQuery::KeepAlive(id),
                 RENEWAL_SCOPE,
             );
-            (search, map) = Box::pin(renewal).await?;
+            (copies, map) = Box::pin(renewal).await?;
         }
-        if !search.has_gap() {
+        if !copies.has_gap() {
             match self
                 .write_lease_log(caller, LeaseStep::Renew, lease)
                 .await?
@@ -52,9 +55,10 @@ impl GroupRouter {
                 Some(true) => return Ok(true),
                 // The lease has ended. Its copies are deleted below.
                 Some(false) => {}
-                // A member is too old for the lease log, so renew every copy directly.
+                // A member is too old for the lease log. Only `KeepAlive` can renew the lease then,
+                // so this time it must reach all copies, however slow their groups are.
                 None => {
-                    (search, map) = self
+                    (copies, map) = self
                         .search(
                             group,
                             as_user(caller),
@@ -64,20 +68,20 @@ impl GroupRouter {
                         .await?;
                     // A migration's target group may have responded before its new copy became
                     // active. That copy was not renewed, so retry.
-                    if search.awaits_activation(&map) {
+                    if copies.awaits_activation(&map) {
                         return Err(old_map());
                     }
-                    if !search.has_gap() {
+                    if !copies.has_gap() {
                         return Ok(true);
                     }
                 }
             }
         }
-        if search.has_gap() {
+        if copies.has_gap() {
             // A group that should have a copy has none. A concurrent migration can cause that too.
             // If there was one, fail with `old_map`, which makes the service retry.
             self.main.fetch_latest_settings().await?;
-            if search.overlaps_migration(&map)
+            if copies.overlaps_migration(&map)
                 || self.node.settings().ranges.migration_count != map.migration_count
             {
                 return Err(old_map());
