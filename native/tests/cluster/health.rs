@@ -56,6 +56,31 @@ async fn leader_reports_unresponsive_follower() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_behind_a_cut_link_is_not_reported_as_lagging() {
+    let cluster = Cluster::started(5).await;
+    let leader = cluster.leader().await;
+    let cut_off = leader % 5 + 1;
+    let silent = cut_off % 5 + 1;
+    cut(&cluster, leader, cut_off).await;
+    cut(&cluster, silent, leader).await;
+    cluster.put_with_retry(leader, "a", "1").await;
+    // Both followers miss the same write, so one sample finds both overdue.
+    let names_only_silent = |status: &Status| {
+        let is_lagging = |node: u64| {
+            let text = format!("on node {node} is over");
+            let mut problems = status.problems.iter();
+            problems.any(|problem| problem.message.contains(&text))
+        };
+        is_lagging(silent) && !is_lagging(cut_off)
+    };
+    cluster
+        .wait_for_status(leader, "one lagging follower", names_only_silent)
+        .await;
+    let unreachable = format!("cannot reach node {cut_off}");
+    wait_for_problem(&cluster, leader, "peer_unreachable", &unreachable).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn learner_serves_clients_but_is_not_a_voter() {
     let cluster = Cluster::started(3).await;
     let learner = cluster.leader().await % 3 + 1;

@@ -105,15 +105,16 @@ impl ReplicaTargets {
         if led_term.is_none() || led_term != previous_led_term {
             return;
         }
+        let cuts = peers.links.cuts();
         for member in group
             .query_event_loop(PriorityEvent::Members)
             .await
             .unwrap_or_default()
         {
             let host = peers.groups.node_of(group.number(), NodeId(member.id));
-            // A broken link is already a problem of its own.
-            if member.is_voter && member.match_index < due_index && group.node.is_connected_to(host)
-            {
+            // A broken link is already a problem of its own. An injected cut leaves the connection open.
+            let is_reachable = group.node.is_connected_to(host) && !cuts.contains(&host);
+            if member.is_voter && member.match_index < due_index && is_reachable {
                 let names = overdue.followers.entry(host).or_default();
                 names.push(name_of(group).to_string());
             }
