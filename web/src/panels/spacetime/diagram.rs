@@ -389,24 +389,23 @@ impl DiagramState {
         }
         let y = branch.axis.position(self.now as f64);
         let height = self.height;
-        // Scroll when the playhead leaves this band, unless the diagram cannot scroll further up.
-        let visible_band = 0.1 * height..0.88 * height;
-        if !visible_band.contains(&(y - self.top)) && (y > self.top || self.top > 0.0) {
+        if !is_well_in_view(y, self.top, height) {
             // During playback, leave more space below the playhead, where the next events appear.
             let fraction = if playing { 0.4 } else { 0.6 };
             self.scroll_to(y - fraction * height);
         }
     }
 
-    /// Handles a scroll event. If the user scrolled the playhead out of view, stops following it.
+    /// Handles a scroll event. After a scroll by the user, follows the playhead only if it is still
+    /// well in view. Following it near an edge would undo the scroll.
     pub fn scrolled(&mut self) {
         self.top = f64::from(self.elements.scroller.scroll_top()) / self.unit;
-        let is_first_user_scroll = self
+        let is_user_scroll = self
             .auto_scroll_top
-            .is_some_and(|auto_top| (self.top - auto_top).abs() > 1.0);
-        if is_first_user_scroll && let Some(branch) = &self.branch {
-            let y = branch.axis.position(self.now as f64) - self.top;
-            self.follows_playhead = (0.0..self.height).contains(&y);
+            .is_none_or(|auto_top| (self.top - auto_top).abs() > 1.0);
+        if is_user_scroll && let Some(branch) = &self.branch {
+            let y = branch.axis.position(self.now as f64);
+            self.follows_playhead = is_well_in_view(y, self.top, self.height);
             self.auto_scroll_top = None;
         }
         self.force_redraw();
@@ -507,5 +506,25 @@ impl DiagramState {
             let _ = style.set_property("transform", &format!("translateY({y}px)"));
             let _ = style.set_property("--known", &format!("{dimmed_height}px"));
         }
+    }
+}
+
+/// Whether `y` is clear of the edges of a viewport at `top`. The top edge does not count if the
+/// diagram cannot scroll further up.
+fn is_well_in_view(y: f64, top: f64, height: f64) -> bool {
+    let is_below_top = y - top >= 0.1 * height || top <= 0.0;
+    is_below_top && y - top < 0.88 * height
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_playhead_is_out_of_view_near_an_edge() {
+        let height = 100.0;
+        let in_view = |top: f64| [5.0, 50.0, 95.0].map(|y| is_well_in_view(top + y, top, height));
+        assert_eq!(in_view(200.0), [false, true, false]);
+        assert_eq!(in_view(0.0), [true, true, false]);
     }
 }
