@@ -175,7 +175,14 @@ impl Replay {
             let positions = self.position_of(time.start)..self.position_of(time.end);
             (positions, time.end.abs_diff(time.start))
         });
-        Axis::new(&Vec::from_iter(phases), self.length())
+        let steps = Vec::from_iter(self.step_times());
+        Axis::new(&Vec::from_iter(phases), &steps, self.length())
+    }
+
+    /// Each step's position, and its measured time from the start.
+    fn step_times(&self) -> impl Iterator<Item = (u64, u64)> {
+        let times = self.steps.iter().map(|step| self.elapsed(step));
+        self.positions.iter().copied().zip(times)
     }
 
     /// The measured time from the start to a step.
@@ -341,9 +348,22 @@ impl Replay {
         }
     }
 
-    /// Whether a candidate ignored a pre-vote that it no longer needed. That happens in almost every
-    /// election of more than three nodes, and decides nothing.
+    /// Whether the event grants or ignores a pre-vote that the candidate no longer needed. That
+    /// happens in almost every election of more than three nodes, and decides nothing.
     fn is_late_pre_vote(&self, view: &EventView) -> bool {
+        if let Kind::GrantedVote {
+            to,
+            pre: true,
+            proposed,
+            ..
+        } = view.event.kind
+        {
+            let mut earlier = self.events.iter().take_while(|other| other.id < view.id);
+            return earlier.any(|EventView { event, .. }| {
+                matches!(event.kind, Kind::StartedElection { .. })
+                    && (event.node, event.term) == (to, proposed)
+            });
+        }
         let Kind::Ignored { from, .. } = view.event.kind else {
             return false;
         };

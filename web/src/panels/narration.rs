@@ -15,7 +15,7 @@ use crate::stage::display::truncate;
 use crate::text::t;
 use entries::Label;
 use raftwerk_core::LogId;
-use raftwerk_core::trace::{CommitReason, Event, FollowerReason, IgnoreReason, Kind, Role};
+use raftwerk_core::trace::{Cause, CommitReason, Event, FollowerReason, IgnoreReason, Kind, Role};
 use raftwerk_sim::{Action as SimAction, Op, TimelineMarker};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::{ClusterView, EntryView, EventView, OperationView};
@@ -351,13 +351,23 @@ impl<'a> Narrator<'a> {
     /// case the caller uses [`explain`].
     fn event(&self, event_index: usize, nodes: &[u64]) -> Option<String> {
         let Event {
-            node, term, kind, ..
+            node,
+            term,
+            kind,
+            cause,
+            ..
         } = &self.sources.events[event_index].event;
         let node = node.0;
         let term = term.0;
         let count = nodes.len();
         let nodes = node_list(nodes);
         Some(match kind {
+            Kind::StartedPreVote { .. } => {
+                let Cause::Link(leader) = cause else {
+                    return None;
+                };
+                t!("narration.early_pre_vote", node, leader)
+            }
             Kind::StartedElection { .. } => {
                 let waited = self
                     .sibling_events(event_index)

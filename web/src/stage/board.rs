@@ -126,7 +126,8 @@ impl Stage {
         let clients = Vec::from_iter(self.geometry.clients.iter().filter_map(model));
         html! {
             if !clients.is_empty() && !props.view.nodes.is_empty() {
-                <Clients {clients} is_lesson={props.display.is_lesson} scale={self.scale} selection={props.selection} lang={props.display.lang} dispatch={&props.dispatch} />
+                <Clients {clients} is_lesson={props.display.is_lesson} is_replay={props.caps.slow_motion} scale={self.scale}
+                    selection={props.selection} lang={props.display.lang} dispatch={&props.dispatch} />
             }
         }
     }

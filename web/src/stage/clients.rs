@@ -100,6 +100,8 @@ fn status(op: &OperationView) -> String {
 pub struct ClientsProps {
     pub clients: Vec<ClientModel>,
     pub is_lesson: bool,
+    /// Whether a replay is shown. A request's result is then on the stage before its commit.
+    pub is_replay: bool,
     /// CSS pixels per unit of the drawing.
     pub scale: f64,
     pub selection: Selection,
@@ -117,7 +119,9 @@ pub fn Clients(props: &ClientsProps) -> Html {
         let is_selected = props.selection == Selection::Client(id);
         let [left, top, width, height] =
             [rect.x, rect.y, rect.width, rect.height].map(|length| length * props.scale);
+        let is_final_result = props.is_replay && client.outcome == "ok";
         let name = match (props.clients.len(), id) {
+            _ if is_final_result => t!("replay.final_result").to_string(),
             // Captions refer to clients by number.
             (1, 1) if !props.is_lesson => t!("client.name").to_string(),
             _ => format!("{} {id}", t!("client.name")),

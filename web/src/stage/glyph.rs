@@ -162,7 +162,7 @@ impl Glyph {
             Shape::Dot => {
                 return format!(
                     r#"<circle class="hit" r="12"/>{TAIL}<circle class="beat" r="4.5"/>{}"#,
-                    drop_marker(0.0)
+                    drop_marker(0.0, 0.0)
                 );
             }
             Shape::Entry => ("carried", 7),
@@ -201,14 +201,14 @@ impl Glyph {
         // The label may be a user's key and value.
         escape(&mut svg, &self.label);
         let _ = write!(svg, r#"</text><g class="small-shape">{small}</g>"#);
-        svg + &drop_marker(-HEIGHT / 2.0)
+        svg + &drop_marker(width / 2.0 - 4.0, -HEIGHT / 2.0)
     }
 }
 
-/// The red cross on a message that has been dropped, at the vertical offset `y`.
-fn drop_marker(y: f64) -> String {
+/// The red cross on a message that has been dropped, at this offset from its center.
+fn drop_marker(x: f64, y: f64) -> String {
     format!(
-        r#"<g class="drop" transform="translate(0 {y})"><circle r="7"/><path d="M-2.8-2.8 2.8 2.8M2.8-2.8-2.8 2.8"/></g>"#
+        r#"<g class="drop" transform="translate({x:.1} {y})"><circle r="7"/><path d="M-2.8-2.8 2.8 2.8M2.8-2.8-2.8 2.8"/></g>"#
     )
 }
 

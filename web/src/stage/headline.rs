@@ -169,12 +169,19 @@ impl<'a> Situation<'a> {
         !self.is_live && leader.log.entries.last().is_some_and(is_pending)
     }
 
-    /// For example "S5 is down."
+    /// For example "S5 is down. S4 is frozen."
     fn down_nodes_sentence(self) -> String {
-        match &self.down()[..] {
-            [] => String::new(),
-            down => t!("headline.down", nodes = node_list(down), count = down.len()),
-        }
+        let is_frozen = |id: &u64| condition(self.view, *id) == NodeCondition::Frozen;
+        let (frozen, crashed): (Vec<u64>, Vec<u64>) = self.down().into_iter().partition(is_frozen);
+        let crashed = match crashed.len() {
+            0 => String::new(),
+            count => t!("headline.down", nodes = node_list(&crashed), count),
+        };
+        let frozen = match frozen.len() {
+            0 => String::new(),
+            count => t!("headline.frozen", nodes = node_list(&frozen), count),
+        };
+        sentences([crashed, frozen])
     }
 
     /// The title and detail when no node leads: no quorum, an election, or a wait for a timeout.

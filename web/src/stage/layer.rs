@@ -291,7 +291,8 @@ impl Layer {
 }
 
 /// A message's glyph, with a long label only if that fits on every link of the node that broadcasts
-/// or collects it. All messages of one broadcast therefore look alike.
+/// or collects it. All messages of one broadcast therefore look alike, except for one whose
+/// path ends at a nearby partition.
 fn fitting_glyph(message: &Message, view: &ClusterView, geometry: &Geometry) -> Glyph {
     let is_crowded =
         geometry.message_scale() < 1.0 || geometry.slots.len() > MAX_NODES_FOR_LONG_LABELS;
@@ -303,7 +304,10 @@ fn fitting_glyph(message: &Message, view: &ClusterView, geometry: &Geometry) -> 
     };
     let size = glyph.size(geometry);
     let mut peers = geometry.slots.iter().filter(|slot| slot.id != hub);
-    if is_crowded || peers.all(|peer| geometry.has_room(Endpoints::Link(hub, peer.id), size)) {
+    let fits_links = peers.all(|peer| geometry.has_room(Endpoints::Link(hub, peer.id), size));
+    let (width, _) = size;
+    let fits_path = blocked_path(message, geometry).is_none_or(|path| width <= path.length());
+    if is_crowded || fits_links && fits_path {
         return glyph;
     }
     let short_labels = true;

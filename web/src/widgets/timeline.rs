@@ -163,7 +163,7 @@ fn Track(props: &TrackProps) -> Html {
         // Skip a period that is narrower than a pixel. The tooltip has the longest label.
         (drawn_width >= 1.0).then(|| html! {
             <span {class} title={labels[0].clone()}
-                style={format!("left:{left:.1}px;width:{:.1}px", (drawn_width - 2.0).max(1.0))}>{ label.cloned() }</span>
+                style={format!("left:{left:.1}px;width:{:.1}px", (drawn_width - 2.0).max(1.0))}><span>{ label.cloned() }</span></span>
         })
     };
     // Leader marks are only needed on a real cluster, where they start a replay.
@@ -282,18 +282,20 @@ fn Track(props: &TrackProps) -> Html {
 }
 
 fn timed_name(measured: Measurement) -> String {
-    format!("{}, {}", measured.name, format_millis(measured.micros))
+    let name = measured.name;
+    let time = format_millis(measured.micros);
+    if measured.is_lower_bound {
+        t!("replay.phase_at_least", name, time)
+    } else {
+        format!("{name}, {time}")
+    }
 }
 
 /// The labels of a replay's phase, from longest to shortest.
 fn measurement_labels(measured: Measurement) -> Vec<String> {
     let label = timed_name(measured);
     let shortened = measured.is_shortened.then(|| t!("replay.shortened", label));
-    let others = [
-        label,
-        measured.name.to_string(),
-        format_millis(measured.micros),
-    ];
+    let others = [label, measured.name.to_string()];
     shortened.into_iter().chain(others).collect()
 }
 

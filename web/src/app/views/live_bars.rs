@@ -74,6 +74,10 @@ impl App {
                     <button id="sign-in-again" class="primary" onclick={reload}>{ t!("console.sign_in_again") }</button>
                 </> }
             }
+            // This user may not list the nodes, so there is no name to show and no link to offer.
+            (Access::KeysOnly, _) if metrics.is_unreachable => {
+                t!("console.unnamed_server_lost").into()
+            }
             (Access::KeysOnly, _) => t!("console.keys_only").into(),
             (Access::Root, Some(node)) => html! { <>
                 { t!("console.server_lost", node) }

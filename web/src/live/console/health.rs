@@ -28,6 +28,7 @@ impl Health {
         let Some(metrics) = cached.current() else {
             return match cached.access {
                 Access::Expired => Health::SignedOut,
+                Access::KeysOnly if cached.is_unreachable => Health::NoContact,
                 Access::KeysOnly => Health::SignedIn,
                 Access::Root if cached.stats.is_some() => Health::NoContact,
                 Access::Root => Health::Connecting,

@@ -8,6 +8,7 @@ use super::console_url;
 use super::stats::CachedStats;
 use crate::live::http::responds;
 use crate::text::t;
+use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::metrics::NodeMetrics;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -19,6 +20,8 @@ use yew::prelude::*;
 const COUNTDOWN_SECONDS: u32 = 5;
 /// The pause between two searches for a node that responds.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(3);
+/// The kind of health problem that a server reports for a member that does not respond.
+const NODE_UNREACHABLE: &str = "node_unreachable";
 
 /// Another node and the URL of its console.
 #[derive(Clone, PartialEq)]
@@ -53,18 +56,28 @@ impl OtherNode {
     }
 }
 
-/// Links to the consoles of all nodes except `lost_node`.
+/// Links to the consoles of the nodes that `lost_node` last reached.
 pub fn other_consoles(cached: &CachedStats, lost_node: u64) -> Option<Html> {
-    let link =
-        |node: OtherNode| html! { <>{ " " }<a href={node.url}>{ format!("S{}", node.id) }</a></> };
-    let links = Vec::from_iter(
-        OtherNode::all_except(lost_node, cached)
-            .into_iter()
-            .map(link),
-    );
-    (!links.is_empty()).then(
-        || html! { <span id="other-consoles">{ " " }{ t!("console.continue_on") }{ links }</span> },
-    )
+    let problems = &cached.stats.as_ref()?.problems;
+    let nodes = without_unresponsive(OtherNode::all_except(lost_node, cached), problems);
+    let link = |node: &OtherNode| {
+        html! { <a href={node.url.clone()}>{ t!("console.open_other_node", node = node.id) }</a> }
+    };
+    (!nodes.is_empty())
+        .then(|| html! { <span id="other-consoles">{ for nodes.iter().map(link) }</span> })
+}
+
+/// Drops the nodes that were reported as unresponsive. If that is all of them, they are kept, because
+/// the reporting node may have been the one that was cut off.
+fn without_unresponsive(mut nodes: Vec<OtherNode>, problems: &[HealthProblem]) -> Vec<OtherNode> {
+    let responded = |node: &OtherNode| {
+        let mut problems = problems.iter();
+        !problems.any(|problem| problem.kind == NODE_UNREACHABLE && problem.node == Some(node.id))
+    };
+    if nodes.iter().any(responded) {
+        nodes.retain(responded);
+    }
+    nodes
 }
 
 /// Switches to a node other than `lost_node` after a countdown, unless the cluster requires a login.
@@ -124,5 +137,28 @@ async fn switch(
             on_target.set(None);
         }
         sleep(SEARCH_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_wire::client::health::Severity::Degraded;
+
+    #[test]
+    fn unresponsive_nodes_are_offered_only_if_no_other_is_left() {
+        let offered = |unresponsive: &[u64]| {
+            let nodes = [2, 3].map(|id| OtherNode {
+                id,
+                url: String::new(),
+            });
+            let problem = |id: &u64| Degraded.problem(NODE_UNREACHABLE, "", "").on(*id);
+            let problems = Vec::from_iter(unresponsive.iter().map(problem));
+            let nodes = without_unresponsive(nodes.to_vec(), &problems);
+            Vec::from_iter(nodes.iter().map(|node| node.id))
+        };
+        assert_eq!(offered(&[]), [2, 3]);
+        assert_eq!(offered(&[3]), [2]);
+        assert_eq!(offered(&[2, 3]), [2, 3]);
     }
 }

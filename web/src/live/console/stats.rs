@@ -51,6 +51,8 @@ pub struct CachedStats {
     pub stats: Option<ClusterMetrics>,
     /// Why the last request failed.
     pub error: Option<String>,
+    /// Whether the last request got no response at all.
+    pub is_unreachable: bool,
     pub access: Access,
     /// When the last successful response arrived, on the timeline's clock.
     arrived: u64,
@@ -112,6 +114,7 @@ impl CachedStats {
         CachedStats {
             stats: Some(new),
             error: None,
+            is_unreachable: false,
             access: Access::Root,
             arrived,
             clock_offset: offset,
@@ -166,7 +169,9 @@ async fn fetch(cached: Rc<CachedStats>) {
     };
     let mut access = cached.access;
     let mut next_poll = real_now() + POLL_INTERVAL;
-    let result = match send(&request).await {
+    let response = send(&request).await;
+    let is_unreachable = response.is_err();
+    let result = match response {
         Ok(reply) if reply.status == 200 => {
             serde_json::from_str(&reply.body).map_err(|_| t!("live.other_version").to_string())
         }
@@ -193,6 +198,7 @@ async fn fetch(cached: Rc<CachedStats>) {
         Ok(metrics) => cached.with_response(metrics, browser_now()),
         Err(problem) => CachedStats {
             error: Some(problem),
+            is_unreachable,
             access,
             ..CachedStats::clone(&cached)
         },
@@ -224,6 +230,20 @@ pub fn sign_in(dispatch: &Callback<Action>) -> Html {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::live::console::health::Health;
+
+    #[test]
+    fn a_user_without_the_root_role_sees_a_lost_server() {
+        let health = |is_unreachable| {
+            Health::of(&CachedStats {
+                access: Access::KeysOnly,
+                is_unreachable,
+                ..CachedStats::default()
+            })
+        };
+        assert_eq!(health(false), Health::SignedIn);
+        assert_eq!(health(true), Health::NoContact);
+    }
 
     #[test]
     fn merge_keeps_ten_minutes_and_the_fuller_sample() {

@@ -1,7 +1,7 @@
 //! Maps playback positions to the timeline, on which the phases are drawn to scale.
 //!
 //! Playback lingers on messages, so a phase's share of it says little about its duration. The
-//! playhead therefore moves at a different speed in each phase.
+//! playhead therefore changes its speed, so that it passes each step at that step's measured time.
 //!
 //! ```text
 //! playback  |--|--|----------|------|--|
@@ -33,8 +33,9 @@ pub struct Axis {
 }
 
 impl Axis {
-    /// Takes the positions and the measured duration of consecutive phases.
-    pub fn new(phases: &[(Range<u64>, u64)], length: u64) -> Axis {
+    /// Takes the positions and the measured duration of consecutive phases, and the position and
+    /// measured time of each step. Times count from the start of the first phase.
+    pub fn new(phases: &[(Range<u64>, u64)], steps: &[(u64, u64)], length: u64) -> Axis {
         // A duration can be zero, or anything in a corrupt file.
         let duration = |(_, micros): &(Range<u64>, u64)| (*micros).clamp(1, 1 << 56);
         let total: u64 = phases.iter().map(duration).sum();
@@ -50,10 +51,17 @@ impl Axis {
         let mut axis = Axis::default();
         axis.points.push((0, 0));
         let mut weight_before = 0;
-        for phase @ (positions, _) in phases {
+        let mut time_before: u64 = 0;
+        for phase @ (positions, micros) in phases {
             let offsets = offset(weight_before)..offset(weight_before + weight(phase));
             weight_before += weight(phase);
             axis.points.push((positions.start, offsets.start));
+            for (position, time) in steps.iter().filter(|(at, _)| positions.contains(at)) {
+                let elapsed = time.saturating_sub(time_before).min(duration(phase));
+                let distance = scale(elapsed, offsets.end - offsets.start, duration(phase));
+                axis.points.push((*position, offsets.start + distance));
+            }
+            time_before = time_before.saturating_add(*micros);
             axis.points.push((positions.end, offsets.end));
             axis.phases.push(Extent {
                 offsets,
@@ -77,7 +85,7 @@ impl Axis {
 }
 
 /// The value at `x` of the line through `points`, which is constant after the last.
-fn interpolate(points: impl Iterator<Item = (u64, u64)>, x: u64) -> u64 {
+pub fn interpolate(points: impl Iterator<Item = (u64, u64)>, x: u64) -> u64 {
     let (mut x0, mut y0) = (0, 0);
     for (x1, y1) in points {
         if x < x1 {
@@ -104,7 +112,7 @@ mod tests {
             (200..1_000, election),
             (1_000..1_200, commit),
         ];
-        Axis::new(&phases, 1_600)
+        Axis::new(&phases, &[], 1_600)
     }
 
     fn widths(axis: &Axis) -> Vec<(u64, bool)> {
@@ -130,6 +138,6 @@ mod tests {
 
     #[test]
     fn without_phases_the_timeline_is_the_playback() {
-        assert_eq!(Axis::new(&[], 1_600).offset(700), 700);
+        assert_eq!(Axis::new(&[], &[], 1_600).offset(700), 700);
     }
 }

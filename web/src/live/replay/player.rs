@@ -1,7 +1,8 @@
 //! Plays a [`Replay`]. To the rest of the UI, it is a cluster that cannot be changed.
 
 use super::Replay;
-use super::pacing::HEAD_START;
+use super::axis::interpolate;
+use super::pacing::{HEAD_START, LEAD_IN};
 use crate::app::action::{Action, FaultSupport};
 use crate::app::cluster::{Capabilities, Cluster};
 use crate::live::SeekOutcome;
@@ -65,10 +66,10 @@ impl Player {
         self.at_end == AtEnd::Close && self.position == self.replay.length()
     }
 
-    /// The measured time from the start to the last step shown.
+    /// The measured time from the start. Like the playhead, it advances evenly between two steps.
     pub fn elapsed(&self) -> u64 {
-        let done = &self.replay.steps[..self.replay.steps_done(self.position)];
-        done.last().map_or(0, |step| self.replay.elapsed(step))
+        let points = [(LEAD_IN, 0)].into_iter().chain(self.replay.step_times());
+        interpolate(points, self.position)
     }
 
     /// The playhead's offset on the timeline.
@@ -115,7 +116,10 @@ impl Player {
         let events = self.replay.events.iter();
         let events = events.filter(|event| self.is_notable(event));
         let faults = self.replay.faults().map(|(position, _)| position);
-        let narrated = BTreeSet::from_iter(events.map(|event| event.step).chain(faults));
+        let reconnect = self.replay.scope.refused_reconnect;
+        let reconnect = reconnect.map(|reconnect| self.replay.position_of(reconnect.time));
+        let events = events.map(|event| event.step);
+        let narrated = BTreeSet::from_iter(events.chain(faults).chain(reconnect));
         let departures = self.replay.flights.iter().filter(|flight| {
             // Heartbeats and acknowledgments can follow at any time.
             !flight.content.kind.starts_with("Append") || flight.content.entries > 0

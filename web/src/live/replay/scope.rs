@@ -47,10 +47,22 @@ pub struct Scope {
     pub phases: Vec<Phase>,
     /// Whether the nodes were already without a leader when the recording starts.
     pub is_truncated: bool,
+    /// Whether detection starts at the refused reconnect, which is some time after the failure.
+    pub is_lower_bound: bool,
+    /// When the first candidate found that the old leader had stopped, if that was recorded.
+    pub refused_reconnect: Option<RefusedReconnect>,
     /// The latest known leader before the first step.
     pub old_leader: Option<Leader>,
     /// The latest known leader after the last step.
     pub new_leader: Option<Leader>,
+}
+
+/// A follower's failed attempt to reconnect to its leader.
+#[derive(Clone, Copy, Debug)]
+pub struct RefusedReconnect {
+    pub time: i64,
+    pub node: u64,
+    pub leader: u64,
 }
 
 /// A node and the term that it leads.
@@ -121,6 +133,8 @@ impl Search<'_> {
                 .map_or(self.time(first), |phase| phase.time.start),
             phases,
             is_truncated: false,
+            is_lower_bound: false,
+            refused_reconnect: None,
             old_leader: self.leader_before(first),
             new_leader: self.leader_before(last + 1),
         }
@@ -172,8 +186,9 @@ impl Search<'_> {
         let fault = fault.filter(|fault| first_campaign_from(*fault).is_some());
         let campaign = first_campaign_from(fault.unwrap_or(search_start)).unwrap_or(won);
 
+        let probe = self.leader_probe(fault.unwrap_or(search_start), campaign);
         // The step that first shows that the old leader has failed.
-        let first_sign = fault.or_else(|| self.leader_probe(search_start, campaign));
+        let first_sign = fault.or(probe);
 
         // Without a recorded sign of the failure, work back from the election timeout that expired.
         let mut phases = Vec::new();
@@ -207,8 +222,18 @@ impl Search<'_> {
             campaign_event.kind,
             Kind::ElectionTimedOut { leader: None, .. }
         );
+        let refused_reconnect = match (probe, campaign_event.cause) {
+            (Some(probe), Cause::Link(leader)) => Some(RefusedReconnect {
+                time: self.time(probe),
+                node: self.steps[probe].node,
+                leader: leader.0,
+            }),
+            _ => None,
+        };
         Some(Scope {
             is_truncated: fault.is_none() && was_leaderless && campaign_event.term.0 > 0,
+            is_lower_bound: fault.is_none() && probe.is_some(),
+            refused_reconnect,
             ..self.scope(subject, first_sign.unwrap_or(campaign), last, phases)
         })
     }

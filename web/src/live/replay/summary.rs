@@ -3,7 +3,7 @@
 use super::Replay;
 use super::gaps::GapKind;
 use super::order::{RecordedStep, StepKind};
-use super::scope::{Leader, PhaseKind};
+use super::scope::{Leader, PhaseKind, RefusedReconnect};
 use crate::panels::narration::node_list;
 use crate::panels::panel::format_duration;
 use crate::text::t;
@@ -21,13 +21,20 @@ impl Replay {
             ReplaySubject::Election { .. }
                 if has_phase(PhaseKind::Detection) && has_phase(PhaseKind::FirstCommit) =>
             {
-                t!("replay.failover_took", time)
+                if self.scope.is_lower_bound {
+                    t!("replay.failover_took_at_least", time)
+                } else {
+                    t!("replay.failover_took", time)
+                }
             }
             ReplaySubject::Election { .. } if self.scope.is_truncated => {
                 t!(
                     "replay.leaderless_for",
                     time = format_duration(self.scope.duration())
                 )
+            }
+            ReplaySubject::Election { term } if self.scope.is_lower_bound => {
+                t!("replay.election_took_at_least", term, time)
             }
             ReplaySubject::Election { term } => t!("replay.election_took", term, time),
             ReplaySubject::Write { .. } => t!("replay.write_took", time),
@@ -42,7 +49,10 @@ impl Replay {
     /// The name and the measured time of each phase, rounded for display.
     pub fn phases(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let phases = self.scope.phases.iter();
-        let names = phases.clone().map(|phase| phase_name(phase.kind));
+        let names = phases.clone().map(|phase| match phase.kind {
+            PhaseKind::Detection if self.scope.is_lower_bound => t!("replay.detection_at_least"),
+            kind => phase_name(kind),
+        });
         let durations = phases.map(|phase| phase.time.end.abs_diff(phase.time.start));
         names.zip(round_consecutive(&Vec::from_iter(durations)))
     }
@@ -76,7 +86,7 @@ impl Replay {
         kinds.into_iter().filter_map(note).collect()
     }
 
-    /// The faults and gaps, in order. Their times count from the start.
+    /// The faults, the refused reconnect and the gaps, in order. Their times count from the start.
     pub(super) fn timeline_markers(&self) -> Vec<TimelineMarker> {
         let marker = |position, time, text| TimelineMarker {
             time,
@@ -88,6 +98,13 @@ impl Replay {
         let faults = self.faults();
         let faults = faults.map(|(at, step)| marker(at, self.elapsed(step), fault_text(step)));
         let mut marks = Vec::from_iter(faults);
+        if let Some(RefusedReconnect { time, node, leader }) = self.scope.refused_reconnect {
+            marks.push(marker(
+                self.position_of(time),
+                time.abs_diff(self.scope.start),
+                t!("replay.reconnect_refused", node, leader),
+            ));
+        }
         for gap in &self.gaps {
             let position = self.position_of(gap.time);
             let time = gap.time.abs_diff(self.scope.start);
@@ -114,11 +131,12 @@ impl Replay {
         let mut periods = vec![period(0, leader_phase(self.scope.old_leader))];
         let mut bracket = None;
         let phases = self.scope.phases.iter().zip(&self.axis.phases);
-        for ((phase, extent), (name, micros)) in phases.zip(self.phases()) {
+        for ((phase, extent), (_, micros)) in phases.zip(self.phases()) {
             let offsets = extent.offsets.clone();
             let measurement = Measurement {
-                name,
+                name: phase_name(phase.kind),
                 micros,
+                is_lower_bound: self.scope.is_lower_bound && phase.kind == PhaseKind::Detection,
                 is_shortened: extent.is_shortened,
             };
             // Detection and election have no leader, so each is a period of its own. Any other phase

@@ -5,7 +5,7 @@ use super::gaps::GapKind;
 use super::*;
 use crate::app::action::Action;
 use crate::app::cluster::Cluster;
-use crate::panels::narration::is_narrated;
+use crate::panels::narration::{Sources, is_narrated, narrate};
 use crate::widgets::timeline::Phase;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::observe::{Report, SupervisorEvent};
@@ -177,7 +177,7 @@ fn acknowledgments_report_the_no_op() {
 }
 
 #[test]
-fn detection_starts_at_the_closed_connection_without_a_supervisor() {
+fn detection_is_a_lower_bound_without_a_supervisor() {
     let mut recording = failover();
     // Without the supervisor's items, nothing records the crash itself.
     let items = &mut recording.items;
@@ -187,7 +187,62 @@ fn detection_starts_at_the_closed_connection_without_a_supervisor() {
     recording.replay.as_mut().unwrap().subject = ReplaySubject::Election { term };
     let replay = Replay::new(recording).unwrap();
     let names = Vec::from_iter(replay.phases().map(|(name, _)| name));
-    assert_eq!(names, ["detection", "election", "first commit"]);
+    assert_eq!(names, ["detection at least", "election", "first commit"]);
+    assert!(replay.title().starts_with("Failover took at least "));
+    assert!(!complete.title().contains("at least"));
+    assert!(
+        replay.timeline_markers()[0]
+            .text
+            .contains("cannot reconnect")
+    );
+}
+
+/// The sentences of the feed at the end of the recorded failover, oldest first.
+fn narration() -> Vec<String> {
+    let replay = Rc::new(Replay::new(failover()).unwrap());
+    let mut player = Player::new(replay, AtEnd::Pause, Vec::new());
+    player.navigate(&Action::End);
+    let lines = narrate(&Sources {
+        view: &player.full_view(),
+        events: &player.listed_events(),
+        actions: &player.recent_faults(usize::MAX),
+        writes: &[],
+        is_notable: &|event| player.is_notable(event),
+        position_at: &|time| time,
+    });
+    lines.into_iter().rev().map(|line| line.text).collect()
+}
+
+#[test]
+fn the_feed_explains_detection() {
+    let lines = narration();
+    let expected = ["crashed", "cannot reconnect", "without waiting"];
+    for (index, text) in expected.into_iter().enumerate() {
+        assert!(lines[index].contains(text), "{lines:?}");
+    }
+}
+
+#[test]
+fn no_pre_vote_is_narrated_after_the_candidacy() {
+    let lines = narration();
+    let last = |text| lines.iter().rposition(|line| line.contains(text)).unwrap();
+    assert!(
+        last("its pre-vote") < last("becomes a candidate"),
+        "{lines:?}"
+    );
+}
+
+#[test]
+fn the_clock_agrees_with_the_playhead() {
+    let replay = Rc::new(Replay::new(failover()).unwrap());
+    let start = replay.axis.phases.first().unwrap().offsets.start;
+    let end = replay.axis.phases.last().unwrap().offsets.end;
+    let mut player = Player::new(Rc::clone(&replay), AtEnd::Pause, Vec::new());
+    for offset in (start..end).step_by(100_000) {
+        player.navigate(&Action::SeekTime(offset));
+        let time = (player.playhead() - start) * replay.scope.duration() / (end - start);
+        assert!(player.elapsed().abs_diff(time) < 100, "at {time}");
+    }
 }
 
 #[test]

@@ -23,6 +23,21 @@ pub fn label(entry: &EntryView) -> &str {
     }
 }
 
+/// Another node's copy of a command that has no label, or else the entry itself. Nodes up to 0.4.0
+/// send no labels, and two names for one entry would look like diverged logs.
+#[must_use]
+pub fn labeled_copy<'a>(entry: &'a EntryView, nodes: &'a [NodeCard]) -> &'a EntryView {
+    if entry.kind != "command" || entry.command.is_some() {
+        return entry;
+    }
+    let views = nodes.iter().filter_map(|card| card.view.as_ref());
+    let mut entries = views.flat_map(|node| &node.log.entries);
+    let copy = entries.find(|other| {
+        (other.index, other.term) == (entry.index, entry.term) && other.command.is_some()
+    });
+    copy.unwrap_or(entry)
+}
+
 /// Whether this entry is a client write, as opposed to an internal entry of Raft or the store.
 #[must_use]
 pub fn is_write(entry: &EntryView) -> bool {
@@ -172,6 +187,23 @@ pub mod tests {
             ..NodeView::default()
         };
         running(view)
+    }
+
+    #[test]
+    fn an_unlabeled_command_takes_the_label_of_the_same_entry() {
+        let command = |term, command| EntryView {
+            index: 1,
+            term,
+            kind: "command".to_string(),
+            text: "put x=1".to_string(),
+            command,
+        };
+        let mut upgraded = NodeView::default();
+        let write = CommandView::Write("x=1".to_string());
+        upgraded.log.entries.push(command(1, Some(write)));
+        let nodes = [running(upgraded)];
+        assert_eq!(label(labeled_copy(&command(1, None), &nodes)), "x=1");
+        assert_eq!(label(labeled_copy(&command(2, None), &nodes)), "put x=1");
     }
 
     #[test]

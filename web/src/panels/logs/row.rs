@@ -134,6 +134,8 @@ impl Rows<'_> {
                     <span>{ for entries.map(|(entry, status)| self.cell(node, entry, status)) }</span>
                     { self.markers(card, node) }
                     { self.scrolled_away_note(card, node) }
+                } else if self.props.caps.slow_motion {
+                    <span class="earlier" style={grid.column_style(grid.index_at(self.offset))}>{ t!("logs.not_recorded") }</span>
                 }
                 <span>{ for self.ghosts.iter().filter(|ghost| ghost.node == card.id).map(ghost) }</span>
             </div>
@@ -143,6 +145,7 @@ impl Rows<'_> {
     /// One entry's cell, with classes for its status and a tooltip.
     fn cell(&self, node: &NodeView, entry: &EntryView, status: Status) -> Html {
         let props = self.props;
+        let entry = entry::labeled_copy(entry, &props.view.nodes);
         let index = entry.index;
         let term = entry.term;
         let is_unsynced = index > node.disk.durable && super::marks_unsynced(props);

@@ -28,6 +28,8 @@ pub enum Phase {
 pub struct Measurement {
     pub name: &'static str,
     pub micros: u64,
+    /// Whether the phase began before the measurement did.
+    pub is_lower_bound: bool,
     /// Whether it is drawn narrower than its duration.
     pub is_shortened: bool,
 }
