@@ -27,7 +27,7 @@ fn seven_nodes_bootstrap_and_survive_address_changes() {
     // Every data directory moves to the next machine, so all addresses change.
     (1..=7).for_each(|n| net.kill(n));
     net.set_dns_hosts(2..=8);
-    (1..=7).for_each(|n| net.start(n + 1, n, NODE_FLAGS));
+    (1..=7).for_each(|n| net.start_with_data(n + 1, n, NODE_FLAGS));
     assert!(net.wait_for_cluster().values().eq(ids.values()));
     assert_eq!(sh("raftwerk get city --endpoint node:7878"), "Basel");
 }
