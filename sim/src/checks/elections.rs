@@ -23,9 +23,10 @@ impl Checks {
     /// it is now allowed one campaign of its own.
     pub(super) fn on_vote_request(&mut self, raft: &Raft, candidate_last: LogId) {
         let view = raft.view();
-        // The candidate's log goes beyond the entry that made this node a learner, so it may hold a
-        // promotion of this node that never arrived here. The candidate may then need this node's
-        // vote, but will never get it, because this node's log is newer.
+        // For example, entry 5 made this node a learner. The candidate's log ends after entry 5, so
+        // it may hold an entry that promotes this node and never arrived here. The candidate then
+        // counts this node as a voter and may need its vote. But if this node's log is newer than
+        // the candidate's, this node never grants that vote.
         if let Some(membership) = view.membership()
             && membership.members.learners.contains(&view.id())
             && membership.id < candidate_last

@@ -74,9 +74,10 @@ impl Checks {
     /// keeps in a file. Checks that this index really is committed.
     pub fn on_commit_restored(&mut self, node: &mut Node) {
         let summary = node.summary;
-        // Always accept index 1, which holds the initial membership. A forced recovery replaces a
-        // Raft group with a new one, and the first entries of both groups have the same ID. So a
-        // node may restore index 1 from the old group before the new group has committed anything.
+        // Always accept index 1, which holds the initial membership. After the loss of a quorum, a
+        // forced recovery replaces a Raft group with a new group, whose first entry has the same ID
+        // as the old group's. A node that applied the old entry therefore restores commit index 1,
+        // possibly before the new group has committed anything.
         let bootstrap_index = 1;
         let snapshot_index = summary.snapshot.index.0;
         let committed_index = self.global_log.committed().max(snapshot_index);
@@ -259,7 +260,8 @@ impl Checks {
             );
             self.fail(Check::AppendOnly, detail);
         }
-        // After a truncation, everything above the commit index may be new.
+        // If the previous last entry is still there, the log has only grown. Otherwise it was
+        // truncated, and every uncommitted entry may have been replaced.
         let unchanged_up_to = if kept_last_entry {
             before.last.index.0
         } else {

@@ -595,7 +595,8 @@ mod tests {
                     prop_assert_eq!(oracle.item_at(key, index + 1), found.as_ref());
                 }
                 let open = store.sessions().all(|session| {
-                    // A session that was open at that index may have been closed since.
+                    // A session's ID is the index that opened it, so it is at most `index`. Skip
+                    // the sessions that a later entry has closed.
                     !oracle.is_open(session.id) || session.id <= index
                 });
                 prop_assert!(open);

@@ -163,6 +163,7 @@ impl Checks {
     /// Without a session, a write takes effect at the entry that its response names.
     fn check_sessionless_write(&mut self, write: &WriteResponse) {
         let index = write.id.index.0;
+        // Only a put leaves a record to compare with. For other commands, check only the order.
         let is_stored = match (write.command, write.result) {
             (Command::Put { key, value }, CommandResult::Put { revision, .. }) => self
                 .oracle

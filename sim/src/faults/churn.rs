@@ -151,7 +151,8 @@ fn next_replacement_step(
     let new = NodeId(new);
     let mut members = Members::of_voters(current.voters.iter().copied());
     members.learners.clone_from(&current.learners);
-    // First add the new node as a learner. Then promote it, unless the autopilot does that.
+    // The first step adds the new node as a learner. The second promotes it, unless the autopilot
+    // does that.
     if !current.contains(new) {
         members.learners.push(new);
     } else if !has_autopilot {
@@ -161,7 +162,7 @@ fn next_replacement_step(
             members.voters.push(new);
         }
     }
-    // Without an autopilot, the operator also removes the old node.
+    // Without an autopilot, the operator also removes the old node, already in the first step.
     if !has_autopilot {
         members.learners = without(&members.learners, old);
         members.voters = without(&members.voters, old);

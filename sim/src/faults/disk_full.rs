@@ -26,7 +26,8 @@ impl DiskFullInjector {
         DiskFullInjector { next_at, stream }
     }
 
-    /// Draws a low-space fault and its duration. `None` if too many nodes are down.
+    /// Draws a low-space fault and its duration. A node that runs out of space stops working, so
+    /// the result is `None` if too many nodes are down already.
     pub fn draw(
         &mut self,
         now: u64,

@@ -55,8 +55,9 @@
 
 use raftwerk_core::{Members, NodeId};
 
-/// Whether every membership keeps a quorum if the `lost` nodes never return and `abstaining` others
-/// abstain until they are repaired.
+/// Whether every membership keeps a quorum if the `lost` nodes never return and `abstaining` other
+/// nodes do not vote until they are repaired. Assumes the worst case, in which all abstaining nodes
+/// belong to each voter set.
 pub(crate) fn keeps_quorum_without<'a>(
     memberships: impl IntoIterator<Item = &'a Members>,
     lost: impl Fn(NodeId) -> bool,
@@ -64,6 +65,7 @@ pub(crate) fn keeps_quorum_without<'a>(
 ) -> bool {
     let majority = |voters: &[NodeId]| {
         let remaining = voters.iter().filter(|node| !lost(**node)).count();
+        // Outside joint consensus, the set of old voters (`outgoing`) is empty.
         voters.is_empty() || 2 * remaining.saturating_sub(abstaining) > voters.len()
     };
     let mut memberships = memberships.into_iter();

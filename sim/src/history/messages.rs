@@ -268,11 +268,12 @@ fn reaches_receiver(world: &World, sent: &MessageInFlight) -> bool {
             (packet.lost, (!packet.content.reply).then_some(packet.node))
         }
     };
-    let is_running = |node| {
+    // A frozen node counts as reached, because it queues the message until it resumes.
+    let accepts_messages = |node| {
         let condition = world.node_status(node).map(|(_, _, condition)| condition);
         matches!(condition, Some(NodeCondition::Up | NodeCondition::Frozen))
     };
-    !lost && node.is_none_or(is_running)
+    !lost && node.is_none_or(accepts_messages)
 }
 
 impl History {

@@ -112,9 +112,9 @@ impl History {
             .unwrap_or(branch.last_shared_trace_id)
     }
 
-    /// The entry at this index on a node's disk. If the disk does not have the entry at the current
-    /// position, looks at the same disk in the branch's newest checkpoint (saved copy of the
-    /// world).
+    /// The entry at this index on a node's disk. The UI may describe an entry that the node has not
+    /// yet written at the current position. So if the disk lacks the entry, this looks at the same
+    /// disk in the branch's newest checkpoint (saved copy of the world).
     #[must_use]
     pub fn entry_view(&self, node: u64, index: u64) -> Option<EntryView> {
         let read = |world: &World| {

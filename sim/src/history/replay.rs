@@ -96,7 +96,9 @@ impl<S: Simulation> History<S> {
             let notes = notes.map(|note| (note.event, note.text.clone()));
             history.branches[history.current].annotations.extend(notes);
         }
-        // Seek to the saved position: by event number if there is one, otherwise by time.
+        // Go to the saved position: by event number if there is one, otherwise by time. The
+        // position may lie beyond the events replayed so far, which `seek` cannot reach, or before
+        // the current position, which playing cannot reach. So both cases seek and play.
         let saved = &recording.position;
         history.switch(saved.branch);
         if let Some(event) = saved.event {

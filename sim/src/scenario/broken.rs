@@ -60,8 +60,8 @@ impl ScenarioFile {
 #[cfg(feature = "mutants")]
 pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), ScenarioError> {
     use crate::setup::{CoreMutant, HostMutant};
-    // The name is either that of a bug in the state machine (a host mutant) or that of a bug in the
-    // Raft core.
+    // `name` is either a bug in the Raft core or a bug in the state machine (a host mutant).
+    // Scenarios support only these two host mutants.
     let host_mutants = [HostMutant::Sessions, HostMutant::SnapshotSessions];
     let has_name = |mutant: &HostMutant| {
         let (mutant_name, _) = mutant.name_and_effect();

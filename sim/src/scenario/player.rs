@@ -221,7 +221,8 @@ impl Player {
         None
     }
 
-    /// The time at which the current step's commands run.
+    /// The time at which the current step's commands run: its start time if it has one (`at 500` or
+    /// `after 100`), but never before now.
     fn command_time(&self, world: &World) -> u64 {
         let step = self.steps.get(self.step_index);
         let when = step.and_then(|step| step.when.as_deref());

@@ -4,8 +4,9 @@
 //! normal speed around notable events and faster between them. If that still takes too long, the
 //! whole interval is sped up.
 
-/// The longest interval at normal speed, in simulated microseconds. This is eight seconds at the
-/// default speed of 1:40.
+/// The longest playback time between two captions. Playback time is measured in the simulated
+/// microseconds that would pass at normal speed. The UI's default speed is 40 times slower than
+/// real time, so the reader waits eight seconds for these 200 ms.
 const MAX_INTERVAL: u64 = 200_000;
 /// The speedup between notable events.
 const QUIET_SPEEDUP: u64 = 20;
@@ -14,7 +15,7 @@ const LEAD_IN: u64 = 25_000;
 /// Microseconds at normal speed after a notable event.
 const LEAD_OUT: u64 = 5_000;
 
-/// The rate of playback at normal speed.
+/// `Segment::rate` at normal speed.
 const NORMAL_RATE: u64 = 1_000;
 
 /// An interval with constant speed.

@@ -144,9 +144,9 @@ fn detects_incorrect_backtracking() {
     let is_connected = false;
     probing.link(now, peer, is_connected);
     while probing.poll().is_some() {}
-    // The real core ignores the stale rejection, so imitate a leader that does not. Restoring the
-    // connection changes the leader's replication state for the follower. The check mistakes that
-    // change for a reaction to the rejection.
+    // The real core ignores the stale rejection, so imitate a leader that reacts to it. The check
+    // takes any change in the follower's replication state for a reaction, and restoring the
+    // connection causes such a change.
     let is_connected = true;
     let reconnect = |raft: &mut Raft| raft.link(now, peer, is_connected);
     assert_eq!(

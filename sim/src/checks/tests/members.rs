@@ -10,7 +10,8 @@ use raftwerk_core::{Durable, Entry, EntryBody, Index, LogId, Members, NodeId, Ra
 fn detects_leader_without_votes() {
     let (mut world, leader) = stable_cluster();
     let node = followers(leader).next().unwrap();
-    // As if no other node had voted; the leader's own vote is on disk.
+    // Start an election, and erase the checker's record of votes before each event. The winner then
+    // seems to have only its own vote, which the check reads from its disk.
     world.act(&Action::Crash(leader)).unwrap();
     world.act(&Action::TimeOut(node)).unwrap();
     for _ in 0..400 {
@@ -55,10 +56,12 @@ fn blocking_learner_may_campaign_once() {
     let seed = 1;
     let config = Setup::playground(3, seed).config(node, seed);
     let mut raft = Raft::boot(config, disk, Time(0)).unwrap();
-    // Under an uncommitted membership any node may campaign, so mark the log as committed.
+    // Under an uncommitted membership any node may campaign. So raise the commit index to the no-op
+    // with `recall`.
     assert!(raft.recall(id));
     // A candidate asks the learner for its vote. The learner may then campaign once, but only if
-    // the candidate's last entry is newer than the membership entry and older than the no-op.
+    // the candidate's last entry is newer than the membership entry (term 0, index 1) and older
+    // than the learner's last entry (term 2, index 2). Log IDs compare by term first.
     let not_beyond_membership = LogId::new(0, 1);
     let behind_learner = LogId::new(1, 2);
     let same_as_learner = LogId::new(2, 2);
@@ -135,6 +138,7 @@ fn detects_premature_membership_change() {
         checks.check_membership(&world.nodes, &raft, &before, &after);
         checks.violation().map(|violation| violation.check)
     };
+    // Index 1 holds the initial membership, in term 0. The leader's own entries follow it.
     let real_commit = None;
     let same_term = 0;
     let next_term = 1;

@@ -125,7 +125,8 @@ fn detects_false_write_acknowledgement() {
         violation_name
     );
 
-    // The entry is committed, but the request was not executed while its client waited.
+    // The entry is committed, but the checker finds no execution of the request while its client
+    // waited. The checker remembers only a session's latest request, which is number 2.
     let violation_name = Some(check_name(Check::Linearizable));
     assert_eq!(
         acknowledge(id, &response, sequence + 1, completed_at_start),

@@ -24,7 +24,7 @@ fn settled_output(ticket: u64, outcome: Outcome) -> Output {
 /// ticket 7. A ticket is the ID under which the core reports a request's outcome.
 fn failure(kind: TicketKind, outputs: &[Output]) -> Option<&'static str> {
     let mut checks = Checks::default();
-    // Indexes 1 to 3 are committed, and entries up to index 2 have been emitted for applying.
+    // Commit index 1 in term 0, and indexes 2 and 3 in term 1.
     for term in [0, 1, 1] {
         let hash = 0;
         let leader_term = 1;

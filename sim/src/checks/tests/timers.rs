@@ -193,8 +193,9 @@ fn detects_invalid_leadership_transfer() {
     let violation_name = Some(check_name(Check::LeadershipTransfer));
     let (mut world, leader) = stable_cluster();
     let to = followers(leader).next().unwrap();
-    // Returns the check that fails if the leader sends TimeoutNow to the follower, pretending that
-    // the follower is `follower_lag` entries behind.
+    // Returns the check that fails if the leader sends TimeoutNow to the follower. The follower has
+    // the whole log. To make it seem `follower_lag` entries behind, tell the check that the
+    // leader's log is that much longer.
     let timeout_now_failure = |world: &World, follower_lag: u64| {
         let raft = world.node(leader as usize - 1).raft().unwrap();
         let mut last = raft.view().last();

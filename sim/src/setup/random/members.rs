@@ -60,7 +60,8 @@ pub(super) fn autopilot(rng: &mut Stream, setup: &mut Setup) {
 
 /// Draws an autopilot policy. All times are in microseconds.
 fn policy(rng: &mut Stream, nodes: u64) -> Policy {
-    // The target is three voters, or all nodes but two.
+    // The number of voters that the autopilot maintains: either three, or all nodes but two (and at
+    // least three).
     let target = [3, nodes - 2][rng.below(2) as usize].max(3);
     // The time for which a node may be silent and still count as healthy.
     let max_silence = rng.between(300_000, 600_000);
