@@ -136,6 +136,9 @@ mod tests {
             }
             taken.sort_unstable();
             let gap = taken.windows(2).map(|pair| pair[1] - pair[0]).min();
+            // After rounding, a member's slice of the log has about `entries / (4 * members)`
+            // entries or more. Snapshots are taken in the first quarter of a slice, so they are
+            // more than half a slice apart.
             let min_gap = entries / (8 * members);
             assert!(gap >= Some(min_gap), "{members} members: {gap:?} entries");
         }

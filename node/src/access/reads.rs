@@ -138,6 +138,9 @@ mod tests {
             path: Some(ReadPath::Leader),
             is_confirmed_elsewhere: false,
         };
+        // A node that is merely `lagging` has no sign of authentication, and `disabled_again` has
+        // applied settings that are newer than the notice. Only the other two must read `main`,
+        // which they do with ReadIndex (`Follower`).
         let follower = Some(ReadPath::Follower);
         assert_eq!(
             [lagging, notified, restored, disabled_again].map(|known| known.settings_read(read)),

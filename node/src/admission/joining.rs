@@ -351,6 +351,7 @@ mod tests {
         assert!(
             matches!(decide(&round), JoinDecision::Wait(reason) if reason.contains("no leader"))
         );
+        // Now the discovered node knows a leader. `RequestId` names it by its index, 0.
         round.members[0].leader = Some(1);
         assert!(matches!(decide(&round), JoinDecision::RequestId(members) if members == [0]));
     }

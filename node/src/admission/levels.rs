@@ -271,7 +271,9 @@ mod tests {
         let put = Command::put("x", "1");
         let large_put = Command::put("x", vec![0; raftwerk_kv::MAX_LARGE_VALUE_BYTES]);
         // Each case has the peer's level, the command, the store's format (0 for a new store), and
-        // the proposed format. `Err(PEER)` means that the peer is too old for the command.
+        // the proposed format. `Err(PEER)` means that the peer is too old for the command. A put
+        // needs format 2, a transaction 4, and a large put 5. Each keeps that format, unless the
+        // peer is at level 6 and the store has yet to be raised to format 6.
         for (level, command, store_format, expected) in [
             (3, &transaction, 0, Err(PEER)),
             (3, &put, 0, Ok(2)),

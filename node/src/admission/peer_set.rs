@@ -73,6 +73,8 @@ impl PeerSet {
         let membership = view.membership()?;
         let is_unchanged =
             !self.has_new_members && self.was_notifying_removed == is_notifying_removed;
+        // An uncommitted membership may still be replaced, so it closes no connection. A node that
+        // is not a member keeps its connections too: it is joining, or is waiting for `leave_at`.
         let is_uncommitted = membership.index() > view.commit();
         if is_unchanged || is_uncommitted || !membership.members.contains(view.id()) {
             return None;

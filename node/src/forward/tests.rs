@@ -92,6 +92,8 @@ fn request_follows_known_leader_or_hint() {
         retry.after_failure(ms(1), NO_LEADER, hint, ""),
         forward_to(led_by(NodeId(3), Term(2)), ms(4_500))
     );
+    // Node 3 replies with another hint. The request waits for `RETRY_DELAY` (200 ms), or until this
+    // node knows the leader of a term after 2, the term of the leader that it has just tried.
     let hint = AttemptOutcome::NotLeader(led_by(NodeId(2), Term(3)));
     assert_eq!(
         retry.after_failure(ms(2), NO_LEADER, hint, ""),
@@ -99,6 +101,7 @@ fn request_follows_known_leader_or_hint() {
     );
 }
 
+/// A call that may not use a local replica treats every leader as remote, even its own node, 1.
 #[test]
 fn a_node_without_a_replica_forwards_even_to_itself() {
     let local_replica = None;

@@ -115,7 +115,8 @@ impl LeaseDeadlines {
         {
             self.leader.shared.last_read_sequence = record.sequence;
             let local = store.lease(record.lease.id);
-            // Ignore a local lease that merely has the same ID as the shared lease.
+            // Ignore an unrelated local lease with the same ID. `shared()` returns the ID together
+            // with a mark that all copies of one lease have in common.
             match local.filter(|lease| lease.shared() == Some(record.lease)) {
                 Some(_) if record.has_ended => ended.push(record.lease),
                 Some(lease) => self.restart_ttl(&lease, now),

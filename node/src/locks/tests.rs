@@ -167,6 +167,8 @@ fn a_waiter_whose_key_is_gone_gets_no_lock() {
 }
 
 /// Lease 1 holds the lock, and its unlock is delayed until the client has acquired the lock again.
+/// With `has_unlocked`, a retry of the unlock has succeeded in between. Either way, the new lock
+/// call has written the key, so the comparisons of the delayed unlock fail.
 #[test]
 fn late_unlock_does_not_release_reacquired_lock() {
     for has_unlocked in [false, true] {

@@ -102,6 +102,7 @@ fn pending(leader: &NodeView) -> Option<String> {
 
 /// What a change does to the current members.
 fn describe_change(leader: &NodeView, change: &ChangeView) -> String {
+    // During joint consensus, `voters` already holds the new voters, and `outgoing` the old ones.
     let before = if leader.outgoing.is_empty() {
         &leader.voters
     } else {

@@ -82,9 +82,9 @@ impl<C: Caller> Node<C> {
         let confirmation = &mut self.confirmation;
         // Renew early, so that a few failed reads do not pause the replicas.
         let interval = MAX_RENEW_INTERVAL.min(Span(confirmation.lifetime.0 / 4));
-        let pause = if is_confirmed { interval } else { RETRY_DELAY };
+        let delay = if is_confirmed { interval } else { RETRY_DELAY };
         let State::InFlight(sent_at) =
-            std::mem::replace(&mut confirmation.state, State::Due(now + pause))
+            std::mem::replace(&mut confirmation.state, State::Due(now + delay))
         else {
             unreachable!("no confirmation is in flight")
         };

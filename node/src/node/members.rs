@@ -21,7 +21,8 @@ const RECHECK_DELAY: Span = Span::millis(20);
 /// change itself.
 const MAX_WAIT: Span = Span::millis(3_000);
 
-/// The shorter wait for a responsive majority.
+/// The limit on waiting for a majority of the voters to respond. It is below [`MAX_WAIT`], because
+/// a live voter responds within an election timeout, while a new node may still be connecting.
 const MAX_QUORUM_WAIT: Span = Span::millis(1_000);
 
 /// Who requested a change.
@@ -35,6 +36,7 @@ pub(super) enum ChangeRequester<C> {
 /// A membership change in progress.
 #[derive(Clone)]
 pub(super) struct PendingMemberChange<C> {
+    /// Matches the replica's reply to this change ([`Recipient::Change`]).
     number: u64,
     request: ChangeRequest,
     requester: ChangeRequester<C>,

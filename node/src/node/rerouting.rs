@@ -81,6 +81,8 @@ impl<C: Caller> Node<C> {
         // If no replica was reachable, the range map is not at fault, so retry after a short delay.
         // Otherwise read `main` first, which brings this node's range map up to date.
         if std::mem::take(&mut rerouted.rerouting.was_unreachable) {
+            // Give up `FORWARD_TIMEOUT` after the first such failure, even if the client would wait
+            // longer.
             rerouted.rerouting.give_up_at = rerouting.give_up_at.min(now + FORWARD_TIMEOUT);
             return self.pause(now + RECONNECT_DELAY, rerouted);
         }

@@ -140,7 +140,9 @@ impl Placement {
                 // A migration that creates no new range is a merge, which retires the whole source.
                 let is_merge = migration.unrouted_range.is_none();
                 let parts = migration.intervals();
-                // The copies of a lease find the source again through a key that it owns.
+                // A migrated key may have a lease, which both groups then share. The target's copy
+                // of that lease stores `anchor`, a key of the source. Routing by that key leads to
+                // the source's copy.
                 let anchor = self.view.map.key_of(source);
                 // The target may already have keys from an earlier attempt. Continue after them.
                 attempt.migration.copied = staged_keys;

@@ -120,6 +120,7 @@ fn request_gives_up_after_repeated_conflicts() {
 fn full_disk_transfers_are_rate_limited() {
     let mut harness = Harness::new(vec![add("a", "a", "b")]);
     harness.round();
+    // The disk fills up, so every write of the map fails. Five rounds cause only one transfer.
     harness.proposal_outcome = TaskOutcome::Failed;
     harness.placement.set_disk_full(true);
     (0..5).for_each(|_| harness.round());
@@ -127,13 +128,15 @@ fn full_disk_transfers_are_rate_limited() {
         harness.outputs[..],
         [PlacementOutput::Task(_, Task::TransferLeadership(2))]
     ));
-    // Leadership has returned, and another disk may have space by now.
+    // This harness never moves leadership, as if it had come back. After ten seconds, node 1 tries
+    // a second transfer.
     harness.now = harness.now + Span::millis(10_000);
     (0..5).for_each(|_| harness.round());
     assert!(matches!(
         harness.outputs[..],
         [_, PlacementOutput::Task(_, Task::TransferLeadership(2))]
     ));
+    // Once the map can be written again, the node records its full disk there.
     harness.proposal_outcome = TaskOutcome::Done;
     harness.round();
     assert!(harness.map.label(1).full);

@@ -55,6 +55,8 @@ impl Placement {
         leader: Option<u64>,
         members: &[MemberState],
     ) {
+        // These members were read for an older map. Do not let them replace members that were read
+        // for the current one.
         if generation < self.view.map.generation && self.members_are_current {
             return;
         }
@@ -130,6 +132,7 @@ impl Placement {
 
     /// The reports of the ranges that this node leads.
     pub(super) fn local_reports(&self) -> Vec<LeaderReport> {
+        // `last_reports` starts at group 1, because `main` (group 0) sends no reports.
         let is_local =
             |report: &&LeaderReport| self.last_reports[report.group as usize - 1].is_local;
         self.view.reports.iter().filter(is_local).cloned().collect()

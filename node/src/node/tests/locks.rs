@@ -108,6 +108,7 @@ fn cleanup_follows_migrated_key() {
     let from = "m".into();
     let to = "n".into();
     cluster.change_ranges(0, RangeChange::Add { name, from, to });
+    // The migration has woken call 2, which wants to read its queue again. It gives up instead.
     assert!(matches!(cluster.lock_steps[..], [(2, LockStep::Read(_))]));
     cluster.run_until(|cluster| cluster.nodes[0][1].store().keys() == 2);
     cluster.nodes[0].leave_lock(2);

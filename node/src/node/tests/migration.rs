@@ -169,6 +169,7 @@ fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
         .replica
         .as_mut()
         .unwrap();
+    // At `Time::NEVER`, every deadline has passed.
     let mut expired = replica.leases.pop_expired(Time::NEVER);
     let store = replica.store().clone();
     replica.leases.defer_shared_to_main(&mut expired, &store);
@@ -183,6 +184,8 @@ fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
         .replica
         .as_mut()
         .unwrap();
+    // `expired` ends up with the leases that the range would revoke itself. There must be none, and
+    // the range must still be asking `main` to end the shared lease.
     let mut expired = replica.leases.pop_expired(Time::NEVER);
     replica.leases.defer_shared_to_main(&mut expired, &store);
     assert!(expired.is_empty(), "only `main` may end it");

@@ -12,12 +12,16 @@ fn transfer_does_not_overtake_batched_writes() {
         batch_writes: true,
         ..ReplicaOptions::default()
     });
+    // The first put is proposed at once. The second stays in the batcher for up to 2 ms, because
+    // the first is not committed yet. `waiting_count` counts only proposed requests.
     for _ in 0..2 {
         harness.request(put());
         harness.drain();
         assert_eq!(harness.replica.waiting_count(), 1, "one round is in flight");
     }
     assert_eq!(harness.replica.deadline(), harness.now + Span::millis(2));
+    // The transfer makes the batcher propose the second put. The transfer itself then fails,
+    // because there is no other voter.
     harness.request(Request::Admin(AdminRequest::Transfer(None)));
     harness.drain();
     assert_eq!(harness.replica.waiting_count(), 2);

@@ -84,6 +84,7 @@ fn a_transfer_waits_for_the_committed_entries() {
     assert_eq!(harness.ttls_logged_at(), Some(commit));
 }
 
+/// A new leader knows the remaining TTLs only once it has applied an entry of its own term.
 #[test]
 fn a_transfer_waits_for_the_first_entry_of_the_term() {
     let mut harness = Harness::with_lease();
@@ -92,6 +93,8 @@ fn a_transfer_waits_for_the_first_entry_of_the_term() {
     harness
         .replica
         .input(harness.now, Input::Fire(Timer::Election));
+    // Sync one write at a time, to stop as soon as the election is won. Everything committed is
+    // applied then, but the new term's first entry is not committed yet.
     while harness.replica.raft().view().role() != Role::Leader {
         harness.drain();
         let seq = harness.unsynced.take().unwrap();
@@ -127,6 +130,7 @@ fn an_abandoned_transfer_never_starts() {
     let mut harness = Harness::with_backlog();
     harness.request(TRANSFER);
     harness.replica.drop_abandoned(|()| true);
+    // The only reply is for the backlog's write.
     assert!(is_applied(&harness.run()));
     assert_eq!((harness.run(), harness.ttls_logged_at()), (None, None));
 }

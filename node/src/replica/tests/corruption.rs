@@ -8,6 +8,7 @@ fn corrupt_write_is_rejected() {
     let mut harness = Harness::leading(ReplicaOptions::default());
     let reply = harness.call(Request::Write(corrupt_command()));
     assert_eq!(reply, Some(Reply::Write(WriteOutcome::Corrupt)));
+    // The log still has only the initial membership and the leader's empty entry.
     assert_eq!(harness.replica.raft().view().last().index, Index(2));
     assert!(is_applied(&harness.call(put())));
 }

@@ -103,6 +103,8 @@ fn deposed_leader_serves_no_lease_reads() {
     }
 }
 
+/// A renewal is a read. Its permit arrives only after the expiry is applied, so the caller reads
+/// that the lease is gone.
 #[test]
 fn late_renewal_waits_for_expiry_to_commit() {
     let mut harness = Harness::with_lease();

@@ -25,16 +25,19 @@ fn only_a_leader_compacts_and_one_step_at_a_time() {
         harness.now = harness.now + Span::millis(100);
         harness.drain();
     }
+    // Nothing was synced, so the first compaction is unapplied and no second one was proposed.
     assert_eq!(entries(&harness), before + 1);
     assert!(is_applied(&harness.call(put())));
     assert_eq!(harness.replica.store().oldest_revision(), 2);
-    // A follower proposes no compaction, however old its history is.
+    // A follower proposes no compaction, however old its history is. The two new entries are still
+    // the first compaction and the put.
     harness.step_down();
     for _ in 0..5 {
         harness.now = harness.now + Span::millis(100);
         harness.sync();
     }
     assert_eq!(entries(&harness), before + 2);
+    // Elected again, it compacts up to the put's revision, 3, without waiting another 100 ms.
     harness
         .replica
         .input(harness.now, Input::Fire(Timer::Election));

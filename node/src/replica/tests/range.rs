@@ -46,7 +46,8 @@ fn range_pauses_without_confirmed_map() {
     harness.replica.confirm_map(until, || Arc::new(merged));
     assert_paused(&mut harness);
 
-    // The range exists, but a recovery has retired this replica's ID.
+    // The range exists, but a recovery has removed this replica: its ID, 1, has been assigned
+    // (`last_replica`), yet the range lists no replica with that ID.
     let mut recovered = Settings::default();
     recovered.ranges.ranges = vec![raftwerk_wire::ranges::KeyRange {
         group: 1,
