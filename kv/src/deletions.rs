@@ -218,7 +218,9 @@ impl Store {
         // The revisions to add are those after `summarized_until`, up to `until`. An existing
         // summary already covers everything up to the last compaction.
         let mut summarized_until = versions.oldest_revision();
-        // The call may be for an old revision. A new summary must still cover the last compaction.
+        // `until` may be below the last compaction, if the caller is about to reject an outdated
+        // compaction. A summary that is created now must still include the last compaction's
+        // revision.
         let until = until.max(summarized_until);
         let summary = imports.deletions.get_or_insert_with(|| {
             // There is no summary yet. If the last compaction was at revision N, the history still

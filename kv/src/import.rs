@@ -209,7 +209,7 @@ impl Store {
                 self.check_keys(&Keys::One(item.key.clone()))?;
             }
         }
-        let has_keys = self.keys.len() > 0 || self.staged_by_migration().is_some();
+        let has_keys_or_is_migrating = self.keys.len() > 0 || self.staged_by_migration().is_some();
         let imports = self.imports.get_or_insert_default();
         // Whether this step replaces all keys and leases of the store.
         let mut replaced = false;
@@ -222,7 +222,7 @@ impl Store {
             }
             // A duplicate of the step that began this import.
             (ImportStep::Begin, _) if imports.id == id => {}
-            (ImportStep::Begin, _) if has_keys => return Err(StoreError::NotEmpty),
+            (ImportStep::Begin, _) if has_keys_or_is_migrating => return Err(StoreError::NotEmpty),
             (ImportStep::Begin, _) => {
                 imports.id = id;
                 imports.staged = Some(Staged::new());

@@ -2,8 +2,8 @@
 //!
 //! Checkpoints are for the hosts, which track TTLs; the store has no clock. Each is encoded as a
 //! revocation in a session that cannot exist, so every version of the store ignores it and no new
-//! request format is needed. A client cannot forge one, because it revokes only one lease at a
-//! time.
+//! request format is needed. A client cannot forge a checkpoint: that takes a revocation with at
+//! least two lease IDs, and a client's revocation has only one.
 
 use crate::command::{Command, Request};
 

@@ -164,6 +164,8 @@ impl Store {
         {
             summary.record(keys, deletion);
         }
+        // The store no longer lists this migration's interval, so it must assume from now on that
+        // any key may have been replaced at that revision.
         if let Some(migrated) = &mut self.migrated {
             migrated.last_untracked_skip = migrated.last_untracked_skip.max(revision);
         }

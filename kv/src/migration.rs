@@ -275,8 +275,9 @@ impl Store {
             (MigrationStep::Seal { .. } | MigrationStep::Receive { .. }, Some(_)) => {}
             (MigrationStep::Recover { moved_away }, _) => {
                 // A group that lost its data is being restored from a backup, and has to learn
-                // again which keys had migrated away. The step counts only during that import, and
-                // only in a new store, so a delayed duplicate has no effect.
+                // again which keys had migrated away. Here `id` is that of the last earlier
+                // migration, or 0 if there was none. The step takes effect only while a new store
+                // is importing the backup, so a delayed duplicate does nothing.
                 let is_new_store = self.revision == 1;
                 let has_ever_migrated = id > 0;
                 if self.is_importing() && is_new_store && has_ever_migrated {
@@ -317,8 +318,9 @@ impl Store {
         })
     }
 
-    /// Checks that this store can begin its part of a migration. Keys conflict with it if a target
-    /// already has them in the intervals, or if a merge would leave them behind in the source.
+    /// Checks that this store can begin its part of a migration. A target has conflicting keys if
+    /// the intervals that it receives are not empty. The source of a merge has them if it holds
+    /// keys outside the migrating intervals, which would be lost.
     fn check_start(&self, has_conflicting_keys: bool) -> Result<(), StoreError> {
         match self.revision {
             _ if self.is_importing() => Err(StoreError::Importing),
@@ -348,6 +350,7 @@ impl Store {
         Ok(ActiveMigration {
             is_target: false,
             staged,
+            // A merge retires this store, so it must reject requests for all keys from now on.
             intervals: if is_merge {
                 vec![Keys::all()]
             } else {

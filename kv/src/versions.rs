@@ -247,8 +247,9 @@ impl Versions {
 
     /// The approximate memory that compacting at the current revision would free.
     pub fn memory(&self) -> u64 {
-        // A compaction never frees the changes of its own revision. To allow for that, leave out
-        // the changes that the last compaction has kept.
+        // A compaction keeps the changes of its own revision. Leave out those that the last
+        // compaction has kept, so that the result is 0 right after compacting at the current
+        // revision.
         let oldest = self.revisions.first();
         let retained = oldest.filter(|oldest| oldest.number == self.compacted);
         let changes = self.changes - retained.map_or(0, |oldest| oldest.changes.len());

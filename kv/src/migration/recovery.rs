@@ -11,7 +11,8 @@ use crate::result::KeyValue;
 use crate::store::Store;
 
 impl ActiveMigration {
-    /// A key that identifies the owner of the staged data. A target may have staged only leases.
+    /// A key by which to look up the group that owns the staged data: the first staged key. If a
+    /// target has received only leases, this is the start of the first migrating interval instead.
     fn first_key(&self) -> Option<&Payload> {
         match self.staged.keys.first() {
             Some(item) => Some(item.key()),

@@ -122,8 +122,9 @@ impl Store {
             compacted,
             self.rebuild_current_changes(changed_at_compaction),
         );
-        // `origin` is the revision of the last skip, tracked or not. Skips remove changes from the
-        // history, so only later puts have a known position among the changes of their revision.
+        // A put's position is its index among the changes of its revision. A restore or migration
+        // removes changes from the history, so positions are known only after the last such event,
+        // whose revision is `origin`.
         versions.positions_after = self.origin();
         self.history = HistoryState::Mvcc(versions);
         self.revision = compacted.max(1);
@@ -217,6 +218,7 @@ impl Store {
             if position != UNKNOWN_POSITION && !has_position {
                 return Err(DecodeError::Inconsistent("position of a key"));
             }
+            // Count the puts of the compaction revision itself. The list below must name each one.
             unlisted_puts += usize::from(mod_revision == compacted && !has_migrated);
             let record = Record::new(header, &key, value);
             self.leases.reattach(record.key(), NO_LEASE, header.lease);
@@ -262,6 +264,8 @@ impl Store {
         } else {
             !must_be_empty
         };
+        // `unlisted_puts` began as the number of keys that were put at the compaction revision. If
+        // any are left over, the list has omitted them.
         if unlisted_puts > 0 || !is_plausible {
             return Err(DecodeError::Inconsistent("the changes at the compaction"));
         }

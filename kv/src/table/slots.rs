@@ -157,8 +157,9 @@ impl<T: Row> Slots<T> {
         }
         // `None` if the keys are not byte strings.
         let key = slot.key().bytes();
-        // A hint is the four bytes that follow the prefix that all keys of this node share. If the
-        // new key lacks that prefix, the prefix gets shorter, and all hints have to be rebuilt.
+        // A hint is the four bytes that follow the prefix that all keys of this node share.
+        // `candidates` returns `None` if the new key lacks that prefix. The shared prefix then gets
+        // shorter, and all hints have to be rebuilt.
         let key_with_prefix = key.filter(|key| self.candidates(key).is_some());
         let key_hint = key_with_prefix.map(|key| hint(key, self.prefix_len));
         self.slots.insert(index, slot);

@@ -41,9 +41,10 @@ impl Watch {
                 changes.push(Change::Put(item));
             }
         }
-        // A deleted key leaves no trace, so the store keeps a summary of compacted deletions. If it
-        // shows one after the watch's first revision, an event is lost. A deletion at exactly that
-        // revision can be rebuilt, but only if the summary knows the exact key.
+        // A deleted key leaves no trace, so the store keeps a summary of compacted deletions. A
+        // deletion after the watch's first revision prevents resuming, even if the watch wants only
+        // puts: the deleted key may have had a put, which the loop above cannot see. A deletion at
+        // exactly the first revision can be rebuilt, but only if the summary knows the exact key.
         if !was_never_deleted {
             let summary = store.imports.as_ref()?.deletions.as_ref()?;
             for (key, deletion) in summary

@@ -79,7 +79,9 @@ proptest! {
             let checksummed = Request::with_checksum(content.to_vec());
             assert_request_is_canonical(&checksummed);
             // A flipped bit must change the request, with one exception. Flipping a bit of the
-            // format byte may give a newer format, in which the same request is valid too.
+            // format byte may give a newer format, in which the same request is valid too. That is
+            // format 5 or later: format 3 has a byte that 2 lacks, and no single flip turns 2 or 3
+            // into 4.
             let is_upgraded = (5..=REQUEST_VERSION).any(|to| Request::upgrade_format(&bytes, to).as_ref() == Some(&checksummed));
             let is_same = Request::decode_with_detail(&checksummed) == Ok((request.clone(), detail));
             assert_eq!(is_same, is_upgraded);

@@ -23,7 +23,8 @@ fn the_store_compacts_itself_after_many_changes() {
     assert_eq!(log.store.oldest_revision(), 0);
     log.put("x", "more");
     log.put("x", "even more");
-    // The changes at the oldest revision count, too.
+    // Each revision has one change, and a compaction keeps the change of its own revision. The
+    // history is full, so `oldest..=revision` spans exactly `MAX_KEPT_CHANGES` revisions.
     let oldest = log.store.revision() + 1 - MAX_KEPT_CHANGES as u64;
     assert_eq!(log.store.oldest_revision(), oldest);
     let at = |revision| Range {

@@ -41,7 +41,8 @@ fn receive_m_to_t() -> MigrationStep {
     MigrationStep::Receive { parts: m_to_t() }
 }
 
-/// Keys `a` and `m1` under lease 7, and `m2`, `m3` and `z` without one.
+/// Keys `a` and `m1` under lease 7, and `m2`, `m3` and `z` without a lease. `m2` is written twice,
+/// so that one migrating key has a version above 1.
 fn populated_store() -> Log {
     let mut log = Log::default();
     log.grant(7);

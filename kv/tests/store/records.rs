@@ -26,8 +26,10 @@ fn size_and_positions_survive_compactions_and_snapshots() {
         value: bytes(""),
     }));
     // Each row has a command, and the size and records of the store afterwards. The size counts
-    // current and superseded keys and values. The record `a2.1` is the change of `a` at revision 2,
-    // in position 1.
+    // current and superseded keys and values, at first three bytes per key. The record `a2.1` is
+    // the change of `a` at revision 2, in position 1. Of the changes up to the compaction revision,
+    // only puts that are still current are records. That is why the compaction at 3 removes both
+    // records of `a`, and the overwrite of `b` removes `b2.2`.
     for (command, size, records) in [
         (Command::Transaction(three_puts), 9, "c2.0 a2.1 b2.2"),
         (

@@ -93,8 +93,9 @@ proptest! {
             log.compact_and_reload(compacted);
             for after in 0..compacted - 1 {
                 let mut watch = Watch::new(keys.clone(), after);
-                // The events of the watch's first revision can be rebuilt. If its next event is
-                // not compacted, the watch has lost nothing.
+                // `resume` can rebuild the events of the watch's first revision, so only later
+                // events can be lost. Look up the earliest of those in the uncompacted store. If
+                // there is none, or it follows the compaction, resuming must succeed.
                 let first_revision = after + 1;
                 let must_resume = events(Watch::new(keys.clone(), first_revision), &uncompacted)
                     .first()
