@@ -119,8 +119,10 @@ pub fn trial(series: Series, assumptions: Assumptions, seed: u64) -> Option<u64>
     if !assumptions.equal_logs {
         make_logs_differ(&mut world);
     }
-    // Crash the leader after a few heartbeats, at a random point in the heartbeat interval.
+    // Crash the leader after a few heartbeats, at a random point in the heartbeat interval. That
+    // interval is half of the minimum election timeout, converted to microseconds.
     let heartbeat = series.min * 1_000 / 2;
+    // The owner is only mixed into the seed, to select one of its independent random streams.
     let stream_owner = 1;
     let mut rng = Stream::new(seed, Purpose::Workload, stream_owner);
     let until = world.now() + 4 * heartbeat + rng.below(heartbeat);

@@ -103,6 +103,8 @@ fn a_timed_search_uses_fresh_seeds() {
 /// Flags and profile names from earlier releases still run the same profiles.
 #[test]
 fn legacy_flags_select_profiles() {
+    // Without a named profile, `ranges` and `classic` run. `--order`, now `--linearizability`, does not
+    // change that. `--hand-overs` is now `--migrations`, and `--course` is now `--profile`.
     for (flags, profiles) in [
         ("--order 0", vec!["ranges", "classic"]),
         ("--ranges 0 --hand-overs 1", vec!["migrations", "classic"]),

@@ -4,9 +4,10 @@ use raftwerk_lab::profiles::Profile;
 use raftwerk_lab::runner::Script;
 use raftwerk_sim::{Action, Run, Setup};
 
-/// The `leases` profile finds overlapping leases when the real drift exceeds the configured bound.
+/// The simulated clocks may drift by 40% or more (`faults.clocks`), but the nodes are configured to
+/// tolerate only 0.1% (`timing`). Then at least one run must have two leader leases at once.
 #[test]
-fn l6_leases_are_unsafe_if_drift_exceeds_the_bound() {
+fn leases_are_unsafe_if_drift_exceeds_the_bound() {
     let profile = Profile::named("leases").unwrap();
     let setups = (0..60).map(profile.setup);
     let mut drifting = setups.filter(|setup| setup.faults.clocks.drift_ppm >= 400_000);

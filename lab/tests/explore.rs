@@ -21,11 +21,11 @@ fn rejected_trace_is_a_violation() {
             let violation = search(&scope, 200_000).violation.expect(scope.name);
             let steps = violation.path.len();
             let check = violation.finding.check;
-            // "Refinement" is the check that fails when the reference machine rejects an event. Its
-            // message must equal `rejected`, which comes from replaying the path on fresh nodes.
-            let detail = (check == "Refinement").then_some(violation.finding.detail);
+            // The check named "Refinement" fails when the reference machine rejects an event. The path
+            // is also replayed on fresh nodes, and that replay (`rejected`) must give the same message.
+            let refinement_message = (check == "Refinement").then_some(violation.finding.detail);
             assert!(
-                detail.is_none() || detail == violation.rejected,
+                refinement_message.is_none() || refinement_message == violation.rejected,
                 "{}",
                 scope.name
             );
@@ -272,8 +272,9 @@ fn last_line_is_json() {
     let text = String::from_utf8(output.stdout).expect("the output is UTF-8");
     let message = "votes: incomplete: stopped at the requested limit of 2000 states";
     assert!(text.contains(message), "a requested limit is reported");
+    // The total covers both scopes, each with at least 2,000 states.
     assert!(last["states"].as_u64().unwrap() >= 4_000);
-    // The `judged` fields hold the trace validation totals.
+    // The `judged` fields hold the trace validation totals. A scope has 500 random walks by default.
     assert_eq!(last["scopes"][0]["judged"]["walks"], 500);
     assert!(last["judged"].as_u64().unwrap() > 20_000);
 }

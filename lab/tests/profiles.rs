@@ -183,8 +183,8 @@ fn learners_campaign_after_interrupted_promotions() {
     }
 }
 
-/// Applying a batch takes 400 ms, twice as long as a client's first timeout. The run must still pass,
-/// including its lease grants.
+/// The `lease-failovers` plug-in ends a run by granting leases and checking that they expire. That
+/// must work even if applying a batch takes 400 ms, twice as long as a client waits for one attempt.
 #[test]
 fn a_slow_store_grants_the_last_leases() {
     let seed = 12;

@@ -92,11 +92,13 @@ fn stale_map_read_finds_the_newest_value() {
         .iter()
         .filter(|mode| **mode != ReadMode::Stale)
     {
+        // Node 3's outdated map sends the read to the wrong group, which redirects it.
         let redirected_once = ReadCounts {
             completed: 1,
             redirected: 1,
         };
         assert_eq!(read_with_stale_map(mode), Ok(redirected_once));
+        // Here only a replica has moved, so the outdated map still names the right group.
         let not_redirected = ReadCounts {
             completed: 1,
             redirected: 0,

@@ -8,6 +8,8 @@ fn transactions_are_linearizable_under_faults() {
     let mut installed = 0;
     for seed in 0..12 {
         let mut setup = Setup::random(seed);
+        // Send each compare-and-set as a transaction, and give that operation a weight of 8 in the
+        // clients' random mix.
         setup.workload.transactions = true;
         setup.workload.compare = 8;
         let outcome = Script::classic(setup).generate(6_000);

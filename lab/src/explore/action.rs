@@ -125,7 +125,8 @@ impl Action {
         }
     }
 
-    /// The node that acts, if the action itself names it.
+    /// The node that takes a step in this action. `None` for an action on a message, which names only
+    /// the message, and for `StallWrites`, which only reorders the queue without running the node.
     pub fn node(self) -> Option<u8> {
         match self {
             Action::Deliver(_)

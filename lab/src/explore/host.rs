@@ -5,12 +5,11 @@
 //! the pending writes, because unreported writes may have reached the disk. A node that is down behaves like
 //! a restarted node that receives nothing, so a crash and the following restart are one step.
 //!
-//! Time stands still. All timestamps in a core are equal, so omitting them from a fingerprint loses nothing;
-//! `explore` explains the consequences. Two steps advance a clock: [`Input::CheckQuorumTimeout`] lets an election
-//! timeout pass at a leader that receives no responses, and [`Input::TransferTimeout`] lets just enough time pass for a
-//! leadership transfer to time out. Afterwards every relevant timestamp equals the new time, except for the
-//! submission times of pending writes. Whether a write was submitted before the current time is part of the
-//! state.
+//! Except in the lease scopes, time normally stands still. All timestamps in a core are then equal, so a
+//! state's fingerprint can omit them. A few inputs advance the clock to make a timer expire. For example,
+//! [`Input::CheckQuorumTimeout`] lets an election timeout pass at a leader, and [`Input::TransferTimeout`] lets
+//! a leadership transfer time out. A pending write may then be older than the current time, so the
+//! fingerprint records for each pending write whether it is.
 
 use super::fingerprint::{Fingerprint, RngPosition};
 use super::scope::Clocks;

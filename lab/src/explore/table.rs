@@ -319,8 +319,8 @@ impl Table {
                 to: permute(to),
                 ticket,
             },
-            // The remaining actions name only the node that performs them. (A membership change also
-            // names its new members, but scopes with such changes use no symmetry reduction.)
+            // In the remaining actions, only the node that performs them is permuted. A membership change
+            // also names its new members, but a search with such changes uses only the identity permutation.
             _ => action.with_node(permute(action.node().unwrap_or_default())),
         }
     }

@@ -1,9 +1,11 @@
 //! Random walks through a scope, validated by the [reference machine](crate::trace_validation).
 //!
 //! Each walk starts in the initial state and takes random steps, seeded by its number, until none
-//! is enabled or it reaches the length limit. Walks go far deeper than an incomplete search. A
-//! complete search already covers them, but with interned nodes and machines (`table`, `validator`).
-//! Each walk uses fresh instances, so it also checks that merging states was sound.
+//! is enabled or it reaches the length limit. Walks go far deeper than an incomplete search.
+//!
+//! They are useful after a complete search too. The search treats states with equal fingerprints as one,
+//! and reuses cached steps. A walk replays its actions on fresh nodes and a fresh reference machine,
+//! so it can reveal a bug that such a merge has hidden.
 //!
 //! The search's per-step checks apply to walks too.
 

@@ -76,9 +76,9 @@ pub(super) fn after(
         if let Some(state) = candidate.state.clone().after_response(action, response) {
             let pending = candidate.pending.clone();
             add(&mut explained, Candidate { state, pending });
-            // This candidate explains the response. Applying more pending writes first might explain it
-            // too. But if the response shows the key's whole state, that would end in the same state
-            // with fewer writes left to explain later responses. So it is not worth trying.
+            // Applying more pending writes first might explain the response too. But if the response
+            // shows the key's whole state, every explanation leaves the key in the same state. The extra
+            // writes would only be used up, and be missing for later responses. So do not try them.
             if is_complete(&response.observed) {
                 continue;
             }

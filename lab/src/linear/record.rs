@@ -11,7 +11,8 @@ use raftwerk_sim::{FinishedOperation, GroupView, Op, OperationOutcome, World};
 /// The operations recorded so far.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder {
-    /// Completed operations, each with the log index of its client's latest read.
+    /// The finished operations. A read is paired with the applied index at which it was served. For any
+    /// other operation, that number is not used.
     history: Vec<(Operation, u64)>,
     /// The start and end time of each client's latest operation.
     newest: Vec<Option<(u64, u64)>>,
@@ -47,8 +48,7 @@ impl Recorder {
         self.group_history(world.selected())
     }
 
-    /// Like [`history`](Self::history), for any Raft group. Omits each read of a key that the group did
-    /// not own at the time, because a server redirects such a read instead of returning its result.
+    /// Like [`history`](Self::history), for any Raft group.
     pub(crate) fn group_history(&self, world: GroupView) -> Vec<Operation> {
         let pending = (1..=world.setup().clients).filter_map(|client| {
             let (op, called) = world.pending_operation(client)?;
@@ -60,6 +60,8 @@ impl Recorder {
                 outcome: Outcome::Unknown,
             })
         });
+        // Keep every write. Keep a read only if this Raft group owned the key when it served the read.
+        // Otherwise a real server would have redirected the client.
         let served = self.history.iter().filter(|(operation, read_index)| {
             operation.action != Action::Get || world.serves(&operation.key, *read_index)
         });

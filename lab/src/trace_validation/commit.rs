@@ -162,8 +162,9 @@ fn resolve_start_index(state: &mut State, id: NodeId, at: Index) -> RuleResult {
     }
     node.commit = node.commit.max(at);
     node.applied = at;
-    // If the node has begun to install a leader's snapshot since its restart, `durable` was capped at
-    // the highest commit index that the node could have had. Now cap it at the real one.
+    // While a leader's snapshot is being installed, only the committed part of the old log counts as
+    // durable. When the installation began, only an upper bound on the commit index was known. The real
+    // commit index was `at`, so lower `durable` to that.
     if node.installing.is_some() {
         node.durable = node.durable.min(at);
     }

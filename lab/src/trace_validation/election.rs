@@ -164,8 +164,8 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
             // A pre-candidate gives up when it votes for another node, `to`. During a fast failover,
             // it may also give up when it merely grants that node a pre-vote.
             let node = state.node(id);
-            // The set is ordered by (proposed term, voter, candidate), so the range skips the pre-votes
-            // for earlier terms.
+            // Look for a pre-vote from this node to `to`, for the current term or a later one. The set is
+            // ordered by (proposed term, voter, candidate), so the range skips the earlier terms.
             let mut pre_votes = state.pre_votes.range((node.term, id, to)..);
             let has_granted_pre_vote =
                 pre_votes.any(|(_, voter, candidate)| (*voter, *candidate) == (id, to));

@@ -196,16 +196,17 @@ fn check_hard_state(before: &Node, hard_state: HardState) -> RuleResult {
 ///
 /// A node has restarted with a log that ends at `last`. Returns that log, if its disk could have held it.
 fn recover_log(before: &Node, last: LogId) -> Result<Log, RuleViolation> {
-    // Corruption excuses a shortened log, but only if the log ends before the first corrupt entry. A
-    // node that reports corruption from index 5 must restart with at most 4 entries.
+    // A node may lose durable entries only to corruption, and its report must match the loss: if it
+    // reports corruption from index 5, it must restart with at most 4 entries.
     //
-    // The exception is a node that is still recovering from an earlier corruption (`before.suspect`).
-    // It reports index 5 again even if it has since regained entries 5 to 7 and now lost only entry 8.
-    let is_too_long =
+    // A node that is still recovering from an earlier corruption (`before.suspect`) is exempt, because
+    // it reports the lowest index of both losses. If it lost entries from 5 on, regained 5 to 8, and now
+    // loses entry 8, it reports index 5 again but restarts with 7 entries.
+    let contradicts_log =
         |corruption: &Suspicion| before.suspect.is_none() && last.index >= corruption.from;
     let corruption = before
         .corruption
-        .filter(|corruption| !is_too_long(corruption));
+        .filter(|corruption| !contradicts_log(corruption));
     // The log must be one that the disk may hold or, after corruption, a prefix of one.
     let found = before.disk.log_ending_at(last);
     let found = found.or_else(|| corruption.and_then(|_| before.disk.log_cut_to(last)));

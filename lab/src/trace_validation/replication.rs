@@ -280,10 +280,12 @@ fn matched(state: &mut State, id: NodeId, peer: NodeId, to: Index) -> RuleResult
         format!("{id} does not lead")
     })?;
     let term = state.node(id).term;
+    // The ack bound is the highest index that the peer could have acknowledged to this term's leader.
+    // If the peer is still in this term, update the bound from its current disk. If the peer has moved
+    // to a later term, the bound was recorded at that time.
     if state.nodes.get(&peer).is_some_and(|node| node.term == term) {
         state.record_ack_bound(peer);
     }
-    // The highest index that the peer could have acknowledged to this term's leader.
     let ack_bound = state
         .ack_bounds
         .get(&(term, peer))

@@ -345,12 +345,13 @@ fn call_and_response_at_the_same_time_are_concurrent() {
         read(Client(2), Some("1"), CalledAt(20), ReturnedAt(20)),
     ];
     assert!(is_linearizable(&tied));
-    let mut after = tied.to_vec();
-    after[2] = read(Client(2), Some("1"), CalledAt(21), ReturnedAt(21));
-    // The first write may be linearized second, in the microsecond that both share.
-    assert!(is_linearizable(&after));
-    after[1] = completed(Client(1), put("2"), CalledAt(11), ReturnedAt(20));
-    assert_eq!(violating_index(&after), 2);
+    // Even a read after both puts may return 1. They overlap at time 10, so put 1 may come last.
+    let mut late_read = tied.to_vec();
+    late_read[2] = read(Client(2), Some("1"), CalledAt(21), ReturnedAt(21));
+    assert!(is_linearizable(&late_read));
+    // If put 2 is called one microsecond later, it must come last, and the read is stale.
+    late_read[1] = completed(Client(1), put("2"), CalledAt(11), ReturnedAt(20));
+    assert_eq!(violating_index(&late_read), 2);
 }
 
 #[test]

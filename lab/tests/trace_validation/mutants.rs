@@ -114,7 +114,7 @@ fn commit_without_quorum(event: &Event) -> Option<Vec<Event>> {
 }
 
 /// Drops an event that changes a node's state.
-fn missing(event: &Event) -> Option<Vec<Event>> {
+fn drop_event(event: &Event) -> Option<Vec<Event>> {
     let changes_state = matches!(
         event.kind,
         Kind::BecameFollower { .. }
@@ -131,10 +131,10 @@ fn missing(event: &Event) -> Option<Vec<Event>> {
 }
 
 /// Repeats an event that changes a node's state.
-fn twice(event: &Event) -> Option<Vec<Event>> {
-    // `missing` returns `None` for the events that change no state.
-    let dropped = missing(event)?;
-    debug_assert!(dropped.is_empty());
+fn repeat_event(event: &Event) -> Option<Vec<Event>> {
+    // Call `drop_event` only as a filter: it returns `None` for an event that changes no state.
+    let no_events = drop_event(event)?;
+    debug_assert!(no_events.is_empty());
     // A follower may well accept the same entries twice, so repeating that event is not an error.
     let is_invalid = !matches!(event.kind, Kind::AcceptedAppend { .. });
     is_invalid.then(|| vec![event.clone(), event.clone()])
@@ -168,12 +168,12 @@ const MUTATIONS: [Mutation; 7] = [
     },
     Mutation {
         name: "an event is missing",
-        apply: missing,
+        apply: drop_event,
         min_rejected_percent: 95,
     },
     Mutation {
         name: "an event comes twice",
-        apply: twice,
+        apply: repeat_event,
         min_rejected_percent: 98,
     },
 ];

@@ -161,6 +161,8 @@ fn failover_hints() -> Scope {
         configure: |config| {
             config.switches.pre_vote = true;
             config.switches.stickiness = true;
+            // An early pre-vote advances the node's clock. The election timeout is made long, so that
+            // it does not expire as a side effect.
             config.timing.election_min = Span::millis(10_000);
             config.timing.election_max = Span::millis(20_000);
         },

@@ -57,8 +57,9 @@ fn leases(config: &mut Config) {
     config.timing.lease_safety = Span::millis(5);
 }
 
-/// The configuration for `LONG_STEPS`. Two clocks can drift apart by two steps in three, so the drift
-/// bound is higher. A lease lasts for 150 - 96 - 5 = 49 ms, just under one step.
+/// The configuration for `LONG_STEPS`, in which two clocks can drift apart by two 50 ms steps in three.
+/// Drift and safety margin together must therefore shorten a lease to less than one step. With a drift
+/// bound of 32% for each clock, a lease lasts for 150 - 2 * 48 - 5 = 49 ms.
 fn long_steps(config: &mut Config) {
     leases(config);
     config.timing.drift_ppm = 320_000;
