@@ -320,8 +320,8 @@ impl RangeMap {
         self.uses_preemptible_nodes() && !label.preemptible && !label.permanent
     }
 
-    /// Whether the cluster has had a preemptible node. The `permanent` labels outlast that node, so
-    /// the next ones are expected.
+    /// Whether the cluster has had a preemptible node. Nodes label themselves `permanent` only in
+    /// such a cluster, so those labels prove it even after the last preemptible node has gone.
     fn uses_preemptible_nodes(&self) -> bool {
         self.labels
             .iter()

@@ -1,7 +1,7 @@
 //! The snapshot file format (paper section 7, thesis chapter 5).
 //!
 //! ```text
-//! magic u64 | length of the head u32 | crc32 of the head u32 | head: postcard(Head) | state
+//! magic u64 | header length u32 | header crc32 u32 | postcard(SnapshotHeader) | state
 //! ```
 //!
 //! **To change the format** ([`SnapshotHeader`], or the core's `SnapshotMeta` and `Members` inside it):

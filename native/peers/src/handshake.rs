@@ -24,8 +24,9 @@ pub const CLOSE_OTHER_DISK: u16 = 4_002;
 /// The maximum length of a close reason. RFC 6455 allows 123 bytes.
 const MAX_REASON_BYTES: usize = 120;
 
-/// Marks a connection request from the leader. An established node believes only the leader when it
-/// is told that it has lost its data.
+/// Marks a connection request from the leader. When a peer reports that this node has lost its
+/// data, the report is trusted only if that peer leads, or this node has just started with an empty
+/// log.
 const LEADER_HEADER: &str = "raftwerk-leads";
 
 /// A peer sent a frame that the protocol does not allow.

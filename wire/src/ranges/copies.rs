@@ -4,8 +4,9 @@
 //! keys (`raftwerk_kv::Copies`), which the map resolves to groups, whose copies may have further
 //! anchors.
 //!
-//! The map must have been confirmed after the client's request arrived. Any copy that the search
-//! misses is then activated later still, and so starts with a sufficient TTL.
+//! To renew a lease, the caller must fetch the latest map after the client's request has arrived.
+//! The search can then miss only a copy whose migration switches owners after that request. Such a
+//! copy needs no renewal, because its TTL starts to count down only after the switch.
 
 use super::{MigrationPhase, RangeMap};
 use raftwerk_kv::{Lease, SharedLease};
@@ -228,6 +229,7 @@ mod tests {
     #[test]
     fn finds_copies_behind_unavailable_group() {
         let lease_by_group = [copy_pointing_to(&[0, 1]), None, copy_pointing_to(&[1, 2])];
+        // Copies are listed in the order found. Skipping group 1 queues group 2 before group 0.
         for (start_group, groups_with_copy) in [(0, [0, 2]), (1, [2, 0])] {
             let mut search = CopySearch::new(start_group);
             while let Some(group) = search.next_group() {

@@ -6,8 +6,9 @@
 //! | `Switched`  | the target              | the target keeps the keys, and the source drops them |
 //! | `Aborting`  | the source              | the source keeps them, and the target drops them     |
 //!
-//! Only `Copying` has a successor, so the single entry of `main` that ends it is the commit point.
-//! No step depends on where the replicas are, so they may move meanwhile.
+//! A migration starts in `Copying`. One log entry of `main`, the group that stores the map, moves
+//! it to either `Switched` or `Aborting`. Both are final, so that entry is the commit point. No
+//! step depends on where the replicas are, so they may move meanwhile.
 
 use super::error::RangeChangeError;
 use super::{

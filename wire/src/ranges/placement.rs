@@ -268,7 +268,8 @@ impl<'a> Planner<'a> {
     /// If two of a range's replicas are on preemptible nodes, which may be taken away without
     /// notice, moves the less healthy one to a permanent node, even if an operator placed it.
     fn move_off_preemptible(&self, range: &KeyRange) -> Option<Decision> {
-        // This happens if no other node was available, or if a node became preemptible later.
+        // A range gets two such replicas if no other node was available, or if a node became
+        // preemptible later. The filter keeps each preemptible host that is not the only one.
         let on_preemptible = self
             .hosts_of(range)
             .filter(|host| self.is_second_preemptible(range, Some(host.label.node), host));
@@ -404,7 +405,9 @@ impl<'a> Planner<'a> {
                 && range.replica_on(host.label.node).is_none()
         });
         // Each tuple field is a drawback, the most serious first, and `false` sorts before `true`.
-        // `is_voter` refers to the default group, `main`.
+        //
+        // With too few nodes for a full replica set, prefer a voter of the default group, `main`.
+        // A range is unavailable while `main` has no leader, so it depends on those voters anyway.
         candidates.min_by_key(|host| {
             (
                 self.is_second_preemptible(range, from, host),

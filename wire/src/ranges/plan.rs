@@ -55,9 +55,9 @@ impl RangesView {
     /// # Errors
     /// Why the change is not possible.
     pub fn plan(&self, change: &RangeChange) -> Result<Option<Migration>, RangeChangeError> {
-        // `new` is the range that the change creates, if any.
-        let (source, target, from, to, new) =
+        let (source, target, from, to, created_range) =
             match self.request(change)?.map(|decision| decision.action) {
+                // A new range takes over its interval from the default group, `main`.
                 Some(Action::Add(new)) => (
                     super::MAIN_GROUP,
                     new.group,
@@ -65,6 +65,7 @@ impl RangesView {
                     new.to.clone(),
                     Some(new),
                 ),
+                // A split or a merge. `unrouted_range` is the range that a split creates.
                 Some(Action::Migrate(MigrationEvent::Begin(migration))) => (
                     migration.source,
                     migration.target,
@@ -74,11 +75,12 @@ impl RangesView {
                 ),
                 _ => return Ok(None),
             };
-        let replicas = new.iter().flat_map(|range| &range.replicas);
+        let replicas = created_range.iter().flat_map(|range| &range.replicas);
         Ok(Some(Migration {
             new_replicas: replicas.map(|replica| replica.node).collect(),
             source: self.map.name_of(source).into(),
-            target: new.map_or_else(|| self.map.name_of(target).into(), |range| range.name),
+            target: created_range
+                .map_or_else(|| self.map.name_of(target).into(), |range| range.name),
             from,
             to,
             size: None,

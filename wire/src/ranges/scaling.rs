@@ -188,8 +188,10 @@ impl RangesView {
             .nodes
             .iter()
             .filter(|node| node.voter && self.map.label(node.id).permanent);
+        // The permanent voters must remain a majority, counting those that are down.
         let preemptible_stay_minority = 2 * permanent.count() > voters_after;
-        // Any voters beyond the `wanted` count are demoted next, so they do not count here.
+        // The responsive (reliable) ones must be a majority too, but only of the voters that will
+        // remain. `wanted` is the target number of voters, and any surplus is demoted next.
         let final_voters = voters_after.min(wanted);
         let has_reliable_majority = 2 * self.reliable_voters().count() > final_voters;
         !self.is_preemptible(id) || (preemptible_stay_minority && has_reliable_majority)

@@ -220,7 +220,8 @@ fn a_range_keeps_one_replica_until_there_are_three_nodes() {
         add_range(&mut view, "c", "d");
         run_placement(&mut view);
         assert_eq!(replica_counts(&view), [1, 1, 1]);
-        // The second node gets the new range only if it is a voter of `main`, the default group.
+        // With so few nodes, placement prefers a voter of `main`, the default group, to an empty
+        // node. So node 2 gets the new range only if it is such a voter.
         assert_eq!(view.map.groups_on(2).count(), usize::from(voter));
         add_voter(&mut view);
         member(&mut view, 3).voter = voter;
@@ -240,7 +241,8 @@ fn a_drained_node_gives_the_only_replica_to_the_second_node() {
     assert_eq!(view.map.groups_on(2).count(), 2);
 }
 
-/// The second replica is placed only on a voter of `main`.
+/// With one of three nodes down, a new range gets a second replica only if node 2 is a voter of
+/// `main`, the default group. Its keys were on both live voters, and must not end up on one disk.
 #[test]
 fn new_range_has_two_replicas_if_third_node_is_down() {
     for (is_node_2_voter, replica_count) in [(true, 2), (false, 1)] {

@@ -13,7 +13,8 @@ fn mixed_cluster(nodes: u64) -> RangesView {
     view
 }
 
-/// Makes a node preemptible. The other nodes then confirm their labels.
+/// Makes a node preemptible. Every node then sets its label again, which marks all nodes that are
+/// not preemptible as `permanent`. A node with neither mark would get no new vote or replica.
 fn mark_preemptible(view: &mut RangesView, node: u64) {
     set_label(view, node, true);
     for other in view.nodes.clone() {

@@ -92,7 +92,8 @@ fn before_the_switch_the_keys_stay_with_the_source() {
         record(&mut merge, MigrationEvent::Abort(String::new().into()));
     }
     record(&mut merge, MigrationEvent::End);
-    // The merge was aborted, so the target has recorded no completed migration.
+    // `received` is the ID of the last completed migration into a range. The merge was aborted, so
+    // its target `r0` still has none.
     assert_eq!(range(&merge, "r0").received, 0);
 }
 

@@ -9,7 +9,8 @@ pub fn failure_kinds() -> Vec<Kind> {
     let hint = Some(NodeId(2));
     let mut kinds = Vec::new();
 
-    // The errors with which a read can fail.
+    // The reasons for rejecting a request. A failed read carries them here, although some apply
+    // only to other requests.
     for why in [
         Refusal::NotLeader {
             hint,

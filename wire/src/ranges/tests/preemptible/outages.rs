@@ -32,7 +32,8 @@ impl Machines {
         self.machine_of[node as usize - 1] < PERMANENT_MACHINES
     }
 
-    /// The member whose data a machine has.
+    /// The newest node that has run on a machine, unless it was removed from the cluster. A machine
+    /// gets a new node ID each time that it joins.
     fn member_on(&self, machine: usize) -> Option<u64> {
         let node = self.machine_of.iter().rposition(|of| *of == machine)? as u64 + 1;
         self.view.index_of_node(node).map(|_| node)
@@ -49,9 +50,11 @@ impl Machines {
         groups
     }
 
-    fn has_every_quorum(&self, counts: impl Fn(u64) -> bool) -> bool {
-        let has_quorum =
-            |group: &Vec<u64>| 2 * group.iter().filter(|node| counts(**node)).count() > group.len();
+    /// Whether the nodes that satisfy `is_counted` are a majority of every Raft group.
+    fn has_every_quorum(&self, is_counted: impl Fn(u64) -> bool) -> bool {
+        let has_quorum = |group: &Vec<u64>| {
+            2 * group.iter().filter(|node| is_counted(**node)).count() > group.len()
+        };
         self.groups().iter().all(has_quorum)
     }
 
@@ -89,6 +92,7 @@ impl Machines {
         }
     }
 
+    /// Lets every live node that has caught up report in its label whether it is preemptible.
     fn relabel(&mut self) {
         for node in self.view.nodes.clone() {
             if node.health.is_alive() && !self.catching_up.contains(&node.id) {
@@ -101,23 +105,27 @@ impl Machines {
     /// Applies decisions until there are none, and checks the quorums after each one.
     fn settle(&mut self, seed: u64) {
         for _ in 0..100 {
+            // `groups` is indexed by group ID. Group 0 is `main`, whose leader makes all decisions.
             let groups = self.groups();
-            if !self.view.has_live_majority(&groups[0]) {
+            let main_voters = &groups[0];
+            if !self.view.has_live_majority(main_voters) {
                 return;
             }
             self.relabel();
             let view = &mut self.view;
+            // The leader of `main` stays while it is alive. Otherwise the last live voter leads.
             let is_alive = |node: &u64| view.health(*node).is_alive();
             let mut candidates = view
                 .leader
                 .into_iter()
-                .chain(groups[0].iter().rev().copied());
+                .chain(main_voters.iter().rev().copied());
             view.leader = candidates.find(is_alive);
-            let available =
+            // A range without a live majority has no leader, and so sends no report.
+            let is_available =
                 |report: &LeaderReport| view.has_live_majority(&groups[report.group as usize]);
             view.reports = instant_reports(view)
                 .into_iter()
-                .filter(available)
+                .filter(is_available)
                 .collect();
             let Some(decision) = view.decide(Some(self.min_nodes)) else {
                 return;
@@ -155,6 +163,7 @@ fn permanent_nodes_keep_every_quorum_and_the_cluster_heals() {
                 4 => machines.set_health(machine, Health::Silent),
                 5..=6 => machines.set_health(machine, Health::Dead),
                 7 => machines.wipe(machine),
+                // All nodes that have joined finish catching up, and can now set their labels.
                 _ => machines.catching_up.clear(),
             }
             machines.settle(seed);
