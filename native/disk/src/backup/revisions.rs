@@ -71,8 +71,8 @@ impl RevisionClock {
         self.reading(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
     }
 
-    /// The next revision of a store that is restored at Unix time `now`. `highest` is the highest
-    /// known revision.
+    /// The revision at which a store continues if it is restored from `backup` at Unix time `now`.
+    /// The result is above `highest`, the highest revision that clients are known to have seen.
     #[must_use]
     pub fn after_restore(self, backup: &BackupHeader, highest: u64, now: Duration) -> u64 {
         above(
@@ -105,9 +105,9 @@ impl RevisionClock {
                 .saturating_mul(ETCD_LEAD_STEP)
                 .max(backup.lead);
         }
-        // Use the computed lead only if it is certainly larger than the one in the header.
-        // `created` is rounded down to a second, which overstates the lead, so check one second
-        // later.
+        // `created` is rounded down to a whole second, so the lead that is computed from it may be
+        // too large. It replaces the header's lead only if it would be larger even for a backup
+        // that was created one second later.
         if has_creation_time && lead_at(backup.created.saturating_add(1)) > backup.lead {
             lead_at(backup.created)
         } else {

@@ -96,7 +96,9 @@ impl BackupSource {
             // The group is `main`, which has no bounds.
             (Kind::Ordinary, None) => None,
         };
-        // The source of a migration also keeps the keys that are moving out.
+        // If the store is in the middle of a migration, the migrating keys are normally saved only
+        // if the map assigns them to this group. A migration's source is saved in order to supply
+        // those keys, so it always keeps them.
         let is_migration_source = self.kind != Kind::Ordinary;
         let owns = |key: &[u8]| is_migration_source || map.group_of(key) == group;
         keep_owned_keys(&mut self.store, owns, min_revision(map, group));

@@ -114,7 +114,7 @@ impl SuspectRecord {
         let flags = flag_if(is_truncated, IS_TRUNCATED)
             | flag_if(to.is_some(), HAS_LOST_RANGE_END)
             | flag_if(vote.is_some(), HAS_VOTE);
-        // Layout: magic (4 bytes), flags (4), five words (8 each), checksum (4).
+        // Layout: magic (4 bytes), flags (4), five words (8 each), 8 zero bytes, checksum (4).
         let mut bytes = [0; BYTES];
         bytes[..4].copy_from_slice(&MAGIC);
         bytes[4..8].copy_from_slice(&flags.to_le_bytes());

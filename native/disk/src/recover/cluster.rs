@@ -38,14 +38,16 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
         let mut role = Role::Sealed;
         if source.last_migration_id() < migration.id {
             // The source stopped before the migration's first step, which freezes (seals) the keys,
-            // so it may lack their latest writes. That step is performed now. An earlier migration
-            // must end first. Its keys are kept if they now belong to the source or the target.
+            // so it may lack their latest writes. `seal_late` performs that step now.
+            //
+            // The source may still be in an earlier migration, which must end first. Keep the keys
+            // of that migration if they now belong to the current source or target.
             source.clear_migrations(|key| {
                 [migration.source, migration.target].contains(&map.group_of(key))
             });
-            // A source that is left without an interval is being merged into the target.
+            // If the map routes no keys to the source any more, it is being merged into the target.
             let is_merge = migration.is_unrouted(migration.source);
-            // The leases that are copied to the target store this key as the source's address.
+            // A lease that is copied to the target finds its original through a key of the source.
             let source_key = map.key_of(migration.source);
             source.seal_late(migration.id, migration.intervals(), is_merge, &source_key);
             role = Role::Partial;
@@ -135,8 +137,9 @@ fn rebuild(
         if let Some((Role::Partial, source)) = donor
             && !has_staged_all_keys
         {
-            // The copy was interrupted, and the source lags behind. `plan` has to guess where the
-            // copy stopped, but here `last_copied_key` tells exactly.
+            // The target has only some of the migrating keys, and the source's values may be
+            // outdated, so take from the source only the keys that were not copied yet. `plan`
+            // would have to guess where the copy stopped, whereas `last_copied_key` is exact.
             items = complete_copy(&own_store, source, last_copied_key.as_ref());
         } else {
             let scanned = plan.scan(&mut |item| {

@@ -246,10 +246,11 @@ impl<'a, S: SavedStore> Planner<'a, S> {
                 // those. If the own store has `c`, and the donor `b`, `c` and `d`, only `d` is
                 // added.
                 //
-                // This assumes that the copy stopped at `c`, which a backup does not record. If `c`
-                // is an old key that was never copied, `b` is lost. If the copy stopped in a later
-                // interval, `d` is a deleted key that reappears. Looking at later intervals would
-                // prevent the second error, but let one old key hide even more of the donor's keys.
+                // A backup does not record where the copy stopped, so `c` is a guess. If the own
+                // store had `c` before the migration, `b` may not have been copied yet, and is
+                // lost. If the copy had already reached a later interval, it skipped `d` because
+                // `d` was deleted, and `d` now reappears. Guessing from the own store's keys in all
+                // intervals would prevent the second error, but make the first one lose more keys.
                 if donor.role == Role::Partial {
                     assignments.extend(self.own_source().map(|source| (interval.clone(), source)));
                     missing.push(interval.clone());
@@ -347,11 +348,13 @@ impl<S> Source<'_, S> {
     fn renewal_key(&self) -> Option<Payload> {
         let dns = DNS_PREFIX.as_bytes();
         match self.role {
-            // These stores' intervals may lead to the wrong group. For example, the intervals of a
-            // migration's source are only the keys that are leaving it, and lead to the target.
+            // For these roles, `intervals` does not identify the store's group. For example, a
+            // migration's source lists only the keys that are leaving it. Their owner is the
+            // target, although the store's clients still use the source.
             Role::Sealed | Role::Partial => None,
-            // The DNS prefix always stays in `main`, so it is the key to use for a store of `main`.
+            // A store that has the DNS prefix is that of `main`, and this key never leaves `main`.
             _ if self.intervals.iter().any(|keys| keys.contains(dns)) => Some(dns.into()),
+            // A split gives away only the upper end of a range, so use the range's lowest key.
             _ => self.intervals.first().map(|keys| keys.first().clone()),
         }
     }

@@ -93,8 +93,8 @@ fn split_map_at(source_from: &str, target_from: &str, phase: Option<MigrationPha
     map
 }
 
-/// The target has aborted the migration, but holds an unrelated key. That key must not be taken as
-/// a sign that the migration succeeded, so `n` stays in the source.
+/// The target has aborted the migration (`Drop`), but holds an unrelated key. That key must not be
+/// taken as a sign that the migration succeeded, so `n` stays in the source.
 #[test]
 fn unrelated_keys_in_target_do_not_imply_switch() {
     let step = MigrationStep::Drop { fence: false };
@@ -418,18 +418,19 @@ fn old_key_in_target_does_not_hide_unsealed_keys() {
     assert_eq!(target.keys_of_lease(7).count(), 1);
 }
 
-/// The source's store stopped before `n` and `p` were deleted and the other keys were updated. It
-/// supplies only the keys that follow the last one copied to the target.
+/// The surviving replica of the source is outdated: it has `n` to `r` with the value 0. Before the
+/// migration began, clients deleted `n` and `p`, and set the other keys to 1. A migration copies in
+/// ascending order, so that replica may supply only the keys after the last one that was copied.
 #[test]
 fn lagging_source_does_not_restore_deleted_keys() {
     let source = store_after(&["n", "o", "p", "q", "r"].map(|key| Command::put(key, "0")));
-    let sealed = store_after(&["o", "q", "r"].map(|key| Command::put(key, "1")));
+    let up_to_date_source = store_after(&["o", "q", "r"].map(|key| Command::put(key, "1")));
     let step = |step| Command::Migration { id: 1, step };
-    // The target's log, up to a chunk with this many keys.
+    // The log of a target that has received the first `count` migrating keys.
     let copy = |count: usize| {
         let parts = range_keys("m", "");
         let leases = Vec::new();
-        let mut items = sealed.range(b"", None, usize::MAX).items;
+        let mut items = up_to_date_source.range(b"", None, usize::MAX).items;
         items.truncate(count);
         vec![
             step(MigrationStep::Receive { parts }),
@@ -438,7 +439,8 @@ fn lagging_source_does_not_restore_deleted_keys() {
     };
     // In the expected keys, `n0` means that `n` has the value 0.
     for (target_log, expected) in [
-        // Without a copied key, nothing shows that a key was deleted.
+        // Without a copied key, nothing shows that a key was deleted. In the first case, the
+        // target's `q` was not copied but written directly, and keeps its value.
         (vec![Command::put("q", "2")], "n0o0p0q2r0"),
         (copy(0), "n0o0p0q0r0"),
         // The copy started with `o`, so `n` was deleted. Once it reaches `q`, so was `p`.

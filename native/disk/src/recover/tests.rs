@@ -169,8 +169,9 @@ fn corruption_is_reported() {
     let temp = tempfile::tempdir().unwrap();
     let path = temp.path();
     survivor(path, 50);
-    // Flip a bit in the record that holds all entries, which ends in the segment's second block. It
-    // was acknowledged, so this counts as corruption and not as a torn write.
+    // One record holds all entries. It ends in the segment's second block, and is padded with
+    // zeros, so the last non-zero byte of that block belongs to it. Corrupt that byte. The record
+    // was acknowledged, so this does not count as a torn write.
     let log = path.join("log").join(crate::wal::segment_name(1));
     let mut bytes = std::fs::read(&log).unwrap();
     let two_blocks = 2 * 4096;

@@ -176,8 +176,8 @@ impl Content {
             return false;
         }
         group.record = record;
-        // `evicted` tracks the oldest entries, which are only on disk. A snapshot replaces them
-        // all.
+        // `evicted` tracks the oldest entries, which are only on disk. An installed snapshot
+        // replaces them all, and a truncation keeps those before `cut_from`.
         if installed_snapshot.is_some() {
             group.evicted = Evicted::default();
         } else if let Some(cut_from) = cut_from {

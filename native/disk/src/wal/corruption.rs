@@ -201,8 +201,9 @@ impl TailScan<'_> {
             }
         };
         if heads.is_empty() && complete_from == ALL_RECORDS {
-            // The record should list every group, but lists none, as in format 1. The latest term
-            // and vote are then unknown, as if all records so far were lost.
+            // A format 1 record may omit the term and vote, or the last index. This one does, so
+            // the latest state is unknown. Treat the loss as starting before the first record
+            // (`ALL_RECORDS` is 0). Only a later record that lists every group can then resolve it.
             self.first_unresolved_loss = Some(ALL_RECORDS);
         } else {
             // The loss is resolved, unless it began before `complete_from`. Such an early record

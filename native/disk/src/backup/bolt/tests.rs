@@ -46,9 +46,11 @@ proptest! {
 #[test]
 fn cyclic_branch_is_rejected() {
     let mut bytes = file(&(0..9).map(|index| (vec![index], vec![0; 200])).collect());
-    // Make the branch node its own first child. A page starts with its eight-byte ID and its kind,
-    // and a branch element has the child's page ID at offset 8.
+    // The nine entries need several leaves, and one branch page above them. That page is the second
+    // to last in the file, because only the list of buckets follows it.
     let branch = bytes.len() - 2 * PAGE;
+    // Make the branch its own first child. A page starts with its eight-byte ID and its kind. The
+    // first element follows the page header, and has its child's page ID at offset 8.
     assert_eq!(bytes[branch + 8], BRANCH as u8);
     bytes.copy_within(branch..branch + 8, branch + HEADER + 8);
     assert!(matches!(read(&bytes, "full"), Err(BackupError::Corrupt(_))));

@@ -97,14 +97,15 @@ fn prepared_and_existing_directories_are_accepted() {
         ("outer/identity.json", "outer-2/inner"),
         ("etcd/member/snap/db", "etcd/raftwerk"),
         ("CORP$ada/a", "CORP$ada/n1"),
-        // Older versions allowed these locations.
+        // A new node could not use these locations, but an older version has already put one there.
         ("~/raft/identity.json", "~/raft"),
         ("identity.json member/snap/db photo.jpg", ""),
         ("identity.json inner/identity.json", "inner"),
     ] {
         let temp = dir_with(files);
-        let named = temp.path().join("settings");
-        let result = check(&temp.path().join(data), Owner::Node, &[&named]);
+        // The file `settings` is allowed only because a command-line flag refers to it.
+        let flag_file = temp.path().join("settings");
+        let result = check(&temp.path().join(data), Owner::Node, &[&flag_file]);
         assert_eq!(result, Ok(()), "{files}");
     }
 }

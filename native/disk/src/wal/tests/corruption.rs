@@ -199,6 +199,7 @@ fn second_corruption_widens_suspicion() {
 #[test]
 fn forged_records_in_values_are_ignored() {
     let mut forged = Vec::new();
+    // The value will be in record 4, so the forgeries take the numbers of the records after it.
     for number in 5..9 {
         let head = GroupState {
             hard_state: HardState {
@@ -233,8 +234,8 @@ fn forged_records_in_values_are_ignored() {
             drop(wal);
             let name = &log_files(&files)[0];
             let mut corrupt = files.bytes(name);
-            // Corrupt the header of the record that contains the forgeries, so that recovery has to
-            // search for the next record.
+            // The fourth record contains the forgeries. It follows the segment's header, a seal and
+            // the vote. Corrupt its header, so that recovery has to search for the next record.
             let (offset, _) = records(&corrupt)[3];
             corrupt[offset] ^= 1;
             files.set_bytes(name, corrupt);

@@ -298,7 +298,9 @@ fn d3_lost_vote_prevents_startup() {
     let workload = Workload::new(seed, ranges, rounds, NO_COMPACTION);
     let files = workload.written(ONE_FILE);
     let name = only_file(&files);
-    // Corrupt records 6 to 99. Later batches no longer repeat the idle group's vote.
+    // Corrupt every record that has the latest vote of range 1, which is idle after two rounds. Its
+    // first write is record 6. After its last write, the seals (the records that end a batch)
+    // repeat the vote for about 64 more records (`SEAL_REACH`), which ends before record 100.
     let mut bytes = files.bytes(&name);
     let mut offset = 0;
     while let Some(header) = Header::read(&bytes[offset..]) {
@@ -356,9 +358,9 @@ fn is_loss_reported(
     positions: std::ops::RangeInclusive<usize>,
 ) -> bool {
     let hides_no_loss = |state: &State, expected: &State| match state.suspicion {
-        // The corruption destroyed a copy of the group's oldest entries, so its log starts too
-        // late. That is not hidden either: no snapshot covers the gap, so `boot` will report the
-        // whole log as lost.
+        // The corruption destroyed a copy of the group's oldest entries, so the recovered log
+        // starts too late. The WAL does not report this loss, but `boot` will: it finds no snapshot
+        // that covers the missing entries, and reports the whole log as lost.
         None if state.base > expected.base => {
             let mut rest = expected.clone();
             rest.compact_to(state.base);
@@ -509,13 +511,15 @@ fn large_idle_group_is_asked_for_snapshot() {
     };
     let (mut wal, _) = open(&MemFiles::default(), sizes).unwrap();
     wal.set_replica(1, Replica::default(), vec![]).unwrap();
-    // Group 1 writes 64 MiB and goes idle, while `main` keeps writing and compacting.
+    // Group 1 writes just over 64 MiB, the most that the WAL copies, and goes idle.
     let text = "x".repeat(1 << 20);
     let idle_entries = (1..=64).map(|index| entry(1, index, &text)).collect();
     wal.append(&[(1, vote_and_append(1, idle_entries))])
         .unwrap();
+    // `main` keeps writing 1 MiB and compacting it away, but group 1 keeps the segments from being
+    // deleted. A snapshot is needed once the WAL is twice the size of the uncompacted entries. That
+    // is certainly not so after 60 writes, and is so after 66.
     for index in 1..=66 {
-        // No snapshot is requested while the WAL is well below twice the size of its live entries.
         assert!(index > 60 || wal.needs_snapshot().is_none());
         let next = Write {
             trim_to: Some(Index(index - 1)),

@@ -6,8 +6,8 @@ use crate::wal::inspect::inspect_log;
 use raftwerk_wire::record::{self, FileStart, RecordKind, checksum};
 use serde::Serialize;
 
-/// Writes three batches to one segment. Returns the files, the segment's name and the next record
-/// number.
+/// Writes two entries to a new WAL. Returns the files, the name of the only segment, and the number
+/// of the next record.
 fn written() -> (MemFiles, String, u64) {
     let files = MemFiles::default();
     let (mut wal, _) = open(&files, ONE_FILE).unwrap();
@@ -15,7 +15,10 @@ fn written() -> (MemFiles, String, u64) {
         let entries = vec![entry(1, index, "known")];
         append(&mut wal, &[vote_and_append(1, entries)]).unwrap();
     }
-    (files, super::super::segment_name(1), 7)
+    // The segment's header and the two writes are one record each. Each of them is followed by a
+    // seal, the record that ends a batch, so there are six records.
+    let next_record = 7;
+    (files, super::super::segment_name(1), next_record)
 }
 
 /// `EntryBody` with an extra variant, as a newer version might define it.

@@ -39,7 +39,9 @@ fn snapshot_installs_without_new_segment() {
         install: Some(meta.into()),
         ..vote_in(1)
     };
-    files.exhaust_descriptors(2);
+    // An installation normally starts a new segment, but here the file cannot be created.
+    let failing_creates = 2;
+    files.exhaust_descriptors(failing_creates);
     append(&mut wal, &[install]).unwrap();
     let (_, found) = open(&files.crash(Crash::Lose), SMALL).unwrap();
     assert_eq!(found.state.base, Index(40));
