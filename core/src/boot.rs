@@ -95,9 +95,10 @@ impl Raft {
             }));
         }
         let last = log.last().index;
-        // If all stored entries precede the snapshot's end, `restore` has dropped them from memory.
-        // New entries follow the snapshot, and would leave a gap after the old ones on disk, so the
-        // first write deletes the old ones.
+        // Suppose that the disk holds entries 1 to 5 and a snapshot that ends at 8. `restore` has
+        // dropped those entries from memory, and `last` is 8. Appending entry 9 would leave a gap
+        // on disk, so the first write deletes the stored entries. No gap arises if the only stored
+        // entry is the snapshot's last one (`first == last`).
         let is_log_empty = log.base().index == last;
         let truncate_from = first_stored.filter(|first| is_log_empty && *first < last);
         // Figure 2, State: `commitIndex` and `lastApplied` start at 0, or at the end of the

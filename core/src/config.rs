@@ -308,6 +308,8 @@ mod tests {
                 |config| config.timing.heartbeat = Span(1),
                 |config| config.timing.heartbeat = Span(0),
             ),
+            // The first closure sets the last valid value, and the second the first invalid one.
+            // The heartbeat is 50 ms, and `election_max` is `Span(1_000_000)` microseconds.
             (
                 "at least two heartbeats",
                 |config| config.timing.election_min = Span::millis(100),
@@ -368,6 +370,7 @@ mod tests {
                 |config| config.limits.catch_up_rounds = 1,
                 |config| config.limits.catch_up_rounds = 0,
             ),
+            // Without drift, a lease lasts `election_min` (500,000 microseconds) less the margin.
             (
                 "for a lease",
                 |config| {

@@ -41,8 +41,9 @@ impl Raft {
         let waited = self.now.since(self.election.set);
         self.reset_election_timer();
         // With lease reads, this node may have promised not to vote for a while, because a leader's
-        // lease relies on that (thesis 6.4.1). The promise includes a vote for itself, so postpone
-        // the election. This happens only if the timer was fired manually.
+        // lease relies on that (thesis 6.4.1). Such a node must not vote for itself either, so
+        // postpone the election. Each promise restarts the election timer and ends before that
+        // timer is due, so only a timer that was fired manually (`fire`) gets here.
         if let Some(VoteRefusal::Silent { why, left }) = self.active_promise_refusal() {
             self.election.due = self.election.due.max(self.no_vote_period.until);
             return self.trace(|_| Kind::ElectionPutOff { why, left });

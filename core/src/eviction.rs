@@ -19,7 +19,8 @@ impl Raft {
     /// is true. It must not call this between [`Raft::snapshot_meta`] and [`Raft::snapshotted`].
     pub fn evict_applied(&mut self) -> bool {
         let limits = self.config.limits;
-        // Keep as many applied entries as the log could hold between two snapshots, or behind one.
+        // Keep the newest applied entries: as many as are applied between two snapshots, or as many
+        // as a compaction retains for lagging peers, whichever is more.
         let entries = limits.snapshot_entries.max(limits.retained_entries);
         let before_kept_tail =
             self.log

@@ -128,8 +128,9 @@ impl Raft {
     /// Postpones this node's early pre-vote, if one is scheduled, after it has granted a pre-vote
     /// to `candidate`, whose log ends at `last`.
     ///
-    /// If both nodes are running a pre-vote, only one should continue, or the votes may split. This
-    /// node gives up if the candidate has a newer log, or an equal log and a lower ID.
+    /// If both nodes are running a pre-vote, only one should continue, or the votes may split. The
+    /// pre-vote was granted, so the candidate's log is at least as new as this node's. This node
+    /// gives up if the candidate's log is newer, and otherwise if the candidate has the lower ID.
     pub(crate) fn delay_early_pre_vote_for(&mut self, candidate: NodeId, last: LogId) {
         let Some(next) = self.failover.next else {
             return;

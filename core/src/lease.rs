@@ -185,8 +185,9 @@ impl Raft {
     /// cases:
     ///
     /// - `T` has a durable entry beyond `L`. `T` obeys only the leader that it follows, and while
-    ///   it follows this leader, its log never ends at `L` again. A newer replication session would
-    ///   not be enough, because `T` forgets that in a crash.
+    ///   it follows this leader, its log never ends at `L` again. `T` also ignores the request once
+    ///   it has seen a newer replication session, but a crash makes `T` forget that session, so the
+    ///   lease cannot rely on it.
     /// - An entry beyond `L` is committed. Call the first such entry `E`. `T` may then campaign,
     ///   but cannot win, even if it was removed. `T` needs a majority of the membership at `L`, and
     ///   `E` is on a majority of that membership or the next one, so the two share a voter. If that
@@ -307,8 +308,9 @@ mod tests {
         lease.note_echo(NodeId(2), Round(2));
         assert_eq!(lease.promises[&NodeId(2)].round, Round(2));
         assert_eq!(lease.promises[&NodeId(2)].since, elected_at);
-        // Start one round per millisecond. Recorded rounds are at least an eighth of the 50 ms
-        // heartbeat apart, and are kept for 300 ms, so about 300 / 7 remain.
+        // Start one round per millisecond. A start time is recorded only an eighth of the 50 ms
+        // heartbeat after the previous one, which here means every 7 ms. It is kept for the maximum
+        // election timeout of 300 ms, so about 300 / 7 = 43 start times remain.
         for round in 3..1_000 {
             lease.begin(Round(round), elected_at + Span::millis(round), &timing);
         }
@@ -317,6 +319,7 @@ mod tests {
             (40..=50).contains(&kept),
             "only the rounds of one election timeout are kept, found {kept}"
         );
+        // Round 999 counts from the last recorded start, which is a few milliseconds earlier.
         lease.note_echo(NodeId(3), Round(999));
         let began = lease.promises[&NodeId(3)].since;
         assert!(
@@ -335,7 +338,9 @@ mod tests {
     #[test]
     fn round_start_times_are_coalesced_and_expire() {
         let timing = Config::demo(NodeId(1), ClusterId(1), 1).timing;
-        // Round 1 starts at time 0. Round 2 starts just late enough to get its own start time.
+        // Round 1 starts at time 0. Round 2 starts an eighth of a heartbeat later, just late enough
+        // to get its own start time. Round 3 starts one election timeout after round 2, or a
+        // microsecond later, and only the later start makes the lease forget round 1.
         let round_2_start = Time(timing.heartbeat.0 / 8);
         for (micros_late, round_1_start) in [(0, Some(Time(0))), (1, None)] {
             let mut lease = Lease::new(Time(0), Time(0), &[]);

@@ -35,6 +35,7 @@ pub(crate) fn settle(raft: &mut Raft) -> Vec<Output> {
         let Some(Output::Write(write)) = outputs.last() else {
             continue;
         };
+        // `persisted` is an input, so all remaining outputs must be polled before calling it.
         let seq = write.seq;
         while let Some(output) = raft.poll() {
             outputs.push(output);

@@ -236,8 +236,9 @@ impl Raft {
     /// Completes the round once a quorum of voters has reported their last log indexes. The read
     /// index is the largest of those indexes.
     ///
-    /// It would be wrong to take the index of the most up-to-date log, comparing terms first. A
-    /// voter may follow a newer leader, but share only a short prefix with that leader so far.
+    /// Every completed write is in the log of at least one of these voters, so the largest index
+    /// covers it. It would be wrong to prefer the voter that follows the newest leader, because
+    /// that voter may still be catching up, and lack the write.
     fn finish_round_on_quorum(&mut self) {
         let Some(round) = &self.quorum_reads.round else {
             return;

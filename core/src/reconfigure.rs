@@ -139,10 +139,12 @@ impl Raft {
     ) -> Result<(), Refusal> {
         let id = current.id;
         let current = &current.members;
+        // If nothing changes, the current membership's entry serves as the change's final entry.
         let stage = if target == *current {
             Stage::Final(id)
         } else {
-            // The first step adds the new voters as learners.
+            // The first step appends a membership in which the new voters are learners. That entry
+            // is unnecessary if all of them are learners already.
             let mut first = current.clone();
             let joining = new_voters.iter().filter(|node| !current.contains(**node));
             first.learners.extend(joining);
@@ -164,6 +166,8 @@ impl Raft {
             target,
             stage,
         };
+        // `may_change_members` rules out a previous change, except in mutation tests that disable
+        // that check. The previous change's caller then still gets an outcome.
         if let State::Leader(leading) = &mut self.state
             && let Some(previous) = leading.change.replace(change)
         {

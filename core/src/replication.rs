@@ -287,7 +287,7 @@ impl Raft {
             Pace::Replicate => peer.next_index = peer.next_index.max(received.next()),
             // The peer has reached the start of our log, so it no longer needs the snapshot.
             Pace::Snapshot if received >= first.prev() => peer.replicate(received),
-            // The peer installed an older snapshot, and our log has been compacted further since.
+            // The peer's log still ends before the start of ours, so it still needs a snapshot.
             Pace::Snapshot => peer.next_index = peer.next_index.max(peer.match_index.next()),
         }
         let new_pace = peer.pace;
@@ -349,8 +349,9 @@ impl Raft {
         }
         let base = self.log.base();
         let limit = hint.index.min(probe.index.prev());
-        // The logs can match only at or before `limit`. If that part of the leader's log has been
-        // compacted, the peer needs a snapshot.
+        // The logs can match only at or before `limit`. If the leader has compacted its log beyond
+        // `limit`, and the peer has not acknowledged the last compacted entry (`base`), the peer
+        // needs a snapshot.
         if limit < base.index && matched < base.index {
             return self.send_snapshot(from);
         }

@@ -207,8 +207,9 @@ impl Raft {
                 || needed_after >= to
                 || log.size(needed_after.next(), to) > max_retained_bytes
             {
-                // This peer does not limit the compaction. Stop retaining entries for it, unless
-                // its snapshot is still being sent.
+                // This peer does not limit the compaction: it is down, or its entries are already
+                // gone, or they all come after `to`, or they are too large to keep. Stop retaining
+                // entries for it, unless its snapshot is still being sent.
                 if peer.pace != Pace::Snapshot {
                     peer.retain_after = None;
                 }

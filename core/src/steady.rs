@@ -1,9 +1,10 @@
 //! The fast path for the steady state, in which a known leader replicates commands and nothing else
 //! is in progress.
 //!
-//! One command takes nine drains on three nodes, and these can skip reads, transfers, membership
-//! changes and snapshots. A full drain detects the steady state, and any other kind of input ends
-//! it. The `self-checks` feature verifies that each short drain equals a full one.
+//! A *drain* builds the outputs after an input, and replicating one command to three nodes takes
+//! nine drains. In the steady state, a short drain skips the steps for reads, transfers, membership
+//! changes and snapshots. A full drain detects the steady state, and any input that is not about
+//! replication ends it. The `self-checks` feature verifies that each short drain equals a full one.
 
 use crate::raft::Raft;
 use crate::state::{ReportedMembers, State};
@@ -85,6 +86,7 @@ mod tests {
         assert!(raft.steady_state.is_active);
         let outputs = settle(&mut raft);
         assert!(matches!(outputs.last(), Some(Output::Settled { .. })));
+        // The log holds the initial membership, the leader's no-op, and the command at index 3.
         raft.applied(Time(0), Index(3));
         assert!(
             raft.steady_state.is_active && !raft.must_build_outputs,
@@ -102,6 +104,7 @@ mod tests {
     fn a_write_that_commits_nothing_needs_no_drain() {
         let mut raft = leading();
         raft.config.limits.retained_entries = 0;
+        // Take a snapshot of the whole log, which ends with the leader's no-op at index 2.
         raft.applied(Time(0), Index(2));
         raft.snapshotted(Time(0), raft.snapshot_meta(Index(2)).unwrap());
         let Some(Output::Write(trim)) = raft.poll() else {

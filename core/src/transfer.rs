@@ -5,9 +5,11 @@
 //! TimeoutNow once. The target skips the pre-vote, and marks its RequestVote so that voters accept
 //! it despite the live leader.
 //!
-//! A transfer ends within `Timing::transfer_limit`. The leader appends nothing between TimeoutNow
-//! and the end, so the target can recognize a stale TimeoutNow by its last index. An aborted
-//! transfer also starts a new session, for the case that nothing is appended afterward.
+//! A transfer ends within `Timing::transfer_limit`. If it is aborted, its TimeoutNow may still be
+//! in the network, and the target must not obey it. The target detects a stale TimeoutNow in two
+//! ways. The message names the leader's last entry, and the leader appends more entries only after
+//! the transfer has ended. The message also names the replication session, and the leader starts a
+//! new session when it aborts.
 
 use crate::io::{Abort, Outcome, Refusal};
 use crate::message::Body;

@@ -87,7 +87,7 @@ fn groups<'a>(lines: &[&str], mut placed: Vec<PlacedEdit<'a>>) -> Vec<Vec<Placed
             let span = edit.span.clone();
 
             // An edit that overlaps the previous group joins it, and widens the span of all its
-            // edits.
+            // edits. Equal spans join too, even if they are empty and so do not overlap.
             let last = groups.last_mut();
             match last.filter(|group| span == group[0].span || span.start < group[0].span.end) {
                 Some(group) => {

@@ -308,7 +308,9 @@ fn long_dead_learner_is_removed() {
 
 #[test]
 fn first_matching_rule_wins() {
-    // Both shrink and replace apply. Shrink wins, and leaves nothing to replace.
+    // There is one voter too many, and voter S2 stops replying. The autopilot could demote S2
+    // (shrink), or later swap it for learner S5 (replace). It shrinks, and then has nothing left to
+    // decide, however long it runs.
     let mut fixture = Fixture::new(
         three_voter_policy(),
         voters_and_learners(&[1, 2, 3, 4], &[5]),
@@ -416,7 +418,7 @@ fn invalid_policy_reports_each_problem() {
         "a host may be down for a day"
     );
     let zero = Span(0);
-    // Every rule is violated, except that `stable_after` is at least `contact`.
+    // This policy breaks five of the six rules, and keeps only `stable_after >= contact`.
     let invalid = Policy {
         target: 0,
         contact: zero,

@@ -150,9 +150,11 @@ fn detects_wrong_commit_index() {
 /// Each case corrupts one index. `last_delivered` is the last one handed to the state machine.
 #[test]
 fn detects_inconsistent_indexes() {
+    // A new voter has one entry, which is neither committed nor in a snapshot.
     let applied = |raft: &mut Raft| raft.last_applied = Index(1);
     let name = "applied, commit and last index are in order";
     assert_eq!(violation_after(voter_of_three(), applied), name);
+    // The follower has entry 2 in memory, but not on disk.
     let handed_out = |raft: &mut Raft| {
         raft.commit_index = Index(2);
         raft.last_delivered = Index(2);
@@ -300,6 +302,8 @@ fn self_check_panics_on_a_violation() {
 #[test]
 fn halted_node_may_have_unwritten_state() {
     let mut raft = campaigning();
+    // The write of the candidate's term and vote fails, so they stay in memory only. `drain` checks
+    // the invariants, and must accept this because the node has halted.
     raft.persist_failed(raft.now, WriteSeq(1));
     drain(&mut raft);
     let HardState { term, .. } = raft.hard_state;

@@ -154,6 +154,7 @@ impl Runs {
     #[cold]
     fn range_across(&self, from: Index, to: Index) -> Range<'_> {
         let start = self.runs_before(from);
+        // A range of one entry needs no second search.
         let end = if to == from {
             start
         } else {
@@ -164,6 +165,8 @@ impl Runs {
             Some(run) => slice_between(&run.entries, from, to),
             None => slice_between(&self.open, from, to),
         };
+        // The range consists of a part of run `start`, the whole runs in between, and a part of run
+        // `end`. If both ends are in the same run, only the first part has entries.
         let last = if start < end { slice_of_run(end) } else { &[] };
         Range {
             first: slice_of_run(start).iter(),
