@@ -140,8 +140,10 @@ impl Plugin for RejectedRevocations {
         let Some(store) = leader_store(cx).filter(|_| cx.phase == Phase::Faults) else {
             return Ok(());
         };
-        // Keep revoking while the lease exists, and grant it again once it has expired.
+        // Send a revocation in every tick while the lease exists. After its expiry, grant it again.
         if store.lease(CONTESTED_LEASE).is_some() {
+            // The unknown session makes the store reject the revocation, whatever its sequence
+            // number is. The lease must still expire on time.
             let mut request = revocation(CONTESTED_LEASE);
             request.session = Some(SessionTag {
                 session: UNKNOWN_SESSION,

@@ -127,6 +127,8 @@ impl Plugin for Leases {
             }
             if client.is_ready(cx) {
                 client.call = client.send(cx);
+                // No request was sent if no replica was available, or if the step is only a local
+                // check. No response will arrive then, so complete the step now.
                 if client.call.is_none() {
                     client.on_response(cx, Response::NotExecuted)?;
                 }
@@ -216,9 +218,9 @@ impl Client {
         };
         self.lease = cx.clients.next_id().cast_signed();
         self.has_lease = false;
-        // The lease is granted by the Raft group that owns the last of these random keys. A lease
-        // without keys needs a group too, so at least one key is drawn, and `truncate` then removes
-        // the surplus `Attach` step.
+        // Draw random keys, and let the Raft group that owns the last key grant the lease. If
+        // `key_count` is 0, one key is still drawn to choose the group, and `truncate` removes its
+        // `Attach` step. The plan is a stack, so `Grant` is pushed last and runs first.
         for _ in 0..key_count.max(1) {
             self.key = format!(
                 "{}/{}",

@@ -227,6 +227,8 @@ impl ExpectedState {
                  group {owner:?}"
             ).into());
         }
+        // A key that was deleted or has migrated out has no owner. A migration leaves `item`
+        // unchanged, so that the key's arrival can be compared with it.
         history.owner = after.map(|_| group);
         history.revision = revision;
         if !is_migrated {

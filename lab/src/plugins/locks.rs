@@ -62,7 +62,7 @@ impl Plugin for Locks {
         if self.name.is_empty() {
             // Name the lock as soon as there is a key prefix to put it under.
             let prefixes = cx.key_prefixes();
-            // Take the prefix that is two thirds of the way through the list.
+            // In a run with migrations this picks `l2`, among the keys that move between groups.
             let Some(prefix) = prefixes.get(prefixes.len() * 2 / 3) else {
                 return Ok(());
             };
@@ -106,13 +106,13 @@ impl Locks {
         let owner = map.group_of(&self.name);
         // During a migration, the lock's keys may be in the source or the target group.
         let migration = map.migration.as_ref();
-        let current = match migration.map(|migration| [migration.source, migration.target]) {
+        let current_groups = match migration.map(|migration| [migration.source, migration.target]) {
             Some(pair) if pair.contains(&owner) => pair.to_vec(),
             _ => vec![owner],
         };
-        let mut groups_to_check = self.previous_groups.iter().chain(&current);
+        let mut groups_to_check = self.previous_groups.iter().chain(&current_groups);
         let is_recovered = groups_to_check.any(|group| cx.recovered.contains(group));
-        self.previous_groups = current;
+        self.previous_groups = current_groups;
         for index in 0..self.clients.len() {
             if is_recovered || cx.recovered.contains(&self.clients[index].lease_group) {
                 self.clients[index] = Client::default();
@@ -126,7 +126,7 @@ impl Locks {
     /// under exactly one condition. An unlock has more conditions.
     fn count_cleanups(&self, cx: &mut Context) {
         let mut deleted = 0;
-        let mut missed = 0;
+        let mut condition_failed = 0;
         for (_, entry, result) in cx.clients.applied() {
             if let Ok(Command::Transaction(txn)) =
                 Request::decode(entry).map(|request| request.command)
@@ -136,12 +136,12 @@ impl Locks {
             {
                 match revision_of(result) {
                     Some(_) => deleted += 1,
-                    None => missed += 1,
+                    None => condition_failed += 1,
                 }
             }
         }
         cx.count("locks.cleanups_deleted", deleted);
-        cx.count("locks.cleanups_missed", missed);
+        cx.count("locks.cleanups_missed", condition_failed);
     }
 
     /// Checks one client, and starts its next call when that is due.

@@ -92,8 +92,9 @@ impl Readers {
         let newest = cluster.map().ranges.len() as u64;
         let group = self.rng.below(newest + 2).min(newest) as u32;
         let range = cluster.map().group(group);
-        let first = range.map_or(DNS_PREFIX, |range| &range.from);
-        format!("{first}{}", self.rng.below(8))
+        // A range owns the keys that start with its lower bound, and `main` owns the DNS keys.
+        let prefix = range.map_or(DNS_PREFIX, |range| &range.from);
+        format!("{prefix}{}", self.rng.below(8))
     }
 
     /// Starts a read through a node, unless all readers are busy.
@@ -101,6 +102,8 @@ impl Readers {
         let Some(reader) = self.pending.iter().position(Option::is_none) else {
             return;
         };
+        // The node routes the read by its own range map, which may be stale. `owner` comes from
+        // the current map.
         let route = cluster.route(node, &key);
         let group = route.group;
         let replica = route.local_replica.unwrap_or(route.leader);
@@ -254,7 +257,8 @@ impl Read {
             ..
         } = self;
         let mode = self.mode.name();
-        // `switches` counts the completed migrations.
+        // The group that responded must be the key's owner from when the read began, unless a
+        // migration has completed since then. `switches` counts the completed migrations.
         let no_migration_since = cluster.totals().switches == self.completed_migrations;
         if let Some(owner) = self
             .owner

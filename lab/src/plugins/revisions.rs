@@ -7,7 +7,8 @@ use raftwerk_kv::Store;
 use raftwerk_node::node::MAIN;
 use std::collections::BTreeMap;
 
-/// No client writes near this key, so a range that starts here can be empty.
+/// A key that no client writes. It is checked too, because a range that starts at this key may be
+/// empty, and must still not report a lower revision than the key's previous group did.
 const UNUSED_KEY: &str = "/";
 /// Lua clients lose precision for revisions at or above this.
 const REVISION_LIMIT: u64 = 10_u64.pow(14);

@@ -100,12 +100,12 @@ impl Transactions {
     /// below a random number, and puts or reads each of the others. So no key is changed twice,
     /// which the store would reject.
     fn branch(&mut self, value: u64) -> Vec<Operation> {
-        let first = self.rng.below(KEYS);
-        let keys = Keys::Between(key(0), key(first));
+        let first_kept = self.rng.below(KEYS);
+        let keys = Keys::Between(key(0), key(first_kept));
         // Ask for the previous values, so that the responses cover them too.
         let previous = true;
         let mut operations = vec![Operation::Delete { keys, previous }];
-        for key in (first..KEYS).map(key) {
+        for key in (first_kept..KEYS).map(key) {
             let put = Put::new(&key, value.to_string());
             let lease = Some(self.lease());
             let operation = match self.rng.below(3) {

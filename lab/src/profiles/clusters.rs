@@ -15,7 +15,8 @@ static KEYS: [&str; 21] = [
 ];
 
 /// Creates a range, adds a node and starts to move a replica, so that the first faults hit a move.
-/// `Event::add` takes a range's name and bounds, and `Event::Load` sets the background write rate.
+/// `Event::add` takes a range's name and bounds. `Event::Load` sets the chance per million that a
+/// background write starts in a tick. Each step returns `None` until the cluster is ready for it.
 pub const FIRST_MOVE: &[OpeningStep] = &[
     |cluster| {
         cluster

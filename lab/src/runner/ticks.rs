@@ -64,6 +64,7 @@ impl Runner<'_> {
     pub(super) fn replay_ticks(&mut self) -> Result<(), CheckError> {
         self.start_machines();
         let heal_at = self.script.heal_at;
+        // Empty the script's list, because `record` appends each action again as it performs it.
         let mut actions = std::mem::take(&mut self.script.actions)
             .into_iter()
             .peekable();

@@ -63,12 +63,13 @@ impl Totals {
         if let more @ 1.. = self.violations + self.inconclusive - self.failures.len() {
             lines.push(format!("and {more} more"));
         }
-        // Without `--profile`, the `classic` profile always runs. Users who only want migrations
-        // cut it short with `--steps 1`, so it is not expected to commit anything.
-        let is_skipped = self.seeds == 0 || (options.steps == 1 && options.migrations > 0);
+        // A single-group profile that commits nothing has tested nothing, so report that too. The
+        // exception is `--migrations N --steps 1`, which is how users run the `migrations` profile
+        // and cut short the default single-group profile.
+        let may_commit_nothing = self.seeds == 0 || (options.steps == 1 && options.migrations > 0);
         let is_too_short =
             !profile.is_cluster() && self.counters.get("run.commits_before_healing") == 0;
-        if lines.is_empty() && is_too_short && !is_skipped {
+        if lines.is_empty() && is_too_short && !may_commit_nothing {
             lines.push("no run committed anything before healing; use more steps".into());
         }
         lines

@@ -118,8 +118,9 @@ impl Hosts {
                 world.handshake(id, Handshake::Accepted(peer));
             }
             Ok(()) => self.send_phase(world, id, peer, Phase::Accept)?,
-            // The peer has come back with another disk. Tell it that it has lost its data. The peer
-            // always trusts the leader's report, and others only right after it has started empty.
+            // The peer has come back with another disk, so report that it has lost its data. The
+            // peer always trusts a leader's report, but trusts other nodes only right after an empty
+            // start. As in the server, only the node that dials can identify itself as the leader.
             Err(HandshakeError::DiskChanged(_)) => {
                 let is_leader = is_our_dial && world.leaders().any(|leader| leader.0 == id);
                 self.send_phase(world, id, peer, Phase::Reject { is_leader })?;

@@ -176,18 +176,19 @@ impl Hosts {
                 data.required_feature_level,
             )
         });
-        // An initial member never asks to be added to the cluster. For any other node this stays
-        // `None`, until `run_node` decides it from the node's log.
-        let is_joining = initial_members.contains(&id).then_some(false);
+        let is_initial_member = initial_members.contains(&id);
         *process = Process::Running(Node {
             incarnation,
-            is_joining,
+            // An initial member never asks to be added to the cluster. For any other node this is
+            // `None`, until `run_node` decides it from the node's log.
+            is_joining: is_initial_member.then_some(false),
             next_tick: 0,
         });
         Some(())
     }
 
-    /// Writes the identity and the initial log. Starts discovery instead if the cluster is unknown.
+    /// Writes the identity and the initial log of a host with an empty disk. If the host does not
+    /// know its cluster yet, this starts its search for one (discovery), and returns `None`.
     fn initialize(&mut self, world: &mut World, id: u64) -> Option<()> {
         // The token identifies the host during discovery, until it has a node ID.
         let token = self.rng.bits();

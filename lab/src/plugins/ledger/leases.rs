@@ -12,8 +12,9 @@ use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use std::collections::BTreeMap;
 
-/// A leader must release a copy within this many consecutive commits. The first shows that it accepts
-/// proposals, and the second would include the release.
+/// After a lease has ended in `main`, a range's leader must delete its copy before it has committed
+/// new entries this many times. The first commit shows that the leader accepts proposals, so the
+/// second should include the deletion. The third is a margin.
 const RELEASE_ROUNDS: u64 = 3;
 
 /// Identifies one instance of a lease. A recovery can restore an old instance, which then expires

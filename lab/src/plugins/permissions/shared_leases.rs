@@ -154,9 +154,10 @@ impl SharedLeases {
         }
         self.waiting_leases.remove(&lease.id);
         let all_groups = map.ranges.iter().map(|range| range.group).chain([MAIN]);
-        // Start both sides of the race. Each tuple holds the user, the key to attach (`None` for
-        // the revocation), and the groups to check for conflicts before the write. The
-        // administrator checks only `main`, and Bob checks every group.
+        // Start both sides of the race. Each side checks for conflicts where the other side may
+        // write. The administrator writes to the key's group, and checks `main`. Bob writes his
+        // revocation to `main`, and checks every group. Each tuple holds the user, the key to
+        // attach (`None` for the revocation), and the groups to check.
         let attachment = (Caller::Supervisor, Some(key.clone()), [MAIN].into());
         let revocation = (bob, None, all_groups.collect());
         for (user, key, groups_to_check) in [attachment, revocation] {

@@ -39,7 +39,7 @@ impl PlannedStore {
         let group = self.range.group;
         let world = cluster.group(self.range.group);
         let nodes = self.range.replicas.iter().map(|replica| replica.node);
-        let committed = nodes
+        let last_committed_per_replica = nodes
             .filter(|node| view.health(*node).is_alive())
             .filter_map(|node| replica_on(cluster, group, node))
             .map(|(raft, _)| committed_in(world, raft));
@@ -49,11 +49,12 @@ impl PlannedStore {
         let last_migration_index = cluster
             .store_at(group, LAST_MIGRATION_OR_IMPORT)
             .map_or(0, Store::applied);
-        let indexes = last_migration_index + 1..=committed.max().unwrap_or(0);
-        let changes = (0..).map_while(|index| world.model_change(index));
-        let mut items =
-            changes.filter_map(|change| change.after.filter(|_| indexes.contains(&change.index)));
-        match items.find(|item| {
+        let last_surviving_index = last_committed_per_replica.max().unwrap_or(0);
+        let indexes = last_migration_index + 1..=last_surviving_index;
+        let committed_changes = (0..).map_while(|number| world.model_change(number));
+        let mut surviving_writes = committed_changes
+            .filter_map(|change| change.after.filter(|_| indexes.contains(&change.index)));
+        match surviving_writes.find(|item| {
             cluster.map().group_of(&item.key) == group && !self.restores(item, survivor)
         }) {
             Some(item) => {
@@ -154,8 +155,10 @@ impl PlannedStore {
 fn committed_in(world: GroupView, raft: &Raft) -> u64 {
     let view = raft.view();
     let term_at = |index| view.term_at(Index(index)).map(|term| term.0);
-    let mut uncommitted = view.commit().0 + 1..=view.last().index.0;
-    let last = uncommitted.rfind(|index| term_at(*index) == world.committed_term(*index));
+    // An entry above the replica's commit index is committed if the group has committed an entry
+    // with the same index and term.
+    let mut above_commit_index = view.commit().0 + 1..=view.last().index.0;
+    let last = above_commit_index.rfind(|index| term_at(*index) == world.committed_term(*index));
     last.unwrap_or(view.commit().0)
 }
 

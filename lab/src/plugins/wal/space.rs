@@ -11,8 +11,11 @@ const RECORD_BYTES: u64 = 96;
 /// An oversized WAL must drop a segment within this many batches per group. A batch copies at most one group.
 const BATCHES_PER_GROUP: usize = 3;
 
-/// An upper bound for the space that a batch needs. It may start a segment, which repeats the state of
-/// every group, and it ends with a closing record, padding and preallocated zeros.
+/// A generous upper bound for the disk space that a batch needs.
+///
+/// Each write takes one record. The batch may also start a new segment, which repeats the state of
+/// every group, and it ends with a closing record. Twice as many of these extra records are allowed
+/// for, followed by the padding to a block boundary and the zeros that the file preallocates.
 pub fn max_batch_bytes(batch: &[(u32, Write)], groups: usize, sizes: Sizes) -> u64 {
     let entries = batch.iter().flat_map(|(_, write)| write.append.iter());
     let records = batch.len() + 2 * (groups + 1);

@@ -226,8 +226,8 @@ impl Watchers {
             self.counters.add("watches.denied", 1);
             self.disconnect(index, world);
         } else if connection.is_idle && self.rng.below(4) > 0 {
-            // The node has not woken this watch since it caught up, so there must be no new event
-            // for it up to the node's current revision.
+            // The watch had read all its events, and the node has not woken it since. So instead
+            // of reading, check that no event for it exists up to the node's current revision.
             client.position.progress(&self.model, revision)?;
         } else if let Some(compacted) = self.read(index, world, access)? {
             self.counters.add("watches.compacted", 1);

@@ -75,7 +75,9 @@ pub(super) fn lost_promotion(world: &mut World) {
     };
     // The voter IDs 1, 2 and 3 add up to 6.
     let third = 6 - first - second;
-    // The third voter must not keep the new leader's entry, so it crashes before its fsync.
+    // Of the nodes that stay up, only the learner may keep the second leader's entry. So stall the
+    // third voter's disk, and crash that voter before its fsync. The learner then has the newest
+    // log, and the voters `first` and `third` must still elect a leader without `second`.
     act(world, Action::StallDisk(third));
     run_for(world, 100_000);
     act(world, Action::Crash(second));
