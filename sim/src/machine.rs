@@ -145,6 +145,8 @@ impl Packet {
     }
 }
 
+// Every in-flight message is part of the state hash. A packet's payload may be unhashable (such as
+// `dyn Any`), so only this one flag is hashed.
 impl Hash for Packet {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.is_forwarding().hash(hasher);

@@ -174,6 +174,8 @@ impl Network {
             delay += rng.reorder.within(0, model.reorder_extra);
         }
         let is_duplicated = rng.duplicate.chance(model.duplicate_per_million);
+        // A duplicate may take up to three times the maximum delay, so that it often arrives after
+        // newer messages.
         let duplicate_delay = injected
             .count_if(Class::MessageDuplicated, is_duplicated)
             .then(|| rng.duplicate.within(model.delay_min, 3 * model.delay_max));

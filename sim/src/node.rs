@@ -252,8 +252,8 @@ impl Node {
             // the group that stores that table.
             needs_confirmed_map: setup.has_migrations && setup.group != MAIN,
             last_ticket: self.last_ticket,
-            // Any start after time 0 may be a restart, after which the store must first catch up
-            // with its earlier state.
+            // `starting` means that the store has not yet caught up with its state from before a
+            // restart. Any start after time 0 may be a restart.
             starting: setup.as_server && now > 0,
             ..options
         }

@@ -233,9 +233,9 @@ impl Cluster {
         })
     }
 
-    /// A Raft group's store as of log index `index`, but updated only by the steps of key
-    /// migrations between groups. Pass a key to [`Store::check_keys`] to learn whether the group
-    /// owned it then. `None` before the first such step.
+    /// A copy of a Raft group's store, saved after the last key migration step at or before log
+    /// index `index`; `None` if there was no such step. The copy lacks later writes, but
+    /// [`Store::check_keys`] on it tells whether the group owned a key at `index`.
     #[must_use]
     pub fn store_at(&self, group: u32, index: u64) -> Option<&Store> {
         self.group(group).group.checks.store_after_step(index)

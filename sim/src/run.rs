@@ -61,11 +61,11 @@ impl Run {
     /// Converts one Raft group's recorded actions into a run that needs no fault plan or workload.
     pub(crate) fn of_group(group: GroupView) -> Run {
         let plan = &group.initial_setup.faults;
-        // The recorded actions replace all random faults, so the new fault plan is empty, with one
-        // exception. If the old plan made a node fail permanently, the new plan names that node
-        // too, because the final liveness checks test that the cluster replaces it. They skip that
-        // test in runs with random membership changes (`churn`), so for those runs the plan names
-        // node 0, which means no node.
+        // The recorded actions replace all random faults, so the new fault plan keeps only
+        // `permanent_failure`: the ID of a node that crashes and stays down, or 0 for none. The
+        // final liveness checks need that ID to test that the cluster replaces the node. If the run
+        // has random membership changes (`churn`), they skip that test and restart the node, so the
+        // ID is not kept.
         let is_failure_permanent = !plan.churn.changes_membership();
         let faults = FaultPlan {
             permanent_failure: if is_failure_permanent {

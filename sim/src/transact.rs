@@ -7,7 +7,8 @@ use raftwerk_kv::{
     Target, Transaction,
 };
 
-/// An operation's command. Compare-and-set becomes a transaction that ends by reading the key.
+/// An operation's command. Compare-and-set becomes a transaction. Both of its branches end by
+/// reading the key, because a compare-and-set response includes the key's current record.
 pub(crate) fn command(op: &Op) -> Option<Command> {
     let Op::CompareAndSet { key, expect, value } = op else {
         return op.command();
@@ -15,6 +16,7 @@ pub(crate) fn command(op: &Op) -> Option<Command> {
     let keys = Keys::One(key.as_bytes().into());
     let target = match expect {
         Some(value) => Target::Value(value.as_bytes().into()),
+        // The client expects the key to be absent, and an absent key has version 0.
         None => Target::Version(0),
     };
     let read = Operation::Range(Range::of(keys.clone()));

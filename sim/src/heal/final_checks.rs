@@ -39,7 +39,8 @@ pub(super) fn every_node_serves(world: &mut World) -> bool {
     true
 }
 
-/// The other enabled read modes. A spare is not a member, so it cannot serve quorum reads.
+/// The enabled linearizable read modes other than `Follower`. Quorum reads are left out if `node`
+/// is not a member, because only members can serve them.
 fn other_read_modes(world: &World, node: u64) -> Vec<ReadMode> {
     let switches = world.setup().switches;
     let member = world.members().contains(NodeId(node));

@@ -144,6 +144,8 @@ impl Host for CheckedHost<'_> {
             Accepted::Transfer => TicketKind::Transfer,
             Accepted::Change => TicketKind::Change,
         };
+        // These requests add to the log, which a leader must not allow during a leadership transfer
+        // or beyond its limit on uncommitted bytes. `on_accepted` checks both.
         if matches!(kind, TicketKind::Entry(_) | TicketKind::Change) {
             self.checks.on_accepted(raft);
         }

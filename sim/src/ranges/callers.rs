@@ -212,6 +212,8 @@ impl Cluster {
         };
         let has_no_admin_request =
             raft.view().change().is_none() && raft.view().transfer().is_none();
+        // `LeaderReport::of` returns `None` unless the node is the leader. `settled` means that the
+        // membership is committed and not in joint consensus.
         let unused_generation = 0;
         let is_membership_committed = LeaderReport::of(MAIN, unused_generation, raft, store)
             .is_some_and(|report| report.settled);

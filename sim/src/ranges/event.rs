@@ -83,8 +83,9 @@ impl Cluster {
                 let id = self.machines.len() as u64 + 1;
                 self.machines.push(MachineState::new(id));
                 self.apply_action(Action::Join(id));
-                // The new machine starts on the leader's side of a partition, but must not be among
-                // the machines that are cut off.
+                // `Action::Join` puts the new machine on the leader's side of a partition, and the
+                // leader may be among the machines in `cut_off`. The new machine is not in that
+                // list, so apply the partition again to move it to the other side.
                 if !self.cut_off.is_empty() {
                     self.apply_cut_off();
                 }

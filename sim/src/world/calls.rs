@@ -160,9 +160,9 @@ impl World {
             } else {
                 None
             };
-            // Do not record an admin request that the core is going to reject, because the request
-            // changes nothing. Runs with the real server's options (`as_server`) record it
-            // regardless.
+            // If the core is going to reject an admin request, the request changes nothing, so
+            // leave it out of the journal. The exception is `as_server` (the replicas use the real
+            // server's options), where every request is recorded.
             let action = action.filter(|action| match work {
                 Work::Request(Request::Admin(_)) => {
                     self.setup.as_server || self.validate_action(action).is_ok()

@@ -93,8 +93,9 @@ mod tests {
     use crate::{Action, Setup};
     use raftwerk_core::{Entry, EntryBody, Term};
 
-    /// Runs a new single-node group with two log entries, whose disk records `applied` as the last
-    /// applied entry.
+    /// Restarts a single-node group from a disk that records `applied` as the last applied entry,
+    /// and runs it. The log holds the bootstrap entry (term 0, index 1) and an uncommitted no-op
+    /// (term 1, index 2).
     fn run_after_recalling(applied: LogId) -> World {
         let nodes = 1;
         let seed = 0;

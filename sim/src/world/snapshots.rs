@@ -26,6 +26,7 @@ impl World {
             StreamStart::Chunk(chunk) => {
                 self.send_to_peer(node_index, to.0, Content::Chunk(Box::new(chunk)))
             }
+            // The call above has already told the core that its snapshot is corrupt.
             StreamStart::Corrupt => {}
             StreamStart::Missing => {
                 let node = self.nodes[node_index].id;
