@@ -1,12 +1,14 @@
 //! Authenticates HTTP requests, and decides who may use each route.
 //! Routes not listed in [`required_access`] require root.
 //!
-//! The settings, which hold the users and roles, must be current. Single-key requests and
-//! transactions confirm that as they execute (`service`), and other requests first read `main`
-//! ([`settings_read_path`]). Only stale reads, and diagnostics at a node that cannot reach `main`,
-//! use the local settings, unless newer ones are known to exist. A node that has not yet learned
-//! that authentication is enabled admits everybody, so reads are checked afterwards and the leader
-//! rejects anonymous writes.
+//! The users and roles are part of the settings, which the Raft group `main` replicates. This
+//! node's copy may be outdated, so most requests first update it ([`settings_read_path`]).
+//! Single-key requests and transactions skip that step, and check the copy as they execute
+//! (`service`). Stale reads, and diagnostics on a node that cannot reach `main`, trust the copy
+//! unless the node knows that a newer one exists.
+//!
+//! A node that has not yet learned that authentication is enabled admits everybody. So a read is
+//! checked again after it has executed, and the leader rejects anonymous writes.
 
 use crate::auth::login::{Authenticator, Credentials, supervisor};
 use crate::service::group::{GroupHandle, RequestContext};
@@ -52,8 +54,8 @@ fn required_access(path: &str, remote: Option<&Remote>) -> RequiredAccess {
     match route.split_once('/').unwrap_or((route, "")) {
         // The listener already restricts `/v1/peer` to other nodes.
         ("tokens" | "openapi.json" | "peer", "") => RequiredAccess::Public,
-        // Nodes use these to find each other and to obtain IDs. The statistics handler checks its
-        // caller itself.
+        // Nodes use these to find each other, to exchange statistics (`figures`) and to obtain IDs.
+        // The handler of `figures` itself hides key names from anyone but root.
         ("cluster", "" | "figures" | "ids")
             if remote.is_some_and(|remote| remote.may_use_node_routes) =>
         {
@@ -78,8 +80,10 @@ pub(crate) struct UnconfirmedSettings(pub u64);
 /// leader cannot tell at first whether the users and roles are current.
 fn detects_outdated_settings(request: &Parts) -> bool {
     let (path, query) = (request.uri.path(), request.uri.query().unwrap_or_default());
-    // With `node=`, another node may execute the request. A query with `%` is excluded too, because
-    // percent-encoding could hide `read=stale` or `node=`.
+    // Only the default way of updating the settings (a `Follower` read) is skipped, so a GET with
+    // `read=stale` or `read=quorum` is excluded. With `node=`, another node may execute the
+    // request. A query with `%` is excluded too, because percent-encoding could hide these
+    // parameters.
     (path.starts_with("/v1/kv/") || path == "/v1/txn")
         && !request.headers.contains_key(HEADER_SESSION)
         && settings_read_path(request) == Some(ReadPath::Follower)

@@ -300,6 +300,7 @@ where
     W: FnOnce(&Store) -> T + Send + 'static,
 {
     let found = group.copy(origin, path).await?;
+    // Fail if the keys have migrated to another group, because the page would miss them.
     group.check_store(origin, &found.result, keys)?;
     let work = prepare()?;
     let permit = timeout(QUEUE_WAIT, PERMITS.acquire()).await.map_err(|_| {

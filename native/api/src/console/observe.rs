@@ -138,6 +138,7 @@ fn observed_node(group: &GroupHandle, member: Option<u64>) -> Result<u64, ApiErr
         // In `main`, which is not in the range map, a member's ID is its node ID.
         (node, None) => node,
     };
+    // The range map may place the replica on this node although it is not running here.
     let gone = || ApiError::new(ErrorKind::NoSuchNode, "the range has no such replica now");
     node.filter(|node| *node != group.node.id || group.has_local_replica())
         .ok_or_else(gone)

@@ -23,7 +23,8 @@ pub async fn decode<T: Send + 'static>(
     if length <= BUDGET_SMALL {
         return Ok(work());
     }
-    // A separate task waits, because a stream that is not being polled would hold its permit forever.
+    // Wait in a separate task. The caller may be a request stream that is no longer polled. If the
+    // semaphore granted the permit to that stream, the permit would never be released.
     let queued = async move {
         // Medium requests (index 0) and large ones (index 1) have separate queues.
         let _permit = DECODERS[usize::from(length > BUDGET_MEDIUM)]

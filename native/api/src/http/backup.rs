@@ -142,8 +142,8 @@ pub(crate) async fn copy(
     let settings = group.node.settings();
     let number = group.number();
     let mut head = base_header(group);
-    // A stale backup describes the end of this node's log. Also record whether that log has lost
-    // entries to corruption (is `suspect`).
+    // A stale backup also describes the log entries that this node has not applied. Record whether
+    // that log is `suspect`, which means that it has lost entries to corruption.
     if source.unapplied.last().is_some() {
         head.suspect = group.status().await?.suspect;
     }
@@ -163,7 +163,8 @@ fn base_header(group: &GroupHandle) -> BackupHeader {
             .elapsed()
             .unwrap_or_default()
             .as_secs(),
-        // How far earlier restores have put the revision ahead of the one derived from the clock.
+        // A restore derives the store's new revision from the wall clock. `lead` is how far the
+        // revision is already ahead of that clock, which the next restore must add.
         lead: group.node.settings().revision_lead.unwrap_or(0),
         protected: group.node.settings().access.enabled,
         range: range.unwrap_or_default(),

@@ -542,6 +542,7 @@ fn constrain_node_fields(schema: &mut Value) {
         Value::Object(parts) => {
             for (name, part) in parts {
                 match name.as_str() {
+                    // In a range change, `from` and `to` can also be key bounds, which are strings.
                     "id" | "by" | "node" | "from" | "to" if part["type"] != "string" => {
                         part["minimum"] = json!(1);
                         part["maximum"] = json!(MAX_NODE_ID);

@@ -111,9 +111,11 @@ impl Operation for Import<'_> {
         let entry = encode_entry(self.id, step.clone())?;
         group.check_alarms(&entry).await?;
         let mut origin = cx.origin;
-        // Revisions must never repeat, so the client derives the restored store's revision from the
-        // wall clock. It may have had to choose a revision ahead of that clock. The difference (the
-        // lead) is recorded below, so that a later restore can choose a still higher one.
+        // Revisions must never repeat, so the client normally uses the wall-clock time as the
+        // restored store's revision. If the chosen revision is ahead of that time, the difference
+        // (the lead) is recorded below, so that a later restore can add it to the clock. `covering`
+        // selects the clock's scale by the size of the revision. The backup's header has the lead
+        // of still earlier restores, which must be kept too.
         let revision_lead = match *step {
             ImportStep::Finish { revision, .. } => {
                 let now = RevisionClock::covering(revision).now();

@@ -1,8 +1,8 @@
 //! `POST /v1/txn`: conditional transactions over several keys.
 //!
 //! Reads have the same limits as a list, so that a follower can forward the response. After
-//! [`LIST_BYTES`], keys are omitted and `more` is true. The same happens without response memory,
-//! because by then the transaction has been executed.
+//! [`LIST_BYTES`], keys are omitted and `more` is true. Keys are also omitted if the node has no
+//! memory for them. An error would be wrong then, because the transaction has already executed.
 
 use super::body;
 use super::kv::{json_bound, session_error, take_fitting, validation_error};
@@ -67,6 +67,7 @@ pub async fn txn(
     let write = Write {
         request: raftwerk_kv::Request { session, command },
         detail: Detail::Value,
+        // The client gets at most one page of the keys that the transaction reads.
         paged: max_keys_read > 0,
         response_bytes,
     };

@@ -25,8 +25,8 @@ const CACHE_HEADERS: [&str; 3] = ["if-none-match", "if-modified-since", "if-rang
 /// Names the part that would be ignored.
 pub async fn check(request: Request<Body>) -> Result<Request<Body>, ApiError> {
     let path = request.uri().path();
-    // The etcd gateway and the event stream are not in the OpenAPI document, so check only their
-    // headers.
+    // The etcd gateway (`/v3` and `/ranges/NAME/v3`) and the event stream are not in the OpenAPI
+    // document, so check only their headers.
     if path.starts_with("/v3") || path.starts_with("/ranges/") {
         check_headers(&request, |name| name == HEADER_RANGE)?;
     } else if path == "/v1/observe" {

@@ -154,6 +154,7 @@ fn voter_problems(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
         let remedy = "Promote a learner with `raftwerk member promote`, or add a node first.";
         return vec![Degraded.problem(KIND, &message, remedy)];
     }
+    // Each range (shard) should have `REPLICAS` voters, if the cluster has enough nodes for that.
     let view = node.handle.view();
     let small = view.map.ranges.iter().filter(|range| {
         let report = view.report(range.group);

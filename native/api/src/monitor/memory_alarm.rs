@@ -145,12 +145,15 @@ async fn compact(groups: &GroupRouter, name: &str, usage: MemoryUsage) -> Result
         return Ok(());
     }
     let store = group.stale_store().await?;
+    // Find the revision at which a compaction frees the `excess` bytes. `max_changes` limits the
+    // work of one step, so a large excess takes several calls.
     let oldest = store.oldest_revision();
     let history_bytes = store.history_bytes();
     let excess = history_bytes.saturating_sub(usage.history_limit(history_bytes));
     let max_changes = 8 * COMPACTION_STEP;
     let revision = store.compaction_step(oldest..store.revision(), excess, max_changes);
-    // A store that is still compatible with old versions limits its history by itself.
+    // While a store must still match members of older versions, it trims its own history to fixed
+    // limits, and needs no compaction command.
     if revision > oldest && !store.compacts_itself() {
         // This copy of the store would keep the compacted history in memory.
         drop(store);

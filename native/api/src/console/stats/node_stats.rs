@@ -158,6 +158,8 @@ impl Sampler {
             if with_names {
                 add_watched(group, &mut stats);
             }
+            // Only a range's leader reports its leases, so that each is listed once. The node that
+            // collects the statistics adds the leases of `main` (`range` is `None`) itself.
             let leads = group.leader.borrow().leader == Some(self.node.id);
             if with_names && leads && group.range.is_some() {
                 add_leases(group, &mut stats).await;

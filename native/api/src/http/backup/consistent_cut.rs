@@ -208,7 +208,8 @@ impl Coordinator {
             // During a key migration, both groups may hold the moving ("staged") keys. Only the
             // current owner saves them.
             owns_staged: rounds.owns_staged_keys(pin.group),
-            // The receiving group's revision is raised to the one at which clients saw those keys.
+            // Clients have seen the moving keys at the source group's revisions, which may be far
+            // higher than the target's. The target's backup must not have a lower revision.
             least_revision: min_revision(map, pin.group),
         };
         decode_reply(&self.send_step(pin.node, step).await?)

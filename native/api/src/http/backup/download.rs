@@ -138,6 +138,8 @@ impl Operation for Download<'_> {
             Some(id) => source.include_migration(id),
             None => group.check_routing(cx.origin, || Some(Keys::prefix(&prefix)))?,
         }
+        // The store may know that some of the keys have migrated away, even if the range map does
+        // not show that yet. Fail instead of returning an incomplete backup.
         if !prefix.is_empty() {
             group.check_store(cx.origin, &source.store, &Keys::prefix(&prefix))?;
         }

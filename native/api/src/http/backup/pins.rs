@@ -255,6 +255,8 @@ pub async fn execute_step(
                 return Err(released_error());
             }
             let store = background::run(move || {
+                // If keys are migrating between groups, both may have a copy. Keep those keys only
+                // if this group owns them, so that the backup has each key once.
                 keep_owned_keys(&mut store, |_| owns_staged, least_revision);
                 *store
             });

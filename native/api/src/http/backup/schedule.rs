@@ -93,6 +93,7 @@ impl Backups {
                 .min()
                 .unwrap_or_else(SystemTime::now),
             schedule,
+            // File names contain the hexadecimal cluster ID without its zero padding.
             cluster: cluster.trim_start_matches('0').to_string(),
             node,
             uses_dir_until_restore: AtomicBool::new(false),
@@ -358,8 +359,9 @@ async fn back_up(
 
 /// Whether a store comes from a full restore or from `raftwerk recover`.
 ///
-/// [`Store::origin`] is the revision to which the store last skipped ahead. A key migration also
-/// skips revisions, but only a recovery skips to one above [`LOST_REVISIONS`].
+/// A restore imports its keys. A recovery imports nothing, but makes the store's revision jump to a
+/// number above [`LOST_REVISIONS`]. [`Store::origin`] is the target of the last such jump. A key
+/// migration can cause a jump too, so a nonzero origin alone does not show a recovery.
 fn is_restored(store: &Store) -> bool {
     store.has_imported() || store.origin() > LOST_REVISIONS
 }

@@ -81,6 +81,8 @@ impl Operation for Listing {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let keys = Keys::prefix(&self.prefix);
+        // Choose the groups by this node's range map, even if it is outdated. A merged page is
+        // checked against the map again below, once it has been read.
         match &cx.groups_to_merge(&keys, /* linearizable */ false).await?[..] {
             // Each Raft group counts its own revisions, so one revision cannot apply to several
             // groups.

@@ -62,9 +62,9 @@ pub async fn sync_used_ids(main: &GroupHandle) {
     if has_unrecorded_ids(main)
         && let Ok(status) = main.status().await
     {
-        // Write nothing as long as no member was ever added or removed. In that case, the used IDs
-        // are exactly those of the initial members that remain. `UsedIds` holds `[first, last]`
-        // intervals.
+        // The settings need no record until a member has been added or removed. To detect that,
+        // collect the IDs of the initial members that are still members, each as an interval `[id,
+        // id]`. An added or removed member's ID is used, but is missing from that set.
         let members = status.members.iter().map(|member| member.id);
         let mut remaining_initial_ids = UsedIds::default();
         remaining_initial_ids.add(

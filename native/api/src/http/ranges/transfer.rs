@@ -22,8 +22,10 @@ impl Ranges {
     ) -> Result<Served<Transferred>, ApiError> {
         let done = transfer_leadership(group, origin, to).await?;
         let leader = done.result.leader;
-        // Record the new leader in the range map, or load balancing would move leadership back.
-        // Retry if the map changes concurrently.
+        // Record the new leader in the range map as the preferred one, or leadership would move
+        // back automatically. A leader that the operator has named is also `pinned`, so that load
+        // balancing cannot prefer another. There is no `decision` if the map needs no change. Retry
+        // if the map changes concurrently.
         for _ in 0..ATTEMPTS {
             let mut map = self.node.settings().ranges.clone();
             let range = map.group(group.number());

@@ -65,8 +65,7 @@ pub async fn prepare(
     Ok(())
 }
 
-/// Adds a range from a backup unless it exists. Also restores its `span`: the interval that it was
-/// split from.
+/// Adds a range (shard) from a backup to the range map, unless it exists.
 struct AddRange<'a>(&'a Ranges, &'a SavedRange);
 
 impl Operation for AddRange<'_> {
@@ -96,11 +95,13 @@ impl Operation for AddRange<'_> {
             )
         };
         let mut next_map = view.map.clone();
+        // `view.request` only computes how the map must change. It returns `None` if the range
+        // already exists, for example because the migration above has added it.
         if let Some(decision) = view.request(&change).map_err(impossible)? {
             next_map.apply(&decision);
         }
-        // `span` is the key interval that the range was split from. Restore it if the backup has
-        // one.
+        // `span` is the larger key interval that the range was once split from. The range rejects
+        // the keys of that interval that are outside its bounds. Older backups have no `span`.
         for range in next_map
             .ranges
             .iter_mut()

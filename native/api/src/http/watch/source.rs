@@ -61,6 +61,7 @@ impl Source {
         match self {
             Source::Local(stream, pending_update) => match pending_update.take() {
                 Some(update) => {
+                    // The merged stream has already sent its own head, with a combined event ID.
                     let skipped = head(update.revision).len();
                     Ok(Some(stream.text(update).await?.slice(skipped..)))
                 }
