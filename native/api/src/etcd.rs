@@ -403,6 +403,8 @@ impl Requester for EtcdCall {
             } else {
                 RetryWindow::Election
             },
+            // The other fields keep their defaults. In particular, `has_explicit_range` is true,
+            // because an etcd call is never routed by key.
             ..RequestContext::NODE
         }
     }

@@ -358,9 +358,9 @@ async fn line(
         0
     };
     let reservation = OUTBOUND.wait_shared(json_bytes, &message.reservation).await;
-    // Only watch events go to many clients, so only they are worth caching. The cache must not keep
-    // an overdraft, a reservation beyond the memory budget, because other requests wait for its
-    // release.
+    // Only watch events go to many clients, so only their JSON text is worth caching. But when the
+    // memory budget is used up, one request at a time may exceed it, with an *overdraft*. Other
+    // requests wait for the overdraft's release, so a text that holds it is not cached.
     let is_watch_event = matches!(method.name(), "Watch" | "Observe");
     if reservation.is_overdraft() || !is_watch_event {
         let text = translate(message, method, reservation).await?;

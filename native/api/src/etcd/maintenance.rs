@@ -254,8 +254,9 @@ pub async fn move_leader(
     let transfer = Transfer(&ranges, Some(request.target_id));
     // In a range, this node need not be the leader. In `main` it must be, as in etcd.
     if call.names_range() {
-        // The transfer runs with the node's own permissions, so authorize the caller first. The
-        // linearizable read does that, even if authentication was enabled only just now.
+        // The transfer runs with the node's own permissions. The caller had to be root if this node
+        // knew that authentication was enabled when the call arrived. If authentication was enabled
+        // only just now, this linearizable read finds that out, and rejects an anonymous caller.
         call.linearizable_store().await?;
         groups
             .request(&Internal(Scope::Named(&call.head.range)), &transfer)

@@ -172,6 +172,8 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
     let is_timed = method.gateway.starts_with("kv/")
         || method.gateway.starts_with("lease/") && method.gateway != "lease/keepalive";
     let started = (is_timed && !call.head.forwarded).then(Instant::now);
+    // `call.group` is still `main` here. For a call that names a range, `run_in_range` checks for a
+    // leader once it has found that range.
     let responses = if permit.is_err() {
         reject(BUSY)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
@@ -179,8 +181,10 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
     } else if (call.group.node.local_settings.may_require_auth() && !auth::recognize(&mut call))
         || call.names_range()
     {
-        // The slow path, for a call that has to wait before it can run. Either the local copy of
-        // the users could not identify the caller, or the call's range must be looked up.
+        // The slow path, for a call that has to wait before it can run. Either the call's range
+        // must be looked up, or `recognize` could not set the caller from the local copy of the
+        // users. If `recognize` succeeded, it has set `unconfirmed_settings`, and the call needs no
+        // `admit`.
         let admitted = async move {
             let may_require_auth = call.group.node.local_settings.may_require_auth();
             let call = if may_require_auth && call.unconfirmed_settings.is_none() {

@@ -313,9 +313,10 @@ impl WatchStream {
                     is_due: false,
                     is_sleeping: false,
                 };
-                // A watch that was resumed past a compaction may already hold events in memory.
-                // Send them before handling the next request. Otherwise a client could pile up
-                // memory by creating many such watches.
+                // If the start revision was compacted, `resume` has advanced the watch past the
+                // compaction, and the watch may already hold events in memory. Send those events
+                // before handling the next request. Otherwise a client could pile up memory by
+                // creating many such watches.
                 self.priority_watch = is_compacted.then_some(id);
                 self.watches.insert(id, watch);
                 self.schedule(id);

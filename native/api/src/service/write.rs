@@ -145,8 +145,9 @@ impl Write {
             .await?
             .result
         {
-            // The no-op always fails with `NoSuchMigration`, so that error means it was applied. If
-            // the session is unknown, a delayed attempt cannot execute either.
+            // The no-op is encoded as a step of a migration that cannot exist, so `NoSuchMigration`
+            // means that it was applied. If the session is unknown, a delayed attempt cannot
+            // execute either.
             CommandResult::Rejected(StoreError::NoSuchMigration)
             | CommandResult::UnknownSession => Ok(()),
             // Any other result means that the sequence number was already used. If no key has ever
@@ -188,7 +189,8 @@ impl Operation for Write {
 ///
 /// Finding the session ID in `main` is not always proof. Some IDs are log indexes, so two groups
 /// can each have a session 7. A client with session 7 in a range may have forgotten to select that
-/// range. Such an ID counts only if the write's sequence number also fits the session in `main`.
+/// range. Such an ID counts only if the session in `main` has already used the write's sequence
+/// number, or would use it next.
 fn is_session_of(main: &Store, tag: SessionTag) -> bool {
     // An ID above the last applied index cannot be a log index of `main`, so it is unique.
     let has_unique_id = tag.session > main.applied();

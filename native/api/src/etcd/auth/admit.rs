@@ -56,8 +56,8 @@ pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
     if required_access == RequiredAccess::Public {
         return Ok(call);
     }
-    // A caller that is already known was identified by the node that forwarded the call, whose
-    // settings were no newer than this node's are now.
+    // The caller is already set if an older node has identified it and forwarded the call. This
+    // node has since caught up with that node's users and roles, so only the role is left to check.
     if !call.caller.is_anonymous() {
         if required_access == RequiredAccess::Root {
             call.group

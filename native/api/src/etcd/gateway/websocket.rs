@@ -86,10 +86,10 @@ pub async fn serve(
     };
     let mut connection = TokioIo::new(connection);
     // A method that carries values may get a large request, which needs a memory reservation. To
-    // find out, read the start of the request into `first`, before the WebSocket library sees it.
-    let mut first = Vec::new();
+    // find out, read the start of the request before the WebSocket library sees it.
+    let mut buffered = Vec::new();
     let memory = match METHODS_WITH_VALUES.contains(&method.name()) {
-        true => admit(&mut connection, &mut first, body_bytes).await,
+        true => admit(&mut connection, &mut buffered, body_bytes).await,
         false => Ok(None),
     };
     let max_message_bytes = match memory {
@@ -103,7 +103,7 @@ pub async fn serve(
         .max_frame_size(Some(max_message_bytes))
         .max_message_size(Some(max_message_bytes));
     let mut socket =
-        Socket::from_partially_read(connection, first, Role::Server, Some(config)).await;
+        Socket::from_partially_read(connection, buffered, Role::Server, Some(config)).await;
     let (code, reason) = match &memory {
         Err(close_reason) => *close_reason,
         Ok(memory) => run_call(call, method, &mut socket, memory.is_some()).await,
@@ -117,14 +117,14 @@ pub async fn serve(
     let _ = timeout(HEALTH_TIMEOUT, close).await;
 }
 
-/// Buffers the start of the first WebSocket message in `first`. Returns a permit and a memory
+/// Reads the start of the first WebSocket message into `buffered`. Returns a permit and a memory
 /// reservation if the message is large, and `None` if it is small.
 async fn admit(
     connection: &mut (impl AsyncRead + Unpin),
-    first: &mut Vec<u8>,
+    buffered: &mut Vec<u8>,
     body_bytes: usize,
 ) -> Result<Option<(SemaphorePermit<'static>, Reservation)>, CloseReason> {
-    let is_large = timeout(BODY_TIMEOUT, is_large_message(connection, first)).await;
+    let is_large = timeout(BODY_TIMEOUT, is_large_message(connection, buffered)).await;
     // A connection that has closed is treated like one that has timed out.
     let is_large = is_large.ok().flatten().ok_or(READ_TIMED_OUT)?;
     if !is_large {
@@ -143,15 +143,15 @@ async fn admit(
         .or(Err((TRY_AGAIN.into(), busy)))
 }
 
-/// Buffers input in `first` until it holds a complete message or exceeds the small message limit.
-/// Returns whether it exceeds the limit, or `None` if the connection closed.
+/// Reads into `buffered` until it holds a complete message, or more than `GATEWAY_FRAME_BYTES`.
+/// Returns true in the second case, and `None` if the connection closed.
 async fn is_large_message(
     connection: &mut (impl AsyncRead + Unpin),
-    first: &mut Vec<u8>,
+    buffered: &mut Vec<u8>,
 ) -> Option<bool> {
     let mut parsed_bytes = 0;
-    while first.len() <= GATEWAY_FRAME_BYTES {
-        let mut rest = Cursor::new(&first[parsed_bytes..]);
+    while buffered.len() <= GATEWAY_FRAME_BYTES {
+        let mut rest = Cursor::new(&buffered[parsed_bytes..]);
         match FrameHeader::parse(&mut rest) {
             // The buffer holds a whole frame. A final frame, other than a ping or pong, completes
             // the message.
@@ -164,7 +164,7 @@ async fn is_large_message(
             }
             // The next frame is incomplete, so read more.
             Ok(_) => {
-                let read_bytes = connection.read_buf(first).await.ok()?;
+                let read_bytes = connection.read_buf(buffered).await.ok()?;
                 if read_bytes == 0 {
                     return None;
                 }
@@ -258,8 +258,8 @@ mod tests {
         let try_admit = |sent: &[u8]| {
             let (_client, idle) = tokio::io::duplex(1);
             let mut connection = sent.chain(idle);
-            let mut first = Vec::new();
-            unconstrained(admit(&mut connection, &mut first, GATEWAY_BODY_BYTES)).now_or_never()
+            let mut buffered = Vec::new();
+            unconstrained(admit(&mut connection, &mut buffered, GATEWAY_BODY_BYTES)).now_or_never()
         };
         let frame = |bytes, kind, is_final| {
             let frame = Frame::message(vec![7; bytes], OpCode::Data(kind), is_final);

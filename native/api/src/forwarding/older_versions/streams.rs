@@ -258,9 +258,9 @@ async fn respond(opened: Opened, mut pulls: mpsc::Receiver<PendingStep<usize>>) 
                 Some(Err(err)) => final_reply = Some(err.into_reply()),
                 None => final_reply = Some(ForwardedResponse::default()),
             },
-            // The peer has requested a chunk, and there is something to send. The last chunk
-            // carries the final reply. Only `small` can still hold data by then, because the
-            // handler is not polled while a large response is pending.
+            // The peer has requested a chunk, and there is something to send. The final reply goes
+            // with the chunk that empties `unsent`. Checking `unsent.small` is enough for that: the
+            // handler is not polled, and so cannot finish, while `unsent.large` is set.
             Some((max_bytes, waiter)) = async { pending_pull.take() }, if has_output => {
                 let result = unsent.next_chunk(max_bytes)?;
                 if let Some(final_reply) = final_reply.take_if(|_| unsent.small.is_empty()) {

@@ -20,9 +20,10 @@ impl GroupHandle {
     /// retried, and what to check before it runs.
     pub(super) fn prepare(&self, origin: RequestContext, request: Request) -> Call {
         let mut call = Call::new(self.number(), request, origin.retry_window);
-        // Choose who executes the request. A read that any replica can serve stays on this node if
-        // it has a replica, and otherwise goes to a remote one. A request that was already
-        // forwarded is never forwarded again.
+        // Choose who executes the request. At this point, `Local` stands for a read that any
+        // replica can serve. That read stays on this node if it has a replica, and otherwise goes
+        // to a remote replica (`Any`). A request that was already forwarded is never forwarded
+        // again: unless it is such a local read, it runs only if this node leads (`LocalLeader`).
         call.policy.executor = match call.policy.executor {
             Executor::Local if self.has_local_replica() => Executor::Local,
             _ if origin.forwarded => Executor::LocalLeader,

@@ -125,6 +125,8 @@ impl GroupHandle {
             ),
             WriteOutcome::TooOld(member) => too_old(member),
             WriteOutcome::StaleMap => old_map(),
+            // The leader could not verify that the caller may write the keys of a lease. That is
+            // not a final denial: after this error, `with_lease_guard` or the service checks again.
             WriteOutcome::Unauthorized => stale_settings(),
             WriteOutcome::Lost => ApiError::new(
                 ErrorKind::Lost,

@@ -76,12 +76,12 @@ impl GroupHandle {
         }
     }
 
-    /// Writes an entry to a range's log which says that authentication is enabled, unless this node
-    /// already has.
+    /// Writes a *notice* to a range's log: an entry which says that authentication is enabled. Does
+    /// nothing if this node has already written it.
     ///
     /// A node that believes authentication to be disabled serves its ranges without consulting
-    /// `main`. This entry, the notice, is written before any client write. A replica therefore
-    /// learns that authentication is enabled before it receives any protected value.
+    /// `main`, and so would let anybody read a new value. Therefore every client write calls this
+    /// first. A replica then finds the notice in its log before the value that needs protection.
     pub async fn announce_authentication(
         &self,
         origin: RequestContext<'_>,

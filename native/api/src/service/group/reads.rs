@@ -1,7 +1,7 @@
 //! Reads of one group. They check no permissions, but leave the settings current enough for a check.
 //!
-//! The leader serves `read=leader` and `read=lease`. All other reads use the local replica, and are
-//! forwarded only if there is none.
+//! The leader serves reads with [`ReadPath::Leader`] or [`ReadPath::Lease`]. All other reads use
+//! the local replica, and are forwarded only if there is none.
 
 use super::{GroupHandle, RequestContext, RequestKind, Served, results};
 use crate::forwarding::ForwardedOperation;

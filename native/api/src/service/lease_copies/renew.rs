@@ -78,8 +78,9 @@ impl GroupRouter {
             }
         }
         if copies.has_gap() {
-            // A group that should have a copy has none. A concurrent migration can cause that too.
-            // If there was one, fail with `old_map`, which makes the service retry.
+            // A group that should have a copy of the lease has none. Either the copy is lost, or
+            // the search ran during a key migration and missed it. If a migration may be the cause,
+            // fail with `old_map`, which makes the service retry.
             self.main.fetch_latest_settings().await?;
             if copies.overlaps_migration(&map)
                 || self.node.settings().ranges.migration_count != map.migration_count
@@ -93,7 +94,7 @@ impl GroupRouter {
                 return Ok(false);
             }
         }
-        // The lease has ended, so delete its remaining copies.
+        // The lease log in `main` says that the lease has ended, so delete its remaining copies.
         Box::pin(self.revoke_copies(group, RequestContext::NODE.caller, id)).await?;
         Ok(false)
     }

@@ -119,9 +119,10 @@ impl GroupRouter {
         map: &RangeMap,
         release_entry: Payload,
     ) -> Result<Revoked, ApiError> {
-        // The search started in the client's group, so in reverse order that copy is deleted last.
-        // A retry needs it to find the others, and the response carries that group's revision.
-        // If no copy was found, the initial `old_map` error makes the service retry the request.
+        // The search started in the client's group, so in reverse order that group's copy is
+        // deleted last. This order lets a retry still find the other copies through that copy. Only
+        // the last deletion decides the response, which carries the revision of the client's group.
+        // If the search found no copy, the initial `old_map` makes the service retry the request.
         let mut last_result = Err(old_map());
         for number in search.found().iter().rev() {
             let group = self.group_by_number(map, *number);
@@ -131,7 +132,8 @@ impl GroupRouter {
             .await
             {
                 Ok(applied) => revocation_result(&applied),
-                // The group will delete its copy once it learns of the end from `main`.
+                // Continue with the other groups. This group will delete its copy once it learns
+                // from `main` that the lease has ended.
                 Err(_) => Err(ApiError::new(ErrorKind::OutcomeUnknown, KEYS_REMAIN)),
             };
             group.catch_up().await;

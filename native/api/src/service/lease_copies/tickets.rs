@@ -80,8 +80,9 @@ impl GroupRouter {
             // reservation.
             self.check_all_copies(group, ticket, id).await?;
         }
-        // Cancel the reservation of any revocation that is in progress in `main`. Then look for a
-        // revocation that `main` has already recorded in its log of shared leases.
+        // Another user may have reserved the lease in `main`, in order to revoke it. The step
+        // `Check` cancels that reservation, so that the revocation fails. If `main` has already
+        // recorded a revocation, the read below finds that the lease has ended.
         run_ticket_step(&self.main, &ticket.with_step(TicketStep::Check), id).await?;
         let main = self.main.linearizable_store().await?;
         if let Some(lease) = reserved.result.and_then(|lease| lease.shared())
@@ -93,6 +94,8 @@ impl GroupRouter {
             let released = group
                 .write_despite_alarms(RequestContext::NODE, release)
                 .await;
+            // The client's own write has not been sent yet, so whatever went wrong, report an error
+            // which says that nothing was done.
             released.map_err(|_| group.with_advice(ApiError::no_leader()))?;
         }
         Ok(reserved.term)
