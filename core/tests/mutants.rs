@@ -61,7 +61,8 @@ fn stale_diff_fails_the_build() {
         "-let newer = mine < theirs;\n-return newer;",
     ] {
         let err = patched(stale_edit).expect_err("the text is missing");
-        // The error names the mutant and its file, and quotes the diff without the leading "-".
+        // The error names the mutant and its file, and quotes the missing text. Compare only the
+        // first nine characters after the diff's leading "-".
         assert!(
             err.contains("a-rule: src/x.rs") && err.contains(&stale_edit[1..10]),
             "{err}"

@@ -274,7 +274,8 @@ fn s10_log_is_retained_during_a_transfer() {
         cluster.take_snapshot(S1);
         assert_eq!(cluster.view(S1).base(), snapshot.last);
     }
-    // The trace reports no compaction beyond the snapshot that S3 is receiving.
+    // No compaction (`Trimmed`) has gone beyond the snapshot that S3 is receiving. Its event would
+    // have a later last compacted entry (`base`), and name no peer for which entries were kept.
     assert!(!cluster.has_event(
         S1,
         |kind| matches!(kind, Kind::Trimmed { kept_for: None, base, .. }
@@ -513,6 +514,9 @@ fn compaction_stops_at_the_snapshot_in_transfer() {
         cluster.commit_all(S1, texts);
         cluster.take_snapshot(S1);
     }
+    // S4 and S5 are receiving the snapshot that ends at index 6. With two entries retained, the
+    // snapshot after "e" compacts up to index 5. The one after "g" would compact up to 7, but stops
+    // at 6, and so removes one entry. The event names only the first of the two peers.
     assert_eq!(cluster.view(S1).base(), sent);
     let trimmed = Kind::Trimmed {
         base: sent,

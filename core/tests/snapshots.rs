@@ -337,7 +337,8 @@ fn r5_heartbeat_works_after_the_match_index_is_compacted() {
     );
     cluster.deliver_all();
     assert!(peer(&cluster).heard.is_some());
-    // S3 rejected no heartbeat for naming index 0 as its previous entry.
+    // A heartbeat normally names the entry at `matchIndex` as its previous entry. The leader has
+    // compacted that entry, so it names index 0 instead, which S3 must not reject.
     assert!(!cluster.has_event(
         S3,
         |kind| matches!(kind, Kind::RefusedAppend { prev, .. } if prev.index == Index(0))

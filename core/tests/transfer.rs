@@ -360,6 +360,7 @@ fn r22_interrupted_transfer_settles_once() {
     cluster.deliver_if(|message| message.to == NodeId(S1));
     assert_eq!(cluster.view(S1).role(), Role::Follower);
     assert!(cluster.node(S1).completed.is_empty(), "not known yet");
+    // The target S3 is cut off, so S1 or S2 wins a later election.
     cluster.messages.clear();
     cluster.partition(&[S3], &[S1, S2]);
     cluster.run_for(Span::millis(3_000));

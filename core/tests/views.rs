@@ -254,9 +254,11 @@ fn p7_snapshot_meta_needs_an_applied_index() {
     let pending_writes = view.writing();
     assert_eq!((view.id(), pending_writes), (NodeId(S1), 0));
     assert_eq!((view.applied(), view.last()), (Index(2), LogId::new(1, 3)));
-    // The log has the bootstrap entry, the no-op and "x". Only the first two are applied.
+    // The log has the bootstrap entry (index 1, term 0), the no-op and "x" (index 3, term 1).
+    // Index 0 stands for the start of the log, and also has term 0.
     let terms = [0, 1, 3, 4].map(|index| view.term_at(Index(index)));
     assert_eq!(terms, [Some(Term(0)), Some(Term(0)), Some(Term(1)), None]);
+    // A snapshot can end at the applied no-op, but not at index 0 or at the unapplied "x".
     let last = |at| raft.snapshot_meta(Index(at)).map(|meta| meta.last);
     assert_eq!([0, 2, 3].map(last), [None, Some(LogId::new(1, 2)), None]);
 }

@@ -342,7 +342,8 @@ fn branch_has_only_its_own_messages_and_notable_events() {
     while history.next_notable_event() && history.position() <= end {
         found.push((history.position(), history.now()));
     }
-    // Only the crash is missing, because it is an action and not a node's trace event.
+    // Stepping skips only the crash that starts this branch, right after event 600, because the
+    // crash is a user's action and not a node's trace event.
     let not_visited = notable_events.iter().filter(|mark| !found.contains(mark));
     let positions: Vec<u64> = not_visited.map(|(position, _)| *position).collect();
     let crash_position = 601;

@@ -353,6 +353,8 @@ fn other_action_branches_off_the_lesson() {
     let (mut lesson, mut history) = lesson_awaiting_partition();
     let position = history.position();
     let now = history.now();
+    // The lesson waits at the last event played so far. An ordinary action would extend the
+    // lesson's own branch, so the crash must ask for a new branch.
     assert!(lesson.is_at_its_end(&history));
     history.act_on_new_branch(Action::Crash(1), now).unwrap();
     assert!(!lesson.view(&history, "en").is_on_branch);
@@ -389,6 +391,7 @@ fn lesson_resumes_at_saved_position() {
             if advance == Advance::Played {
                 continue;
             }
+            // Answer the latest quiz question, if there is one, so that the answer is saved too.
             lesson.choose(&history, 1);
             let (mut resumed, mut resumed_history) = save_and_resume(&lesson, &history, "figure-8");
             assert_eq!(

@@ -282,12 +282,13 @@ fn failed_transfer_is_retried_after_target_responds() {
         .into_iter()
         .find(|message| message.kind == "TimeoutNow");
     world.act(&Action::Drop(request.unwrap().id)).unwrap();
-    // What the replica placement logic would tell the leader to do next. This is `None` while the
-    // failed transfer is still running.
+    // What the replica placement logic would tell replica 1 to do next, given a report of its
+    // current state. This is `None` while the failed transfer is still running.
     let next_step = |world: &raftwerk_sim::World| {
         let raft = world
             .raft(1)
             .filter(|raft| raft.view().transfer().is_none())?;
+        // The version of the routing table that the leader reports to know.
         let generation = 1;
         view.next_step(&LeaderReport::of(
             GROUP_OF_R,

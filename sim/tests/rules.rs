@@ -76,7 +76,8 @@ fn the_displayed_diff_matches_the_source_and_the_mutant() {
     for file in rules() {
         let id = &file.id;
         let sources = &file.mutant.as_ref().unwrap().source;
-        let rule = Rule::named(id);
+        // This is `None` if the mutant is in another crate than the core.
+        let core_mutant = Rule::named(id);
         // The context and removed lines must appear in the source file.
         for source in sources {
             let text = std::fs::read_to_string(root.join(&source.file)).unwrap();
@@ -91,7 +92,7 @@ fn the_displayed_diff_matches_the_source_and_the_mutant() {
         }
         // The added and removed lines must equal those of the real mutant, in the core or another
         // crate.
-        let core_lines = rule
+        let core_lines = core_mutant
             .iter()
             .flat_map(|rule| rule.edits())
             .flat_map(|edit| edit.lines);

@@ -193,7 +193,7 @@ fn interrupted_stream_resumes() {
     assert!(chunks(&world).is_empty());
 }
 
-/// Most random runs take snapshots, many nodes load one, and no check fails.
+/// Random runs take and install many snapshots, and no check fails.
 #[test]
 fn random_runs_take_send_and_install_snapshots() {
     let counts: Vec<Counts> = (0..30)
@@ -206,5 +206,6 @@ fn random_runs_take_send_and_install_snapshots() {
         taken > 300 && installed > 20,
         "{taken} taken, {installed} installed"
     );
+    // The 30 runs must cover both cases: at least three take no snapshot, and at least six do.
     assert!((3..25).contains(&runs_without_snapshots.count()));
 }

@@ -165,8 +165,9 @@ fn client_messages_can_be_dropped_delivered_and_duplicated() {
         .expect("the message is in flight");
     assert_eq!(world.next_time(), Some(world.now()));
     until_idle(&mut world);
-    // Both copies carry the same sequence number, so the second write is executed once. The store
-    // starts at revision 1, so two writes end at revision 3.
+    // The client has sent two writes, and the request for the second was duplicated. Both copies
+    // carry the same sequence number, so only one is executed. The store starts at revision 1, and
+    // each executed write adds 1.
     assert_eq!(
         view(&world).nodes[leader as usize - 1]
             .view

@@ -127,6 +127,8 @@ fn t4_2_1_promotion_waits_for_a_fast_round() {
     for _ in 0..5 {
         busy_with_a_slow_s4(&mut cluster);
     }
+    // `rounds` has one item for each new voter: its ID, the number of its current catch-up round,
+    // and the index that it must reach to end that round.
     let (node, round, _goal_index) = cluster.view(S1).change().expect("in progress").rounds[0];
     assert_eq!(node, NodeId(S4));
     assert!(round > 1, "round {round}: the first took too long");

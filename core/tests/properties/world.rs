@@ -364,8 +364,8 @@ impl World {
             assert_eq!(leader, *id, "two leaders in term {}", view.term());
             // A deposed leader may lack entries that were committed in later terms.
             let committed = self.agreed_log.iter().zip(&self.committed_by_term);
-            // The leader no longer knows the terms of the entries before its last compacted one
-            // (`base`).
+            // The leader knows the term of its last compacted entry (`base`), but of no earlier
+            // entry. So skip the entries with indexes 1 to `base - 1`.
             let committed = committed.skip(view.base().index.0.saturating_sub(1) as usize);
             for (entry, _) in committed.filter(|(_, term)| **term <= view.term()) {
                 let mine = view.term_at(entry.id.index);

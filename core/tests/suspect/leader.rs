@@ -256,8 +256,9 @@ fn e16_transfer_fails_if_only_a_suspect_peer_is_reachable() {
 fn repeated_acknowledgement_does_not_hide_data_loss() {
     let mut cluster = cluster_with_b_at_index_4(3);
     cluster.run_heartbeats(S1);
-    // S2 has repeated its acknowledgement of index 4 in each heartbeat round, most recently in
-    // `round`. Now it rejects entry 4 in that same round.
+    // S2 has repeated its acknowledgement of index 4 in three more heartbeat rounds, and now
+    // rejects entry 4 in the last of them (`echoed`). Replies within one round can be reordered,
+    // but this round is later than the first acknowledgement, so the rejection proves data loss.
     let round = cluster.peer(S1, S2).echoed.0;
     cluster.inject(
         S2,
@@ -269,7 +270,6 @@ fn repeated_acknowledgement_does_not_hide_data_loss() {
             refused(Prev(LogId::new(1, 4)), Hint(LogId::new(1, 2))),
         ),
     );
-    // S2 rejected an entry that it had acknowledged, so the leader marks it as having lost data.
     let peers_that_lost_data = cluster.view(S1).broken();
     assert_eq!(peers_that_lost_data, [NodeId(S2)]);
 }

@@ -38,6 +38,8 @@ fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
             pre_vote(Term(2), LogId::new(0, 0)),
             "a pre-vote rejected: log behind",
         ),
+        // The cases arrive 40 ms apart. By now S1 has not heard from its leader for longer than the
+        // minimum election timeout (150 ms), so it grants a pre-vote for a newer log.
         (
             S3,
             1,

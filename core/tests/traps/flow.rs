@@ -117,7 +117,8 @@ fn r10_pipelined_rejections_cause_one_probe() {
     cluster.propose(S1, Ticket(2), "b").expect("accepted");
     assert_eq!(batch_sizes(&cluster, S2), [1, 1]);
     cluster.messages.clear();
-    // S2 rejects four requests, each identified by its previous entry.
+    // The leader receives four rejections, each of which says that S2 lacks entry 3 or entry 4.
+    // The first makes the leader send a probe, and the other three must not add another.
     for prev in [3, 4, 4, 3].map(|index| LogId::new(1, index)) {
         cluster.inject(
             S2,
@@ -318,12 +319,14 @@ fn commit_notification_needs_no_reply() {
     let commit = cluster.view(S1).commit();
     cluster.messages.retain(|message| message.to != NodeId(S3));
     assert_eq!(cluster.messages.len(), 1, "the notice to 3 is lost");
+    // S2 learns the commit index, and sends no reply.
     cluster.deliver_if(|message| message.to == NodeId(S2));
     assert_eq!(
         (cluster.view(S2).commit(), cluster.messages.len()),
         (commit, 0)
     );
     assert!(cluster.view(S3).commit() < commit);
+    // S3 learns the commit index from the next heartbeat, to which both followers reply.
     cluster.fire_heartbeat_timer(S1);
     assert_eq!(cluster.deliver_if(|message| message.from == NodeId(S1)), 2);
     assert_eq!(

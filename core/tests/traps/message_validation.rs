@@ -170,7 +170,8 @@ fn e20_stale_term_has_no_effect() {
                 }),
                 _ => None,
             };
-            let ignores_terms = matches!(
+            // Only these kinds are processed despite the sender's stale term.
+            let is_valid_in_any_term = matches!(
                 body,
                 Body::PreVote { .. } | Body::ReadMark { .. } | Body::ReadMarkReply { .. }
             );
@@ -195,7 +196,7 @@ fn e20_stale_term_has_no_effect() {
                     }
                 )
             };
-            assert_eq!(traced.iter().any(stale), !ignores_terms, "{case}");
+            assert_eq!(traced.iter().any(stale), !is_valid_in_any_term, "{case}");
             assert_untouched(raft, &after, cluster.now, &case);
         }
     }

@@ -194,6 +194,8 @@ fn l13_memberships_are_compared_by_term_first() {
     cluster.messages.clear();
     quorum_read(&mut cluster, S2, Ticket(1));
     cluster.deliver_all();
+    // S3 replies that its log ends at index 5, with a membership of term 1. S2's own membership is
+    // of term 2 and so newer, which lets S2 use that reply instead of asking the leader.
     assert!(!fell_back(&cluster, S2));
     assert_eq!(
         cluster.view(S2).reads()[0].index,

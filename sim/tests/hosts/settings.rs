@@ -283,7 +283,9 @@ fn settings_are_part_of_the_run() {
     // Rewind to before those changes, and start another branch with a crash.
     history.seek(early);
     assert_eq!(history.view(ANY_PLAYHEAD).nodes.len(), 3);
-    history.act(Action::Crash(1), 0).unwrap();
+    // An action whose time is in the past happens at once.
+    let at_once = 0;
+    history.act(Action::Crash(1), at_once).unwrap();
     assert_eq!(
         history.timeline().lanes.len(),
         3,
