@@ -314,7 +314,8 @@ mod tests {
 
     #[test]
     fn matching_etag_returns_not_modified() {
-        // `Metadata` is borrowed from any embedded file. Only its hash matters here.
+        // Only the hash in `metadata` matters, so any embedded file can supply it. If the web UI has not
+        // been built, there is no index, and a source file that this test module embeds is used.
         let file = EmbeddedFile {
             data: b"<p>hi".into(),
             metadata: Files::get(INDEX)

@@ -46,7 +46,8 @@ fn campaign() -> ArgGroup {
 pub fn run(flags: &ElectFlags) -> ExitCode {
     match &flags.value {
         Some(value) => lock::run(&flags.name, value.as_bytes(), &flags.hold),
-        // Without a value, only show the leader.
+        // Without a value, only show the leader. Although that writes nothing, `Write` selects the
+        // same exit statuses as for a campaign.
         None => super::run_streaming(
             &flags.hold.client_flags,
             CommandKind::Write,

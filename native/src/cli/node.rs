@@ -197,8 +197,8 @@ pub async fn run(flags: NodeCommand) -> Result<()> {
     }
     private::restrict_umask();
     logging::start(flags.log);
-    let options = tokio::select! {
-        options = spawn_blocking(|| flags.options()) => options?,
+    let options_or_error = tokio::select! {
+        joined = spawn_blocking(|| flags.options()) => joined?,
         signal = signals.next() => {
             info!("received {signal} during startup; stopping");
             logging::flush();
@@ -207,7 +207,7 @@ pub async fn run(flags: NodeCommand) -> Result<()> {
     };
     // The block keeps `?` from returning before the log is flushed.
     let result = async {
-        raftwerk_server::run(options?, signals)
+        raftwerk_server::run(options_or_error?, signals)
             .await
             .map_err(anyhow::Error::from)
     };

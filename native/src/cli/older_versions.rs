@@ -129,7 +129,8 @@ pub async fn unreported_problems(
             extra_problems.push(problem);
         }
     }
-    // The response to `do=find` has this header only if a restore was begun and not finished.
+    // `do=find` looks for a restore that was begun and not finished, and returns its ID in
+    // `HEADER_RESTORE`. It is a linearizable read, so it cannot succeed without a leader.
     let node = endpoints.only(url, PROBE_TIMEOUT);
     if status.leader.is_some()
         && let Ok((_, found)) = node
@@ -203,8 +204,9 @@ pub const RESTORED_ONLY_KEYS: &str = "warning: this backup is from an older vers
 pub const RESTORED_AS_WRITES: &str = "warning: a member runs an older version, so only keys and values were restored, with new \
                                       revisions that may be lower than the old ones";
 
-/// Whether a backup from the second release (e3c4c09) can be assumed to hold all of a range's keys.
-/// It records neither its group nor its bounds, so it may predate a key migration into the range.
+/// Warns that a backup from the second release (e3c4c09) records neither its range nor its bounds.
+/// Returns whether it can still be assumed to hold all keys of `range`. It cannot if keys have ever
+/// migrated into the range, because the backup may predate that migration.
 pub fn has_all_keys_of(range: &KeyRange) -> bool {
     print_stderr(
         "warning: this backup does not record its range and may belong to a different one",

@@ -86,6 +86,8 @@ fn parse_dns_name(text: &str) -> Result<String, String> {
 }
 
 fn parse_service_name(text: &str) -> Result<String, String> {
+    // The DNS server uses the name `nodes` for the cluster's own nodes, and the label `any` as a
+    // wildcard.
     let matches_label = |word: &str, label: &str| label.eq_ignore_ascii_case(word);
     if matches_label("nodes", text) || text.split('.').any(|label| matches_label("any", label)) {
         return Err("`nodes` and `any` are reserved; choose another name".into());
@@ -176,6 +178,7 @@ impl<'a> Registration<'a> {
             Some(host) => host.clone(),
             None => {
                 // Use the local address from which this host would connect to the cluster.
+                // Only the nodes' IP addresses matter for that, so any TLS setting will do.
                 let tls_for_srv_names = false;
                 let (nodes, _failures) = seeds::resolve(endpoints.urls(), tls_for_srv_names).await;
                 let local_address = seeds::local_address(&nodes);

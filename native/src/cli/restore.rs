@@ -137,8 +137,9 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
     Ok(output)
 }
 
-/// Selects the store for `--range name` from a backup. Returns `None` if no store has that name but
-/// the first store can stand in: it belongs to `main`, or it is the backup's only store.
+/// Selects the store for `--range name` from a backup, which has one store per Raft group. If no
+/// store has that name, `None` tells the caller to use the backup's first store. That is allowed if
+/// `name` is `main`, whose store comes first and has no name, or if the backup has only one store.
 fn store_for<'a>(file: &'a BackupFile, name: &str) -> Result<Option<&'a BackupFile>, Failure> {
     match file.of_range(name) {
         Some(store) => Ok(Some(store)),

@@ -22,7 +22,7 @@ pub fn warn_about_unknown(is_node: bool) {
         let name = name.to_string_lossy();
         let is_unknown = name
             .strip_prefix(PREFIX)
-            .is_some_and(|rest| !is_known(&name, rest));
+            .is_some_and(|name_without_prefix| !is_known(&name, name_without_prefix));
         if is_unknown && !is_from_kubernetes(&name) {
             let list = if is_node { "help node" } else { "help get" };
             output::warn(&format!(
@@ -44,10 +44,10 @@ pub fn is_from_kubernetes(name: &str) -> bool {
     std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() && name.split('_').any(names_a_service)
 }
 
-fn is_known(name: &str, rest: &str) -> bool {
-    let sets = |flag: &clap::Arg| of_flag(flag.get_id().as_str()) == name;
-    CLIENT_VARIABLES.contains(&rest)
-        || BUILD_VARIABLES.contains(&rest)
+fn is_known(name: &str, name_without_prefix: &str) -> bool {
+    let is_variable_of = |flag: &clap::Arg| of_flag(flag.get_id().as_str()) == name;
+    CLIENT_VARIABLES.contains(&name_without_prefix)
+        || BUILD_VARIABLES.contains(&name_without_prefix)
         || name == supervisor::VARIABLE
-        || config::flags().iter().any(sets)
+        || config::flags().iter().any(is_variable_of)
 }

@@ -306,6 +306,7 @@ impl FaultHandler {
         }
         let problem = serde_json::from_slice::<Problem>(&response.body);
         let detail = problem.map_or_else(|_| response.status.to_string(), |problem| problem.detail);
+        // A node's 409 is relayed as 409 (`Refused`). Any other error becomes 502 (`RefusedByNode`).
         let kind = match response.status {
             StatusCode::CONFLICT => ErrorKind::Refused,
             _ => ErrorKind::RefusedByNode,

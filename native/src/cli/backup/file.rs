@@ -77,10 +77,11 @@ impl BackupFile {
         plan: &Plan<BackupFile>,
         copies: &LeaseCopies,
     ) -> Result<BackupFile, BackupError> {
-        // A restore must continue above all earlier revisions. It derives its revision from the wall
-        // clock and three header fields: `version`, `created` and `lead` (how far the revisions were
-        // ahead of the clock). The plan may combine several stores, so copy these fields from the
-        // store with the highest revisions. A store whose `RevisionClock` gives larger numbers wins.
+        // A restored store must continue above all earlier revisions, so a restore computes the next
+        // revision from the current time. Three header fields affect the result: `version` selects
+        // the formula (a `RevisionClock`), and `created` and `lead` tell how far the revisions were
+        // ahead of that formula. The plan may combine several stores. Copy the fields from the store
+        // whose formula gives the largest revisions, and in a tie from the highest-revision store.
         let headers = plan.stores().map(|store| &store.preamble.header);
         let newest =
             headers.max_by_key(|header| (RevisionClock::for_backup(header), header.revision));

@@ -193,6 +193,7 @@ async fn wait_for_fresh_view(
     endpoints: &Endpoints,
     change: &RangeChange,
 ) -> Result<RangesView, Failure> {
+    // A removal migrates keys to `main`, which is not in the range map, so there is no wait.
     let (RangeChange::Add { name, .. }
     | RangeChange::Split { new: name, .. }
     | RangeChange::Merge { into: name, .. }) = change
@@ -208,6 +209,7 @@ async fn wait_for_fresh_view(
             .map
             .named(name)
             .and_then(|entry| view.report(entry.group));
+        // Without a report, the view shows no key count at all, so it cannot show an old one.
         if report.is_none_or(|report| report.revision >= page.revision) {
             return Ok(view);
         }

@@ -486,7 +486,8 @@ fn add_stores<'a>(
 ) -> Result<(), Failure> {
     file.warnings().for_each(|warning| print_stderr(&warning));
     let header = &file.preamble.header;
-    // Older backups of a single range do not record which intervals the range owned.
+    // Some older backups of a single range do not record which intervals the range owned. Such a
+    // backup names its range in the header, unless it has the first format, which stores no name.
     let lacks_recorded_bounds = header.complete_intervals.is_none()
         && (!header.range.is_empty() || older_versions::has_only_keys(file));
     if !header.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) {
@@ -494,7 +495,8 @@ fn add_stores<'a>(
         // intervals, the plan does not use it, and the check below rejects it.
         planner.add(Role::Partial, /* intervals */ Vec::new(), file);
     } else if lacks_recorded_bounds {
-        // Assume that the backup had the range's current bounds.
+        // Assume that the backup had the range's current bounds. If keys have ever migrated into
+        // the range, the backup may predate that and lack them, so it counts as partial.
         let role = match older_versions::has_all_keys_of(range) {
             true => Role::Own,
             false => Role::Partial,

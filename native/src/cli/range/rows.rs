@@ -84,9 +84,11 @@ fn main_row(main: &RangeMetrics) -> Row {
     // Node ID 0 means that no leader has reported recently.
     let leader = (main.leader != 0).then(|| main.leader.to_string());
     let keys = Some(main.keys.to_string());
+    // The metrics do not include a revision.
+    let revision = None;
     let [size, writes, reads] = load_cells(main);
     [
-        name, interval, nodes, leader, None, keys, size, writes, reads,
+        name, interval, nodes, leader, revision, keys, size, writes, reads,
     ]
 }
 

@@ -152,16 +152,17 @@ impl Restore {
             )
         })?;
         // The lost cluster may have accepted writes after the backup, and their revisions must not
-        // be reused. So by default the new revision is read from a clock that counts at least
-        // 100,000 per second of wall-clock time. An earlier restore may have put the backed-up
-        // cluster or the target ahead of that clock. The larger such distance, `lead`, is added.
+        // be reused. So by default the new revision is computed from the current time, by a
+        // `RevisionClock` that counts faster than a cluster can write. A cluster's revision can
+        // still be ahead of that clock, as after an earlier restore. The distance is its `lead`.
+        // The lead of the backup or of the target cluster, whichever is larger, is added.
         let header = &BackupHeader {
             lead: file.preamble.header.lead.max(self.target_lead),
             ..file.preamble.header.clone()
         };
-        // `RevisionClock::LuaSafe` is preferred, because it stays below 10^14, above which Lua clients
-        // round numbers. Version 0.1 used `UnixMicros`, which gives larger revisions. `max` selects
-        // `UnixMicros` if the backup is from version 0.1, or if a known revision has reached 10^14.
+        // There are two clocks. `LuaSafe` stays below 10^14, above which Lua clients round numbers.
+        // `UnixMicros` gives larger revisions, and wins the `max`. It is needed if the backup is from
+        // version 0.1, which used that clock, or if a known revision has reached 10^14.
         let clock =
             RevisionClock::for_backup(header).max(RevisionClock::covering(highest_revision));
         let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
@@ -205,18 +206,18 @@ impl Restore {
                 pluralize(users, "user")
             ),
         );
-        // The revision that the clock alone gives now, without regard to any known revision.
+        // The clock's current reading plus the lead. Passing revision 0 keeps `after_loss` from
+        // raising the result above a known revision.
         let clock_reading = clock.after_loss(/* revision */ 0, header.lead);
+        let smallest_sufficient_clock = RevisionClock::covering(header.revision);
         let warning = match start {
-            // The cluster's revisions had already overtaken the clock, so the new revision is above
-            // the clock's reading. A later restore from an older backup would not know that, and
-            // could reuse revisions.
+            // Known revisions had overtaken the clock, so the new revision had to be raised above
+            // them. A later restore from an older backup would not know that, and could reuse
+            // revisions.
             NextRevision::Clock if clock_revision > clock_reading => Some(AHEAD_OF_CLOCK),
-            // The backup's revision is below 10^14, but `UnixMicros` had to be used. Lua clients
-            // will round the new revisions.
-            NextRevision::Clock if clock > RevisionClock::covering(header.revision) => {
-                Some(LONG_REVISIONS)
-            }
+            // The backup's revision is below 10^14, but the restore had to use the `UnixMicros`
+            // clock, whose revisions are above 10^14. Lua clients round such numbers.
+            NextRevision::Clock if clock > smallest_sufficient_clock => Some(LONG_REVISIONS),
             _ => None,
         };
         let notes = Vec::from_iter(note(file).into_iter().chain(warning));

@@ -117,16 +117,17 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
         lease_stores.extend(lease.anchors().iter().map(|key| store_of(key)));
         lease_stores.insert(MAIN_STORE);
         let mut lease = lease.clone();
-        // If several stores get a copy, add one anchor for each of those stores to the lease, so
-        // that a renewal or revocation can reach all copies.
+        // If several stores get a copy, the lease records one *anchor* for each: a key that this store
+        // owns. A renewal or revocation is routed by these keys, and so reaches all copies.
         if lease_stores.len() > 1 {
             let anchors =
                 Vec::from_iter(lease_stores.iter().map(|store| map.key_of(groups[*store])));
             // Unrelated leases in different stores can have the same ID, so copies also share a
             // second ID, the *mark*. A new mark is not random, because a rerun of the restore must
             // choose the same one.
-            let header_hash = header.restore_id(0);
+            let header_hash = header.restore_id(/* random */ 0);
             let mark = lease.mark().unwrap_or(header_hash);
+            // `link` takes the mark and the anchors from its argument, and keeps existing anchors.
             lease.link(&Lease {
                 copies: Some(Arc::new(Copies { mark, anchors })),
                 ..lease.clone()

@@ -248,6 +248,8 @@ async fn node_of_another_cluster_is_not_a_member() {
         ..report(2, TERM + 2, LED_BY_2)
     };
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
+    // The user names only node 1. Its term is the higher one, so its member list is trusted. That
+    // list still has node 2, at the address where the foreign node now responds.
     let endpoints = Endpoints::new(&urls[..1], TIMEOUT_SECONDS).unwrap();
     let statuses = [report(1, TERM + 3, LED_BY_1), foreign].map(Ok);
     let overview = Overview::gather(&endpoints, urls.into_iter().zip(statuses).collect()).await;

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use tempfile::TempDir;
 
 /// Blocks on stdin like a node. Exits immediately if its data directory contains a file named
-/// `end`.
+/// `end`. The empty `for` loop leaves the last argument, which is that directory, in `$dir`.
 const SCRIPT: &str = "#!/bin/sh\n\
     for dir in \"$@\"; do :; done\n\
     echo \"works in $dir\" >&2\n\
@@ -36,6 +36,7 @@ fn fleet(nodes: u64) -> (Arc<Fleet>, TempDir) {
         data_dirs: data_dirs.collect(),
     };
     let fleet = Fleet::new(launch, Client::default());
+    // The script never listens, so any port numbers will do.
     let ports: Vec<u16> = (1..=nodes)
         .map(|node| u16::try_from(node).unwrap())
         .collect();
