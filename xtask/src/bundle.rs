@@ -118,6 +118,7 @@ fn bindgen_files(module: &[u8]) -> Result<Files> {
     let mut output = bindgen.generate_output().context("wasm-bindgen")?;
     let wasm = output.wasm_mut().emit_wasm();
     let wasm_name = hashed(&format!("{NAME}_bg"), "wasm", &wasm);
+    // The JavaScript loader names the module's file, so point it to the hashed name.
     let js = output.js().replace(&format!("{NAME}_bg.wasm"), &wasm_name);
     let mut files = Files::new();
     for (module, content) in output.local_modules() {

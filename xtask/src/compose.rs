@@ -182,7 +182,8 @@ fn lose_and_recover(project: &Project, client: &Client) -> Result<BTreeSet<Strin
     })?;
     client.allow_failures_in(&ranges_without_quorum);
     project.destroy(victims.iter().map(|node| &containers[node]))?;
-    // A write may be lost only if it was acknowledged later, and its range has lost its quorum.
+    // The surviving replicas are known to have `safe_keys`. Any other acknowledged key may be lost,
+    // but only if its range has lost its quorum. Each key starts with the name of its range.
     let mut at_risk = &client.acknowledged() - &safe_keys;
     at_risk.retain(|key| {
         ranges_without_quorum

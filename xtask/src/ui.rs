@@ -70,7 +70,8 @@ pub fn build(workspace: &Workspace, profile: Profile) -> Result<bool> {
 fn compile(workspace: &Workspace, profile: Profile) -> Command {
     let mut command = workspace.cargo();
     command.args(["build", "-p", "raftwerk-web", "--target", TARGET]);
-    // The web UI replays runs with a disabled rule, such as those that `mutation` finds.
+    // Mutants are deliberate bugs that each disable one Raft rule. The web UI needs them to replay
+    // the simulation runs that expose such a bug.
     command.args(["--features", "mutants"]);
     command.args(["--profile", profile.name()]);
     command

@@ -39,6 +39,7 @@ fn packages_are_installed_only_on_request() {
     let apt = format!(": >'{}'; exit 1", marker.display());
     for (name, body) in [
         ("apt-get", apt.as_str()),
+        // xtask runs `env VARIABLE=VALUE apt-get ...`, and the real `env` is not on this PATH.
         ("env", "shift; exec \"$@\""),
         ("id", "echo 0"),
     ] {

@@ -80,9 +80,9 @@ impl Disk {
         let log = wal.group(MAIN).clone();
         let repair = |method| wal.repair(MAIN, method);
         let main = GroupDisk::load(options, MAIN, log, torn, &others, repair);
-        // Record in `identity.json` that the directory now has the current layout. The only effect
-        // is a clearer error if the first Raftwerk release is started on this directory. So a
-        // failure, for example on a full disk, must not prevent startup.
+        // Raise the directory's format version (layout) in `identity.json`. Without that, the first
+        // Raftwerk release would report this log as corrupt, instead of as too new. Nothing else
+        // depends on this write, so a failure, such as a full disk, must not prevent startup.
         if let Err(error) = dir.raise_layout(&mut identity, identity::FORMAT) {
             warn!("cannot record the log format in identity.json: {error}");
         }

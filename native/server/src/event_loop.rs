@@ -170,7 +170,6 @@ impl EventLoop {
     /// Runs `main` and every range replica that is due. Returns `Some` if the node must stop.
     async fn run_once(&mut self) -> Option<Result<(), NodeError>> {
         let mut position = MAIN_POSITION + 1;
-        // This also stands in for the current time, which saves reading the clock per idle replica.
         let mut last_yield = clock::now();
         self.serve_main(last_yield);
         // Visit each range replica, unless `main` has decided to exit. Serving `main` inside this
@@ -181,12 +180,15 @@ impl EventLoop {
             .get(position)
             .filter(|_| self.groups[MAIN_POSITION].exit.is_none())
         {
+            // `last_yield` is recent enough to stand in for the current time, which saves reading
+            // the clock for each idle replica.
             if driver.inbox.has_input() || driver.due <= last_yield {
                 let batch = driver.inbox.take().events;
                 self.run_replica(position, batch);
                 if let Some(result) = self.groups[position].exit.take() {
                     return Some(result);
                 }
+                // Busy ranges must not delay the connections, or the heartbeats of `main`.
                 if clock::now().since(last_yield) >= YIELD_AFTER {
                     yield_now().await;
                     last_yield = clock::now();

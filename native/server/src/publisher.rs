@@ -183,9 +183,10 @@ impl Publisher {
             self.last_input = None;
             return;
         }
-        // `event.cause` is the input to the core that produced the event. The events of one input
-        // form a chain, in which each event causes the next.
+        // `event.cause` is the input to the core that produced the event. If the same input
+        // produced the previous event, that event is reported as the cause of this one.
         let causing_event_id = if self.last_input == Some(event.cause) {
+            // `last_event_id` is already the ID of this event.
             Some(self.last_event_id - 1)
         } else {
             self.causing_event(event.cause)
@@ -246,11 +247,12 @@ impl Publisher {
     /// Returns a serial number to send with the message. The receiving node records the same
     /// number, so that a viewer can match the two records.
     pub fn on_send(&mut self, message: &Message) -> u64 {
-        // Subscribers see a sample of the routine messages (appends and reads), and all others.
+        // With subscribers, routine messages (appends and reads) are sampled, and all others are
+        // recorded. Without subscribers, the sample holds only the messages around an election.
         let is_in_sample = self.sampler.should_record(self.has_subscribers);
         let is_recorded = is_in_sample || (self.has_subscribers && !is_routine(&message.body));
-        // If sampling hides the message from this node's subscribers, the receiver omits it too. A
-        // node without subscribers numbers every message, because the receiver may have some.
+        // `OMITTED_SERIAL` tells the receiver not to record the message either. A node without
+        // subscribers never sends that value, because the receiver's subscribers need the message.
         if self.has_subscribers && !is_recorded {
             return OMITTED_SERIAL;
         }
@@ -258,7 +260,7 @@ impl Publisher {
         let serial = self.last_serial;
         let to = message.to.0;
         if is_recorded {
-            // For the history alone, an outline of the message is enough.
+            // Only subscribers get the message's field list. A later replay needs just an outline.
             let content = if self.has_subscribers {
                 MessageView::from(message)
             } else {
@@ -280,8 +282,8 @@ impl Publisher {
         if matches!(frame.message.body, Body::PreVote { .. } | Body::Vote { .. }) {
             self.sampler.on_election();
         }
-        // With subscribers, record every message that the sender's sampling has kept. Without
-        // subscribers, the sampler selects only the messages around an election.
+        // The sender has already sampled its messages, so a node with subscribers records all that
+        // were kept. A node without subscribers records only those around an election.
         let is_kept_by_sender = frame.serial != OMITTED_SERIAL;
         if is_kept_by_sender
             && (self.has_subscribers || self.sampler.should_record(self.has_subscribers))

@@ -53,10 +53,10 @@ fn stop_listening(listener: TcpListener) {
 #[cfg(not(target_os = "linux"))]
 fn stop_listening(_: TcpListener) {}
 
-/// Reserves a port until this process exits. The 39 ports above it are skipped, because `raftwerk
-/// play` uses some of them for its nodes.
+/// Reserves a port until this process exits. The candidates are 40 apart, because `raftwerk play`
+/// runs its nodes on ports just above the one that it is given.
 pub fn free_port() -> Result<u16> {
-    // Browsers block port 10080.
+    // Start above port 10080, which browsers block.
     let found = (10_120..FIRST_NODE_PORT).step_by(40).find_map(Port::claim);
     Ok(Box::leak(Box::new(found.context("no free port")?)).number)
 }

@@ -13,7 +13,8 @@ pub fn run(run: &Run) -> Result<()> {
     browser_driver.env("RAFTWERK_BIN", run.raftwerk()?);
     // This binary only drives the browser, so a debug build is enough.
     browser_driver.args("run --quiet -p raftwerk-tests --bin pace --".split(' '));
-    let rows = run_for_json(browser_driver.arg(if run.quick { "5" } else { "30" }))?;
+    let seconds_per_load = if run.quick { "5" } else { "30" };
+    let rows = run_for_json(browser_driver.arg(seconds_per_load))?;
     let columns = [
         ("writes/s", "writes_per_second"),
         ("median lag, ms", "median_age_ms"),

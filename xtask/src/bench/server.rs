@@ -229,6 +229,7 @@ fn measure(cluster: &Cluster, generator: Command) -> Result<Value> {
         anyhow::Ok([
             ("syncs", syncs.iter().sum()),
             ("server_us", cluster.cpu_micros()?),
+            // The CPU time of the load generator, which counts once that process has exited.
             ("driver_us", children_cpu_micros()?),
         ])
     };

@@ -99,6 +99,7 @@ fn public_api(doc: &Value) -> BTreeSet<String> {
 /// of the enclosing item.
 fn describe(index: &Value, id: &Value, parent: &str, api: &mut BTreeSet<String>) {
     let item = &index[id.to_string()];
+    // `item["inner"]` has a single field, whose name is the item's kind: `{"struct": {...}}`.
     let Some((kind, inner)) = item["inner"].as_object().and_then(|map| map.iter().next()) else {
         return;
     };
@@ -122,6 +123,8 @@ fn describe(index: &Value, id: &Value, parent: &str, api: &mut BTreeSet<String>)
             }
         }
         "struct" | "enum" | "variant" => {
+            // Only one of these lists exists: an enum's variants, a struct's named fields
+            // (`plain`), a variant's named fields (`struct`), or the fields of a tuple.
             let shape = &inner["kind"];
             let lists = [
                 &inner["variants"],

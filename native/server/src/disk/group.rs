@@ -137,7 +137,8 @@ impl GroupDisk {
             .map_err(|error| NodeError::Data(error.to_string()))?;
         // A suspect log has lost acknowledged entries, which only another voter can restore.
         if raft.view().suspect().is_some() {
-            // Truncating the damaged log may have changed the membership, so check both versions.
+            // Truncating the damaged log may have removed a membership change. Refuse to start if
+            // this node is the only voter either before or after the truncation.
             let was_sole_voter = loaded.is_sole_voter;
             let is_sole_voter_now = raft.view().suspect_alone();
             if was_sole_voter || is_sole_voter_now {
@@ -150,17 +151,19 @@ impl GroupDisk {
         let settings = Arc::clone(settings);
         // Runs on the WAL thread for each write, before the write is acknowledged.
         let on_write = move |write: &Write| {
-            // An entry that enables authentication takes effect before it is applied.
+            // An entry that enables authentication takes effect as soon as it is written.
             settings.on_entries_written(&write.append);
             if group == MAIN {
                 // If the entries have a newer format, keep older versions of Raftwerk out of this
                 // directory.
                 feature_levels.on_entries_written(&write.append)?;
             } else if write.install.is_some() {
-                // A range's snapshot may skip the entry that announces authentication. So assume
-                // that authentication is enabled, until `main` confirms this node's settings.
+                // This range is installing a snapshot, and will never see the entries that the
+                // snapshot replaces. One of those may have enabled authentication. Assume that it
+                // did, until the cluster-wide group `main` confirms this node's settings.
                 settings.on_range_snapshot();
             }
+            // If the write installs a received snapshot, install the snapshot's file too.
             let installed = write.install.as_ref();
             installed.map_or(Ok(()), |meta| snapshot_dir.install(meta.last))
         };

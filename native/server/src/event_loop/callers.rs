@@ -80,14 +80,14 @@ impl Iteration<'_> {
                 QueryResult::All(store.clone().into())
             }
             ReadQuery::Range(range) => QueryResult::Range(store.read(&range)),
-            // `LeaseToChange` looks up a lease before the caller revokes it or attaches a key.
-            // While a backup is being imported, the import may still add the lease, so it is too
-            // early to say whether the lease exists.
+            // The caller wants to revoke a lease or attach a key to it, but a backup is being
+            // imported. The import may still add the lease, so its existence is undecided.
             ReadQuery::LeaseToChange(_) if store.is_importing() => {
                 QueryResult::Undecided(raftwerk_kv::StoreError::Importing)
             }
-            // It is also too early if an unfinished key migration is bringing the lease here from
-            // another group. `check_lease` then fails with `Sealed`, which means "migrating".
+            // `check_lease` fails while a key migration is bringing the lease here from another
+            // group. The lease will exist only if the migration completes. `Sealed` is the error
+            // for anything that is being migrated.
             ReadQuery::KeepAlive(id)
             | ReadQuery::LeaseToChange(id)
             | ReadQuery::Lease(id)

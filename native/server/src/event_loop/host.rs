@@ -119,12 +119,12 @@ impl Host for ServerHost {
         store: &Store,
     ) -> Result<Payload, u64> {
         let store_format = store.request_version();
-        // Formats are numbered. Every node of a cluster with ranges supports those up to
-        // `SETTINGS_VERSION`.
+        // Formats are numbered. A cluster can have ranges only if all its nodes support the formats
+        // up to `SETTINGS_VERSION`, so only a higher format can be a problem for a range.
         let has_newer_format = Request::version_of(&command) > SETTINGS_VERSION;
-        // `encode_for_members` may itself give the command a newer format, which enables that
-        // format's features in the store. Any command can enable `IMPORT_VERSION`, and a compaction
-        // can enable the next format.
+        // A store enables a format's features when it first applies a command in that format. To
+        // bring that about, `encode_for_members` may raise the command's format: to 6
+        // (`IMPORT_VERSION`) for any command, and to 7 for a compaction.
         let may_get_newer_format =
             store_format < IMPORT_VERSION || Request::is_compaction(&command);
         let levels = &self.peers.levels;
@@ -156,7 +156,8 @@ impl Host for ServerHost {
     }
 
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
-        // This is the last chance to serve a request for the store as of the previous index.
+        // A consistency check may be waiting for a copy of the store as of the previous index. Send
+        // that copy before this entry changes the store.
         self.send_requested_store(store, index - 1);
         // If this is a large command, it has already been executed on another thread.
         let background_result = self.large_command.finish(store, index);
@@ -188,12 +189,13 @@ impl Host for ServerHost {
     }
 
     fn applied(&mut self, store: &Store, command: &[u8], result: &CommandResult) {
-        // Enabling authentication writes a notice to the log of each range. A node that sees the
-        // notice must stop serving anonymous requests. The WAL thread looks for it in each write,
-        // but a follower may apply an entry before writing it. So `on_applied` looks for it too.
+        // Enabling authentication adds a notice to the log of each range, and a node that sees this
+        // notice must stop serving anonymous requests. The WAL thread checks each entry that it
+        // writes. But a follower may apply an entry before writing it, so check this command too.
         if self.group != MAIN {
             self.peers.levels.on_applied(command);
         }
+        // Count the command's puts and deletes only if it created a revision, and so changed a key.
         if store.revision() > self.counted_revision {
             self.counted_revision = store.revision();
             self.metrics.count_changes(result);

@@ -45,12 +45,13 @@ impl Iteration<'_> {
         }
         // End the batch of inputs, so that the replica produces its outputs for all of them.
         self.step(now, ReplicaWork::Flush);
+        // Renew the number of keys that applied commands may touch in one iteration.
         self.driver.host.budget.reset();
         self.handle_outputs(now);
         // A large command runs on a copy of the store, which then replaces the original. Freeing
-        // the original is slow, so its last reference must be dropped on a background thread. That
-        // is possible only now: until `handle_outputs` has run, open watches may share the
-        // original.
+        // the original is slow, so `free_obsolete` does it on a background thread. This must follow
+        // `handle_outputs`. Until then, open watches may still share the original's memory, and
+        // would end up freeing it on the event loop.
         self.driver
             .host
             .large_command

@@ -237,7 +237,8 @@ impl Driver<'_> {
         // This node may take a registered ID only if no process has ever run with that ID. Such a
         // process may have voted, and this node's empty disk would not remember the vote.
         //
-        // A status records the feature level that each member announced when it first connected.
+        // A member's `level` is the newest entry format that it supports. The responding node
+        // learns it when the two connect, and reports 0 until then.
         let never_connected = 0;
         let registered_id = |status: &Status| {
             let mut unstarted = status
@@ -248,7 +249,7 @@ impl Driver<'_> {
                 .find(|member| member.url == self.discovery.url.trim_end_matches('/'))
                 .map(|member| member.id)
         };
-        let has_seen = |status: &Status, id| {
+        let has_connected_to = |status: &Status, id| {
             status
                 .members
                 .iter()
@@ -256,13 +257,13 @@ impl Driver<'_> {
         };
         for (_, status) in members {
             if let Some(id) = registered_id(status)
-                && !members.iter().any(|(_, other)| has_seen(other, id))
+                && !members.iter().any(|(_, other)| has_connected_to(other, id))
             {
                 return Ok(Some(Assignment::new(id, status)));
             }
         }
-        // No ID is available, so no member may have this URL. A lagging node may still list a
-        // removed member, so check the status with the highest term and last log index.
+        // This node will need a new ID, which is an error if another member already has its URL. A
+        // lagging node may still list a removed member, so check only the most up-to-date status.
         let statuses = members.iter().map(|(_, status)| status);
         if let Some(newest) = statuses.max_by_key(|status| (status.term, status.last)) {
             let own_id = None;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 impl NodeOptions {
     /// Reports invalid flags before the node starts waiting for its ID or address.
     pub(crate) fn check_early(&self) -> Result<(), NodeError> {
+        // `check` needs an ID and an address, so run it on a copy with placeholders for those.
         let mut complete = self.clone();
         if self.names.cluster_assigns_id {
             complete.id = self.id.max(1);
@@ -26,8 +27,8 @@ impl NodeOptions {
     pub fn check_explicit_flags(mut self) -> Result<(), NodeError> {
         let mut errors = Vec::new();
         if !self.join.is_empty() || !self.initial_cluster.is_empty() {
-            // Without --id, check the flags as if this were the first node in --initial-cluster.
-            // --advertise may belong to a different member, so ignore it.
+            // Without --id, it is not known which initial member this node is, so pretend that it
+            // is the first. Drop --advertise, which may be the URL of one of the other members.
             let is_id_missing = self.id == 0;
             if is_id_missing && let Some((first, _)) = self.initial_cluster.first() {
                 self.id = *first;
@@ -35,7 +36,8 @@ impl NodeOptions {
             }
             self.check_early()?;
         } else {
-            // The ID is 0 without --id, so substitute a valid one for the remaining checks.
+            // There are no membership flags, so check only the others. Those checks need a valid
+            // ID, but without --id it is 0.
             self.id = self.id.max(1);
             errors = self.value_errors();
             self.check_tls(&mut BTreeMap::new(), &mut errors);

@@ -67,7 +67,8 @@ impl NodeOptions {
     fn placement_config(&self, checked: &ValidOptions) -> PlacementConfig {
         let span = |duration: Duration| Span(duration.as_micros() as u64);
         let timing = &checked.config.timing;
-        // Ranges use the same timeouts as the autopilot.
+        // Ranges use the autopilot's `stable_after` and `dead_after`. The rest of this policy,
+        // including its number of voters, is not used.
         let policy = self.policy(REPLICAS as u64, timing);
         PlacementConfig {
             id: self.id,

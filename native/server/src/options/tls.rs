@@ -123,6 +123,8 @@ impl NodeOptions {
     /// A warning if other machines can reach this node and it lacks TLS or authentication.
     #[must_use]
     pub fn exposure_warning(&self, has_auth: bool) -> Option<String> {
+        // With `--require-peer-cert`, nobody can connect to `--listen` without a certificate, so
+        // that address needs no warning.
         let requires_peer_cert = |address| self.tls.require_peer_cert && address == self.listen;
         let exposed = self
             .exposed_urls()

@@ -43,7 +43,8 @@ fn corrupt_log_entry_stops_the_node() {
 
 #[test]
 fn entry_in_newer_format_stops_the_node() {
-    // The first byte is the request format, and format 9 does not exist yet.
+    // The first byte is the request format, and format 9 does not exist yet. The node cannot decode
+    // the remaining bytes, so their values do not matter.
     let command = raftwerk_kv::Request::with_checksum(vec![9, 0, 6]).into();
     let error = start_with(Some(command))
         .end()

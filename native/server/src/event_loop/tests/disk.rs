@@ -18,6 +18,7 @@ fn d7_a_node_without_space_refuses_writes_and_serves_reads() {
         .inbox
         .push_event(PriorityEvent::Disk(DiskReport::LowSpace(true)));
     assert!(matches!(harness.put("2"), WriteOutcome::NoSpace));
+    // Reads still work. The empty store had revision 1, and only the first put has added one.
     assert_eq!(harness.get().revision, 2);
     let deadline = std::time::Instant::now() + Duration::from_secs(20);
     while view(&harness).snapshot.is_none() {
