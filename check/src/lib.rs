@@ -184,8 +184,9 @@ impl FailedRun {
             .is_some_and(|sent| sent.sender_state.log != step.before.log);
         Some(match rule {
             Rule::VoteOnceIfUpToDate if logs_differ => "lesson=long-log-high-term",
-            // This rule's usual lesson is about committing an entry of an older term. It does not
-            // fit a leader that failed to commit, or that committed an entry of its own term.
+            // This rule's usual lesson is about committing an entry of an older term. Use the basic
+            // lesson instead if the leader never committed (a liveness failure), or if the entry
+            // at its commit index is from its own term.
             Rule::LeaderCommit
                 if self.failure.is_liveness()
                     || step

@@ -191,6 +191,8 @@ pub fn describe_log_mismatch(step: &Step, expected: &[Entry]) -> String {
         terms(expected),
         terms(&after.log)
     );
+    // If the first differing entries have the same term, the lists of terms do not show the
+    // difference, so describe both entries.
     let same = common_prefix(expected, &after.log);
     if let (Some(&wanted), Some(&actual)) = (expected.get(same), after.log.get(same))
         && wanted.term == actual.term

@@ -295,6 +295,7 @@ impl Process<'_> {
                 "It arrived once the input was closed: flush your output after every step, and read \
                  the input line by line. If the program is only slow, raise --step-timeout.",
             ),
+            // The program printed its `state` message, but never ended the line.
             _ if unterminated.contains("\"state\"") => {
                 (ErrorKind::Protocol, "End every message with a newline.")
             }

@@ -130,9 +130,10 @@ fn message_events(step: &Step, message: &Message, age: u64) -> [RecordingItem; 2
         entries,
         ..MessageView::default()
     };
-    // A greater age is earlier. The message arrives just before the new states appear, and departs
-    // one `FLIGHT_TIME` before that. The web UI plays every response another `FLIGHT_TIME` late, so
-    // a response departs earlier to compensate.
+    // An age is a time before the end of the recording, so adding to it moves an event earlier.
+    // The step's caption appears at `age`, the new states one margin earlier, and the message
+    // arrives one margin before those. It departs one `FLIGHT_TIME` before it arrives. The web UI
+    // delays every response by another `FLIGHT_TIME`, so a response departs that much earlier.
     let arrival = age + 2 * ORDERING_MARGIN;
     let playback_delay = if content.reply { FLIGHT_TIME } else { 0 };
     let departure = arrival + FLIGHT_TIME + playback_delay;

@@ -57,12 +57,14 @@ struct Rates {
     compact: u64,
 }
 
-/// Two faults share the rate of another, because drawing more rates would change every seed's run.
 impl Rates {
+    /// The chance of an early election timeout after a node's log was truncated. It borrows an
+    /// unrelated fault's rate, because one more random draw would change the run of every seed.
     fn timeout_after_truncation(&self) -> u64 {
         self.repeat_responses
     }
 
+    /// The same after a node has installed a snapshot. It also borrows a rate.
     fn timeout_after_snapshot(&self) -> u64 {
         self.isolate_leader
     }
@@ -283,7 +285,8 @@ impl<'a> Simulation<'a> {
             self.schedule_in_ms(0..=30, Event::Compact(node));
         }
         // Reads show whether a node has restored a snapshot correctly, but only a leader serves
-        // them. So make a node campaign when it has installed a snapshot.
+        // them. So make a node campaign when it has installed a snapshot. A snapshot that reaches
+        // beyond the node's old log is taken to come from the leader, not from compaction.
         let installed_snapshot = after.snapshot_len > before.log.len();
         if installed_snapshot && self.percent_chance(self.rates.timeout_after_snapshot()) {
             self.schedule_in_ms(0..=HEARTBEAT, Event::EarlyTimeout(node));

@@ -86,8 +86,8 @@ pub async fn run(
             .ok()
             .context("an abusive client has panicked")??;
     }
-    // These field names must not change. `alone` and `beside` are the well-behaved
-    // client's results without and with the load. `rude` counts the abusive clients' requests.
+    // `alone` and `beside` are the well-behaved client's results without and with the abusive
+    // clients. `rude` counts the abusive clients' requests. Scripts read these field names.
     Ok(json!({"alone": alone, "beside": under_load, "rude": counts.report()}))
 }
 

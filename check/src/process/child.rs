@@ -98,8 +98,8 @@ impl Child {
         self.stdin = None;
     }
 
-    /// Writes the queued input and drains standard error. If standard error was empty, then waits
-    /// until a pipe is ready, for at most one `TICK`.
+    /// Writes the queued input, reads standard error, and waits at most one `TICK` until a pipe is
+    /// ready. It skips the wait if standard error had output, because more may be ready to read.
     pub fn write_and_wait(&mut self) {
         while !self.unsent.is_empty()
             && let Some(stdin) = &mut self.stdin

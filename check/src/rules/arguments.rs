@@ -29,6 +29,8 @@ impl Checker {
                 ..
             } => {
                 self.check_role(sent, Role::Candidate)?;
+                // Compare positions rather than indexes: for an empty log, any index before the
+                // first entry is valid, and so is any term.
                 if state.position_of(last_log_index) != state.log.len() {
                     let expected = state.program_index(state.log.len());
                     self.check_field(sent, "last_log_index", expected, last_log_index)?;
@@ -45,7 +47,8 @@ impl Checker {
             } => {
                 self.check_role(sent, Role::Leader)?;
                 let position = state.position_of(last_included_index);
-                // A snapshot of any committed prefix is valid.
+                // The leader may send a snapshot of any committed prefix. Only an index beyond the
+                // commit index fails, and the report then suggests the leader's own snapshot index.
                 if position > state.commit {
                     let expected = state.program_index(state.snapshot_len);
                     self.check_field(sent, "last_included_index", expected, last_included_index)?;
@@ -105,15 +108,16 @@ impl Checker {
             self.check_field(sent, "prev_log_term", expected, request.prev_log_term)?;
         }
         // `leader_commit` must not exceed the leader's commit index. A lower value is safe: etcd,
-        // for example, caps it at the follower's matchIndex.
+        // for example, caps it at the follower's matchIndex. If the leader stepped down in this
+        // step, `state` may be from before the step, so its later commit index is allowed too.
         let commit = state.position_of(request.leader_commit);
         if commit > state.commit.max(step.after.commit) {
             let expected = state.program_index(state.commit);
             self.check_field(sent, "leader_commit", expected, request.leader_commit)?;
         }
         self.announced_commit = self.announced_commit.max(commit);
-        // Position 0 is just before the first entry. Programs say "no previous entry" either with
-        // its index or with a lower one, and `blame_sender` needs to know which this program does.
+        // If the first entry has index 1, most programs send 0 for "no previous entry", but some
+        // send -1. Remember a leader that sends 0: a -1 from the same program is then a mistake.
         self.has_sent_index_before_first |= request.prev_log_index == state.program_index(0);
         self.track_resends(sent, request);
         Ok(())

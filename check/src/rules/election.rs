@@ -139,7 +139,8 @@ impl Checker {
             return Ok(());
         };
         // A vote for this step's sender is not left over from the old term: either the node has
-        // just granted it, or it records the new leader as its vote, which is harmless.
+        // just granted it, or it records the new leader as its vote, which is harmless. A node that
+        // is not a follower is exempt too, because it has voted for itself in the new term.
         let for_sender = step.received().is_some_and(|sent| {
             sent.message.src == vote
                 && (step.accepted() == Some(true) || sent.sender_state.is_leader())

@@ -195,6 +195,7 @@ impl Checker {
             "{node} sent `reset_timer` for a deposed leader.\n{}",
             reason()
         );
+        // Figure 2 has a separate rule for when a candidate steps down, so the report names that.
         let role_rule = if before.role == Role::Candidate {
             Rule::YieldToLeader
         } else {
@@ -247,9 +248,9 @@ impl Checker {
             describe_log_mismatch(step, &expected),
             before.program_index(kept_len + 1)
         );
-        // Without a deletion mistake, the log can only differ because the follower appended the
-        // wrong entries. A deletion mistake gets here if `--allow` skips its rule. It must then not
-        // fail under this rule instead.
+        // The log is known to be wrong. If the follower deleted the right entries, it must have
+        // appended the wrong ones, so this check fails. It passes only after one of the two
+        // deletion mistakes above, which get this far when `--allow` skips `DeleteOnlyConflicts`.
         require!(
             self,
             Rule::AppendNewEntries,
@@ -325,9 +326,10 @@ impl Checker {
         // the leader's term, because the follower then got that entry from a newer request.
         let is_claim_true = claimed_len <= common_prefix(&after.log, &sent.sender_state.log)
             || after.log_matches_at(claimed_len, request.term);
-        // A false claim about the request's own entries means that the follower stored them
-        // wrongly. That mistake belongs to `check_consistency`, which runs unless the follower
-        // skipped the request as already committed.
+        // If a false claim covers only entries up to the end of the request, the claim itself is
+        // fine, and the follower has stored the entries wrongly. `check_consistency` reports that,
+        // so do not report it again. The exception is a follower that may have skipped a request
+        // that starts below its commit index, because `check_consistency` does not run then.
         let is_within_request = claimed_len <= last_new;
         let may_have_skipped_request =
             after.log == before.log && before.position_of(request.prev_log_index) < before.commit;

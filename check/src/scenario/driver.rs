@@ -294,13 +294,13 @@ impl Driver<'_> {
     /// Lets the voters time out, because a node may ignore candidates while it knows a leader.
     fn forget_leader(&mut self, voters: &[Node]) -> ScriptResult {
         // Set the messages in flight aside, so that only the voters' new messages are delayed.
-        let earlier = std::mem::take(&mut self.in_flight);
+        let in_flight_before = std::mem::take(&mut self.in_flight);
         for &voter in voters {
             self.try_depose(voter)?;
             self.fire_election_timer(voter)?;
         }
         self.delay_all();
-        self.in_flight = earlier;
+        self.in_flight = in_flight_before;
         Ok(())
     }
 
@@ -357,8 +357,9 @@ impl Driver<'_> {
 
     /// Sends `count` writes to the leader without delivering any message, and returns the last one.
     ///
-    /// Scripts use this to give the leader uncommitted entries. A new leader may reject writes
-    /// until its no-op is committed. That is accepted, because the no-op is such an entry too.
+    /// Scripts use this to make the leader's log end in an uncommitted entry of its own term. A new
+    /// leader may reject writes until its no-op is committed. The script then continues without
+    /// the writes, because the log already ends in an uncommitted entry: the no-op.
     pub fn append_uncommitted(&mut self, leader: Node, count: usize) -> ScriptResult<Request> {
         for _ in 1..count {
             self.write(leader)?;

@@ -88,8 +88,10 @@ pub fn election_restriction(driver: &mut Driver) -> ScriptResult {
     driver.append_uncommitted(long, 6)?;
     driver.elect(short, &[voter])?;
     driver.commit_write(short, &[voter])?;
-    // The voter has the newer term, so it must reject the longer log.
+    // The voter's log ends in a newer term than `long`'s, so it must refuse the longer log.
     driver.try_elect(long, &[voter])?;
+    // `long` must in turn vote for the voter's shorter log. The voter then commits one write with
+    // `short`, and a second one with `long` only, so that `short` ends up one entry behind.
     driver.elect(voter, &[long])?;
     driver.commit_write(voter, &[short])?;
     driver.commit_write(voter, &[long])?;

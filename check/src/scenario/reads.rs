@@ -19,6 +19,8 @@ pub fn deposed_leader_read(driver: &mut Driver) -> ScriptResult {
         driver.state(old).is_leader(),
         format!("{old} stepped down before the read"),
     )?;
+    // Neither `old` nor `loyal` has the new write, so a response from either would be stale.
+    // `loyal` then confirms `old` as leader several times, which is still only two nodes of five.
     driver.read(old)?;
     driver.read(loyal)?;
     driver.heartbeat(old)?;
@@ -76,9 +78,9 @@ pub fn old_term_read(driver: &mut Driver) -> ScriptResult {
         driver.read(old)?;
         driver.heartbeat(old)?;
         let responses = driver.deliver_and_hold_responses(old, follower)?;
-        // Deliver the previous round's responses and hold back this round's, so that the last
-        // round's are still undelivered after the loop. Delivering them twice is not an option:
-        // they may be of a type that the program has defined, and those are never duplicated.
+        // The follower's responses arrive one round late, so the last ones stay undelivered. The
+        // script cannot use duplicates instead, because the checker delivers a message only once
+        // if the program has defined its type. `new` responds in time, which completes the read.
         driver.deliver(&old_responses)?;
         old_responses = responses;
         driver.exchange(old, &[new])?;

@@ -9,13 +9,13 @@ pub fn figure_7(driver: &mut Driver) -> ScriptResult {
     // The followers are named after the figure's rows.
     let [leader, row_b, row_d, row_e, row_f] = driver.nodes();
     driver.start_with_leader(row_e)?;
-    // Successive leaders each leave unreplicated entries behind.
+    // (e) leads first. It shares some uncommitted entries with (f), and keeps two more to itself.
     let shared = driver.random(1..=3);
     driver.append_uncommitted(row_e, shared)?;
     driver.replicate(row_e, &[row_f])?;
     driver.append_uncommitted(row_e, 2)?;
 
-    // (f) gets entries from a term that no other node has entries of.
+    // (f) leads next, and appends entries that reach no other node.
     driver.elect(row_f, &[row_b, row_d])?;
     let conflicting = driver.random(2..=7);
     driver.append_uncommitted(row_f, conflicting)?;
@@ -25,7 +25,8 @@ pub fn figure_7(driver: &mut Driver) -> ScriptResult {
     driver.append_uncommitted(leader, 3)?;
     driver.replicate(leader, &[row_d])?;
 
-    // (d) gets the final leader's log plus extra entries, while (b) is only behind.
+    // (d) now has all of `leader`'s log, and (b) lacks the last three entries. (d) leads briefly,
+    // and appends extra entries that reach no other node.
     driver.elect(row_d, &[row_b, row_e])?;
     driver.append_uncommitted(row_d, 2)?;
 
@@ -184,6 +185,8 @@ pub fn stale_suffix_commit(driver: &mut Driver) -> ScriptResult {
     driver.commit_write(leader, &[follower])?;
     driver.append_uncommitted(leader, 6)?;
     driver.commit_write(leader, &[follower])?;
+    // Withhold the requests that `stale` has missed. The next one that it gets has the latest
+    // commit index, but a leader that limits its batches sends only a few of the committed entries.
     driver.delay_all();
     driver.heartbeat(leader)?;
     driver.replicate(leader, &[stale])
@@ -197,7 +200,8 @@ pub fn old_term_ack(driver: &mut Driver) -> ScriptResult {
     // Collect acknowledgments from the leader's first term, in one of two ways:
     // - One acknowledgment of five entries is withheld.
     // - Five acknowledgments of one entry each arrive in time, and are duplicated later. Some
-    //   leaders count a response only if it agrees with nextIndex, and one of the five will.
+    //   leaders count an acknowledgment only if its request started at the current nextIndex.
+    //   Each of the five requests starts at another index, so one of them will be counted.
     let withheld = driver.pick_by_seed([true, true, false, false]);
     let batch_sizes: &[usize] = if withheld { &[5] } else { &[1; 5] };
     let mut old_acks = Vec::new();

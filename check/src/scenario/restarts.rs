@@ -8,7 +8,9 @@ use super::elections::campaign_in_same_term;
 pub fn vote_after_restart(driver: &mut Driver) -> ScriptResult {
     let [first, second, voter, lagging, old_leader] = driver.nodes();
     if driver.pick_by_seed([false, true, false, true]) {
-        // By refusing a lagging candidate, the voter enters the term without voting.
+        // For half of the seeds, `lagging` misses a write and campaigns first. The voter refuses
+        // it, but adopts its term. The vote for `first` below then changes only votedFor, which
+        // a program that saves only on a new term will lose.
         driver.start_with_leader(old_leader)?;
         driver.commit_write(old_leader, &[first, second])?;
         driver.replicate(old_leader, &[first, second, voter])?;

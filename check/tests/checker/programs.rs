@@ -123,7 +123,8 @@ fn the_extended_reference_passes_the_optional_stages() {
 #[test]
 fn sending_before_save_is_a_warning() {
     let save_last = ("self.outbox.insert(0, self.outbox.pop())", "");
-    // This edit also saves the unchanged old state, which must not hide the late save.
+    // This edit also saves the unchanged old state at the start of a step, once the term is above
+    // 0. That early save changes nothing on disk, so it must not hide the late one.
     let redundant_save = (
         "list(self.log)]",
         "list(self.log)]; self.term and self.send('check', 'save', data=before)",
@@ -290,7 +291,8 @@ fn a_malformed_message_is_quoted_rather_than_a_banner() {
     );
 }
 
-/// The edited reference saves 70 kB with a huge integer, and asserts that it gets the same back.
+/// The edited reference saves `EXTRA`, which is 70 kB with a huge integer, ahead of its real state.
+/// On a restart, it removes `EXTRA` from the saved data, and asserts that it is unchanged.
 #[test]
 fn saved_data_returns_unchanged_even_if_it_exceeds_a_pipe() {
     let edits = [
@@ -298,6 +300,7 @@ fn saved_data_returns_unchanged_even_if_it_exceeds_a_pipe() {
             "FIRST_INDEX = 1",
             "FIRST_INDEX = 1; EXTRA = {'z': 10**30 + 1, 'data': 'x' * 70000}",
         ),
+        // The extra field `n` precedes `data`, so the checker must skip it to find the saved text.
         ("data=[self.term,", "n=1, data=[EXTRA, self.term,"),
         (
             "self.id = node_id",
@@ -387,6 +390,7 @@ fn a_crash_shows_status_input_and_the_end_of_stderr() {
 }
 
 /// Each case is a shell script that never completes a step, the error kind, and part of the advice.
+/// `cat >&2` keeps reading until the checker closes the input, which it does after the timeout.
 #[test]
 fn a_missing_state_is_diagnosed() {
     let init_ok = STATE_LINE.replace("state", "init_ok");

@@ -189,9 +189,10 @@ fn check_request(bytes: &[u8]) -> bool {
         return false;
     };
     assert!(Request::is_intact(bytes));
-    // `encode_with` picks the oldest format that can hold the request. Two kinds of input therefore
-    // re-encode differently: a request that a leader upgraded to a newer format (4 or later), and
-    // one in format 1, which is still read but never written.
+    // `encode_with` picks the oldest format that can hold the request, which may not be the input's:
+    // - A leader may have upgraded the request to a newer format. So also try upgrading `encoded`
+    //   to the input's format. `upgrade_format` supports only the formats from 4 on.
+    // - Format 1 is still read but never written, so such an input cannot be reproduced.
     let input_format = bytes[0];
     let encoded = request.encode_with(detail);
     let upgraded = Request::upgrade_format(&encoded, input_format.max(4));

@@ -118,7 +118,9 @@ async fn main() -> Result<()> {
     }
     // The page's clock is stopped, and the script `advance(ms)` moves it forward.
     let lesson = open(&(server.url() + "?lesson=two-leaders"), (1280, 800), &[]).await?;
-    // Click the lesson's buttons until two logs conflict, and the nodes have stopped moving.
+    // Click the lesson's action button (`#lesson-do`) or its next button (`#lesson-on`) until two
+    // logs conflict. Then wait until no node is moving (`.sliding`) and the lesson has paused,
+    // which removes its `#lesson-skip` button.
     let click_until_conflict = "if (document.querySelector('.cell.conflict') && !document.querySelector('#lesson-skip, .sliding')) return true; \
         if (!document.querySelector('.cell.conflict, .sliding')) document.querySelector('#lesson-do, #lesson-on')?.click()";
     lesson

@@ -60,10 +60,14 @@ impl Handler<'_> {
         if prev < state.snapshot_len && !self.has_quirk(NeverSendsSnapshot) {
             return self.send_snapshot(peer);
         }
+        // Start at the first entry after the snapshot, either because the peer needs compacted
+        // entries that `NeverSendsSnapshot` withholds, or to send the whole remaining log.
         if prev < state.snapshot_len || self.has_quirk(SendsWholeLog) {
             prev = state.snapshot_len;
         }
         let entry_count = limit.min(state.log.len() - prev);
+        // Pipelining advances nextIndex without waiting for the response. A leader that sends its
+        // whole log did not start at nextIndex, so adding the count would overshoot.
         if self.has_quirk(Pipelining) && !self.has_quirk(SendsWholeLog) {
             self.node.next_index[peer.0] += entry_count;
         }
@@ -193,8 +197,8 @@ impl Handler<'_> {
             // the variant is then off, as in etcd.
             return;
         } else {
-            // The sender may have been re-elected since, so the rejection must not lower its
-            // nextIndex. A leader takes the minimum of nextIndex and the retry position.
+            // Reject the deposed leader. If it has been re-elected when the rejection arrives, it
+            // lowers nextIndex to the retry position, so send a position too high to have an effect.
             let no_retry_position = usize::MAX;
             (false, no_retry_position)
         };

@@ -41,7 +41,8 @@ pub fn records() -> Samples {
             ..record::GroupState::default()
         },
     ];
-    // The first record of a WAL file names its owner and repeats the state of every Raft group.
+    // The first record of a WAL file names its owner, says whether the file `replaces` all earlier
+    // files (as after a repair), and repeats the state of every Raft group in `heads`.
     let start = FileStart {
         identity: IDENTITY,
         replaces: false,

@@ -44,8 +44,9 @@ fn messages() -> Vec<(&'static str, Body)> {
         commit: Index(198),
         standing: Standing(proof.map(Box::new)),
     };
-    // A `Proof` tells a follower how old its data may be. Here, index 200 covers everything that
-    // had completed 3,000 time units before the leader received the follower's last `AgeToken`.
+    // A heartbeat may carry a `Proof` (wrapped in `Standing`) that tells the follower how stale it
+    // is. This one says that a majority confirmed the leader 3,000 time units before the follower's
+    // token `heard` arrived, and that the log up to index 200 holds all writes completed by then.
     let proof = Proof {
         heard: AgeToken(u64::MAX),
         before: Span(3_000),

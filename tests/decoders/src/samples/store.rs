@@ -89,10 +89,11 @@ fn seal_for_migration() -> Command {
 
 /// A command that expires two leases that a key migration has copied to several Raft groups.
 fn expire_shared_leases() -> Command {
-    // A lease does not expire if it was renewed after the last lease event that the proposer saw.
-    let last_seen_event = 2;
+    // Renewals of shared leases are numbered records in a lease log. The command says how far its
+    // proposer had read that log, and has no effect on a lease that was renewed later.
+    let last_seen_record = 2;
     let step = raftwerk_kv::LeaseStep::Expire {
-        seen: last_seen_event,
+        seen: last_seen_record,
     };
     // All copies of a lease have the same `mark`. It tells them from other leases with that ID.
     let leases = [-4, 9]
@@ -108,8 +109,8 @@ fn with_expired_shared_leases() -> Store {
     store
 }
 
-/// A store after an aborted migration. The requests use the format `MIGRATED_VERSION`. From that
-/// format on, a migration compacts only the keys that it moves.
+/// A store after an aborted key migration. The requests are upgraded to the format
+/// `MIGRATED_VERSION`, which makes a migration discard the history of only the keys that it moves.
 fn after_aborted_migration() -> Store {
     let mut store = fill_with_history(Store::new());
     // At the source, `Activate` aborts the migration: the group serves the keys again.
