@@ -10,7 +10,8 @@ pub struct ForwardedRequest {
     /// The sequence number on this connection, starting at 1.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// An encoded store request. Empty for a lease lookup.
+    /// The encoded store request of a write that the sender has already authorized. Such a write
+    /// has no `head`. Empty for every other request.
     #[prost(bytes = "bytes", tag = "2")]
     pub command: Bytes,
     /// The ID of the lease to look up.
@@ -29,7 +30,8 @@ pub struct ForwardedRequest {
     /// that is already authorized (`command`) and a lease lookup (`lease`).
     #[prost(bytes = "bytes", tag = "7")]
     pub head: Bytes,
-    /// The encoded store request, if the operation has one.
+    /// The encoded store request of a write that has a `head`, whose caller the leader must still
+    /// authorize. For [`StreamStep::Send`], this is the client's message instead.
     #[prost(bytes = "bytes", tag = "8")]
     pub payload: Bytes,
     /// Set if this request is one step of a streaming call that an older node forwards.

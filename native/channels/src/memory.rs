@@ -158,7 +158,8 @@ mod tests {
             (8_000, 5_000, true),
             // The node stays full until its data falls below 90% of 5,000 bytes.
             (7_500, 4_500, true),
-            // The allocator retains freed memory, and new data reuses it.
+            // It then recovers, although the allocator keeps resident memory high. New data reuses
+            // that memory, so the node is full again only once its data is back at 5,000 bytes.
             (8_100, 4_499, false),
             (8_100, 4_999, false),
             (8_100, 5_000, true),
@@ -169,6 +170,7 @@ mod tests {
             (7_199, 5_000, false),
             (7_999, 6_000, false),
             // The node becomes full while it loads a snapshot, which does not count as data yet.
+            // Once loaded, it has 6,000 bytes of data, and recovers below 90% of that size.
             (8_100, 0, true),
             (8_100, 6_000, true),
             (8_100, 5_000, false),

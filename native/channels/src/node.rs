@@ -79,7 +79,8 @@ impl NodeHandle {
         result.await.ok()
     }
 
-    /// The latest view of the cluster. With ranges, it is at most one placement round old.
+    /// The view of the cluster that the event loop last published. If the keys are split into
+    /// ranges, the node refreshes this view periodically, so it may lag by one refresh interval.
     #[must_use]
     pub fn view(&self) -> Arc<RangesView> {
         Arc::clone(&self.view.borrow())

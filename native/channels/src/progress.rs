@@ -1,7 +1,8 @@
 //! A local replica's progress, readable without waiting for the event loop.
 //!
 //! The loop writes it after each iteration. Reads take no lock, so two values may come from different
-//! iterations. Logic depends on this, never on a metric.
+//! iterations. Some values are also exported as metrics, but those are only for monitoring. Code that
+//! makes a decision must read [`Progress`].
 
 use crate::watches::Watches;
 use raftwerk_core::trace::Role;

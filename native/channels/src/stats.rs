@@ -319,9 +319,11 @@ mod tests {
             history.push(idle_sample(at));
         }
         assert_eq!(history.since(0).len(), HISTORY_SECONDS as usize + 1);
+        // After a long gap, all earlier samples have expired.
         history.push(idle_sample(3 * HISTORY_SECONDS));
         assert_eq!(history.since(0).len(), 1);
-        // The clock is set back twice. Each time, the samples from that second on are replaced.
+        // The clock is set back to second 5, and later from 7 to 6. Each time, the new sample
+        // replaces all samples from its second on. That leaves 5 and 6, listed newest first.
         for at in [5, 6, 7, 6] {
             history.push(idle_sample(at));
         }

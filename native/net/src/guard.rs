@@ -234,7 +234,7 @@ mod tests {
     #[test]
     fn cross_origin_requests_may_only_read() {
         let host = ("host", "127.0.0.1:7878");
-        let stream = ("upgrade", "websocket");
+        let upgrade = ("upgrade", "websocket");
         for (origin, is_same_origin) in [
             ("http://127.0.0.1:7878", true),
             ("https://127.0.0.1:7878", true),
@@ -247,13 +247,13 @@ mod tests {
         ] {
             let origin = ("origin", origin);
             let plain = headers(&[host, origin]);
-            let streams = headers(&[host, origin, stream]);
+            let websocket = headers(&[host, origin, upgrade]);
             assert_eq!(
                 rejection(&on_loopback(), &Method::GET, &plain),
                 None,
                 "{origin:?}"
             );
-            for (method, headers) in [(Method::POST, plain), (Method::GET, streams)] {
+            for (method, headers) in [(Method::POST, plain), (Method::GET, websocket)] {
                 let rejection = rejection(&on_loopback(), &method, &headers);
                 let expected = (!is_same_origin).then_some("foreign_origin");
                 assert_eq!(rejection.as_deref(), expected, "{method} {headers:?}");

@@ -152,7 +152,8 @@ pub async fn serve(
                 Poll::Pending => break false,
             }
         };
-        // Advance the requests, then flush everything that they produced.
+        // Advance the requests. Each loop ends when its set is empty or all requests in it are
+        // waiting. Their output is flushed below.
         while let Poll::Ready(Some(_)) = grpc_calls.poll_next_unpin(context) {}
         while !http_requests.is_empty() && http_requests.poll_next_unpin(context).is_ready() {}
         streams.lock().limit_unread();

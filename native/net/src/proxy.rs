@@ -212,6 +212,8 @@ mod tests {
         assert!(take_node("node=x").is_err());
     }
 
+    /// The response to a put may include the key's previous value. At 18 MiB, this one exceeds the
+    /// client's default limit of 16 MiB, but not `KEY_RESPONSE_BYTES`.
     #[tokio::test]
     async fn large_previous_value_is_relayed() {
         const LENGTH: usize = 18 << 20;

@@ -129,6 +129,8 @@ fn keeps_last_item_before_the_window() {
     history.record(0, stream(true));
     history.record(SECOND, stream(false));
     history.record(HISTORY_WINDOW + 9 * SECOND, stream(true));
+    // The window now starts at second 9, after the first two records. Only the later of those is
+    // kept, because it says whether the stream was connected at the window's start.
     let items = sort_by_time(history.items(HISTORY_WINDOW + 9 * SECOND));
     let ages: Vec<u64> = items.iter().map(|item| item.age).collect();
     assert_eq!(ages, [HISTORY_WINDOW + 8 * SECOND, 0]);

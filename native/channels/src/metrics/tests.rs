@@ -83,6 +83,7 @@ fn renders_prometheus_text_format() {
 fn etcd_metrics_have_no_node_label() {
     let metrics = Metrics::default();
     metrics.leader_changes.inc_by(2);
+    // The leader has the largest possible node ID, which does not fit the library's `i64` gauges.
     metrics.leader.set(u64::MAX);
     let revision = 2;
     let succeeded = true;

@@ -192,6 +192,7 @@ mod tests {
         // The response to a write has more time.
         let for_write = Delivery::new(huge.reservation.clone().for_write(true), long_ago);
         assert!(!for_write.is_overdue());
+        // Every `READ_RATE_BYTES` sent to the client allow it one more second.
         huge.advance(400 * READ_RATE_BYTES);
         assert!(!huge.is_overdue(), "a fast reader is not overdue");
     }

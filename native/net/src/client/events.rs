@@ -67,6 +67,8 @@ mod tests {
 
     #[test]
     fn only_complete_events_are_returned() {
+        // The stream has a comment, an event of an unknown type, revision 4, and revision 5 without
+        // the empty line that would end it. For any chunk length, only revision 4 is returned.
         let text = b": hello\n\nevent: newer\ndata: 1\n\n\
                      id: 4\ndata: {\"revision\":4,\"changes\":[]}\n\n\
                      id: 5\ndata: {\"revision\":5,\"changes\":[]}\n";

@@ -224,9 +224,11 @@ async fn cancelled_call_ends_and_open_call_survives_goaway() {
 async fn unread_call_is_reset_at_deadline() {
     let mut client = Client::new().await;
     let mut request = request(NO_TOKEN);
-    let timeout = "50m".parse().unwrap();
-    request.headers_mut().insert(deadline::HEADER, timeout);
+    let fifty_millis = "50m".parse().unwrap();
+    request.headers_mut().insert(deadline::HEADER, fifty_millis);
     let (_response, mut stream) = client.sender.send_request(request, MORE_FOLLOWS).unwrap();
+    // The client never reads the echo, so the server is blocked in the middle of a message when the
+    // deadline passes. It cannot send a status then, and has to reset the stream.
     let beyond_window = framed(&[0; 10_000]).repeat(10);
     stream
         .send_data(beyond_window.into(), MORE_FOLLOWS)

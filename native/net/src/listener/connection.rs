@@ -141,6 +141,7 @@ impl http2::Service for Http2<'_> {
         self.context.handle(request).boxed()
     }
 
+    /// Without gRPC, every stream is an ordinary request, so the limit on those applies.
     fn max_streams(&self) -> usize {
         let protocols = self.protocols.as_ref();
         protocols.map_or(HTTP2_REQUESTS_OF_CONNECTION, |protocols| {
@@ -148,6 +149,7 @@ impl http2::Service for Http2<'_> {
         })
     }
 
+    /// Without gRPC, `call` fails before it reads any message, so the 0 is never used.
     fn max_message_bytes(&self) -> usize {
         let protocols = self.protocols.as_ref();
         protocols.map_or(0, |protocols| protocols.max_message_bytes())
@@ -315,8 +317,12 @@ impl Context {
             // The connection is idle now, unless it goes on streaming a watch.
             let is_watching = is_watch(&response);
             self.state.set_busy(is_watching);
-            // During shutdown, close the connection after this response. The client then sends its
-            // next request to another node, instead of racing with the shutdown here.
+            // Close the connection after this response in three cases:
+            // - It was accepted beyond the client limit, so permits are scarce.
+            // - It carries a watch. It stays marked as busy after the watch ends, so it could not
+            //   be evicted.
+            // - The node is shutting down. The client then sends its next request to another node,
+            //   instead of racing with the shutdown here.
             let is_shutting_down = *self.phases.borrow() >= ShutdownPhase::Draining;
             if self.was_accepted_over_limit || is_watching || is_shutting_down {
                 let close = HeaderValue::from_static("close");

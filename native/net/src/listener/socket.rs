@@ -152,6 +152,8 @@ mod tests {
             .acquire()
             .await;
         let mut socket = Socket::new(listener.accept().await.unwrap().0, permit);
+        // The client never reads, so write until the kernel accepts no more. That must happen near
+        // `UNSENT_BYTES` (128 KiB), far below Linux's default send buffer limit of 4 MiB.
         let chunk = vec![0; 1 << 16];
         let mut bytes_sent = socket.write(&chunk).await.unwrap();
         while let Some(result) = socket.write(&chunk).now_or_never() {

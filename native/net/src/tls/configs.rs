@@ -180,6 +180,7 @@ impl TlsOptions {
     pub fn check_files(&self, nodes_use_tls: bool) -> Result<(), TlsError> {
         if !self.needs_built_in_ca(nodes_use_tls) {
             // No certificate is generated, so the CA directory and the host names are not needed.
+            // Any `node_host`, even an empty one, makes `Configs::read` check the peer files too.
             let sources = Sources {
                 options: self.clone(),
                 ca_dir: PathBuf::new(),

@@ -257,13 +257,14 @@ async fn malformed_request_fails_only_its_stream() {
         ("line", "a\r\nb"),
         ("upgrade", "raftwerk-propose"),
         ("content-length", "x"),
+        // Every request is sent with a body of four bytes.
         ("content-length", "3"),
         ("content-length", "5"),
     ];
     // Each request has one invalid extra header, or lacks one of the four pseudo-headers.
     let malformed = added.map(with).into_iter().chain((0..4).map(without));
     let requests = malformed.map(|fields| (fields, "400"));
-    // A valid request then still succeeds on the same connection. Its body has four bytes.
+    // A valid request then still succeeds on the same connection.
     let requests = requests.chain([(with(("content-length", "4")), "200")]);
     for (id, (fields, status)) in (1..).step_by(2).zip(requests) {
         raw.send(&[headers(id, &fields), data(id, b"body"), end(id)].concat())
@@ -347,6 +348,8 @@ async fn api_handler_survives_reset_and_disconnect() {
         let mut raw = Raw(client_io);
         let [method, scheme, authority, _path] = PUT;
         let fields = [method, scheme, authority, (":path", "/v1/steps")];
+        // The handler of `/v1/steps` waits for a body that is never sent. When that read fails, it
+        // adds a permit to `API_HANDLER_FINISHED`, unless the server has dropped the handler.
         raw.send(&[PREFACE, &headers(1, &fields)].concat()).await;
         assert_eq!(busy.recv().await, Some(true));
         if resets {

@@ -29,6 +29,7 @@ async fn plain_requests_reach_routes_intact() {
         ("GET", "", "/", 0),
         ("HEAD", "", "/index.html", 0),
         ("POST", "application/json", "/v3/kv/put", 7),
+        // These two only resemble a gRPC call, which needs both `POST` and gRPC's content type.
         ("POST", "application/grpc-web", "/echo", 7),
         ("PUT", "application/grpc", "/echo", 7),
     ] {
@@ -39,10 +40,13 @@ async fn plain_requests_reach_routes_intact() {
             .header("long", &long);
         let body = vec![7; size];
         let response = send(&client, request.header("host", "other"), &body).await;
+        // The server echoes the request as its route saw it, with the method and path in `target`.
+        // The URL's authority has replaced the `host` header that was sent.
         let headers = response.headers();
         assert_eq!(headers["target"], format!("{method} {path}"));
         assert_eq!(headers["host"], "node:7");
         assert_eq!(headers["long"], long);
+        // The route adds a `connection` header, which HTTP/2 forbids, so the server removes it.
         assert!(headers.contains_key("date") && !headers.contains_key("connection"));
         assert!(*response.body() == body, "{method} {content_type}");
     }
