@@ -190,6 +190,7 @@ impl Scene {
 
     /// The node that leads a group. Ignores a stale report from a node that has crashed.
     fn leader(&self, owner: Owner) -> Option<u64> {
+        // A range's report comes from its leader, so the report's `replica` is the leader's ID.
         let node = match owner {
             Some(range) => range.node_of(self.view.report(range.group)?.replica),
             None => self.view.leader,

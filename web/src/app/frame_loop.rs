@@ -21,7 +21,7 @@ use web_sys::{Element, HtmlElement};
 use yew::{Callback, NodeRef};
 
 /// The polling interval while the page has nothing to animate.
-const HIDDEN_POLL_MS: u32 = 200;
+const TEXT_PAGE_POLL_MS: u32 = 200;
 /// A longer gap between two frames means that the machine is overloaded.
 const LATE_FRAME_MS: f64 = 45.0;
 /// How long the frame rate of a live cluster stays reduced after a late frame. Every frame costs a
@@ -322,8 +322,8 @@ impl Shared {
 
     /// Ends a frame that began at `start`: draws the space-time diagram and records the frame time.
     fn finish(&mut self, start: f64) {
-        let elapsed_ms = real_now() - start;
-        self.diagram.frame(&self.driver, elapsed_ms);
+        let frame_ms_used = real_now() - start;
+        self.diagram.frame(&self.driver, frame_ms_used);
         self.stats.push(real_now() - start);
     }
 
@@ -342,7 +342,7 @@ pub fn start(shared: Rc<RefCell<Shared>>, on_change: Callback<()>) {
     *slot.borrow_mut() = Some(Closure::new(move |timestamp: f64| {
         if shared.borrow().is_text_page {
             let next_frame = next_frame.clone();
-            Timeout::new(HIDDEN_POLL_MS, move || request(&next_frame)).forget();
+            Timeout::new(TEXT_PAGE_POLL_MS, move || request(&next_frame)).forget();
             return;
         }
         request(&next_frame);

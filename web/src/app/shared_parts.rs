@@ -54,7 +54,8 @@ impl App {
             volatile_syncs: setup.disk.volatile_syncs > 0,
             autopilot: setup.autopilot.map(|policy| policy.target),
         });
-        // On a phone, the controls that are normally above the node diagram move here.
+        // On a phone, the controls that are normally above the node diagram move here. A live
+        // cluster uses the same slot for its checkbox that turns on automatic replays.
         let controls = (self.prefs.narrow && self.current_view() == View::Playground)
             .then(|| self.playground_controls())
             .or_else(|| self.replay_setting());

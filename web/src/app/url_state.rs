@@ -134,12 +134,15 @@ impl UrlState {
             .map(Link::from_token);
         // A corrupt link to a sharded run is reported in the same way as any other corrupt link.
         let sharded_error = sharded_run.clone().and_then(Result::err).map(Err);
+        // Choose the playground's run. A recording in the fragment takes precedence over a lesson.
         let run = match (recorded.or(sharded_error), lesson) {
+            // `raftwerk check --open` opens the page with `?check`.
             _ if get("check").is_some() => RunSource::Check,
             (Some(Ok(recording)), _) => RunSource::Recorded(Box::new(recording)),
             (Some(Err(err)), _) => RunSource::InvalidLink(err.to_string()),
             (None, Some(id)) if lessons::find(&id).is_ok() => RunSource::Lesson(id),
             (None, Some(_)) => RunSource::Unknown(t!("app.unknown-lesson")),
+            // `?break=ID` with a known rule would have set `lesson`, so this ID is unknown.
             (None, None)
                 if ranges_lesson.is_none() && get("break").is_some_and(|id| !id.is_empty()) =>
             {
@@ -164,6 +167,7 @@ impl UrlState {
             RunSource::Recorded(recording) => Page::of(recording),
             RunSource::InvalidLink(_) => Page::Workspace,
             _ if has_display_mode => Page::Workspace,
+            // An unknown lesson or rule falls back to the page that lists the lessons or rules.
             _ if get("lessons").or(get("lesson")).is_some() => Page::Lessons,
             _ if get("challenges").is_some() => Page::Challenges,
             _ if get("break").is_some() => Page::Rules,

@@ -56,15 +56,15 @@ pub fn json(events: &[EventView]) -> String {
 #[must_use]
 pub fn shiviz(events: &[EventView]) -> String {
     type Clock = BTreeMap<u64, u64>;
-    let mut nodes: BTreeMap<u64, Clock> = BTreeMap::default();
+    let mut clock_by_node: BTreeMap<u64, Clock> = BTreeMap::default();
     // Each event's vector clock, to merge into the events that it causes.
-    let mut clocks: BTreeMap<u64, Clock> = BTreeMap::default();
+    let mut clock_by_event: BTreeMap<u64, Clock> = BTreeMap::default();
     let mut out = String::new();
     for event in events {
         let node = event.event.node.0;
-        let clock = nodes.entry(node).or_default();
-        let cause = event.cause.and_then(|cause| clocks.get(&cause));
-        for (other, time) in cause.into_iter().flat_map(BTreeMap::iter) {
+        let clock = clock_by_node.entry(node).or_default();
+        let cause_clock = event.cause.and_then(|cause| clock_by_event.get(&cause));
+        for (other, time) in cause_clock.into_iter().flat_map(BTreeMap::iter) {
             let known = clock.entry(*other).or_default();
             *known = (*known).max(*time);
         }
@@ -75,7 +75,7 @@ pub fn shiviz(events: &[EventView]) -> String {
             .collect();
         let what = explain(&event.event).what;
         let _ = writeln!(out, "{what}\nS{node} {{{}}}", times.join(","));
-        clocks.insert(event.id, clock.clone());
+        clock_by_event.insert(event.id, clock.clone());
     }
     out
 }

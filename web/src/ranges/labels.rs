@@ -6,6 +6,8 @@ use raftwerk_wire::ranges::RangeChange;
 
 pub fn action_label(event: &Event) -> String {
     match event {
+        // A split with an end key (`to`) takes an interval from the main group. The user asks for
+        // such a split by adding a range, so both have the same label.
         Event::Change(
             RangeChange::Add { name, .. }
             | RangeChange::Split {
@@ -26,6 +28,7 @@ pub fn action_label(event: &Event) -> String {
         Event::Crash(node) => t!("ranges.do-crash", node),
         Event::Freeze(node) => t!("ranges.do-freeze", node),
         Event::Start(node) => t!("ranges.do-start", node),
+        // `CutOff` replaces the set of isolated nodes, so an empty set heals the partition.
         Event::CutOff(nodes) => match nodes.last() {
             Some(node) => t!("ranges.do-isolate", node),
             None => t!("ranges.do-heal").to_string(),

@@ -90,11 +90,11 @@ impl RangesProps {
     /// A comma-separated summary of a node's role, zone and health.
     fn node_summary(&self, node: u64, condition: NodeCondition) -> String {
         let view = &self.scene.view;
-        let label = view.map.label(node);
+        let placement = view.map.label(node);
         // The node's state as a member of the main group, if it has joined.
         let member = view.nodes.iter().find(|state| state.id == node);
         let health = member.map(|state| state.health);
-        let zone = t!("ranges.zone", zone = label.zone);
+        let zone = t!("ranges.zone", zone = placement.zone);
         let has_replicas = view.map.groups_on(node).next().is_some();
         let drain_status = if has_replicas {
             t!("ranges.draining")
@@ -112,15 +112,15 @@ impl RangesProps {
                 member.is_none() && condition == NodeCondition::Up,
                 t!("ranges.joining"),
             ),
-            (!label.zone.is_empty(), &zone),
+            (!placement.zone.is_empty(), &zone),
             (condition == NodeCondition::Crashed, t!("ranges.crashed")),
             (condition == NodeCondition::Frozen, t!("ranges.frozen")),
             (self.scene.cut_off.contains(&node), t!("ranges.isolated")),
             (health == Some(Health::Silent), t!("ranges.silent")),
             (health == Some(Health::Dead), t!("ranges.dead")),
-            (label.full, t!("ranges.disk-full")),
-            (label.draining, drain_status),
-            (label.leaving, t!("ranges.leaving")),
+            (placement.full, t!("ranges.disk-full")),
+            (placement.draining, drain_status),
+            (placement.leaving, t!("ranges.leaving")),
         ] {
             if applies {
                 statuses.push(status);

@@ -121,7 +121,8 @@ impl Arc<'_> {
 
     /// Draws the arc at `radius`, with a small gap at each end.
     fn path(&self, radius: f64, class: &str) -> Html {
-        // In turns: about 1.5 pixels at any radius, but at most a quarter of the arc.
+        // The gap is an angle in turns. A full turn is `TAU * radius` pixels long, so `0.25 / radius`
+        // is about 1.5 pixels at any radius. A short arc loses at most a quarter at each end.
         let gap = (0.25 / radius).min((self.to - self.from) / 4.0);
         let (start_x, start_y) = polar_point(radius, self.from + gap);
         let (end_x, end_y) = polar_point(radius, self.to - gap);
@@ -142,7 +143,8 @@ fn letters(arcs: &[Arc]) -> Vec<Html> {
             let angle = arc.letter_angle(index);
             let text = ellipsize(letter, 8);
             let length = text.chars().count();
-            // The angle that the label occupies on each side of its center.
+            // The angle that the label and one space occupy on each side of the label's center.
+            // Dividing by 2.5 instead of 2 allows a label only 80% of `CHAR_WIDTH` per character.
             let half_width = (length + 1) as f64 * CHAR_WIDTH / 2.5;
             if length == 0 || angle - half_width < occupied_until {
                 continue;
@@ -298,6 +300,8 @@ impl RangesProps {
         };
         let left = arrowhead_corner(0.1);
         let right = arrowhead_corner(-0.1);
+        // The path is a quadratic curve with the diagram's center as its control point, followed by
+        // the arrowhead. The range's name is at the middle of that curve, which is (from + to) / 4.
         Some(html! {
             <g class="move">
                 <path d={format!("M{from_x:.1} {from_y:.1}Q0 0 {to_x:.1} {to_y:.1}M{left}L{to_x:.1} {to_y:.1} {right}")} />

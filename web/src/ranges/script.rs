@@ -154,7 +154,8 @@ mod tests {
     fn captions_hold_at_any_reading_speed() {
         // Each row is the cluster that one step's caption describes. The columns are: nodes, voters
         // of the main group, nodes with replicas, most replicas on one node, and the minimum number
-        // of nodes that lead a range.
+        // of nodes that lead a range. The cluster removes a crashed node before the next caption.
+        // In a cluster of four nodes, only three vote.
         let partitioned_store: &[[usize; 5]] = &[
             [5, 5, 0, 0, 0], // At the start, there are no ranges.
             [5, 5, 0, 0, 0], // After writing a key.
@@ -209,6 +210,7 @@ mod tests {
         let view = cluster.view();
         let nodes = || cluster.nodes().map(|(id, _)| id);
         let replica_counts = || nodes().map(|id| view.map.groups_on(id).count());
+        // A range's report comes from its leader, so the report's `replica` is the leader's ID.
         let leads = |id: &u64| {
             let mut ranges = view.map.ranges.iter();
             ranges

@@ -54,6 +54,7 @@ impl RangesProps {
     /// Renders one write and, once it is acknowledged, its copies moving to the followers.
     fn render_write(&self, write: &AnimatedWrite, arcs: &[Arc]) -> Option<Html> {
         let owner = self.owner_of(write);
+        // The arcs are in key order, so this finds the last label that sorts at or before the key.
         let key_angle = arcs.iter().rev().find_map(|arc| arc.angle_of(&write.key))?;
         // The write pauses just inside the ring, next to its key.
         let ring = polar_point(RING_RADIUS - 28.0, key_angle);

@@ -37,7 +37,8 @@ impl Labels {
     }
 }
 
-/// Back, Play or Pause, and Step. Back and Step move by one narrated event.
+/// Back, Play or Pause, and Step. Back and Step move by one narrated event. `playing` selects the
+/// text of the middle button, and `labels.play` is its tooltip.
 pub fn buttons(dispatch: &Callback<Action>, playing: bool, labels: &Labels) -> Html {
     let button = |id: &'static str, text: &str, tooltip: &str, key: Shortcut, action: Action| {
         html! {

@@ -192,7 +192,8 @@ fn Track(props: &TrackProps) -> Html {
             text,
         })
     }));
-    // A phase that is too narrow for its name gets a caption above it.
+    // An election or a replay's phase that is too narrow for its name gets a caption above it. Both
+    // use `Rank::Election`, the lowest rank, so their captions appear only where there is room.
     let ends = periods
         .iter()
         .skip(1)
@@ -212,12 +213,14 @@ fn Track(props: &TrackProps) -> Html {
             });
         }
     }
-    // A replay's phase in which a node already leads is drawn as a bracket above that node's term.
+    // A replay also measures a phase in which a node already leads. The bar for that time shows the
+    // leader's term, so the measured phase is drawn as a bracket above the bar.
     let bracket = bracket.map(|bracket| {
         let left = x(bracket.offsets.start);
         let width = x(bracket.offsets.end) - left;
         let labels = measurement_labels(bracket.measurement);
-        // A long label extends to the right, because the election's caption is on the left.
+        // Center the longest label that fits. If it is wider than the bracket, align their left
+        // edges instead, because the election's caption is to the left.
         let label = labels
             .iter()
             .find(|label| left + text_width(label) <= props.width);
@@ -237,8 +240,7 @@ fn Track(props: &TrackProps) -> Html {
     let caption = |(left, caption): (f64, Caption)| {
         html! { <span class="caption" style={format!("left:{left:.1}px")}>{ caption.text }</span> }
     };
-    // Each mark is a clickable dot. Of overlapping dots, only the last is drawn, but elections,
-    // commits and violations always are. An election's mark is the button that replays it.
+    // Each mark is a clickable dot that seeks to its event. An election's mark replays it instead.
     let mark = |(index, mark): (usize, &&TimelineMarker)| {
         let left = x(mark.time);
         // The label of an election's replay button, if there was room for it.
@@ -247,6 +249,8 @@ fn Track(props: &TrackProps) -> Html {
             let found = replay_labels.iter().find(is_at_mark);
             found.filter(|_| mark.kind == TimelineMarkerKind::Leader)
         };
+        // A dot is hidden if the next dot overlaps it. An election with a replay label does not
+        // hide the dot before it, which is often the fault that caused the election.
         let is_covered = marks
             .get(index + 1)
             .is_some_and(|next| x(next.time) - left < MARK_WIDTH && replay_label(next).is_none());

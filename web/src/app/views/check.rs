@@ -1,6 +1,7 @@
 //! A failed run of `raftwerk check`, step by step.
 //!
-//! It has no inspector, because a learner's program reports only part of a node's state.
+//! That command tests a Raft implementation that the user wrote. Such a program reports only part of
+//! a node's state, so this view has no inspector.
 
 use super::workspace::Cards;
 use crate::app::{App, Tab};

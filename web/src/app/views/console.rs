@@ -151,7 +151,8 @@ impl App {
         // The number of voters that can still fail without costing the cluster its quorum.
         let spare_voters = cached.current().and_then(|stats| stats.spare_voters);
         let has_spare = spare_voters.is_some_and(|count| count > 0);
-        // The server hides some statistics from a caller without the root role.
+        // The server sets `hidden` for a caller without the root role. The failover test then asks
+        // the user to sign in.
         let signed_out = cached.stats.as_ref().is_some_and(|stats| stats.hidden);
         // The health summary offers to undo injected faults only if it is given the cluster view.
         let undoable = (allows_faults && !past).then_some(&*self.feed.view);

@@ -11,9 +11,10 @@ use yew::prelude::*;
 /// The largest number of crashed nodes that leaves a quorum.
 fn tolerated(nodes: u64) -> u64 {
     let world = World::new(&Setup::playground(nodes, 1));
-    let survives = |down: &u64| {
-        let down = Vec::from_iter(1..=*down);
-        world.selected().has_quorum_without(&down)
+    // A world can hold several Raft groups. This world has only one, which `selected` returns.
+    let survives = |crash_count: &u64| {
+        let crashed_nodes = Vec::from_iter(1..=*crash_count);
+        world.selected().has_quorum_without(&crashed_nodes)
     };
     (1..=nodes).take_while(survives).last().unwrap_or(0)
 }

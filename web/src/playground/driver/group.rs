@@ -187,7 +187,7 @@ impl Driver {
     /// Returns a message for the user if the lesson or the simulator rejects the action.
     pub fn act(&mut self, action: SimAction) -> Result<Option<Undo>, UserError> {
         let undo_point = self.undo_point();
-        let mut leaves_lesson = false;
+        let mut forces_new_branch = false;
         if let Some(lesson) = &mut self.model.lesson {
             if !lesson.allows(&action) {
                 return Err(UserError::new(t!("challenge.forbidden")));
@@ -198,13 +198,13 @@ impl Driver {
                 self.play(true);
                 return Ok(None);
             }
-            // Any other action departs from the script. An action after a rewind starts a new
-            // branch anyway. At the newest event it would be appended to the lesson's own branch,
-            // so force a new branch. A challenge has no script to protect.
-            leaves_lesson = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
+            // Any other action departs from the script, and must not be recorded on the lesson's
+            // branch. After a rewind, `act` starts a new branch by itself. At the end of the
+            // lesson's branch, `act` would append, so force a new branch. A challenge has no script.
+            forces_new_branch = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
         }
         let now = (self.playhead as u64).max(self.history.now());
-        let outcome = if leaves_lesson {
+        let outcome = if forces_new_branch {
             self.history.act_on_new_branch(action, now)
         } else {
             self.history.act(action, now)
@@ -213,7 +213,7 @@ impl Driver {
         // the action has solved or failed the challenge.
         if outcome.is_ok()
             && let Some(lesson) = &mut self.model.lesson
-            && (leaves_lesson || lesson.is_challenge())
+            && (forces_new_branch || lesson.is_challenge())
         {
             let challenge_has_ended = lesson.check_goals(&self.history);
             self.play(!challenge_has_ended);

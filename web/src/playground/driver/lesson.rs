@@ -1,5 +1,6 @@
-//! Lesson playback. At the end of its branch, a lesson chooses the next event and the speed, and
-//! pauses at each caption or task.
+//! Lesson playback. A lesson's script chooses the events and their speed, and pauses at each caption
+//! or task. The script records one branch of the history. If the reader departs from the script,
+//! the run continues on a new branch, which the lesson does not control.
 
 use super::Driver;
 use crate::app::action::LessonCommand;

@@ -27,6 +27,8 @@ pub struct MemberControlsProps {
     pub dispatch: Callback<Action>,
 }
 
+// The view changes with every snapshot. Compare only its leader, so that playback does not
+// re-render the controls while the user has a dropdown open.
 impl PartialEq for MemberControlsProps {
     fn eq(&self, other: &MemberControlsProps) -> bool {
         let leader = |props: &MemberControlsProps| membership::leader(&props.view);

@@ -19,6 +19,7 @@ pub enum Rank {
     Replay,
     Fault,
     Request,
+    /// The name of an election, or of a replay's phase.
     Election,
 }
 
@@ -147,10 +148,12 @@ mod tests {
             caption(Rank::Replay, 100.5, "Replay"),
         ];
         let edges = Vec::from_iter(place(captions, 300.0).into_iter().map(|(left, _)| left));
-        // The button starts `REPLAY_INDENT` after its mark, and the crash's caption moves left.
+        // The button starts `REPLAY_INDENT` (12) after its mark. The crash's caption is 64 wide and
+        // would overlap the button if centered, so it ends `OVERHANG` (5) after its own mark.
         assert_eq!(edges, [112.5, 41.0]);
 
-        // The second button has no room, and the first would cover its mark.
+        // Neither button is placed. The button at 270 would pass the right edge at 300, and the
+        // button at 230 would cover the election at 270.
         let close = [230.0, 270.0].map(|x| caption(Rank::Replay, x, "Replay"));
         assert!(place(close.into(), 300.0).is_empty());
     }
