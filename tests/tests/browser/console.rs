@@ -1,5 +1,5 @@
 //! The console of a live cluster: health, charts, tables, and the failover test, which kills the
-//! leader under load. Element IDs call the failover test `drill` and a chart `chart`.
+//! leader under load. Element IDs call the failover test `drill` and a chart `curve`.
 
 use crate::history::{cli, cluster as play, leader};
 use anyhow::{Context, Result, ensure};

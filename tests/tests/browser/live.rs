@@ -208,6 +208,7 @@ async fn timeline_seeks_into_history_and_survives_reconnects() -> Result<()> {
     browser.script("history.back()").await?;
     browser.find("#live-moment[data-live='false']").await?;
     browser.find(&old_leader_selector).await?;
+    // The period key steps one event forward, and End returns to the present.
     browser.press(".").await?;
     browser.press("End").await?;
     browser.find("#live-moment[data-live='true']").await?;

@@ -5,8 +5,9 @@ use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Signal, Viewport, artifact, until_true};
 use serde_json::json;
 
-/// Counts WebSocket requests (`asked`), received batches, and the peak number of messages drawn. It
-/// also records whether a lost connection was ever shown.
+/// Counts the page's requests for a batch (`asked`), the batches received, and the peak number of
+/// AppendEntries messages drawn. A WebSocket message is a batch unless it is a single JSON object.
+/// `lost` records whether the page ever showed a lost connection.
 const SPY: &str = "window.spy = {asked: 0, batches: 0, drawn: 0, lost: false, sockets: []}; \
     const Real = WebSocket; \
     window.WebSocket = class extends Real { \

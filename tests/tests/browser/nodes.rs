@@ -169,7 +169,8 @@ async fn live_range_can_be_split_merged_and_removed() -> Result<()> {
         document.getElementById('range-add').click()";
     browser.script(add).await?;
     browser.click("#confirm").await?;
-    // Each step waits for the previous key migration, and then starts the next change.
+    // Each row names the key migration to wait for, and then the range and the button that start
+    // the next change. The split creates the range `users-3`.
     for (migration, row, change) in [
         ("from main to users", "users", "Split"),
         ("from users to users-3", "users-3", "Merge"),

@@ -123,6 +123,8 @@ async fn votes_follow_their_keys(screen: &Browser, phone: &Browser, port: u16) -
     wait_for_counts(screen, "2,0,0,0").await?;
     wait_for_counts(phone, "2,0,0,0").await?;
     ensure!(phone.script("return error.textContent").await? == "");
+    // A key's version counts its writes, so a retry that was applied twice would raise the sum.
+    // This function adds three votes and four puts to the question and three earlier votes.
     let list = as_root(port, "list poll/")?;
     let items = list["items"].as_array().context("no keys")?;
     let writes: u64 = items
@@ -181,6 +183,7 @@ async fn poll_survives_a_leader_crash() -> Result<()> {
     screen.resize(Viewport::DESKTOP).await?;
     // `ports` is indexed from 0, so this is the node after the killed leader.
     let survivor = ports[leader % 3];
+    // An empty store is at revision 1, and each write adds one. A retried vote must add nothing.
     let revision = &as_root(survivor, "list")?["revision"];
     ensure!(
         revision == 5,

@@ -193,9 +193,11 @@ impl Component for Data {
                 self.load_first_page(ctx, NO_DELAY);
             }
             Msg::ChangePage(direction) => {
+                // Ignore the click until the current page has loaded.
                 let Some(listed) = self.listed.as_ref().filter(|_| !self.is_pending()) else {
                     return false;
                 };
+                // `page_starts` is a stack: going forward pushes a page, and going back pops one.
                 match listed.next().filter(|_| direction == PageDirection::Next) {
                     Some(start) => self.query.page_starts.push(start),
                     None => drop(self.query.page_starts.pop()),
@@ -203,20 +205,22 @@ impl Component for Data {
                 self.start_polling(ctx, NO_DELAY);
             }
             Msg::Response(Ok(page)) => {
-                // The previous response to the same query. Skip the render if nothing has changed.
-                let before = self.listed.as_ref().filter(|_| !self.is_pending());
-                let before = before.map(|listed| listed.page.clone());
-                if self.failure.take().is_none() && before.as_ref() == Some(&page) {
+                // While the query is pending, `listed` belongs to an earlier query, so its page
+                // cannot be compared with this one.
+                let previous = self.listed.as_ref().filter(|_| !self.is_pending());
+                let previous = previous.map(|listed| listed.page.clone());
+                if self.failure.take().is_none() && previous.as_ref() == Some(&page) {
                     return false;
                 }
                 self.listed = Some(ListResult {
                     query: self.query.clone(),
                     page,
-                    previous: before,
+                    previous,
                 });
             }
             Msg::Response(Err(failure)) => {
                 self.failure = Some(failure);
+                // Keep the list on screen only if it belongs to the query that failed.
                 if self.is_pending() {
                     self.listed = None;
                 }

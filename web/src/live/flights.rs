@@ -274,6 +274,8 @@ mod tests {
     fn memory_is_bounded() {
         let mut flights = Flights::default();
         let count = 2 * MAX_MESSAGES as u64;
+        // The messages are far enough apart that none is skipped. Each arrival has a new boot ID,
+        // and so counts as a new link in `last_arrivals`.
         for id in 0..count {
             flights.sent(id * SAMPLE_INTERVAL, LINK, id, append(1, 0));
             flights.received(id * SAMPLE_INTERVAL, Link { boot: id, ..LINK }, id);

@@ -358,6 +358,7 @@ impl Replay {
             ..
         } = view.event.kind
         {
+            // The grant is late if the candidate had already started the real election.
             let mut earlier = self.events.iter().take_while(|other| other.id < view.id);
             return earlier.any(|EventView { event, .. }| {
                 matches!(event.kind, Kind::StartedElection { .. })
@@ -367,12 +368,14 @@ impl Replay {
         let Kind::Ignored { from, .. } = view.event.kind else {
             return false;
         };
+        // The event does not say what kind of message the node ignored. That message is the last
+        // one that had arrived from the sender by the event's playback position (`step`).
         let arrived = self.flights.iter().filter(|flight| {
             (flight.from, flight.to) == (from.0, view.event.node.0)
                 && flight.due.is_some_and(|due| due <= view.step)
         });
-        let last = arrived.max_by_key(|flight| flight.due);
-        last.is_some_and(|flight| flight.content.kind == "PreVoteReply")
+        let ignored_message = arrived.max_by_key(|flight| flight.due);
+        ignored_message.is_some_and(|flight| flight.content.kind == "PreVoteReply")
     }
 
     /// The faults and recoveries, with their positions.

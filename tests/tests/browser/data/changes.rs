@@ -112,7 +112,8 @@ async fn versions_can_be_compared_and_restored() -> Result<()> {
     open_row(&browser, "config").await?;
     browser.find("[data-version='4']").await?;
     browser.ensure_no_console_errors().await?;
-    // Compact the history up to the revision of the third version of `config`.
+    // Compact the history up to revision 5, which is the third version of `config`. The store
+    // starts at revision 1, and the setup wrote one other key first.
     send(&browser, "POST", "v3/kv/compaction", r#"'{"revision":5}'"#).await?;
     browser
         .wait_for_text("#data-versions", "Versions 1 to 2 are no longer kept")
@@ -133,7 +134,8 @@ async fn saving_preserves_line_endings_and_lease() -> Result<()> {
         let page: serde_json::Value = serde_json::from_str(&users(&["list", "u", "--json"])?)?;
         let item = &page["items"][0];
         ensure!(item["key"] == key && item["value"] == value, "{page}");
-        ensure!(item["lease"].as_i64() == lease.parse().ok().filter(|_| is_leased));
+        let expected_lease = lease.parse::<i64>().ok().filter(|_| is_leased);
+        ensure!(item["lease"].as_i64() == expected_lease);
         Ok(())
     };
     put("\u{feff}one\r\ntwo\rthree\n")?;

@@ -8,6 +8,9 @@ use serde_json::json;
 const WINDOWS: [(u32, u32); 3] = [(1440, 900), (1366, 650), (390, 664)];
 
 /// Lists the pairs of static elements that overlap, and the elements that leave the stage or the window.
+///
+/// A node is treated as a disc, and every other element as a rectangle. `depth` is how many pixels
+/// two elements reach into each other, and `slack` is how much of that an element tolerates.
 const OVERLAPS: &str = "
     const parts = [...document.querySelectorAll('.stage :is(.node .halo, .node .label, .island text, .divide .line, '
             + '.hull text, .client, .situation h2, .situation p, .rule-sets, .action-bar > *)')]

@@ -305,7 +305,8 @@ async fn range_group_is_labeled_with_node_ids() -> Result<()> {
         .map(cell => cell.dataset.on).join()";
     let replica_nodes = script_text(&browser, replica_nodes).await?;
     ensure!(
-        // Three node IDs and two commas.
+        // The list reads like `2,3,4`. Replica IDs count from 1, so without S1 they cannot all
+        // equal the node IDs.
         replica_nodes.len() == 5 && !replica_nodes.contains('1'),
         "{replica_nodes}"
     );

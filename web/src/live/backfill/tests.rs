@@ -143,7 +143,8 @@ fn late_ui_shows_earlier_leaders_and_events() {
         clock: NODE_CLOCK,
         kind,
     };
-    aggregator.on_report(NOW, report(0, view(NODE_CLOCK)));
+    let unnumbered = 0;
+    aggregator.on_report(NOW, report(unnumbered, view(NODE_CLOCK)));
     // The history arrives a second later, so its oldest item dates from 299 s before `NOW`.
     let before_page_load = 0;
     aggregator.backfill(rebuild(recorded, NOW + SECOND), before_page_load, NOW);
@@ -158,6 +159,7 @@ fn late_ui_shows_earlier_leaders_and_events() {
     assert_eq!(timeline.lanes[0].spans.iter().find(unknown), None);
     let then = aggregator.view(NOW - 220 * SECOND, WITH_DETAILS);
     assert_eq!(then.nodes[0].condition, NodeCondition::Up);
+    // The events are S1's two wins, its stepping down, and its discovery of the next leader.
     assert_eq!(aggregator.events(NOW).len(), 4);
 }
 

@@ -16,9 +16,13 @@ pub enum Health {
     Warning,
     Degraded,
     Critical,
+    /// No metrics have arrived yet.
     Connecting,
+    /// The server has stopped sending metrics.
     NoContact,
+    /// The user is signed in, but lacks the root role that reading the metrics requires.
     SignedIn,
+    /// The server no longer accepts the user's credentials.
     SignedOut,
 }
 

@@ -17,9 +17,12 @@ pub fn escape_key(key: &[u8]) -> String {
     };
     for chunk in key.utf8_chunks() {
         for (at, ch) in chunk.valid().char_indices() {
+            // Besides control characters, these are zero-width spaces, line and paragraph
+            // separators, and characters that change the text direction.
             let is_hidden = ch.is_control()
                 || matches!(ch, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{feff}')
                 || matches!(ch, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+            // A literal backslash before an `x` is escaped too, or it would read as an escape.
             if is_hidden || chunk.valid()[at..].starts_with("\\x") {
                 escape(&mut text, ch.encode_utf8(&mut [0; 4]).as_bytes());
             } else {

@@ -151,7 +151,10 @@ fn busy_node_history_is_bounded_in_bytes() {
 fn timeline_shows_roles_faults_and_gaps() {
     let mut aggregator = Aggregator::default();
     aggregator.on_item(0, process(NodeCondition::Up));
-    let relayed = |number, now, kind| SupervisorEvent::Node(Box::new(report(number, now, kind)));
+    // A report as the supervisor relays it. Report number 0 means unnumbered, and `clock` is the
+    // time on S1's own clock.
+    let relayed =
+        |number, clock, kind| SupervisorEvent::Node(Box::new(report(number, clock, kind)));
     for second in 1..4 {
         let now = second * SECOND;
         aggregator.on_item(

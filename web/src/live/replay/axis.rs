@@ -123,7 +123,10 @@ mod tests {
     #[test]
     fn phases_are_drawn_to_scale() {
         let axis = failover([9_000, 2_000, 1_000]);
+        // The timeline is 1,600 long and has two margins of 200, so the phases share 1,200. Each
+        // pair is a phase's width and whether it was shortened.
         assert_eq!(widths(&axis), [(900, false), (200, false), (100, false)]);
+        // Playback reaches the first phase at position 100, and the middle of the election at 600.
         for (position, offset) in [(0, 0), (100, 200), (600, 1_200), (1_600, 1_600)] {
             assert_eq!(axis.offset(position), offset);
             assert_eq!(axis.position(offset), position);
@@ -133,6 +136,7 @@ mod tests {
     #[test]
     fn a_timeout_is_shortened_and_the_other_phases_keep_their_ratio() {
         let axis = failover([1_000_000, 2_000, 1_000]);
+        // Detection is capped at eight times the other phases together, so the ratio is 24:2:1.
         assert_eq!(widths(&axis), [(1_066, true), (89, false), (45, false)]);
     }
 

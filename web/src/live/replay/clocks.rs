@@ -29,13 +29,15 @@ pub fn offsets(estimates: &BTreeMap<Process, i64>, transits: &Transits) -> BTree
             (None, None) => i64::MAX,
             _ => i64::MAX - 1,
         };
-    // Each process is aligned through its fastest round trip, which gives the tightest bounds.
+    // The first process keeps its estimate. Each round aligns one more process (`new`) with one
+    // that is already aligned (`known`). The fastest round trip gives the tightest bounds.
     loop {
         let remaining = estimates.keys().filter(|id| !offsets.contains_key(id));
         let pairs = remaining.flat_map(|new| offsets.keys().map(move |known| (*known, *new)));
         let Some((known, new)) = pairs.min_by_key(round_trip) else {
             return offsets;
         };
+        // These bound how far the clock of `new` is ahead of the clock of `known`.
         let at_least = transits.get(&(new, known)).map(|transit| -transit);
         let at_most = transits.get(&(known, new)).copied();
         let clock_skew = clock_skew(estimates[&known] - estimates[&new], at_least, at_most);

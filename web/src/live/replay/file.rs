@@ -19,15 +19,16 @@ pub enum Contents {
 impl Replay {
     pub fn to_recording(&self, contents: Contents) -> ClusterRecording {
         let mut recording = self.recording.clone();
-        // The replay can start at the last heartbeat before an election timeout, which precedes its
-        // first step. A step's age plus its elapsed time gives the age of that start.
-        let ages = self.steps.iter();
-        let start_age = ages
+        // An age counts back from the end of the recording. The replay can start before its first
+        // step, at the last heartbeat before an election timeout. A step of age 5 s that is 2 s
+        // into the replay puts that start at age 7 s.
+        let steps = self.steps.iter();
+        let start_ages = steps
             .clone()
             .map(|step| step.age.saturating_add(self.elapsed(step)));
         let window = Window {
-            max_age: start_age.max().unwrap_or(0).saturating_add(MARGIN),
-            min_age: ages
+            max_age: start_ages.max().unwrap_or(0).saturating_add(MARGIN),
+            min_age: steps
                 .map(|step| step.age)
                 .min()
                 .unwrap_or(0)
@@ -73,11 +74,12 @@ fn scrub(item: &mut SupervisorEvent, contents: Contents) -> bool {
 }
 
 fn redact(view: &mut NodeView) {
-    // Changes to users, roles and ranges are commands too.
+    // Any entry other than a no-op or a membership change can hold keys, users, roles or ranges.
     let entries = view.log.entries.iter_mut();
     for entry in entries.filter(|entry| !["noop", "members"].contains(&entry.kind.as_str())) {
         let is_write = matches!(entry.command, Some(CommandView::Write(_)));
         entry.text = if is_write { "write" } else { "command" }.to_string();
+        // Of the commands' short forms, only a write's contains a key or a value.
         if is_write {
             entry.command = None;
         }

@@ -120,15 +120,16 @@ impl Player {
         let reconnect = reconnect.map(|reconnect| self.replay.position_of(reconnect.time));
         let events = events.map(|event| event.step);
         let narrated = BTreeSet::from_iter(events.chain(faults).chain(reconnect));
+        // Heartbeats and AppendEntries responses are sent all the time, so they move no stop.
         let departures = self.replay.flights.iter().filter(|flight| {
-            // Heartbeats and acknowledgments can follow at any time.
             !flight.content.kind.starts_with("Append") || flight.content.entries > 0
         });
         let departures = BTreeSet::from_iter(departures.map(|flight| flight.sent));
-        let ends = narrated.iter().copied().skip(1).chain([u64::MAX]);
-        let stops = narrated.iter().copied().zip(ends).map(|(start, end)| {
-            let last_departure = departures.range(start..end).next_back();
-            last_departure.map_or(start, |sent| (sent + HEAD_START).min(end) - 1)
+        let next_events = narrated.iter().copied().skip(1).chain([u64::MAX]);
+        let stops = narrated.iter().copied().zip(next_events).map(|(at, next)| {
+            // Stop `HEAD_START` after the last send, but always before the next event.
+            let last_departure = departures.range(at..next).next_back();
+            last_departure.map_or(at, |sent| (sent + HEAD_START).min(next) - 1)
         });
         Vec::from_iter(stops).into_iter()
     }

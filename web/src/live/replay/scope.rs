@@ -180,12 +180,13 @@ impl Search<'_> {
                 (from..won).filter(|index| self.steps[*index].event().is_some_and(is_campaign));
             campaigns.find(|index| !self.is_abandoned(*index, won))
         };
-        // The election starts with the first campaign after the leader's fault, if one was
-        // recorded.
+        // The election starts with the first campaign after the leader's fault. A fault that no
+        // campaign follows did not cause this election, and is ignored.
         let fault = self.leader_fault(search_start..won);
         let fault = fault.filter(|fault| first_campaign_from(*fault).is_some());
         let campaign = first_campaign_from(fault.unwrap_or(search_start)).unwrap_or(won);
 
+        // A follower whose reconnect to the leader is refused sends a probe before it campaigns.
         let probe = self.leader_probe(fault.unwrap_or(search_start), campaign);
         // The step that first shows that the old leader has failed.
         let first_sign = fault.or(probe);
