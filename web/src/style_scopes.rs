@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// The only sheets that may declare `scope: *`.
+/// The sheets that style the whole page, and so are not checked.
 const GLOBAL: [&str; 2] = ["style.css", "print.css"];
 
 /// Splits text into pairs of a prefix and the contents of the brackets that follow it.
@@ -52,8 +52,9 @@ fn requires_root(selector: &str, roots: &[&str]) -> bool {
                     .skip(1)
                     .any(|rest| !rest.starts_with(is_name_char))
             };
-            // A selector is scoped if it names a root, or if every alternative in its `:is()` or
-            // `:where()` does.
+            // A selector is scoped if it names a root outside parentheses, or if every alternative
+            // inside them is scoped, as in `:is(.story p, .story b)`. `:not(.story)` is the
+            // exception, because it matches elements other than the root.
             roots.iter().any(is_named)
                 || !outer.ends_with(":not")
                     && !inner.is_empty()

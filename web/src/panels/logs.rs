@@ -102,7 +102,8 @@ pub fn Logs(props: &PanelProps) -> Html {
     let mut entries = cards()
         .filter_map(|card| card.view.as_ref())
         .flat_map(|node| &node.log.entries);
-    // Lessons on the paper's figures show little more than each entry's term.
+    // A lesson that follows no key and shows no membership entry is about the entries' terms, like
+    // the figures in the Raft paper. Its cells then give the term priority over the label.
     let emphasizes_terms = display.is_lesson
         && display.terms
         && display.key.is_none()

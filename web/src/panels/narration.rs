@@ -90,8 +90,9 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
             results.map(|(op, ended)| ((sources.position_at)(ended), Item::Result(client.id, op))),
         );
     }
-    // If the run's first events (IDs start at 1) have expired, drop the actions and results of that
-    // period too, because their effects would be missing. Keep them if the feed would not be full.
+    // `events` holds only recent events, so an oldest ID above 1 means that earlier ones are
+    // missing. An action or result from that period would appear without its events. Drop those
+    // items, unless there are too few events to fill the feed.
     if let Some(oldest) = sources.events.first()
         && oldest.id > 1
         && sources.events.len() >= MAX_LINES
@@ -362,20 +363,23 @@ impl<'a> Narrator<'a> {
         let count = nodes.len();
         let nodes = node_list(nodes);
         Some(match kind {
+            // `Cause::Link` marks a pre-vote that starts before the timeout, because the connection
+            // to the leader was lost. Any other pre-vote has no special wording.
             Kind::StartedPreVote { .. } => {
                 let Cause::Link(leader) = cause else {
                     return None;
                 };
                 t!("narration.early_pre_vote", node, leader)
             }
+            // The wording names the timeout, so it applies only if the same step reports one.
             Kind::StartedElection { .. } => {
-                let waited = self
+                let timeout_ms = self
                     .sibling_events(event_index)
                     .find_map(|kind| match kind {
                         Kind::ElectionTimedOut { waited, .. } => Some(waited.0 / 1_000),
                         _ => None,
                     });
-                t!("narration.election", node, ms = waited?, term)
+                t!("narration.election", node, ms = timeout_ms?, term)
             }
             Kind::GrantedVote { to, pre: false, .. } => {
                 t!("narration.vote", nodes, count, to, term)
@@ -388,21 +392,21 @@ impl<'a> Narrator<'a> {
                 t!("narration.joint", node, index = id.index)
             }
             Kind::BecameLeader { votes } => {
-                let voters = Vec::from_iter(
+                let other_voters = Vec::from_iter(
                     votes
                         .iter()
                         .map(|voter| voter.0)
                         .filter(|voter| *voter != node),
                 );
-                if voters.is_empty() {
+                if other_voters.is_empty() {
                     return None;
                 }
                 t!(
                     "narration.elected",
                     node,
                     term,
-                    voters = node_list(&voters),
-                    count = voters.len()
+                    voters = node_list(&other_voters),
+                    count = other_voters.len()
                 )
             }
             Kind::BecameFollower {

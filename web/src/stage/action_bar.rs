@@ -16,6 +16,8 @@ const MAX_FIELD_WIDTH: usize = 7;
 impl Stage {
     pub(super) fn action_bar(&self, ctx: &Context<Self>, suggestion: Option<Suggestion>) -> Html {
         let props = ctx.props();
+        // `picked` is set while the user chooses one side of a partition. `present` is set during a
+        // replay: the buttons then act on the live cluster (`target_view`), and a note says so.
         html! {
             <div class={classes!("action-bar", props.picked.is_some().then_some("picking"))} role="group"
                 aria-label={t!("stage.actions")} ref={&self.bar}>

@@ -101,6 +101,8 @@ impl Stage {
         let newest_leader = menus::newest_leader(&props.view);
         model.is_superseded = newest_leader.is_some_and(|leader| leader.term > model.term);
         model.has_pending_config = confirmed.contains(&id);
+        // A crashed node has a Restart button if the user can crash nodes, with the action bar
+        // (`actions`) or with a tap, and the view is not a past state of a live cluster.
         model.can_restart = (props.actions || props.tap_crashes)
             && props.faults == FaultSupport::All
             && !props.past

@@ -100,7 +100,8 @@ fn status(op: &OperationView) -> String {
 pub struct ClientsProps {
     pub clients: Vec<ClientModel>,
     pub is_lesson: bool,
-    /// Whether a replay is shown. A request's result is then on the stage before its commit.
+    /// Whether a slow-motion replay is shown. A client then shows its request's result before the
+    /// replay has reached the commit, so a success is labeled "Final result".
     pub is_replay: bool,
     /// CSS pixels per unit of the drawing.
     pub scale: f64,

@@ -27,7 +27,8 @@ impl Stage {
             .retain(|item| item.actions.iter().all(is_allowed));
         let mut requests = Vec::new();
         if let Target::Node(id) = target {
-            // Without the inspector, a node offers only its basic actions: those with a shortcut.
+            // While the inspector is closed (`details` is off), a node offers only its basic
+            // actions: those with a keyboard shortcut.
             if !props.display.details {
                 content.items.retain(|item| item.key.is_some());
                 // Each item also deselects the node. Otherwise the action bar's Crash button would
@@ -52,6 +53,7 @@ impl Stage {
                 ];
             }
         }
+        // Offer to open the inspector if it is closed, except in presentation mode (`large`).
         if !props.large && !props.display.details && target != Target::Stage {
             content
                 .items

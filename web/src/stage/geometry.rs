@@ -141,6 +141,8 @@ impl Slot {
         let reserved = self.label_area(size, radius);
         let width = 0.7 * reserved.width;
         let spare_width = reserved.width - width;
+        // The text's offset within the reserved space. It is centered above or below the node, and
+        // aligned toward the node at its sides. In each case it keeps a gap from the node.
         let (left, top) = match self.label_side {
             Side::Above => (spare_width / 2.0, 0.0),
             Side::Below => (spare_width / 2.0, STACKED_LABEL_GAP),

@@ -140,8 +140,12 @@ impl Glyph {
         if self.shape == Shape::Dot {
             return 0.0;
         }
-        let across = f64::min(self.width() / direction.x.abs(), HEIGHT / direction.y.abs());
-        across.min(self.width()) / 2.0 - 4.0
+        // `direction` is a unit vector. A line along it through the center leaves the glyph's box
+        // at the sides or at the top and bottom, whichever comes first. The corners are rounded, so
+        // a diagonal counts as no longer than the width.
+        let chord = f64::min(self.width() / direction.x.abs(), HEIGHT / direction.y.abs());
+        let inset = 4.0;
+        chord.min(self.width()) / 2.0 - inset
     }
 
     /// The drawing for a view that has no [`Layer`](super::layer::Layer), centered on the origin.
@@ -231,8 +235,10 @@ fn rejection_label(message: &Message) -> String {
     }
 }
 
-/// Whether an AppendEntries response reports new entries that are not on disk yet. The follower
-/// responds again after the fsync, and this returns false once that second response is in flight.
+/// Whether an AppendEntries response reports new entries that are not on disk yet.
+///
+/// A follower responds twice: with `received_index` when the entries are in memory, and with the
+/// same `match_index` after the fsync. Returns false once that second response is in flight.
 fn is_unsynced_ack(message: &Message, view: &ClusterView, follower: u64, leader: u64) -> bool {
     let received = message.content.received_index;
     let mut flights = view.flights.iter();
@@ -242,8 +248,8 @@ fn is_unsynced_ack(message: &Message, view: &ClusterView, follower: u64, leader:
     !is_superseded && received.is_some_and(|index| is_unacknowledged(view, follower, leader, index))
 }
 
-/// Whether a leader still waits for a follower to acknowledge `index`. For a simulated leader, this
-/// view omits the per-follower state, so the leader's commitIndex stands in for matchIndex.
+/// Whether `index` is beyond the leader's matchIndex for a follower. The stage's view of a
+/// simulation has no matchIndex (`peers` is empty), so the leader's commitIndex is used instead.
 fn is_unacknowledged(view: &ClusterView, follower: u64, leader: u64, index: u64) -> bool {
     let card = view.nodes.iter().find(|card| card.id == leader);
     card.and_then(|card| card.view.as_ref())

@@ -7,13 +7,16 @@ use crate::text::t;
 use raftwerk_wire::view::{ClusterView, NodeCondition, PartitionView};
 use yew::prelude::*;
 
-/// The groups between which no message passes in either direction. Empty if there is only one.
+/// The islands: sets of nodes between which no message passes in either direction. Empty if the
+/// whole cluster is one island.
 ///
-/// Groups that are still joined by a one-way link form one island, with the quorum of its largest
-/// group.
+/// A group is a set of nodes that are connected in both directions. Groups that a one-way link
+/// joins form one island. The island shows the voter count of its strongest group: one that has a
+/// quorum, or else the one with the most voters.
 #[must_use]
 pub fn of(view: &ClusterView) -> Vec<PartitionView> {
-    // A live node that is down does not report its cut links.
+    // Ignore nodes that are down. In a live cluster they report no cuts, so their links would seem
+    // to join the islands.
     let is_running = |id: &&u64| {
         matches!(
             condition(view, **id),
@@ -39,10 +42,10 @@ pub fn of(view: &ClusterView) -> Vec<PartitionView> {
         joined.push(group);
         let mut nodes = Vec::from_iter(joined.iter().flat_map(|group| group.nodes.clone()));
         nodes.sort_unstable();
-        let largest = joined
+        let strongest = joined
             .into_iter()
             .max_by_key(|group| (group.quorum, group.voters));
-        islands.extend(largest.map(|group| PartitionView { nodes, ..group }));
+        islands.extend(strongest.map(|group| PartitionView { nodes, ..group }));
     }
     if islands.len() < 2 {
         islands.clear();

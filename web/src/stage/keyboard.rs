@@ -17,7 +17,7 @@ impl Stage {
         let Selection::Node(node) = props.selection else {
             return;
         };
-        let (_, right, down) = props.nudge;
+        let (_press_count, right, down) = props.nudge;
         if let Some(at) = self.geometry.node_center(node) {
             let to = Point {
                 x: at.x + NUDGE_DISTANCE * f64::from(right),

@@ -290,12 +290,15 @@ impl Layer {
     }
 }
 
-/// A message's glyph, with a long label only if that fits on every link of the node that broadcasts
-/// or collects it. All messages of one broadcast therefore look alike, except for one whose
-/// path ends at a nearby partition.
+/// A message's glyph, with a long label ("RequestVote") or a short one ("vote?").
+///
+/// The long label must fit on every link of the hub, the node that broadcasts the request or
+/// collects the responses, so that all messages of one broadcast look alike. If a partition stops
+/// the message, the label must also fit on its shortened path.
 fn fitting_glyph(message: &Message, view: &ClusterView, geometry: &Geometry) -> Glyph {
     let is_crowded =
         geometry.message_scale() < 1.0 || geometry.slots.len() > MAX_NODES_FOR_LONG_LABELS;
+    // On a crowded stage, this first attempt already has the short label.
     let glyph = Glyph::of(message, view, is_crowded);
     let hub = match message.endpoints {
         Endpoints::Link(_, to) if message.content.reply => to,

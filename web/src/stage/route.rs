@@ -129,7 +129,7 @@ impl Route {
     /// The pose after a fraction of the flight time.
     pub fn pose(&self, progress: f64) -> Pose {
         let (first, last) = self.travel_range;
-        // `t` is the position as a fraction of the link. A queue may stop the message before it.
+        // `t` is the position as a fraction of the link, ignoring any queue on a stalled link.
         let t = match self.dropped_at {
             // A dropped message reaches its stop early and stays there. If the stop lies before
             // `first`, the message is at the stop from the beginning.
@@ -139,6 +139,7 @@ impl Route {
             }
             None => first + (last - first) * progress,
         };
+        // A message that waits in a queue has not reached its stop, so it is not shown as dropped.
         let on_link = self.segment.at(t.min(self.queue_position));
         Pose {
             at: on_link.toward(self.right(), self.lane_offset),

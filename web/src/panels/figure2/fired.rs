@@ -10,7 +10,7 @@ use raftwerk_core::{NodeId, Term};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::{ClusterView, EventView};
 
-/// Heartbeats do not displace another rule until it is this old (microseconds).
+/// How long a rule stays highlighted before the heartbeat rule replaces it (microseconds).
 const MIN_DISPLAY_TIME: u64 = 100_000;
 
 /// The rules that fired in the latest step that fired any, optionally on one node only.
@@ -24,6 +24,8 @@ pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Ve
     {
         start -= step.len();
         let first = &step[0].event;
+        // This step and all earlier ones are old, so show the leader's heartbeats instead. Without
+        // a leader there are no heartbeats, and the last rule stays however old it is.
         if leader.is_some() && view.now.saturating_sub(first.at.0) > MIN_DISPLAY_TIME {
             break;
         }

@@ -18,6 +18,8 @@ fn pace_name(pace: Pace) -> &'static str {
 /// A leader's table of nextIndex, matchIndex and last contact for each peer.
 pub fn table(props: &PanelProps, view: &NodeView) -> Html {
     let row = |peer: &PeerView| {
+        // For a live leader, measure up to the time of its report (`view.clock`), so that an old
+        // report does not make its peers look silent.
         let last_contact = match peer.last_contact {
             None => t!("inspector.not_yet").to_string(),
             Some(at) if props.caps.is_live() => format_duration(view.clock.saturating_sub(at)),

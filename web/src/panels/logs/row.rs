@@ -125,6 +125,8 @@ impl Rows<'_> {
         let row_offset = leader
             .zip(position(card.id))
             .map_or(0, |(leader, follower)| leader as i64 - follower as i64);
+        // In a slow-motion replay, a node without a `view` is missing from the recording. Its row
+        // says so, because an empty row would look like an empty log.
         html! {
             <div key={card.id} class={classes!("log-row", self.row_class(card))} data-row={card.id.to_string()}
                 style={format!("--from:{row_offset}")}>

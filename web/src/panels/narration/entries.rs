@@ -123,11 +123,12 @@ impl Narrator<'_> {
                 Kind::AcceptedAppend { last, .. } if last.0 >= index => {
                     _ = stored_on.insert(event.node)
                 }
+                // The leader's own append is the entry's first copy, so the backward walk ends here.
                 Kind::AppendedCommand { id, .. } | Kind::AppendedNoop { id }
                     if id.index.0 == index =>
                 {
-                    // Use this node's configuration if it has one (`true` is the larger key), and
-                    // otherwise that of any other node.
+                    // Take the voters from `node`, whose event is being narrated, or from any other
+                    // node if it has no configuration. `max_by_key` prefers `true` to `false`.
                     let views = self
                         .sources
                         .view

@@ -25,7 +25,8 @@ pub struct FeedProps {
 pub fn NarrationFeed(props: &FeedProps) -> Html {
     let opened = use_state_eq(|| None::<u64>);
     let panel = &props.panel;
-    let item = |(at, line): (usize, &Line)| {
+    let item = |(index, line): (usize, &Line)| {
+        let is_newest = index == 0;
         let is_open = line
             .event
             .as_ref()
@@ -40,8 +41,9 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
                 opened.set((!is_open).then_some(id));
             }
         });
+        // The newest line shows its Figure 2 rule even before the user opens "Why?".
         html! {
-            <li class={classes!((at == 0).then_some("newest"), line.is_fault.then_some("fault"))}>
+            <li class={classes!(is_newest.then_some("newest"), line.is_fault.then_some("fault"))}>
                 <button class="sentence" data-step={line.position.to_string()} title={t!("why.go_moment")}
                     onclick={panel.on_click(Action::Seek(line.position))}>
                     <time>{ panel.caps.timestamp(panel.view.now, line.time) }</time>
@@ -53,7 +55,7 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
                 } else if let Some(onclick) = toggle {
                     <button class="ask-why" aria-expanded={is_open.to_string()} {onclick}>{ t!("narration.why") }</button>
                 }
-                if let Some(event) = line.event.as_ref().filter(|_| is_open || at == 0 && line.rule.is_some()) {
+                if let Some(event) = line.event.as_ref().filter(|_| is_open || is_newest && line.rule.is_some()) {
                     <div class={classes!("reason", is_open.then_some("open"))}>
                         { rule(line, event, is_open) }
                         if is_open { <div class="panel"><Causes event={event.clone()} panel={panel.clone()} /></div> }

@@ -272,6 +272,7 @@ impl DiagramState {
             REDRAW_INTERVAL_MS
         };
         let is_throttled = driver.playing() && self.ms_since_redraw() < interval;
+        // Never put off the first layout, or the highlighting of a newly hovered item.
         if is_throttled && branch.last_layout.is_some() && self.highlighted == self.hovered {
             self.now = now;
             self.update_overlay(&branch, history);

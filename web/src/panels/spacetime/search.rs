@@ -58,6 +58,8 @@ impl Search {
             let Some(event) = history.event(id) else {
                 continue;
             };
+            // Search the event's description and the comparison that decided its outcome, with
+            // replica IDs translated to the node IDs that the user sees.
             let compared = explain(&replicas.event(event.clone()).event)
                 .compared
                 .unwrap_or_default();

@@ -19,8 +19,10 @@ impl DisplayOptions {
             |_| DisplayOptions::default(),
             |file| DisplayOptions::of_file(file, lesson.caption_number.0),
         );
+        // A challenge's file lists the actions that it allows, so keep the file only for challenges.
         options.challenge = lesson.challenge.and(file.ok());
-        // Captions describe the scripted run, so highlight nothing once the user has left it.
+        // Captions describe the scripted run, so highlight what they mention only while that run
+        // is shown (`is_on_branch`), and not after the user has intervened.
         if lesson.is_on_branch && lesson.challenge.is_none() {
             let unanswered = lesson
                 .question

@@ -88,7 +88,8 @@ impl Style {
         if side_label_size == LabelSize::Short && stacked.labels == LabelSize::Full {
             return stacked;
         }
-        // A round ring with labels beside the nodes is better, unless its nodes are much smaller.
+        // Prefer a round ring with labels beside the nodes to the `stacked` option, which has them
+        // above and below. Keep `stacked` only if it shows labels and has much larger nodes.
         let is_better = |round: &Style| {
             stacked.labels == LabelSize::Hidden
                 || round.radius >= (1.0 - SIDE_LABEL_COST) * stacked.score()

@@ -52,7 +52,8 @@ impl<'a> Situation<'a> {
             || self.conflicting_write(leaders[0]).is_some()
             || latest.is_some_and(|op| op.ended.is_none() || self.is_committing_no_op(leaders[0]))
         {
-            // An election, a log repair or a request is in progress, so let the user watch it.
+            // An election, a log repair or a request is in progress, so let the user watch it. A
+            // new leader's uncommitted no-op counts too, but does not delay the very first write.
             ("", None)
         } else if latest.is_none() && !self.view.clients.is_empty() {
             (t!("advice.write"), Some(Suggestion::Write))
