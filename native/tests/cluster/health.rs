@@ -61,10 +61,12 @@ async fn follower_behind_a_cut_link_is_not_reported_as_lagging() {
     let leader = cluster.leader().await;
     let cut_off = leader % 5 + 1;
     let silent = cut_off % 5 + 1;
+    // The leader cannot send to `cut_off`. It can send to `silent`, but gets no replies.
     cut(&cluster, leader, cut_off).await;
     cut(&cluster, silent, leader).await;
     cluster.put_with_retry(leader, "a", "1").await;
-    // Both followers miss the same write, so one sample finds both overdue.
+    // Neither follower acknowledges the write, so both become overdue at the same time. The leader
+    // must report only `silent` as lagging, and `cut_off` as unreachable instead.
     let names_only_silent = |status: &Status| {
         let is_lagging = |node: u64| {
             let text = format!("on node {node} is over");

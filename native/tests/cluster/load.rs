@@ -211,7 +211,8 @@ async fn queued_request_is_authorized_when_it_runs() {
     let connection = Http2::to(&cluster).await;
     let mut stalled = Vec::new();
     let json = "application/json";
-    // Three times the limit of concurrent requests per connection.
+    // A connection may run 256 requests at once. Stall three times as many, so that the anonymous
+    // request below has to queue.
     for _ in 0..768 {
         stalled.push(connection.post("/v1/txn", json, b"{}", STALLED_BODY).await);
     }
@@ -219,7 +220,8 @@ async fn queued_request_is_authorized_when_it_runs() {
     let waiting = connection
         .post("/v1/ranges", json, add, COMPLETE_BODY)
         .await;
-    // This request bypasses the queue, so its response shows that the others have arrived.
+    // Calls to `/v3` have their own limit and skip that queue. This call is sent last, so its
+    // response shows that the node has received all the others.
     let later = connection
         .post("/v3/lease/leases", json, b"{}", COMPLETE_BODY)
         .await;
@@ -228,6 +230,7 @@ async fn queued_request_is_authorized_when_it_runs() {
         200
     );
     change(json!({"do": "enable"})).await;
+    // Canceling the stalled requests lets the queued one run.
     drop(stalled);
     let response = timeout(TIMEOUT, waiting).await.expect("timed out");
     assert_eq!(response.expect("the request should succeed").status(), 401);

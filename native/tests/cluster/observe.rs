@@ -139,9 +139,10 @@ async fn write_is_traceable_across_nodes() {
         numbers.zip(first + 1..).all(|(a, b)| a == b),
         "no number is missing"
     );
-    // An event that a completed disk write triggers must name an earlier event as its cause. The
-    // check starts at the completion that makes the put durable. Earlier completions are skipped,
-    // because their causes may have happened before the stream was opened.
+    // An event has two causes: `event.event.cause` is the kind of input that triggered it, and
+    // `event.cause` is the ID of the earlier event that led to that input. Every event that a
+    // completed disk write triggers must have such an ID. Check only from the write that makes the
+    // put durable, because earlier writes may have started before the stream was opened.
     let mut disk_events = 0;
     let mut is_write_durable = false;
     for report in &reported {

@@ -98,9 +98,9 @@ async fn invalid_handshake_is_rejected_with_a_reason() {
         initial_members_checksum: initial_members_checksum([1, 2]),
         ..hello()
     };
-    let mut old = hello().encode();
+    let mut unknown_version = hello().encode();
     // The first byte of a frame is the protocol version.
-    old[0] = 200;
+    unknown_version[0] = 200;
     for (input, expected) in [
         (Ws::binary(other_cluster.encode()), "wrong cluster"),
         (Ws::binary(wrong_address.encode()), "wrong address"),
@@ -110,7 +110,7 @@ async fn invalid_handshake_is_rejected_with_a_reason() {
             Ws::binary(other_members.encode()),
             "different --initial-cluster",
         ),
-        (Ws::binary(old), "protocol version 200"),
+        (Ws::binary(unknown_version), "protocol version 200"),
         (Ws::binary(vec![PROTOCOL, 2, 3]), "truncated"),
         (Ws::text("hello"), "no handshake"),
     ] {

@@ -238,6 +238,7 @@ fn record_flags(cluster: &Cluster, command: &str, contract: &mut Contract) {
             .find(|token| token.starts_with("--"))
     });
     observed.names = names.map(ToString::to_string).collect();
+    // `command` is empty for the program itself, and otherwise starts with a space.
     contract.insert(format!("flags of{command}"), observed);
     let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
     for line in listed.map_while(|line| line.strip_prefix("  ")) {

@@ -16,7 +16,9 @@ async fn grown_cluster() -> Cluster {
     cluster.signal(1, Signal::STOP);
     cluster.join(1);
     cluster.join(1);
-    wait_for_unread(&cluster.url(1), 2, 1).await;
+    let connections = 2;
+    let min_unread_bytes = 1;
+    wait_for_unread(&cluster.url(1), connections, min_unread_bytes).await;
     cluster.signal(1, Signal::CONT);
     wait_for_members(&cluster, 1, Voters(&[1]), Learners(&[2, 3])).await;
     for id in [2, 3] {

@@ -208,9 +208,10 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
             client.post(MEMBERS, promotion).await;
         }
     };
-    // Adding a member first commits a reservation of its URL, and then the membership change. Add
-    // members until a promotion blocks one. The addition of node 3 then commits its reservation,
-    // which advances the commit index, and gets no further.
+    // An addition has two steps: it commits a reservation of the member's URL, and then the
+    // membership change. Add throwaway members from ID 10 on until one is rejected, which shows
+    // that a promotion is pending. The addition of node 3 then gets only as far as its reservation,
+    // which the test detects by the commit index.
     let blocked_addition = async {
         let mut id = 10;
         while client.post(MEMBERS, &add_node_at_port(id, id)).await.status == 200 {

@@ -182,6 +182,7 @@ async fn concurrent_prev_writes_via_follower_have_known_outcomes() {
         });
         join_all(replaced)
     };
+    // The first round creates the keys, so that each write of the second has a previous value.
     replace().await;
     for response in replace().await {
         match response.status.as_u16() {
@@ -231,6 +232,7 @@ async fn stalled_readers_use_bounded_memory() {
     read.expect("the reading client gets its page").unwrap();
     assert!(page.starts_with(b"HTTP/1.1 200") && page.len() > 4 * value.len());
     peak = peak.max(cluster.memory(1));
+    // A 4 MiB page for each of the 40 stalled clients would take 160 MiB.
     assert!(peak < before + (130 << 20), "{before} bytes before, {peak}");
     // The stalled clients are disconnected.
     let closed = async || cluster.open_files(1) < slow.len();

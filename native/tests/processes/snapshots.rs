@@ -108,7 +108,8 @@ async fn lagging_and_new_nodes_catch_up_by_snapshot() {
         fill(&cluster, other, 600 + 10 * round..610 + 10 * round).await;
     }
     cluster.restart(lagging);
-    // The snapshot may have been installed just now or before one of the kills.
+    // The lagging node left after about 30 entries and missed over 1,800, so its snapshot must now
+    // be far ahead. It may have installed that snapshot just now or before one of the kills.
     wait_for_metric(&cluster, lagging, "snapshot_index", |index| index > 1_000).await;
     let joined = cluster.join(other);
     wait_for_metric(&cluster, joined, "snapshots_installed_total", |count| {

@@ -231,8 +231,9 @@ async fn with_migrations_no_replica_is_reported_as_diverged() {
     upgrade.writers.finish(&upgrade.cluster).await;
 }
 
-/// A node that skipped the previous release is refused, and can still take the rolling path. The previous
-/// release gets no second restart, so the other nodes' WALs are still in the old format.
+/// A node that skips the previous release cannot connect to its older peers. The cluster can still
+/// be upgraded in two rolling passes: to the previous release, and then to this build. Each node
+/// starts the previous release only once, which leaves the other nodes' WALs in the old format.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn older_releases_upgrade_through_the_previous_one() {

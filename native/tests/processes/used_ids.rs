@@ -14,8 +14,9 @@ fn a_leader_learns_of_former_members_from_its_snapshot() {
         cluster.run(1, &put).unwrap();
     }
     cluster.kill(1);
-    // Simulate a node that was down while member 9 joined and left. It has no peer to learn that
-    // from.
+    // `used.json` lists the IDs that were ever used, as inclusive intervals. Reset it to only ID 1,
+    // as if the node had been down while member 9 joined and left. The node has no peers, so only
+    // its snapshot can tell it about that member.
     std::fs::write(cluster.data(1).join("used.json"), "[[1,1]]").unwrap();
     cluster.restart(1);
     let rejected = cluster.run(1, &add).unwrap_err();

@@ -84,6 +84,7 @@ async fn query_parameters_filter_events() {
     // query, a `Last-Event-ID` header and the expected event IDs, which are revisions. The first
     // and last IDs belong to progress events, which carry no change and report where the stream
     // starts and ends. So "1 2 5 5" means: start after 1, the put at 2, the delete at 5, end at 5.
+    // A watch from now (no `from`, or 0) or from a future revision reports only its start.
     for (query, last, ids) in [
         ("prefix=", None, "5"),
         ("prefix=&from=0", None, "5"),

@@ -105,8 +105,9 @@ async fn running_work_survives_a_password_change() {
 
         // Granting `held_lease` returned a lease token, a credential for that one lease, which
         // `token_client` sends. The password change does not affect it. The token can renew the
-        // lease, read the lease's own key in the lock's queue, and list that queue. Other leases,
-        // other keys and past revisions get 401, and any other prefix gets 404.
+        // lease, read the lease's own key in the lock's queue, and list that queue (`PREFIX/`).
+        // Other leases, other keys and past revisions get 401. Listing any other prefix gets 404,
+        // because the lease has no key in such a queue.
         assert_eq!(token_client.post(&held_path, "").await.status, 200);
         assert_eq!(token_client.post("/v1/leases/9", "").await.status, 401);
         for (path, status) in [

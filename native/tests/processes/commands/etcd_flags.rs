@@ -131,6 +131,8 @@ fn a_flag_overrides_a_variable() {
 
 #[test]
 fn etcd_config_file_precedence() {
+    // As in etcd, `--config-file` disables etcd's other flags and its variables, so `etcd-listen`
+    // keeps its default. Raftwerk's own flags, such as `--quota-bytes`, override the file.
     let variables = [("ETCD_LISTEN_CLIENT_URLS", "http://0.0.0.0:2379")];
     let file = "data-dir: d\nsnapshot-count: 30\nquota-backend-bytes: 3\nlog-level: debug";
     let line = "--config-file etcd.yml --snapshot-count 10 --quota-bytes 1GB";

@@ -16,6 +16,8 @@ fn watch_disables_proxy_buffering_and_header_matches_events() {
     let watch =
         r#"-m 1 -d {"create_request":{"key":"YQ==","start_revision":1}} http://@1/v3/watch"#;
     cluster.expect_curl(watch, "x-accel-buffering: no");
+    // The store is at revision 4, but the only event of `a` (`YQ==`) is at revision 2. The
+    // response's header, in which `raft_term` follows `revision`, must have the event's revision.
     cluster.expect_curl(watch, r#""revision":"2","raft_term""#);
 }
 

@@ -106,8 +106,9 @@ fn the_most_informative_error_wins() {
 #[test]
 fn lock_held_in_another_range_is_not_acquired() {
     let (status, text) = run_against("lock job --range top", |request| {
-        // The mock server redirects reads of single keys. Its list shows the lock's holder only to
-        // a request that selects a range.
+        // An earlier release could leave a lock's holder in the range `top` after a split had moved
+        // the lock's keys elsewhere. The mock imitates that: it reports that `top` does not own the
+        // lock's keys, yet lists the holder `job/7` if the request selects a range.
         if request.starts_with("GET /v1/kv/") {
             return error(ErrorKind::WrongRange, "");
         }

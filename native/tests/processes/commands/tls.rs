@@ -302,6 +302,7 @@ fn intermediate_crl_covers_its_own_clients() {
         // The root CA has no CRL here, so the status of its own clients is unknown.
         ("unlisted", &root, "client certificate is"),
     ] {
+        // The client presents its own certificate followed by that of the intermediate CA.
         signer.sign(name);
         let read = |name| std::fs::read(cluster.directory().join(format!("{name}.pem"))).unwrap();
         write(

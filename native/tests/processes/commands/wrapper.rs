@@ -115,10 +115,11 @@ fn killing_the_wrapper_or_its_group_kills_the_whole_job_and_releases_the_lease()
 #[test]
 fn killing_the_holder_kills_the_job() {
     let cluster = started(1);
-    let script = "trap '' HUP USR1; sleep 600 & trap 'echo ready' USR1; echo $PPID; wait; wait";
     // The `raftwerk lock` process (the wrapper) forks a child (the holder), which renews the lease
-    // and runs the script. The script prints the holder's PID. If the wrapper dies too, only the
-    // kernel can kill the script.
+    // and runs this script. The script prints the holder's PID, and prints `ready` when the holder
+    // forwards SIGUSR1 to it. That signal ends the first `wait`, so there is a second.
+    let script = "trap '' HUP USR1; sleep 600 & trap 'echo ready' USR1; echo $PPID; wait; wait";
+    // Each case kills the holder. If the wrapper dies too, only the kernel can kill the script.
     for (has_terminal, wrapper_survives) in
         [(false, true), (false, false), (true, true), (true, false)]
     {

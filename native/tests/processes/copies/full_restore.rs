@@ -377,11 +377,13 @@ async fn revision_lead_is_inherited_by_later_backups() {
     };
     original.leader_of(&[1]).await;
     assert_eq!(back_up_and_read_lead(&original, &original_backup), 0);
-    // Restore far ahead of the clock. Each later restore must continue above the previous one.
+    // An explicit revision far ahead of the clock gives the restored cluster a lead.
     let (ahead_cluster, mut previous_revision, _) =
         restored(&[path_str(&original_backup), "--revision", "90000000000000"]).await;
     let lead = back_up_and_read_lead(&ahead_cluster, &ahead_backup);
     assert!(lead > 0);
+    // Restore that cluster's backup, then a backup of the result, and then the first backup again.
+    // Each new cluster must continue above the previous one, and record the same lead.
     for file in [&ahead_backup, &latest_backup, &ahead_backup] {
         let (cluster, revision, warnings) = restored(&[path_str(file)]).await;
         assert!(

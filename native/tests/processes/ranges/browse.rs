@@ -40,6 +40,7 @@ async fn browse_spans_ranges_and_respects_permissions() {
         cluster.run(1, &format!("put {key} v")).unwrap();
     }
     cluster.run(1, "del b/gone").unwrap();
+    // This key is stored in `low` but lies outside that range's bounds, so browsing must omit it.
     cluster.run(1, "put x/ada hidden --range low").unwrap();
     let versions = async |node, user: &str, key: &str| {
         let path = format!("/v1/versions?key={key}");

@@ -251,5 +251,7 @@ async fn etcdctl_reaches_a_range_through_its_listener() {
     });
     // The trailing space passes an empty prefix, which matches all keys.
     assert_eq!(etcdctl("get --prefix "), "b\nv\n");
+    // A range's listener advertises its own port for every member, so that clients stay in the
+    // range. All five members are on one host here, so they get the same URL.
     assert_eq!(etcdctl("member list").matches(&listener_url).count(), 5);
 }

@@ -9,7 +9,8 @@ async fn every_group_fails_over_without_an_election_timeout() {
     cluster.leader().await;
     cluster.run(1, "range add low b..f").unwrap();
     cluster.run(1, "range add high m..t").unwrap();
-    // The first three restarts apply these flags. After that, no election timer fires during the test.
+    // A node gets these flags when it next restarts, so all three have them after round 2. From
+    // then on, no election timer fires, and only the fast failover can elect a leader.
     let flags = ["--election-ms-min=600000", "--heartbeat-ms=250"];
     cluster.flags.extend(flags.map(String::from));
     for round in 0..6 {

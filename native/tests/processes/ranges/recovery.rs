@@ -377,10 +377,10 @@ async fn lease_from_pre_split_backup_is_relinked() {
         "lease grant 3600 --id 8",
         "put d leased --lease 8",
         &format!("backup {file}"),
-        // An unrelated lease reuses ID 8, and its key migrates away and back. A migrated lease
-        // locates each of its copies by a key that the copy's group owns. For `main`, that is the
-        // prefix of the DNS records. This prefix lies within the bounds of `low` (`..f`), but the
-        // recovery must not conclude that the lease has a copy in `low`.
+        // An unrelated lease reuses ID 8. Its key `z` migrates to `high` and back, so the lease now
+        // records where its copies are. It identifies each copy's group by a key that the group
+        // owns. For `main`, that key is the DNS prefix `/skydns/`, which sorts within the bounds of
+        // `low` (`..f`). The recovery must not mistake that for a copy in `low`.
         "lease revoke 8",
         "lease grant 3600 --id 8",
         "put z other --lease 8",
@@ -531,6 +531,8 @@ async fn only_root_revokes_lease_shared_with_lost_range() {
     replica_nodes[1..]
         .iter()
         .for_each(|node| cluster.kill(*node));
+    // Use lease 7 through the surviving replica's node, and lease 8 through a node without a
+    // replica of `low`. Lease 9 is never revoked, so its key `n9` must remain.
     for (id, node) in [
         (7, replica_nodes[0]),
         (8, super::non_replica_node(&view, "low")),
