@@ -336,7 +336,7 @@ impl<'a> Situation<'a> {
                 sentences([self.down_nodes_sentence(), self.lagging_nodes(leader)]),
             );
         };
-        // A write is being replicated. Count its copies and explain what its commit waits for.
+        // A write is being replicated. Count its copies on voters, since no others help to commit it.
         let has_entry = |node: &&NodeView| {
             node.log
                 .entries
@@ -348,6 +348,7 @@ impl<'a> Situation<'a> {
             .nodes
             .iter()
             .filter_map(|card| card.view.as_ref())
+            .filter(|node| leader.voters.contains(&node.id))
             .filter(has_entry)
             .count();
         let all = leader.voters.len();
@@ -438,6 +439,53 @@ fn votes_needed(candidate: &NodeView) -> String {
 mod tests {
     use super::*;
     use raftwerk_sim::{Action, History, Op, Setup};
+    use raftwerk_wire::view::NodeCard;
+
+    #[test]
+    fn only_copies_on_voters_count() {
+        let write = EntryView {
+            index: 1,
+            term: 1,
+            kind: "command".to_string(),
+            text: "x=1".to_string(),
+            command: None,
+        };
+        // The write is on the leader S1, the learner S4 and the non-member S5.
+        let card = |id: u64| {
+            let mut node = NodeView {
+                id,
+                role: if id == 1 {
+                    Role::Leader
+                } else {
+                    Role::Follower
+                },
+                term: 1,
+                voters: vec![1, 2, 3],
+                learners: vec![4],
+                ..NodeView::default()
+            };
+            if [1, 4, 5].contains(&id) {
+                node.log.entries.push(write.clone());
+            }
+            NodeCard {
+                id,
+                condition: NodeCondition::Up,
+                view: Some(node),
+                age: 0,
+                last_event: None,
+            }
+        };
+        let view = ClusterView {
+            nodes: (1..=5).map(card).collect(),
+            ..ClusterView::default()
+        };
+        let situation = Situation {
+            view: &view,
+            is_live: false,
+        };
+        let (_, detail) = situation.healthy(view.nodes[0].view.as_ref().unwrap());
+        assert_eq!(detail, "So far 1 of 3 nodes has it; 2 are needed.");
+    }
 
     /// Isolates the leader, writes to it and heals the network, and checks the title at each stage.
     #[test]
