@@ -1,6 +1,7 @@
 //! The last reported state of a live node, and its conversion to a [`NodeCard`].
 
 use super::shared_view::SharedView;
+use crate::text::t;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView, TimerView, ViolationView};
 
 /// A connected node that is silent for this long is no longer shown as up (microseconds).
@@ -131,16 +132,17 @@ pub fn card(id: u64, node: Option<&Node>, options: CardOptions, in_gap: bool) ->
 #[must_use]
 pub fn violation(card: &NodeCard) -> Option<ViolationView> {
     let halt_reason = card.view.as_ref()?.fenced.as_deref()?;
-    let (check, seen) = match halt_reason {
-        "TwoLeaders" => ("Election safety", "two leaders in one term"),
+    let node = card.id;
+    // `check` identifies the check, so it is not translated. The panels look up its title.
+    let (check, detail) = match halt_reason {
+        "TwoLeaders" => ("Election safety", t!("live.halted_two_leaders", node)),
         "CommittedCut" => (
             "Leader completeness",
-            "a committed entry about to be removed",
+            t!("live.halted_committed_entry", node),
         ),
         _ => return None,
     };
     let event = card.last_event.as_ref().map_or(0, |event| event.step);
-    let detail = format!("S{} saw {seen} and has stopped.", card.id);
     Some(ViolationView {
         check: check.to_string(),
         detail,

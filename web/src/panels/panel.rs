@@ -120,7 +120,7 @@ pub fn format_time(micros: u64) -> String {
 /// Formats the age of a live event.
 #[must_use]
 pub fn ago(now: u64, then: u64) -> String {
-    format!("{} ago", format_coarse(now.saturating_sub(then)))
+    t!("live.ago", time = format_coarse(now.saturating_sub(then)))
 }
 
 /// Formats a duration with low precision.
@@ -138,11 +138,11 @@ pub fn format_coarse(micros: u64) -> String {
 pub fn report_age(card: &NodeCard) -> String {
     if card.view.is_some() {
         match card.age {
-            0..=crate::live::STALE_AFTER => "reported just now".to_string(),
-            age => format!("last report {} ago", format_coarse(age)),
+            0..=crate::live::STALE_AFTER => t!("live.reported_now").to_string(),
+            age => t!("live.last_report", time = format_coarse(age)),
         }
     } else {
-        "no report yet".to_string()
+        t!("live.no_report_yet").to_string()
     }
 }
 

@@ -5,6 +5,7 @@ use crate::app::action::Action;
 use crate::live::Live;
 use crate::live::flights::TRAVEL_TIME;
 use crate::panels::figure2::{Figure2, RuleHighlight};
+use crate::text::t;
 use raftwerk_wire::recording::{Caption, FailedCheck};
 use yew::prelude::*;
 
@@ -23,10 +24,10 @@ impl Live {
     pub fn violation(&self) -> Option<Html> {
         let (check, _) = self.check_step()?;
         Some(html! {
-            <div id="violation" class="banner check-banner" role="alert" lang="en">
-                <p><b>{ &check.headline }</b></p>
+            <div id="violation" class="banner check-banner" role="alert">
+                <p lang="en"><b>{ &check.headline }</b></p>
                 if let Some(query) = &check.lesson {
-                    <a href={format!("?{query}")} target="_blank" rel="noopener">{ "Open the lesson" }</a>
+                    <a href={format!("?{query}")} target="_blank" rel="noopener">{ t!("live.open_lesson") }</a>
                 }
             </div>
         })
@@ -41,14 +42,14 @@ impl Live {
             detail: check.detail.clone(),
             broken: true,
         }];
-        let stream = |title: &str, text: &str| html! { if !text.is_empty() { <h2>{ title }</h2><pre>{ text }</pre> } };
+        let stream = |title: &str, text: &str| html! { if !text.is_empty() { <h2>{ title }</h2><pre lang="en">{ text }</pre> } };
         Some(html! {
             <div class="check-details">
                 <Figure2 {marks} />
-                <section class="streams" tabindex="0" lang="en" aria-label="Input and output of this step">
-                    { stream("Input", &step.input) }
-                    { stream("Standard error", &step.stderr) }
-                    { stream("Output", &step.output) }
+                <section class="streams" tabindex="0" aria-label={t!("live.step_streams")}>
+                    { stream(t!("live.step_input"), &step.input) }
+                    { stream(t!("live.step_stderr"), &step.stderr) }
+                    { stream(t!("live.step_output"), &step.output) }
                 </section>
             </div>
         })
