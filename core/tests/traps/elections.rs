@@ -2,7 +2,7 @@
 //! 6.2 and 9.6).
 
 use crate::kit::*;
-use raftwerk_core::trace::{IgnoreReason, Kind, Role, Timer};
+use raftwerk_core::trace::{IgnoreReason, Kind, Role, Timer, VoteRefusal};
 use raftwerk_core::*;
 use std::collections::BTreeSet;
 
@@ -13,6 +13,14 @@ fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
     let heartbeat_with_unknown_prev =
         heartbeat(Term(5), Round(9), Prev(LogId::new(1, 99)), LeaderCommit(0));
     let keeps_timer = [
+        // The cases arrive 40 ms apart. This case must arrive within the minimum election timeout
+        // (150 ms) of the last contact with the leader.
+        (
+            S3,
+            1,
+            pre_vote(Term(2), LogId::new(9, 9)),
+            "a pre-vote rejected: a leader is alive",
+        ),
         (S3, 0, vote(LogId::new(9, 9)), "a request of an older term"),
         (
             S3,
@@ -29,17 +37,11 @@ fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
         (
             S3,
             1,
-            pre_vote(Term(2), LogId::new(9, 9)),
-            "a pre-vote rejected: a leader is alive",
-        ),
-        (
-            S3,
-            1,
             pre_vote(Term(2), LogId::new(0, 0)),
             "a pre-vote rejected: log behind",
         ),
-        // The cases arrive 40 ms apart. By now S1 has not heard from its leader for longer than the
-        // minimum election timeout (150 ms), so it grants a pre-vote for a newer log.
+        // By now S1 has not heard from its leader for longer than the minimum election timeout, so
+        // it grants a pre-vote for a newer log.
         (
             S3,
             1,
@@ -77,6 +79,23 @@ fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
         cluster.inject(from, S1, Term(term), body);
         assert_eq!(cluster.view(S1).election() != before, must_reset, "{case}");
     }
+    // Neither pre-vote outcome resets the timer, so check that both occurred.
+    assert!(cluster.has_event(S1, |kind| matches!(
+        kind,
+        Kind::RefusedVote {
+            pre: true,
+            reason: VoteRefusal::LeaderAlive { .. },
+            ..
+        }
+    )));
+    assert!(cluster.has_event(S1, |kind| matches!(
+        kind,
+        Kind::GrantedVote {
+            to: NodeId(S3),
+            pre: true,
+            ..
+        }
+    )));
     assert_eq!(cluster.view(S1).vote(), Some(NodeId(S3)));
     cluster.now = cluster.now + Span::millis(40);
     cluster.fire_election_timer(S1);
