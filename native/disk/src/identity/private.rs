@@ -102,9 +102,10 @@ mod tests {
         assert!(message.contains("755") && mode(&new) == 0o700, "{message}");
 
         // A home directory, or /tmp, given by mistake. Its mode stays, and the user gets a warning.
-        for (name, original_mode) in [("other", 0o755), ("log", 0o1777)] {
+        // `tmp` contains only a known subdirectory, so its mode alone marks it as shared.
+        for (name, subdir, original_mode) in [("home", "photos", 0o755), ("tmp", "log", 0o1777)] {
             let shared = temp.path().join(name);
-            std::fs::create_dir_all(shared.join("photos")).unwrap();
+            std::fs::create_dir_all(shared.join(subdir)).unwrap();
             chmod(&shared, original_mode);
             let message = ensure_private_dir(&shared).unwrap().unwrap();
             assert!(
