@@ -132,23 +132,31 @@ impl Cluster {
         }
     }
 
-    /// Starts five nodes with these ranges, and writes the keys `c` and `e`.
+    /// Starts five nodes with these ranges, and writes the keys `c` and `e`. The reports in the
+    /// returned view include both writes.
     async fn with_keys_in(ranges: &str) -> (Cluster, RangesView) {
         let cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
         cluster.leader().await;
         for range in ranges.split(',') {
             cluster.run(1, &format!("range add {range}")).unwrap();
         }
-        let view = cluster.wait_until_settled(1, NodeCount(5)).await;
+        let mut view = cluster.wait_until_settled(1, NodeCount(5)).await;
         for line in ["put c unmoved", "put e migrated"] {
             cluster.run(1, line).unwrap();
         }
+        let reports_both_keys = |latest: &RangesView| {
+            let keys: u64 = latest.reports.iter().map(|report| report.keys).sum();
+            latest.reports.len() == view.reports.len() && keys == 2
+        };
+        let latest = cluster.wait_for_ranges(1, reports_both_keys).await;
+        view.reports = latest.reports;
         (cluster, view)
     }
 
     /// Restarts the cluster so that the range `target` has no quorum: two of its three nodes stay
     /// down. Returns the third node, once that node has detected the lost quorum and sees a
-    /// majority of the replicas of `source` running.
+    /// majority of the replicas of `source` running. The reports in `view` must date from after the
+    /// last write and before the migration.
     async fn restart_without_quorum(
         &mut self,
         view: &RangesView,
@@ -157,6 +165,8 @@ impl Cluster {
     ) -> u64 {
         let mut target_nodes = nodes_of_range(view, target);
         let source_nodes = nodes_of_range(view, source);
+        let source_group = view.map.migration.as_ref().unwrap().source;
+        let revision_before_seal = view.report(source_group).unwrap().revision;
         // Prefer to lose nodes without a replica of the source, so that the source keeps its
         // quorum.
         target_nodes.sort_by_key(|node| source_nodes.contains(node));
@@ -170,11 +180,11 @@ impl Cluster {
             let live_source_nodes = source_nodes
                 .iter()
                 .filter(|id| view.health(**id).is_alive());
-            // The source's revision exceeds that of the test's two writes once it has applied the
-            // seal, the step that makes it stop serving the migrating keys.
+            // The source's revision advances when it applies the seal, the step that makes it stop
+            // serving the migrating keys.
             // `advice` returns a message once a range needs an operator.
             view.map.migration.is_some()
-                && source_report.is_some_and(|report| report.revision > 5)
+                && source_report.is_some_and(|report| report.revision > revision_before_seal)
                 && range(target).is_some_and(|range| view.advice(range).is_some())
                 && live_source_nodes.count() > 1
         };
