@@ -289,8 +289,8 @@ impl ClientFlags {
 /// The environment variable equivalent of `--endpoint`.
 const ENDPOINT: &str = "RAFTWERK_ENDPOINT";
 
-fn read_mode(name: &str) -> Result<ReadMode, String> {
-    ReadMode::parse(name).ok_or_else(|| format!("expected {}", ReadMode::NAMES))
+fn read_mode(name: &str) -> Result<ReadMode> {
+    ReadMode::parse(name).ok_or_else(|| anyhow!("expected {}", ReadMode::NAMES))
 }
 
 /// The definition of all subcommands and flags.

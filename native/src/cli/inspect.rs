@@ -2,6 +2,7 @@
 
 use super::backup::{BackupFile, Kind};
 use super::output::{Failure, Output};
+use anyhow::anyhow;
 use clap::Args;
 use raftwerk_disk::inspect::{self, Inspection, MembersRecord, Replica, SharedWal, Snapshot};
 use raftwerk_wire::metrics::pluralize;
@@ -150,8 +151,8 @@ fn date(seconds: u64) -> Option<String> {
     Some(humantime::format_rfc3339_seconds(time).to_string())
 }
 
-fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
-    let syntax_error = || "expected an interval such as 17..20, 17.. or ..20".to_string();
+fn range(text: &str) -> anyhow::Result<RangeInclusive<u64>> {
+    let syntax_error = || anyhow!("expected an interval such as 17..20, 17.. or ..20");
     let (from, to) = text.split_once("..").ok_or_else(syntax_error)?;
     let number = |text: &str, if_omitted: u64| match text {
         "" => Ok(if_omitted),
@@ -162,7 +163,7 @@ fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
     if from <= to {
         Ok(from..=to)
     } else {
-        Err(format!("{from} comes after {to}"))
+        Err(anyhow!("{from} comes after {to}"))
     }
 }
 
@@ -318,9 +319,9 @@ mod tests {
 
     #[test]
     fn parses_index_intervals() {
-        assert_eq!(range("3..5"), Ok(3..=5));
-        assert_eq!(range("3.."), Ok(3..=u64::MAX));
-        assert_eq!(range("..5"), Ok(0..=5));
+        assert_eq!(range("3..5").unwrap(), 3..=5);
+        assert_eq!(range("3..").unwrap(), 3..=u64::MAX);
+        assert_eq!(range("..5").unwrap(), 0..=5);
         for bad in ["", "3", "a..b", "5..3", "1..2..3", "-1..2"] {
             assert!(range(bad).is_err(), "{bad}");
         }

@@ -262,8 +262,8 @@ fn exit_when_parent_exits() -> Result<()> {
 ///
 /// # Errors
 /// The text is not 1 to 32 hexadecimal digits.
-pub fn cluster_id(text: &str) -> Result<ClusterId, String> {
+pub fn cluster_id(text: &str) -> Result<ClusterId> {
     let id = u128::from_str_radix(text, 16);
     id.map(ClusterId)
-        .map_err(|_| "expected 1 to 32 hexadecimal digits".to_string())
+        .map_err(|_| anyhow!("expected 1 to 32 hexadecimal digits"))
 }

@@ -9,6 +9,7 @@ use super::lease::LeaseKeeper;
 use super::lock::{Job, Signals, not_run, wrapper};
 use super::output::{Failure, Output, emit, print_stderr};
 use super::terminal;
+use anyhow::{anyhow, bail};
 use clap::{Args, value_parser};
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -67,7 +68,7 @@ pub struct RegisterFlags {
     command: Vec<OsString>,
 }
 
-fn parse_dns_name(text: &str) -> Result<String, String> {
+fn parse_dns_name(text: &str) -> anyhow::Result<String> {
     let text = text.strip_suffix('.').unwrap_or(text);
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())
@@ -79,29 +80,29 @@ fn parse_dns_name(text: &str) -> Result<String, String> {
     if text.len() <= MAX_NAME_BYTES && text.split('.').all(is_label) {
         return Ok(text.to_string());
     }
-    Err(format!(
+    Err(anyhow!(
         "expected a name such as web or web.example.com, with up to 63 letters, digits, - and _ \
          per label and {MAX_NAME_BYTES} in total"
     ))
 }
 
-fn parse_service_name(text: &str) -> Result<String, String> {
+fn parse_service_name(text: &str) -> anyhow::Result<String> {
     // The DNS server uses the name `nodes` for the cluster's own nodes, and the label `any` as a
     // wildcard.
     let matches_label = |word: &str, label: &str| label.eq_ignore_ascii_case(word);
     if matches_label("nodes", text) || text.split('.').any(|label| matches_label("any", label)) {
-        return Err("`nodes` and `any` are reserved; choose another name".into());
+        bail!("`nodes` and `any` are reserved; choose another name");
     }
     parse_dns_name(text)
 }
 
-fn parse_host(text: &str) -> Result<String, String> {
+fn parse_host(text: &str) -> anyhow::Result<String> {
     // Otherwise a mistyped IP address would be accepted as a host name.
     if text
         .bytes()
         .all(|byte| byte.is_ascii_digit() || byte == b'.')
     {
-        text.parse::<IpAddr>().map_err(|err| err.to_string())?;
+        text.parse::<IpAddr>()?;
     }
     text.parse::<IpAddr>()
         .map(|ip| ip.to_string())

@@ -37,18 +37,16 @@ impl Cluster {
     ///
     /// # Errors
     /// The content is invalid. The message is worded to follow the file name.
-    pub fn read(bytes: &[u8]) -> Result<Cluster, String> {
+    pub fn read(bytes: &[u8]) -> Result<Cluster> {
         let cluster: Cluster =
-            serde_json::from_slice(bytes).map_err(|err| format!("cannot be parsed: {err}"))?;
+            serde_json::from_slice(bytes).map_err(|err| anyhow!("cannot be parsed: {err}"))?;
         if cluster.format != FORMAT {
             let format = cluster.format;
-            return Err(format!(
-                "has format {format}; this version reads format {FORMAT}"
-            ));
+            bail!("has format {format}; this version reads format {FORMAT}");
         }
         let id = u128::from_str_radix(&cluster.cluster, 16);
         if id.is_err() || !(1..=MAX_NODES).contains(&cluster.nodes) {
-            return Err("contains no valid cluster".to_string());
+            bail!("contains no valid cluster");
         }
         Ok(cluster)
     }
@@ -160,7 +158,9 @@ impl PlayDir {
             }
             Err(err) => return Err(describe_error(format!("cannot be read: {err}"))),
         };
-        Cluster::read(&bytes).map(Some).map_err(describe_error)
+        Cluster::read(&bytes)
+            .map(Some)
+            .map_err(|err| describe_error(err.to_string()))
     }
 
     /// Replaces `cluster.json` atomically and durably.

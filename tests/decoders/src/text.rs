@@ -89,7 +89,7 @@ pub fn file(bytes: &[u8]) -> bool {
     let cluster = with_memory_limit(bytes, MAX_EXPANSION, Cluster::read);
     if let Ok(cluster) = &cluster {
         let encoded = serde_json::to_vec(cluster).expect("what was read can be written");
-        assert_eq!(Cluster::read(&encoded).as_ref(), Ok(cluster));
+        assert_eq!(Cluster::read(&encoded).ok().as_ref(), Some(cluster));
     }
     // `peers.json` has the same shape as `addresses.json`, and `removed.json` is a boolean.
     cluster.is_ok()

@@ -79,7 +79,7 @@ pub fn flag(bytes: &[u8]) -> bool {
     };
     let cluster = with_memory_limit(bytes, MAX_EXPANSION, |_| cluster_id(text));
     if let Ok(id) = &cluster {
-        assert_eq!(cluster_id(&format!("{:x}", id.0)).as_ref(), Ok(id));
+        assert_eq!(cluster_id(&format!("{:x}", id.0)).ok().as_ref(), Some(id));
     }
     let parsed_member = with_memory_limit(bytes, MAX_EXPANSION, |_| member(text));
     if let Ok((id, url)) = &parsed_member {

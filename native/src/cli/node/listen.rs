@@ -1,6 +1,6 @@
 //! `--listen` and `--etcd-listen`: a URL, an address, a name or only a port.
 
-use anyhow::anyhow;
+use anyhow::{anyhow, bail};
 use raftwerk_server::options::ListenUrl;
 use std::fmt::{self, Display, Formatter};
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
@@ -16,15 +16,15 @@ pub struct Listen {
 }
 
 impl FromStr for Listen {
-    type Err = String;
+    type Err = anyhow::Error;
 
-    fn from_str(text: &str) -> Result<Listen, String> {
+    fn from_str(text: &str) -> anyhow::Result<Listen> {
         let text = text.trim().trim_end_matches('/');
         let (tls, text) = match text.split_once("://") {
             None => (false, text),
             Some(("http", rest)) => (false, rest),
             Some(("https", rest)) => (true, rest),
-            Some(_) => return Err("the scheme must be http:// or https://".to_string()),
+            Some(_) => bail!("the scheme must be http:// or https://"),
         };
         // Default to loopback, so that exposing a node to the network is always explicit.
         let full = match text.strip_prefix(':') {
@@ -34,7 +34,7 @@ impl FromStr for Listen {
         let port = full.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
         match port {
             Some(Ok(_)) => Ok(Listen { address: full, tls }),
-            _ => Err(format!("it has no valid port; {SYNTAX_HINT}")),
+            _ => Err(anyhow!("it has no valid port; {SYNTAX_HINT}")),
         }
     }
 }
@@ -81,11 +81,7 @@ mod tests {
     use super::*;
 
     fn listen(text: &str) -> anyhow::Result<SocketAddr> {
-        Ok(text
-            .parse::<Listen>()
-            .map_err(anyhow::Error::msg)?
-            .resolve("--listen")?
-            .address)
+        Ok(text.parse::<Listen>()?.resolve("--listen")?.address)
     }
 
     #[test]

@@ -47,7 +47,7 @@ impl PreviousRun {
             return Ok(None);
         };
         let cluster =
-            super::cluster_id(&identity.cluster).map_err(|reason| unusable(name, reason))?;
+            super::cluster_id(&identity.cluster).map_err(|err| unusable(name, err.to_string()))?;
         let name = "addresses.json";
         let urls: Option<Addresses> =
             read_json(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
