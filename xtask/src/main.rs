@@ -17,9 +17,9 @@ mod installed;
 mod mutation;
 mod pack;
 mod package;
-mod pictures;
 mod play;
 mod report;
+mod screenshots;
 mod server;
 mod setup;
 mod sim;
@@ -178,7 +178,7 @@ fn run(args: &[String]) -> Result<()> {
         },
         "screenshots" | "pictures" => {
             reject_unknown(rest, &[])?;
-            pictures::run(&workspace)
+            screenshots::run(&workspace)
         }
         "site" => {
             let url = match rest {

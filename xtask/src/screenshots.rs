@@ -1,5 +1,5 @@
 //! `cargo xtask screenshots`: the README's animation, the link preview and the manual's screenshots, from
-//! the real UI. `tests/src/bin/pictures.rs` drives the browser.
+//! the real UI. `tests/src/bin/screenshots.rs` drives the browser.
 
 use anyhow::Result;
 
@@ -16,5 +16,5 @@ pub fn run(workspace: &Workspace) -> Result<()> {
     browser::build(workspace)?;
     // The browser tests' build includes the binary. `cargo run` would resolve other features.
     BROWSER.build(workspace)?;
-    run_checked(&mut workspace.command(workspace.target.join("debug/pictures")))
+    run_checked(&mut workspace.command(workspace.target.join("debug/screenshots")))
 }
