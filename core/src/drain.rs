@@ -239,8 +239,11 @@ impl Raft {
         for (ticket, index) in self.take_applied_quorum_reads(last_delivered) {
             self.serve_read(ticket, index.min(last_delivered), None);
         }
-        for (ticket, why) in std::mem::take(&mut self.reads.failed) {
-            self.outputs.push(|| Output::ReadFailed { ticket, why });
+        for (ticket, reason) in std::mem::take(&mut self.reads.failed) {
+            self.outputs.push(|| Output::ReadFailed {
+                ticket,
+                why: reason,
+            });
         }
     }
 
@@ -300,11 +303,11 @@ impl Raft {
             self.outputs.push(|| Output::Trusted);
         }
         // Report a halt only once.
-        if let Some(why) = self.fenced
+        if let Some(reason) = self.fenced
             && !self.reported_fence
         {
             self.reported_fence = true;
-            self.outputs.push(|| Output::Fenced(why));
+            self.outputs.push(|| Output::Fenced(reason));
         }
         self.drain_snapshot_notices();
     }

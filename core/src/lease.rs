@@ -249,21 +249,21 @@ impl Raft {
     }
 
     /// Promises not to vote for the next `election_min`.
-    pub(crate) fn promise_not_to_vote(&mut self, why: Silence) {
+    pub(crate) fn promise_not_to_vote(&mut self, reason: Silence) {
         if !self.config.switches.lease_reads {
             return;
         }
         let until = self.now + self.config.timing.election_min;
         if until > self.no_vote_period.until {
-            self.no_vote_period = NoVotePromise { until, why };
+            self.no_vote_period = NoVotePromise { until, why: reason };
         }
     }
 
     /// The reason to reject all vote requests, while a promise not to vote is active.
     pub(crate) fn active_promise_refusal(&self) -> Option<VoteRefusal> {
-        let NoVotePromise { until, why } = self.no_vote_period;
+        let NoVotePromise { until, why: reason } = self.no_vote_period;
         let left = until.since(self.now);
-        (left > Span(0)).then_some(VoteRefusal::Silent { why, left })
+        (left > Span(0)).then_some(VoteRefusal::Silent { why: reason, left })
     }
 }
 

@@ -292,12 +292,15 @@ impl Raft {
         node: NodeId,
         membership: Option<LogId>,
     ) {
-        let why = FallBack::NewerMembership {
+        let reason = FallBack::NewerMembership {
             named_by: node,
             membership,
         };
         let count = reads.len();
-        self.trace(|_| Kind::ReadFellBack { reads: count, why });
+        self.trace(|_| Kind::ReadFellBack {
+            reads: count,
+            why: reason,
+        });
         let tickets = reads.iter().map(|read| read.ticket);
         if let State::Leader(leading) = &mut self.state {
             leading.reads.queued.extend(tickets.map(Reader::Local));
@@ -348,8 +351,11 @@ impl Raft {
                 pending.leader_request = request;
             }
         }
-        let why = FallBack::NotCommitted { commit };
-        self.trace(|_| Kind::ReadFellBack { reads: count, why });
+        let reason = FallBack::NotCommitted { commit };
+        self.trace(|_| Kind::ReadFellBack {
+            reads: count,
+            why: reason,
+        });
         true
     }
 
@@ -439,14 +445,14 @@ impl Raft {
     }
 
     /// Fails every quorum read.
-    pub(crate) fn fail_quorum_reads(&mut self, why: Refusal) {
+    pub(crate) fn fail_quorum_reads(&mut self, reason: Refusal) {
         let reads = std::mem::take(&mut self.quorum_reads);
         // Keep the request counter, so that a late reply cannot match a new request.
         self.quorum_reads.last_request_id = reads.last_request_id;
         let round = reads.round.map_or_else(Vec::new, |round| round.reads);
         let waiting = reads.awaiting_apply.into_iter().map(|pending| pending.read);
         for read in reads.queued.into_iter().chain(round).chain(waiting) {
-            self.fail_read(read.ticket, why);
+            self.fail_read(read.ticket, reason);
         }
     }
 

@@ -354,7 +354,7 @@ impl Raft {
 
     /// Halts this node until it is restarted. It sends no more messages, and its pending requests
     /// fail.
-    pub(crate) fn fence(&mut self, why: Fence) {
+    pub(crate) fn fence(&mut self, reason: Fence) {
         if self.fenced.is_some() {
             return;
         }
@@ -367,8 +367,8 @@ impl Raft {
         self.held_vote = None;
         self.ack = AckState::default();
         self.outputs.clear();
-        self.fenced = Some(why);
-        self.trace(|_| Kind::Fenced { why });
+        self.fenced = Some(reason);
+        self.trace(|_| Kind::Fenced { why: reason });
     }
 
     pub(crate) fn role(&self) -> Role {

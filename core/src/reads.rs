@@ -385,7 +385,7 @@ impl Raft {
     }
 
     /// Fails the reads that depend on a leader that this node no longer follows.
-    pub(crate) fn fail_follower_reads(&mut self, why: Refusal) {
+    pub(crate) fn fail_follower_reads(&mut self, reason: Refusal) {
         let pending = self
             .reads
             .in_flight
@@ -394,23 +394,26 @@ impl Raft {
         self.forget_leader_requests();
         let queued = std::mem::take(&mut self.reads.queued);
         for ticket in pending.into_iter().chain(queued) {
-            self.fail_read(ticket, why);
+            self.fail_read(ticket, reason);
         }
         // Reads that already have a read index can go on if that index is committed. The next
         // leader may never commit a higher index, so those reads fail. A halted (fenced) node fails
         // all of them.
         let commit = self.commit_index;
         for read in std::mem::take(&mut self.reads.ready) {
-            if why != Refusal::Fenced && read.index <= commit {
+            if reason != Refusal::Fenced && read.index <= commit {
                 self.reads.ready.push(read);
             } else {
-                self.fail_read(read.ticket, why);
+                self.fail_read(read.ticket, reason);
             }
         }
     }
 
-    pub(crate) fn fail_read(&mut self, ticket: Ticket, why: Refusal) {
-        self.reads.failed.push((ticket, why));
-        self.trace(|_| Kind::ReadFailed { ticket, why });
+    pub(crate) fn fail_read(&mut self, ticket: Ticket, reason: Refusal) {
+        self.reads.failed.push((ticket, reason));
+        self.trace(|_| Kind::ReadFailed {
+            ticket,
+            why: reason,
+        });
     }
 }

@@ -119,7 +119,7 @@ impl Raft {
         &mut self,
         ticket: Option<Ticket>,
         to: NodeId,
-        why: TransferReason,
+        reason: TransferReason,
     ) {
         let now = self.now;
         let span = self.config.timing.transfer_limit;
@@ -130,7 +130,7 @@ impl Raft {
         leading.transfer = Some(Transfer {
             ticket,
             to,
-            why,
+            why: reason,
             deadline: Deadline {
                 set: now,
                 due: now + span,
@@ -140,7 +140,7 @@ impl Raft {
         let matched = leading.peers.get(&to).map(|peer| peer.match_index);
         self.trace(|_| Kind::TransferStarted {
             to,
-            why,
+            why: reason,
             matched: matched.unwrap_or_default(),
             last,
         });

@@ -17,8 +17,8 @@ fn is_timeout_now(message: &Message) -> bool {
     matches!(message.body, Body::TimeoutNow { .. })
 }
 
-fn aborted(why: Abort) -> Outcome {
-    Outcome::Aborted(why)
+fn aborted(reason: Abort) -> Outcome {
+    Outcome::Aborted(reason)
 }
 
 /// The target of a leadership transfer wins the next term without a pre-vote (thesis 3.10).

@@ -152,10 +152,8 @@ fn mutated_text(lines: &[&str], group: &[PlacedEdit], switch: &str) -> String {
         .rev()
         .filter(|edit| edit.mutant.switch == switch)
     {
-        let (start, end) = (
-            edit.changed.start - span.start,
-            edit.changed.end - span.start,
-        );
+        let start = edit.changed.start - span.start;
+        let end = edit.changed.end - span.start;
         text.splice(start..end, edit.new.iter().copied());
     }
     text.join("\n")

@@ -210,7 +210,7 @@ mod tests {
         let span = Span(1);
         let id = LogId::new(1, 1);
         let leader = NodeId(1);
-        let why = crate::trace::Silence::Voted;
+        let reason = crate::trace::Silence::Voted;
         let refusals = [
             (
                 VoteRefusal::LeaderAlive {
@@ -227,7 +227,13 @@ mod tests {
                 "P5.4.1",
             ),
             (VoteRefusal::NoMembership, "T4.4"),
-            (VoteRefusal::Silent { why, left: span }, "T6.4.1"),
+            (
+                VoteRefusal::Silent {
+                    why: reason,
+                    left: span,
+                },
+                "T6.4.1",
+            ),
             (VoteRefusal::Suspect, "FAST 2018"),
             (VoteRefusal::VotedFor(leader), "P5.2"),
         ];

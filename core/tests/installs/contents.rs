@@ -77,8 +77,8 @@ fn s2_already_committed_snapshot_is_discarded() {
         assert_eq!(cluster.node(S3).discarded_snapshots.last(), Some(&meta));
     }
     let is_ignored = |kind: &Kind| {
-        let why = SnapshotUseless::Committed { commit: Index(5) };
-        matches!(kind, Kind::SnapshotIgnored { why: w, .. } if *w == why)
+        let reason = SnapshotUseless::Committed { commit: Index(5) };
+        matches!(kind, Kind::SnapshotIgnored { why: w, .. } if *w == reason)
     };
     assert!(cluster.has_event(S3, is_ignored));
     assert!(cluster.node(S3).installed_snapshots.is_empty());

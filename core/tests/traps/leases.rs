@@ -34,12 +34,12 @@ pub fn has_lease(cluster: &Cluster, id: u64) -> bool {
 }
 
 /// Whether the node rejected a vote because of a promise not to vote that had this cause.
-fn rejected_by_promise(cluster: &Cluster, id: u64, why: Silence) -> bool {
+fn rejected_by_promise(cluster: &Cluster, id: u64, reason: Silence) -> bool {
     cluster.has_event(id, |kind| match kind {
         Kind::RefusedVote {
             reason: VoteRefusal::Silent { why: actual, .. },
             ..
-        } => *actual == why,
+        } => *actual == reason,
         _ => false,
     })
 }

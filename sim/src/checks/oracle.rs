@@ -559,48 +559,49 @@ mod tests {
     }
 
     proptest! {
-        /// Both stores give the same responses, and the history does not change.
-        #[test]
-        fn oracle_matches_store(
-            // Each entry is a command with an optional (session ID, sequence number).
-            entries in prop::collection::vec(
-                (command(), prop::option::of((1..6u64, 0..4u64))), 1..80,
-            ),
-        ) {
-            let (mut oracle, mut store) = (Oracle::default(), Store::new());
-            let mut history = Vec::new();
-            // Open three sessions first, so that some of the random tags are valid.
-            let opening = (1..4).map(|_| Request::from(Command::OpenSession));
-            let others = entries.into_iter().map(|(command, tag)| Request {
-                session: tag.map(|(session, sequence)| SessionTag { session, sequence }),
-                command,
-            });
-            for (at, request) in opening.chain(others).enumerate() {
-                // Leave gaps in the indexes, as no-op and membership entries do.
-                let index = 2 * at as u64 + 1;
-                let timestamp = 0;
-                let expected = store.apply(index, timestamp, &request.encode());
-                // The oracle needs the real response only for key migrations, so pass a dummy.
-                let response = oracle.execute(index, request, &CommandResult::Malformed);
-                let (ExpectedResponse::Executed(result) | ExpectedResponse::NotExecuted(result)) =
-                    response;
-                prop_assert_eq!(result, expected);
-                history.push((index, store.clone()));
-            }
-            // Every past state must still be readable, also at the unused index after it.
-            for (index, store) in history {
-                for key in [b"0", b"1", b"2"] {
-                    let found = store.get(key);
-                    prop_assert_eq!(oracle.item_at(key, index), found.as_ref());
-                    prop_assert_eq!(oracle.item_at(key, index + 1), found.as_ref());
-                }
-                let open = store.sessions().all(|session| {
-                    // A session's ID is the index that opened it, so it is at most `index`. Skip
-                    // the sessions that a later entry has closed.
-                    !oracle.is_open(session.id) || session.id <= index
+            /// Both stores give the same responses, and the history does not change.
+            #[test]
+            fn oracle_matches_store(
+                // Each entry is a command with an optional (session ID, sequence number).
+                entries in prop::collection::vec(
+                    (command(), prop::option::of((1..6u64, 0..4u64))), 1..80,
+                ),
+            ) {
+                let mut oracle = Oracle::default();
+    let mut store = Store::new();
+                let mut history = Vec::new();
+                // Open three sessions first, so that some of the random tags are valid.
+                let opening = (1..4).map(|_| Request::from(Command::OpenSession));
+                let others = entries.into_iter().map(|(command, tag)| Request {
+                    session: tag.map(|(session, sequence)| SessionTag { session, sequence }),
+                    command,
                 });
-                prop_assert!(open);
+                for (at, request) in opening.chain(others).enumerate() {
+                    // Leave gaps in the indexes, as no-op and membership entries do.
+                    let index = 2 * at as u64 + 1;
+                    let timestamp = 0;
+                    let expected = store.apply(index, timestamp, &request.encode());
+                    // The oracle needs the real response only for key migrations, so pass a dummy.
+                    let response = oracle.execute(index, request, &CommandResult::Malformed);
+                    let (ExpectedResponse::Executed(result) | ExpectedResponse::NotExecuted(result)) =
+                        response;
+                    prop_assert_eq!(result, expected);
+                    history.push((index, store.clone()));
+                }
+                // Every past state must still be readable, also at the unused index after it.
+                for (index, store) in history {
+                    for key in [b"0", b"1", b"2"] {
+                        let found = store.get(key);
+                        prop_assert_eq!(oracle.item_at(key, index), found.as_ref());
+                        prop_assert_eq!(oracle.item_at(key, index + 1), found.as_ref());
+                    }
+                    let open = store.sessions().all(|session| {
+                        // A session's ID is the index that opened it, so it is at most `index`. Skip
+                        // the sessions that a later entry has closed.
+                        !oracle.is_open(session.id) || session.id <= index
+                    });
+                    prop_assert!(open);
+                }
             }
         }
-    }
 }

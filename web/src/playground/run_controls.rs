@@ -150,9 +150,9 @@ fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
             <thead><tr><td />
                 { for columns().map(|id| html! { <th scope="col">{ format!("S{id}") }</th> }) }
             </tr></thead>
-            <tbody>{ for rows.map(|one| html! {
-                <tr><th scope="row">{ format!("S{one}") }</th>
-                    { for columns().map(|other| cell(*one, *other)) }</tr>
+            <tbody>{ for rows.map(|row| html! {
+                <tr><th scope="row">{ format!("S{row}") }</th>
+                    { for columns().map(|column| cell(*row, *column)) }</tr>
             }) }</tbody>
         </table>
     }

@@ -139,9 +139,9 @@ fn our_own_rules_are_not_attributed_to_the_paper() {
     assert!(rule(FollowerReason::VoteLost).contains("Specific to Raftwerk"));
     assert!(rule(FollowerReason::Started).ends_with("follower. Raft paper, section 5.2."));
     // The node halts because it has lost its data.
-    let why = raftwerk_core::Fence::Forgot;
+    let reason = raftwerk_core::Fence::Forgot;
     assert!(
-        explained(Kind::Fenced { why })
+        explained(Kind::Fenced { why: reason })
             .rule
             .ends_with("vote. Raft thesis, section 3.8.")
     );

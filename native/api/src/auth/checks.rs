@@ -79,7 +79,8 @@ pub(crate) struct UnconfirmedSettings(pub u64);
 /// A write in a client session is excluded. It is retried across elections, and a newly elected
 /// leader cannot tell at first whether the users and roles are current.
 fn detects_outdated_settings(request: &Parts) -> bool {
-    let (path, query) = (request.uri.path(), request.uri.query().unwrap_or_default());
+    let path = request.uri.path();
+    let query = request.uri.query().unwrap_or_default();
     // Only the default way of updating the settings (a `Follower` read) is skipped, so a GET with
     // `read=stale` or `read=quorum` is excluded. With `node=`, another node may execute the
     // request. A query with `%` is excluded too, because percent-encoding could hide these

@@ -52,7 +52,8 @@ fn split(mut value: &str) -> (Vec<&str>, Vec<&str>) {
 fn origins(old: &[&str], new: &[&str]) -> Vec<Option<usize>> {
     let mut origins = vec![None; new.len()];
     // The indexes in `old` and `new` at which the current run of changed lines starts.
-    let (mut old_changed, mut new_changed) = (0, 0);
+    let mut old_changed = 0;
+    let mut new_changed = 0;
     for (old_at, new_at) in unchanged(old, new)
         .into_iter()
         .chain([(old.len(), new.len())])
@@ -65,7 +66,8 @@ fn origins(old: &[&str], new: &[&str]) -> Vec<Option<usize>> {
         if let Some(origin) = origins.get_mut(new_at) {
             *origin = Some(old_at);
         }
-        (old_changed, new_changed) = (old_at + 1, new_at + 1);
+        old_changed = old_at + 1;
+        new_changed = new_at + 1;
     }
     origins
 }

@@ -149,7 +149,8 @@ mod tests {
         let mut misses = Misses::default();
         let missed_in_round = [true, true, false, true, true, true, false];
         let problems_after_round = missed_in_round.map(|is_missed| {
-            let (group, node) = (0, 2);
+            let group = 0;
+            let node = 2;
             let missed = Vec::from_iter(is_missed.then_some((group, node)));
             misses.end_round(&missed);
             misses.problems(&RangeMap::default()).len()

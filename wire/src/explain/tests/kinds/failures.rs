@@ -11,7 +11,7 @@ pub fn failure_kinds() -> Vec<Kind> {
 
     // The reasons for rejecting a request. A failed read carries them here, although some apply
     // only to other requests.
-    for why in [
+    for reason in [
         Refusal::NotLeader {
             hint,
             term: Term(3),
@@ -38,7 +38,7 @@ pub fn failure_kinds() -> Vec<Kind> {
     ] {
         kinds.push(Kind::ReadFailed {
             ticket: Ticket(1),
-            why,
+            why: reason,
         });
     }
 
@@ -71,14 +71,14 @@ pub fn failure_kinds() -> Vec<Kind> {
     }
 
     // The reasons for which a node halts.
-    for why in [
+    for reason in [
         Fence::Storage,
         Fence::TwoLeaders,
         Fence::Overflow,
         Fence::CommittedCut,
         Fence::Forgot,
     ] {
-        kinds.push(Kind::Fenced { why });
+        kinds.push(Kind::Fenced { why: reason });
     }
     kinds
 }

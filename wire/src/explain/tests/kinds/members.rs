@@ -9,20 +9,20 @@ use raftwerk_core::{Abort, Index, Members, NodeId, Span, Ticket};
 pub fn transfer_kinds() -> Vec<Kind> {
     let to = NodeId(5);
     let mut kinds = vec![Kind::SentTimeoutNow { to, last: id(4, 9) }];
-    for why in [
+    for reason in [
         TransferReason::Asked,
         TransferReason::DiskStalled,
         TransferReason::Removed,
     ] {
         kinds.push(Kind::TransferStarted {
             to,
-            why,
+            why: reason,
             matched: Index(7),
             last: Index(9),
         });
     }
-    for why in [Abort::TimeLimit, Abort::TargetGone, Abort::LeadershipLost] {
-        kinds.push(Kind::TransferAborted { to, why });
+    for reason in [Abort::TimeLimit, Abort::TargetGone, Abort::LeadershipLost] {
+        kinds.push(Kind::TransferAborted { to, why: reason });
     }
     kinds
 }

@@ -24,7 +24,7 @@ pub fn read_kinds() -> Vec<Kind> {
     };
     let mut kinds: Vec<Kind> = proofs.into_iter().map(confirmed).collect();
     // The reasons for which a lease read or quorum read has to go through the leader instead.
-    for why in [
+    for reason in [
         FallBack::NewerMembership {
             named_by: NodeId(1),
             membership: Some(id(2, 7)),
@@ -40,7 +40,10 @@ pub fn read_kinds() -> Vec<Kind> {
         FallBack::NotCommitted { commit: Index(6) },
         FallBack::NoLease,
     ] {
-        kinds.push(Kind::ReadFellBack { reads: 3, why });
+        kinds.push(Kind::ReadFellBack {
+            reads: 3,
+            why: reason,
+        });
     }
     let until = Time(9_000_000);
     kinds.push(Kind::LeaseTaken { until });
@@ -50,14 +53,14 @@ pub fn read_kinds() -> Vec<Kind> {
     });
 
     // To protect a lease, a node postpones its own election and rejects votes.
-    for why in [Silence::Started, Silence::HeardLeader, Silence::Voted] {
+    for reason in [Silence::Started, Silence::HeardLeader, Silence::Voted] {
         let left = Span(40_000);
-        kinds.push(Kind::ElectionPutOff { why, left });
+        kinds.push(Kind::ElectionPutOff { why: reason, left });
         kinds.push(Kind::RefusedVote {
             to: NodeId(4),
             pre: true,
             proposed: Term(4),
-            reason: VoteRefusal::Silent { why, left },
+            reason: VoteRefusal::Silent { why: reason, left },
         });
     }
 

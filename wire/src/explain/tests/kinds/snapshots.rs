@@ -41,18 +41,22 @@ pub fn snapshot_kinds() -> Vec<Kind> {
     ];
 
     // The reasons for which a snapshot is not needed.
-    for why in [
+    for reason in [
         SnapshotUseless::Older { newest },
         SnapshotUseless::Committed { commit: Index(44) },
         SnapshotUseless::InLog,
         SnapshotUseless::Leading,
     ] {
-        kinds.push(Kind::SnapshotIgnored { last, why });
+        kinds.push(Kind::SnapshotIgnored { last, why: reason });
     }
 
     // The ways in which a snapshot transfer fails.
-    for why in [SendEnd::Failed, SendEnd::Unanswered] {
-        kinds.push(Kind::SnapshotUnsent { peer, last, why });
+    for reason in [SendEnd::Failed, SendEnd::Unanswered] {
+        kinds.push(Kind::SnapshotUnsent {
+            peer,
+            last,
+            why: reason,
+        });
     }
     for reason in [
         InstallReason::Ahead { end: LogId::ORIGIN },
