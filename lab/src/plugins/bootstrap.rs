@@ -26,7 +26,7 @@ use raftwerk_node::Reply;
 use raftwerk_node::node::NodeConfig;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{HostAction, Platform, Stream, World};
-use raftwerk_wire::newer::LEVEL;
+use raftwerk_wire::newer::LEVEL as CURRENT_FEATURE_LEVEL;
 use raftwerk_wire::view::NodeCondition::Frozen;
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -260,13 +260,14 @@ impl Hosts {
     }
 }
 
-/// Hooks that the simulator calls for each machine. Where a hook concerns the machine's process,
-/// false means that the process is not running.
+/// Hooks that the simulator calls for each machine. `accepts` returns whether to deliver a message,
+/// and `act` whether the action was performed. The other hooks return true to let the machine's
+/// process continue, or false to make it exit.
 impl Platform for Hosts {
     fn start_process(&mut self, world: &mut World, machine: u64, options: &mut NodeConfig) -> bool {
         // A machine that no host has occupied yet is a new host, which must discover its node ID.
         if machine > self.last_machine {
-            self.add(machine, Flags::WithoutId, LEVEL);
+            self.add(machine, Flags::WithoutId, CURRENT_FEATURE_LEVEL);
         }
         self.start(world, machine, options).is_some()
     }
@@ -287,7 +288,7 @@ impl Platform for Hosts {
         self.connections
             .retain(|(from, to), _| *from != machine && *to != machine);
         if let Some(host) = self.host_at(machine) {
-            // The node's unsynced entries may survive the crash, so record the protocol version
+            // The node's unsynced entries may survive the crash, so record the feature level
             // that is needed to read them.
             host.update_required_feature_level(world);
             if matches!(host.process, Process::Running(_)) {
@@ -313,7 +314,7 @@ impl Platform for Hosts {
     }
 
     fn receive(&mut self, world: &mut World, from: u64, to: u64, message: &dyn Any) -> bool {
-        // A paused process handles no messages.
+        // A paused process drops the message, but does not exit.
         if matches!(world.node_status(to), Some((.., Frozen))) {
             return true;
         }

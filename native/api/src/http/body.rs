@@ -26,9 +26,11 @@ pub fn object<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
 /// The body is not a valid object of this type.
 pub fn read<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
     let mut value: Value = object(body)?;
+    // Serde would take a numeric tag as the index of an enum variant, and so select an action.
     if let Some(name) = TAG_FIELDS.into_iter().find(|name| value[name].is_number()) {
         return Err(Error::custom(format!("`{name}` must be a string")));
     }
+    // Parse the original bytes first: `value` has lost duplicate keys and error positions.
     serde_json::from_slice(body).or_else(|err| {
         if floats_to_integers(&mut value) {
             serde_json::from_value(value)

@@ -342,15 +342,17 @@ impl<S: SavedStore> Plan<'_, S> {
 }
 
 impl<S> Source<'_, S> {
-    /// Returns a key whose current owner now receives the lease renewals of this store's clients,
-    /// or `None` if that is unknown. A group ID would not do, because the store's group may have
-    /// been split or merged since the store was saved.
+    /// Returns a key that identifies the group in which this store's leases are renewed today, or
+    /// `None` if there is no such key.
+    ///
+    /// The store's group may have been split or merged since it was saved, so its ID may be stale.
+    /// Looking up one of its keys in the current range map finds the group that succeeded it.
     fn renewal_key(&self) -> Option<Payload> {
         let dns = DNS_PREFIX.as_bytes();
         match self.role {
-            // For these roles, `intervals` does not identify the store's group. For example, a
-            // migration's source lists only the keys that are leaving it. Their owner is the
-            // target, although the store's clients still use the source.
+            // These keys could lead to the wrong group. During a migration from group A to B, for
+            // example, A's store lists only the keys that are leaving. The map assigns them to B,
+            // but clients still renew their leases in A.
             Role::Sealed | Role::Partial => None,
             // A store that has the DNS prefix is that of `main`, and this key never leaves `main`.
             _ if self.intervals.iter().any(|keys| keys.contains(dns)) => Some(dns.into()),

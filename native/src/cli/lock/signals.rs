@@ -98,8 +98,9 @@ pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
 extern "C" fn on_signal(number: c_int, info: *mut siginfo_t, _: *mut c_void) {
     let is_holder = WRAPPER_PID.load(Relaxed) != process::getpid().as_raw_pid();
     if is_holder {
-        // While the holder is in the wrapper's process group, the wrapper reports signals to that
-        // group. A SIGCONT to the holder only resumes the holder, and is not meant for the job.
+        // The holder reports its signals only after leaving the wrapper's process group. Until
+        // then, the wrapper receives and reports the same ones. SIGCONT is never reported, because
+        // it only resumes the holder and is not meant for the job.
         if HAS_LEFT_GROUP.load(Relaxed) && number != libc::SIGCONT {
             // SAFETY: The socket is created before a job starts, and is never closed.
             let sender = unsafe { BorrowedFd::borrow_raw(HOLDER_SENDER_FD.load(Relaxed)) };
@@ -115,7 +116,8 @@ extern "C" fn on_signal(number: c_int, info: *mut siginfo_t, _: *mut c_void) {
         )
     };
     let source = Source::of(number, info);
-    if (number, source) == (libc::SIGCONT, Source::Holder) {
+    let is_sent_by_holder = source == Source::Holder;
+    if number == libc::SIGCONT && is_sent_by_holder {
         // The holder (the wrapper's child) sends this to wake the wrapper after the user's job has
         // resumed. The job is already running, so the signal is not reported.
         return;
