@@ -15,6 +15,7 @@ use raftwerk_server::options::names::NameOptions;
 use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions};
 use raftwerk_server::signals::{Signals, ignore_hangup};
 use raftwerk_server::{ExitReason, archive_if_removed};
+use std::io;
 use std::os::unix::process::CommandExt;
 use tokio::task::spawn_blocking;
 use tracing::info;
@@ -262,8 +263,8 @@ fn exit_when_parent_exits() -> Result<()> {
 ///
 /// # Errors
 /// The text is not 1 to 32 hexadecimal digits.
-pub fn cluster_id(text: &str) -> Result<ClusterId> {
+pub fn cluster_id(text: &str) -> io::Result<ClusterId> {
     let id = u128::from_str_radix(text, 16);
     id.map(ClusterId)
-        .map_err(|_| anyhow!("expected 1 to 32 hexadecimal digits"))
+        .map_err(|_| io::Error::other("expected 1 to 32 hexadecimal digits"))
 }

@@ -121,7 +121,7 @@ fn resume_interrupted(dir: &Path) -> Result<Option<Output>> {
     let identity = locked.identity()?;
     let identity = identity.ok_or_else(|| failed(&"identity.json is missing"))?;
     print_stderr("An earlier recovery was interrupted; it is complete now.");
-    let cluster = cluster_id(&identity.cluster)?;
+    let cluster = cluster_id(&identity.cluster).map_err(anyhow::Error::new)?;
     Ok(Some(success_output(dir, identity.node, cluster, None)))
 }
 

@@ -9,6 +9,7 @@ use raftwerk_disk::identity::location::{self, Owner};
 use raftwerk_disk::identity::{private, write_json};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, TryLockError};
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// The largest number of nodes.
@@ -37,16 +38,19 @@ impl Cluster {
     ///
     /// # Errors
     /// The content is invalid. The message is worded to follow the file name.
-    pub fn read(bytes: &[u8]) -> Result<Cluster> {
-        let cluster: Cluster =
-            serde_json::from_slice(bytes).map_err(|err| anyhow!("cannot be parsed: {err}"))?;
+    pub fn read(bytes: &[u8]) -> io::Result<Cluster> {
+        let invalid = |message: String| io::Error::new(io::ErrorKind::InvalidData, message);
+        let cluster: Cluster = serde_json::from_slice(bytes)
+            .map_err(|err| invalid(format!("cannot be parsed: {err}")))?;
         if cluster.format != FORMAT {
             let format = cluster.format;
-            bail!("has format {format}; this version reads format {FORMAT}");
+            return Err(invalid(format!(
+                "has format {format}; this version reads format {FORMAT}"
+            )));
         }
         let id = u128::from_str_radix(&cluster.cluster, 16);
         if id.is_err() || !(1..=MAX_NODES).contains(&cluster.nodes) {
-            bail!("contains no valid cluster");
+            return Err(invalid("contains no valid cluster".to_string()));
         }
         Ok(cluster)
     }
@@ -63,7 +67,7 @@ pub struct PlayDir {
 impl PlayDir {
     /// Makes the directory if needed, and locks it.
     pub fn open(path: &Path) -> Result<PlayDir> {
-        let describe_error = |action: &str, err: std::io::Error| {
+        let describe_error = |action: &str, err: io::Error| {
             anyhow!(
                 "{action} {}: {err}. Choose another with --data",
                 path.display()
@@ -147,7 +151,7 @@ impl PlayDir {
         };
         let bytes = match fs::read(&file) {
             Ok(bytes) => bytes,
-            Err(err) if err.kind() == std::io::ErrorKind::NotFound => {
+            Err(err) if err.kind() == io::ErrorKind::NotFound => {
                 // Without the file, a new cluster ID would be generated, which existing nodes would
                 // reject. A node has a `log.txt` once it has been started.
                 if self.node(1).join("log.txt").exists() {
