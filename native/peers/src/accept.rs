@@ -269,9 +269,9 @@ impl Receiver {
             if !self.corruption_logged {
                 self.corruption_logged = true;
                 error!(parent: &peers.span, "dropped AppendEntries from node {node}: entry \
-                                             {entry} failed its checksum. It was damaged in the \
+                                             {entry} failed its checksum. It was corrupted in the \
                                              memory of either host. If the sender's copy is \
-                                             damaged, the sender will stop and a new leader will \
+                                             corrupt, the sender will stop and a new leader will \
                                              be elected. If this recurs, run a memory test on \
                                              both hosts");
             }

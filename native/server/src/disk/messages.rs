@@ -52,7 +52,7 @@ pub fn bootstrap_message(data: &Path, peers: &[u64]) -> String {
 pub fn unrecoverable_error(data: &Path, log_health: &str) -> NodeError {
     NodeError::Data(format!(
         "{log_health}. {NO_OTHER_VOTER}. Restore the data directory from an intact copy. The \
-         damaged log is kept in {}, in files whose names begin with damaged-",
+         corrupt log is kept in {}, in files whose names begin with damaged-",
         data.join("log").display()
     ))
 }

@@ -36,7 +36,7 @@ impl Iteration<'_> {
         match reply {
             Reply::Write(WriteOutcome::Corrupt) => {
                 self.driver.metrics.corrupt.inc();
-                error!("rejected a write that was damaged in this host's memory");
+                error!("rejected a write that was corrupted in this host's memory");
             }
             Reply::Write(
                 WriteOutcome::Rejected(_) | WriteOutcome::NoSpace | WriteOutcome::TooOld(_),

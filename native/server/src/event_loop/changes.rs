@@ -21,7 +21,7 @@ const DISK_LOW: &str = "the disk is full and the node is using its reserve. It r
 /// The fatal error for an entry that fails its checksum.
 fn corrupt_entry_error(entry: LogId) -> String {
     format!(
-        "entry {entry} failed its checksum: it was damaged in this host's memory. The node \
+        "entry {entry} failed its checksum: it was corrupted in this host's memory. The node \
          stopped before applying it. Run a memory test, then restart the node to fetch an intact \
          copy from a peer. A node with ranges may refuse to start and must then be replaced. If \
          all nodes report this entry, restore the cluster from a backup"

@@ -36,7 +36,9 @@ fn corrupt_log_entry_stops_the_node() {
         .end()
         .expect_err("the node must stop");
     assert!(
-        error.to_string().contains("damaged in this host's memory"),
+        error
+            .to_string()
+            .contains("corrupted in this host's memory"),
         "{error}"
     );
 }
