@@ -223,7 +223,7 @@ pub async fn run(flags: NodeCommand) -> Result<()> {
 
 /// Re-executes this process, so that no thread of the removed node can write to the new node's data
 /// directory.
-fn reexec() -> std::io::Error {
+fn reexec() -> io::Error {
     let mut argv = std::env::args_os();
     let name = argv.next().unwrap_or_default();
     // An upgrade may have replaced the file.
@@ -246,7 +246,7 @@ fn exit_when_parent_exits() -> Result<()> {
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
         .map_err(|err| anyhow!("cannot set the parent death signal: {err}"))?;
     let watch = || {
-        let result = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
+        let result = io::copy(&mut io::stdin(), &mut io::sink());
         // An error on the pipe also means that the parent is gone.
         drop(result);
         // SIGTERM triggers a graceful shutdown. Signaling this process cannot fail.
