@@ -136,7 +136,7 @@ fn describe_lost_snapshots(corrupt: &[CorruptSnapshot]) -> String {
 /// The message for a corrupt entry at which the log was truncated.
 fn truncation_message(entry: LogId) -> String {
     format!(
-        "entry {entry} failed its checksum: it was damaged in this host's memory before it \
+        "entry {entry} failed its checksum: it was corrupted in this host's memory before it \
          reached the disk. The log was truncated at that entry and will be recovered from other \
          nodes. A copy is saved as damaged-1-entry-{} (or with a higher number). Run a memory \
          test",
