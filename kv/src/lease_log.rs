@@ -42,7 +42,7 @@
 
 use crate::limits::MAX_LEASE_RECORDS;
 use crate::result::CommandResult;
-use crate::store::{Batch, Store};
+use crate::store::{RevisionChanges, Store};
 use crate::table::{Row, Table};
 
 /// Identifies a lease that a key migration has copied to several stores.
@@ -216,7 +216,7 @@ impl Store {
     /// them. Every other step only records a renewal or an end in the lease log.
     pub(crate) fn update_shared_leases(
         &mut self,
-        batch: &mut Batch,
+        batch: &mut RevisionChanges,
         step: LeaseStep,
         mut leases: Vec<SharedLease>,
     ) -> CommandResult {

@@ -79,7 +79,7 @@ pub(crate) enum HistoryState {
 }
 
 /// The keys that an entry changes, all at one revision.
-pub(crate) struct Batch {
+pub(crate) struct RevisionChanges {
     revision: u64,
     changes: Vec<KeyChange>,
 }
@@ -310,7 +310,7 @@ impl Store {
 
     /// Executes a command. All of its changes share one new revision.
     fn execute(&mut self, index: u64, command: Command) -> CommandResult {
-        let mut batch = Batch::after(self.revision);
+        let mut batch = RevisionChanges::after(self.revision);
         let outcome = match command {
             Command::Put { key, value } => {
                 let previous = self
@@ -397,7 +397,7 @@ impl Store {
     /// Sets a key; returns its previous state.
     pub(crate) fn put(
         &mut self,
-        batch: &mut Batch,
+        batch: &mut RevisionChanges,
         key: &Payload,
         value: &[u8],
         lease: i64,
@@ -427,14 +427,14 @@ impl Store {
     }
 
     /// Removes a key; returns its previous state.
-    pub(crate) fn delete(&mut self, batch: &mut Batch, key: &Payload) -> Option<Record> {
+    pub(crate) fn delete(&mut self, batch: &mut RevisionChanges, key: &Payload) -> Option<Record> {
         let removed = self.keys.remove(key)?;
         self.record_deletion(batch, &removed);
         Some(removed)
     }
 
     /// Updates the revision, leases and history for a key that was removed from `keys`.
-    fn record_deletion(&mut self, batch: &mut Batch, removed: &Record) {
+    fn record_deletion(&mut self, batch: &mut RevisionChanges, removed: &Record) {
         self.revision = batch.revision;
         batch.changes.push(KeyChange::delete(removed.key()));
         self.leases
@@ -452,8 +452,8 @@ impl Store {
     }
 
     /// Appends an entry's changes to the history.
-    pub(crate) fn finish_batch(&mut self, batch: Batch) {
-        let Batch { revision, changes } = batch;
+    pub(crate) fn finish_batch(&mut self, batch: RevisionChanges) {
+        let RevisionChanges { revision, changes } = batch;
         if changes.is_empty() {
             return;
         }
@@ -525,7 +525,7 @@ impl Store {
     }
 
     /// Removes leases and deletes their keys. Unknown IDs are ignored.
-    pub(crate) fn revoke(&mut self, batch: &mut Batch, leases: &[i64]) -> CommandResult {
+    pub(crate) fn revoke(&mut self, batch: &mut RevisionChanges, leases: &[i64]) -> CommandResult {
         let mut count = 0;
         for lease in leases {
             count += u64::from(self.leases.remove(*lease));
@@ -541,10 +541,10 @@ impl Store {
     }
 }
 
-impl Batch {
+impl RevisionChanges {
     /// An empty batch for the revision after `revision`.
-    pub fn after(revision: u64) -> Batch {
-        Batch {
+    pub fn after(revision: u64) -> RevisionChanges {
+        RevisionChanges {
             revision: revision + 1,
             changes: Vec::new(),
         }

@@ -70,10 +70,10 @@ include!(concat!(env!("OUT_DIR"), "/mutated.rs"));
 
 pub use host::{Accepted, Host, ReplicaOptions};
 pub use node::Node;
-pub use replica::{Halt, Input, MemoryUsage, Replica};
+pub use replica::{Halt, MemoryUsage, Replica, ReplicaInput};
 pub use request::{
     AdminOutcome, AdminRequest, AdminResult, AppliedWrite, ReadError, ReadPermit, ReadSubject,
-    Reply, Request, WriteOutcome,
+    ReplicaRequest, Reply, WriteOutcome,
 };
 pub use retention::{CompactionCause, Retention};
 pub use waiting::RequestState;

@@ -15,7 +15,7 @@ use crate::access::PendingChanges;
 use crate::batching::Batcher;
 use crate::host::{Accepted, Host, ReplicaOptions};
 use crate::leases::LeaseDeadlines;
-use crate::request::{ReadError, ReadPermit, Reply, Request};
+use crate::request::{ReadError, ReadPermit, ReplicaRequest, Reply};
 use crate::retention::Compactor;
 use crate::settings::Settings;
 use crate::waiting::{RequestState, Waiting};
@@ -31,7 +31,7 @@ use std::sync::Arc;
 
 /// An event for a replica, other than a request.
 #[derive(Clone, Debug)]
-pub enum Input {
+pub enum ReplicaInput {
     /// A message of a peer has arrived.
     Message(Message),
     /// [`Replica::timer`] is due.
@@ -87,7 +87,7 @@ pub struct Replica<C> {
     applicable: Index,
     /// The core identifies each request by a ticket. This is the number of the latest ticket.
     last_ticket: u64,
-    batcher: Batcher<(Request, C)>,
+    batcher: Batcher<(ReplicaRequest, C)>,
     waiting: Waiting<C>,
     /// Committed writes that the store has yet to apply, in the order of the log.
     committed: VecDeque<(Index, Ticket)>,
@@ -175,27 +175,29 @@ impl<C> Replica<C> {
     // Input.
 
     /// Handles an input.
-    pub(crate) fn input(&mut self, now: Time, input: Input) {
+    pub(crate) fn input(&mut self, now: Time, input: ReplicaInput) {
         match input {
-            Input::Message(_) if self.is_paused(now) => {}
-            Input::Message(message) => self.raft.receive(now, message),
-            Input::Deadline => self.fire_due_timers(now),
-            Input::Fire(timer) => self.raft.fire(now, timer),
-            Input::Link(peer, up) => self.raft.link(now, peer, up),
-            Input::PeerStopped(peer) => self.raft.peer_stopped(now, peer),
-            Input::Persisted(seq) => self.raft.persisted(now, seq),
-            Input::PersistFailed(seq) => self.raft.persist_failed(now, seq),
-            Input::DiskFull | Input::LogBlocksCleanup => self.snapshot_if_it_frees_space(),
+            ReplicaInput::Message(_) if self.is_paused(now) => {}
+            ReplicaInput::Message(message) => self.raft.receive(now, message),
+            ReplicaInput::Deadline => self.fire_due_timers(now),
+            ReplicaInput::Fire(timer) => self.raft.fire(now, timer),
+            ReplicaInput::Link(peer, up) => self.raft.link(now, peer, up),
+            ReplicaInput::PeerStopped(peer) => self.raft.peer_stopped(now, peer),
+            ReplicaInput::Persisted(seq) => self.raft.persisted(now, seq),
+            ReplicaInput::PersistFailed(seq) => self.raft.persist_failed(now, seq),
+            ReplicaInput::DiskFull | ReplicaInput::LogBlocksCleanup => {
+                self.snapshot_if_it_frees_space()
+            }
             // The core stops voting and leading for good.
-            Input::DataLost => self.raft.forgot(now),
-            Input::SnapshotTaken(meta) => {
+            ReplicaInput::DataLost => self.raft.forgot(now),
+            ReplicaInput::SnapshotTaken(meta) => {
                 self.snapshots.in_progress = false;
                 self.raft.snapshotted(now, meta);
             }
-            Input::SnapshotFailed => self.snapshots.failed(now),
-            Input::SnapshotCorrupt => self.snapshots.wanted = true,
-            Input::Staged(lane, meta) => self.raft.staged(now, lane, meta),
-            Input::Streamed(to, lane, outcome) => self.raft.streamed(now, to, lane, outcome),
+            ReplicaInput::SnapshotFailed => self.snapshots.failed(now),
+            ReplicaInput::SnapshotCorrupt => self.snapshots.wanted = true,
+            ReplicaInput::Staged(lane, meta) => self.raft.staged(now, lane, meta),
+            ReplicaInput::Streamed(to, lane, outcome) => self.raft.streamed(now, to, lane, outcome),
         }
     }
 
@@ -213,11 +215,19 @@ impl<C> Replica<C> {
     }
 
     /// Accepts a request. Its reply may be ready immediately.
-    pub(crate) fn request(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
+    pub(crate) fn request(
+        &mut self,
+        now: Time,
+        request: ReplicaRequest,
+        caller: C,
+        host: &mut impl Host,
+    ) {
         match request.unguarded() {
-            Request::Write(_) if self.options.batch_writes => self.batcher.add((request, caller)),
+            ReplicaRequest::Write(_) if self.options.batch_writes => {
+                self.batcher.add((request, caller))
+            }
             // A leadership transfer must not overtake batched writes, which would then be rejected.
-            Request::Admin(_) if self.options.batch_writes => {
+            ReplicaRequest::Admin(_) if self.options.batch_writes => {
                 self.batcher.add_urgent((request, caller));
             }
             _ => self.begin(now, request, caller, host),
@@ -242,16 +252,17 @@ impl<C> Replica<C> {
         self.evict_log();
     }
 
-    fn begin(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
+    fn begin(&mut self, now: Time, request: ReplicaRequest, caller: C, host: &mut impl Host) {
         match request {
-            Request::Write(command) => self.write(now, command, caller, host),
+            ReplicaRequest::Write(command) => self.write(now, command, caller, host),
             // A read without a `path` is a stale read, which needs no confirmation.
-            Request::Read { path, subject } => match path {
+            ReplicaRequest::Read { path, subject } => match path {
                 Some(path) => self.read(now, path, subject, caller, host),
                 None => self.read_stale(now, subject, caller),
             },
-            Request::Admin(kind) => self.handle_admin(now, kind, caller, host),
-            Request::Guarded(guard, request) => match self.guard_rejection(&guard, &request) {
+            ReplicaRequest::Admin(kind) => self.handle_admin(now, kind, caller, host),
+            ReplicaRequest::Guarded(guard, request) => match self.guard_rejection(&guard, &request)
+            {
                 Some(reply) => self.reply(caller, reply),
                 None => self.begin(now, *request, caller, host),
             },
@@ -366,7 +377,7 @@ impl<C> Replica<C> {
         self.timer().min(self.batcher.deadline())
     }
 
-    /// When to send [`Input::Deadline`]. Sending it earlier is harmless but wasteful.
+    /// When to send [`ReplicaInput::Deadline`]. Sending it earlier is harmless but wasteful.
     #[must_use]
     pub fn timer(&self) -> Time {
         self.raft.deadline().min(self.aligned_heartbeat())

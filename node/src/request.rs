@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 /// A request. It gets exactly one [`Reply`] of the same kind, unless the replica stops first.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Request {
+pub enum ReplicaRequest {
     /// Append this encoded `kv` request to the log.
     Write(Payload),
     /// Reply once the store may be read.
@@ -23,15 +23,15 @@ pub enum Request {
     Admin(AdminRequest),
     /// A write or leader read that changes leases. The leader begins it only if the guard holds:
     /// the caller may write every key of those leases.
-    Guarded(Arc<LeaseGuard>, Box<Request>),
+    Guarded(Arc<LeaseGuard>, Box<ReplicaRequest>),
 }
 
-impl Request {
+impl ReplicaRequest {
     /// The request without its guard.
     #[must_use]
-    pub fn unguarded(&self) -> &Request {
+    pub fn unguarded(&self) -> &ReplicaRequest {
         match self {
-            Request::Guarded(_, request) => request.unguarded(),
+            ReplicaRequest::Guarded(_, request) => request.unguarded(),
             request => request,
         }
     }

@@ -10,7 +10,7 @@ use raftwerk_kv::Store;
 use raftwerk_node::forward::{AttemptOutcome, Pending};
 use raftwerk_node::node::{AttemptId, NodeConfig};
 use raftwerk_node::placement::Timing;
-use raftwerk_node::{Reply, Request};
+use raftwerk_node::{ReplicaRequest, Reply};
 use raftwerk_wire::ranges::{LeaderReport, RangesView};
 use raftwerk_wire::record::Replica;
 use std::any::Any;
@@ -133,7 +133,7 @@ pub(crate) enum Packet {
     /// The status of each Raft group that the sender leads. Also serves as a heartbeat.
     Reports(Vec<LeaderReport>),
     /// A forwarded request for the leader of the Raft group with this number.
-    Request(RequestId, u32, Request),
+    Request(RequestId, u32, ReplicaRequest),
     Response(RequestId, Result<Box<ServedReply>, AttemptOutcome>),
     /// A message from [`World::send`](crate::World::send).
     Platform(Rc<dyn Any>),

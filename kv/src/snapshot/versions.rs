@@ -16,7 +16,7 @@ use crate::entry::{
 use crate::leases::NO_LEASE;
 use crate::migrated::Migrated;
 use crate::record::{Header, Record, UNKNOWN_POSITION};
-use crate::store::{Batch, HistoryState, Store};
+use crate::store::{HistoryState, RevisionChanges, Store};
 use crate::table::Builder;
 use crate::versions::{Revision, Versions};
 use std::collections::BTreeSet;
@@ -313,7 +313,7 @@ impl Store {
             return Err(DecodeError::Inconsistent("a revision without changes"));
         }
         let revision = self.revision + 1;
-        let mut batch = Batch::after(self.revision);
+        let mut batch = RevisionChanges::after(self.revision);
         let mut seen = BTreeSet::new();
         for _ in 0..count {
             let key = read_key(from)?;

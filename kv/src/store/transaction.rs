@@ -2,7 +2,7 @@
 //! evaluates all comparisons and preconditions against the current state. Execution then cannot
 //! fail.
 
-use super::{Batch, Store};
+use super::{RevisionChanges, Store};
 use crate::leases::NO_LEASE;
 use crate::range::{Keys, Range, RangeResult};
 use crate::record::{Header, Record};
@@ -31,7 +31,7 @@ enum PlannedOp {
 impl Store {
     pub(super) fn transact(
         &mut self,
-        batch: &mut Batch,
+        batch: &mut RevisionChanges,
         transaction: Transaction,
     ) -> Result<CommandResult, StoreError> {
         let plan = self.plan(transaction)?;
@@ -51,7 +51,7 @@ impl Store {
     /// A requested revision is compacted or in the future.
     pub fn execute_read_only(&self, transaction: Transaction) -> Result<CommandResult, StoreError> {
         assert!(transaction.is_read_only(), "writes must go through the log");
-        let mut batch = Batch::after(self.revision);
+        let mut batch = RevisionChanges::after(self.revision);
         // `transact` needs a mutable store. A clone shares all data, so it is cheap.
         self.clone().transact(&mut batch, transaction)
     }
@@ -113,7 +113,7 @@ impl Store {
         found.all(|item| compare_holds(compare, Some(item)))
     }
 
-    fn execute_plan(&mut self, batch: &mut Batch, plan: Plan) -> Vec<OperationResult> {
+    fn execute_plan(&mut self, batch: &mut RevisionChanges, plan: Plan) -> Vec<OperationResult> {
         let steps = plan.steps.into_iter();
         let results = steps.map(|step| match step {
             PlannedOp::FinishedRead(found) => OperationResult::Range {
@@ -134,7 +134,7 @@ impl Store {
         results.collect()
     }
 
-    fn execute_put(&mut self, batch: &mut Batch, put: Put) -> OperationResult {
+    fn execute_put(&mut self, batch: &mut RevisionChanges, put: Put) -> OperationResult {
         // A put without a value or lease keeps the current one. Planning has checked that the key
         // exists in that case.
         let present = || self.keys.get(&put.key);
@@ -155,7 +155,7 @@ impl Store {
 
     fn execute_delete(
         &mut self,
-        batch: &mut Batch,
+        batch: &mut RevisionChanges,
         keys: &Keys,
         wants_previous: bool,
     ) -> OperationResult {

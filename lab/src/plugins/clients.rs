@@ -9,7 +9,7 @@ use raftwerk_kv::{CommandResult, Store};
 use raftwerk_node::forward::{RequestError, RetryWindow};
 use raftwerk_node::node::MAIN;
 use raftwerk_node::node::{AttemptError, Call, LockStep};
-use raftwerk_node::{AppliedWrite, ReadSubject, Reply, Request, WriteOutcome};
+use raftwerk_node::{AppliedWrite, ReadSubject, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_sim::{CallEvent, NodeEvent, Stream};
 use std::collections::BTreeMap;
 
@@ -142,7 +142,11 @@ impl Context {
 
     /// Sends a request to a replica's node, which forwards and retries it. Returns the call ID, or `None`
     /// if the replica is unavailable.
-    pub(super) fn send(&mut self, (group, replica): Target, request: Request) -> Option<u64> {
+    pub(super) fn send(
+        &mut self,
+        (group, replica): Target,
+        request: ReplicaRequest,
+    ) -> Option<u64> {
         self.send_call(
             replica,
             Call::new(group, request, RetryWindow::Election),
@@ -161,7 +165,7 @@ impl Context {
         &mut self,
         delay: u64,
         (group, replica): Target,
-        request: Request,
+        request: ReplicaRequest,
     ) -> u64 {
         let id = self.register(replica, &request, TIMEOUT);
         let call = Call::new(group, request, RetryWindow::Election);
@@ -175,7 +179,7 @@ impl Context {
     pub(super) fn send_direct(
         &mut self,
         (group, replica): Target,
-        request: Request,
+        request: ReplicaRequest,
     ) -> Option<u64> {
         let id = self.register(replica, &request, TIMEOUT);
         self.cluster
@@ -184,10 +188,10 @@ impl Context {
     }
 
     /// Allocates a call ID, and starts its timeout.
-    fn register(&mut self, replica: u64, request: &Request, timeout: u64) -> u64 {
+    fn register(&mut self, replica: u64, request: &ReplicaRequest, timeout: u64) -> u64 {
         let id = self.clients.next_id();
         let deadline = self.cluster.now() + timeout;
-        let is_write = matches!(request, Request::Write(_));
+        let is_write = matches!(request, ReplicaRequest::Write(_));
         self.clients.pending.insert(
             id,
             Pending {
@@ -326,24 +330,24 @@ fn may_have_executed(failure: &AttemptError) -> bool {
 }
 
 /// Encodes a store request as a write.
-pub fn write(request: impl Into<raftwerk_kv::Request>) -> Request {
-    Request::Write(request.into().encode().into())
+pub fn write(request: impl Into<raftwerk_kv::Request>) -> ReplicaRequest {
+    ReplicaRequest::Write(request.into().encode().into())
 }
 
 /// A linearizable read at the leader, which uses its lease if that is enabled.
-pub fn leader_read(cx: &Context, subject: ReadSubject) -> Request {
+pub fn leader_read(cx: &Context, subject: ReadSubject) -> ReplicaRequest {
     let path = match cx.cluster.group(MAIN).setup().switches.lease_reads {
         true => Some(ReadPath::Lease),
         false => Some(ReadPath::Leader),
     };
-    Request::Read { path, subject }
+    ReplicaRequest::Read { path, subject }
 }
 
 /// A linearizable read from the receiving replica's own store.
-pub fn local_read() -> Request {
+pub fn local_read() -> ReplicaRequest {
     let path = Some(ReadPath::Follower);
     let subject = ReadSubject::Store;
-    Request::Read { path, subject }
+    ReplicaRequest::Read { path, subject }
 }
 
 /// Picks a random item, or returns `None` if there are none.

@@ -12,7 +12,7 @@ use super::ledger::{Incarnation, StateChecker};
 use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_kv::Command;
 use raftwerk_node::node::MAIN;
-use raftwerk_node::{ReadSubject, Request};
+use raftwerk_node::{ReadSubject, ReplicaRequest};
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{Action, HEALING_TIME};
 
@@ -83,7 +83,7 @@ fn renew(cx: &mut Context, lease: i64) -> Result<(), CheckError> {
 }
 
 /// Retries a grant or a renewal until it is acknowledged.
-fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), CheckError> {
+fn start_ttl(cx: &mut Context, lease: i64, request: &ReplicaRequest) -> Result<(), CheckError> {
     let sent_at = cx.expected.leases.now;
     let mut call = None;
     run_until(cx, |cx| {

@@ -20,7 +20,7 @@ use raftwerk_node::access::{
 use raftwerk_node::forward::{Executor, RetryWindow};
 use raftwerk_node::node::{Call, MAIN};
 use raftwerk_node::settings::Settings;
-use raftwerk_node::{ReadSubject, Request};
+use raftwerk_node::{ReadSubject, ReplicaRequest};
 use raftwerk_sim::Stream;
 use raftwerk_wire::access::PermissionType;
 use shared_leases::SharedLeases;
@@ -180,7 +180,7 @@ impl Permissions {
     /// Sends the log entry that announces authentication to a random range that has not applied it.
     fn notify(&mut self, cx: &mut Context) -> Option<u64> {
         let group = pick(&mut self.rng, &self.unnotified)?;
-        let notice = Request::Write(self.notice.clone()?.into());
+        let notice = ReplicaRequest::Write(self.notice.clone()?.into());
         cx.send(cx.any_replica(group, &mut self.rng)?, notice)
     }
 
@@ -261,7 +261,7 @@ impl Permissions {
 
     /// Bob tries to renew a lease that has a key, which must fail.
     fn renew(&mut self, cx: &mut Context, group: u32, lease: i64) -> Option<()> {
-        let renewal = Request::Read {
+        let renewal = ReplicaRequest::Read {
             path: Some(ReadPath::Leader),
             subject: ReadSubject::Renewal(lease),
         };
@@ -282,7 +282,7 @@ impl Permissions {
         cx: &mut Context,
         group: u32,
         lease: i64,
-        request: Request,
+        request: ReplicaRequest,
     ) -> Option<u64> {
         let guard = LeaseGuard {
             caller: self.bob()?,
@@ -464,8 +464,8 @@ fn leased_put(key: &str, value: String, lease: i64) -> Command {
     })
 }
 
-fn read_by(path: ReadPath) -> Request {
-    Request::Read {
+fn read_by(path: ReadPath) -> ReplicaRequest {
+    ReplicaRequest::Read {
         path: Some(path),
         subject: ReadSubject::Store,
     }

@@ -44,7 +44,7 @@ use crate::auth::login::Credentials;
 use crate::limits::{LEADERLESS_TIMEOUT, LOCK_CALLS};
 use crate::service::group::{GroupHandle, RequestContext};
 use crate::service::groups::{GroupRouter, Scope};
-use errors::RequestError;
+use errors::EtcdError;
 use proto::etcdserverpb as pb;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{
@@ -220,7 +220,7 @@ impl EtcdCall {
     }
 
     /// Executes an operation in this call's group.
-    async fn submit<O: Operation>(&self, operation: &O) -> Result<O::Reply, RequestError> {
+    async fn submit<O: Operation>(&self, operation: &O) -> Result<O::Reply, EtcdError> {
         let result = self.etcd.groups.request(self, operation).await;
         let (_, reply) = result.map_err(|error| self.error(error))?;
         Ok(reply)
@@ -234,7 +234,7 @@ impl EtcdCall {
     }
 
     /// Executes a command. A rejection by the store is an error.
-    async fn write(&self, command: Command) -> Result<CommandResult, RequestError> {
+    async fn write(&self, command: Command) -> Result<CommandResult, EtcdError> {
         command
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
@@ -246,7 +246,7 @@ impl EtcdCall {
             None => self.submit(&write).await?,
         };
         match applied.result {
-            CommandResult::Rejected(error) => Err(RequestError::Rejected(error)),
+            CommandResult::Rejected(error) => Err(EtcdError::Rejected(error)),
             result => Ok(result),
         }
     }
@@ -288,7 +288,7 @@ impl EtcdCall {
         let store = self.submit(&scan).await.map_err(|error| match error {
             // `etcdctl endpoint health` reads the key `health`, which may belong to another range.
             // It treats "permission denied" as healthy, so return that error instead.
-            RequestError::Node(err)
+            EtcdError::Node(err)
                 if scan.is_probe
                     && matches!(err.kind(), ErrorKind::WrongRange | ErrorKind::OldMap) =>
             {
@@ -372,7 +372,7 @@ impl EtcdCall {
 
     /// Adapts an error to what etcd clients expect. A client that requires a leader gets "no
     /// leader" instead of a transient error.
-    fn error(&self, error: ApiError) -> RequestError {
+    fn error(&self, error: ApiError) -> EtcdError {
         if self.head.needs_leader && error.kind().is_transient() && !self.has_leader() {
             return errors::NO_LEADER.into();
         }

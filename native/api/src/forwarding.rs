@@ -29,7 +29,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_node::admission::MIN_PEER_LEVEL;
 use raftwerk_node::forward::AttemptOutcome;
 use raftwerk_node::node::{Attempt, MAIN};
-use raftwerk_node::{AppliedWrite, Request};
+use raftwerk_node::{AppliedWrite, ReplicaRequest};
 use raftwerk_peers::Peers;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
@@ -105,7 +105,7 @@ impl Forwarder {
         if asks_for_settings_check && !supports(SETTINGS_CHECK_LEVEL) {
             return waiter.fail(AttemptOutcome::Rejected, &stale_settings());
         }
-        if let Request::Write(command) = request {
+        if let ReplicaRequest::Write(command) = request {
             // An older leader would report an unknown request format as corruption.
             if !supports(raftwerk_kv::Request::version_of(&command)) {
                 return waiter.fail(AttemptOutcome::Unready, &too_old(node));

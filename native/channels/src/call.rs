@@ -68,7 +68,7 @@ impl Submission {
     pub(crate) fn bytes(&self) -> u64 {
         const OVERHEAD_BYTES: u64 = 64;
         match &self.call.request {
-            raftwerk_node::Request::Write(command) => OVERHEAD_BYTES + command.len() as u64,
+            raftwerk_node::ReplicaRequest::Write(command) => OVERHEAD_BYTES + command.len() as u64,
             _ => OVERHEAD_BYTES,
         }
     }

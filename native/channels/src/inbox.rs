@@ -193,7 +193,7 @@ struct Queues {
 
 /// The input for one loop iteration.
 #[derive(Debug, Default)]
-pub struct Batch {
+pub struct InboxBatch {
     /// All pending priority events.
     pub events: VecDeque<PriorityEvent>,
     /// Up to `REQUESTS_PER_ITERATION` client requests.
@@ -326,7 +326,7 @@ impl Inbox {
     }
 
     /// Dequeues all priority events and a limited number of requests.
-    pub fn take(&self) -> Batch {
+    pub fn take(&self) -> InboxBatch {
         let mut queues = self.lock();
         queues.messages = 0;
         queues.message_bytes = 0;
@@ -339,7 +339,7 @@ impl Inbox {
         self.has_input.store(!queues.requests.is_empty(), SeqCst);
         drop(queues);
         self.drained.notify_one();
-        Batch { events, requests }
+        InboxBatch { events, requests }
     }
 
     /// Drops queued input, and rejects all further input.
@@ -378,7 +378,7 @@ mod tests {
     use super::*;
 
     fn submission(bytes: u64) -> Submission {
-        let write = raftwerk_node::Request::Write(vec![0; bytes as usize].into());
+        let write = raftwerk_node::ReplicaRequest::Write(vec![0; bytes as usize].into());
         let retry_window = raftwerk_node::forward::RetryWindow::Short;
         let group = 0;
         Submission::new(raftwerk_node::node::Call::new(group, write, retry_window)).0

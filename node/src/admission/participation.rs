@@ -163,8 +163,8 @@ impl Admission {
 
     /// Handles a peer's report that it knew this node with another disk ID, so that this node has
     /// lost its data. Returns true if the report is trusted and is the first from that peer. The
-    /// core then stops ([`Input::DataLost`](crate::Input::DataLost)), and the driver persists
-    /// [`Self::data_loss_reporters`].
+    /// core then stops ([`ReplicaInput::DataLost`](crate::ReplicaInput::DataLost)), and the driver
+    /// persists [`Self::data_loss_reporters`].
     pub fn on_data_loss_reported(
         &mut self,
         now: Time,

@@ -5,7 +5,7 @@
 
 use super::{Caller, MAIN, Node, Output};
 use crate::admission::{Admission, PeerDiskIds};
-use crate::replica::Input;
+use crate::replica::ReplicaInput;
 use raftwerk_core::Time;
 
 impl<C: Caller> Node<C> {
@@ -17,8 +17,8 @@ impl<C: Caller> Node<C> {
 
     /// Gives an input to a replica. Raft messages are dropped while this node waits for its peers
     /// to accept it, or if it has lost its data ([`Admission::is_open`]).
-    pub(super) fn input(&mut self, now: Time, group: u32, input: Input) {
-        if let Input::Message(message) = &input
+    pub(super) fn input(&mut self, now: Time, group: u32, input: ReplicaInput) {
+        if let ReplicaInput::Message(message) = &input
             && !self.admission.is_open()
         {
             let is_first_sign_of_election = self.admission.on_message_dropped(message.term);
@@ -81,7 +81,7 @@ impl<C: Caller> Node<C> {
             self.outputs.extend(nodes.map(Output::Peers));
         } else if !self.has_stopped_main {
             self.has_stopped_main = true;
-            main.input(now, Input::DataLost);
+            main.input(now, ReplicaInput::DataLost);
             self.outputs.push_back(Output::Run(MAIN));
         }
     }

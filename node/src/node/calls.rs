@@ -16,7 +16,7 @@ use crate::forward::{
     AttemptOutcome, DEPOSED_LEADER_GRACE, Effect, Executor, Leadership, RequestError, Retry,
     RetryStep,
 };
-use crate::request::{AdminRequest, ReadError, Reply, Request, WriteOutcome};
+use crate::request::{AdminRequest, ReadError, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{ReadPath, Refusal, Time};
 use raftwerk_wire::client::ChangeRequest;
@@ -350,7 +350,7 @@ impl<C: Caller> Node<C> {
     ) {
         let starting = Reply::Read(Err(ReadError::Starting));
         // A stale read has no `path`. A read that has one is therefore the retry, which has failed.
-        if let Request::Read { path, .. } = &mut open.call.request {
+        if let ReplicaRequest::Read { path, .. } = &mut open.call.request {
             if path.is_some() {
                 err = RequestError::Failed(Box::new(AttemptError::Replied(starting)));
             } else if let RequestError::Failed(failure) = &err
@@ -402,12 +402,12 @@ impl<C: Caller> Node<C> {
             }
         }
         let request = match call.guard {
-            Some(guard) => Request::Guarded(guard, Box::new(call.request)),
+            Some(guard) => ReplicaRequest::Guarded(guard, Box::new(call.request)),
             None => call.request,
         };
         // A membership change first passes the availability checks, except in a direct call.
         if call.policy.executor != Executor::Direct
-            && let Request::Admin(AdminRequest::Change(change)) = request
+            && let ReplicaRequest::Admin(AdminRequest::Change(change)) = request
         {
             self.begin_change(
                 now,

@@ -4,7 +4,7 @@
 //! may delay it or split it into batches.
 
 use super::{Caller, MAIN, Node, Recipient, Work};
-use crate::{Host, Input, Reply};
+use crate::{Host, ReplicaInput, Reply};
 use raftwerk_core::trace::{Event, Timer};
 use raftwerk_core::{Index, SnapshotMeta, Time};
 use raftwerk_kv::Store;
@@ -33,7 +33,7 @@ pub enum ReplicaOutput<C> {
     Drained,
     /// Deliver a reply. There is no caller if the node consumed the reply or will retry the request.
     Reply(Option<C>, Reply),
-    /// Write the current store as a snapshot, and report the result as an [`Input`].
+    /// Write the current store as a snapshot, and report the result as a [`ReplicaInput`].
     Snapshot(Box<SnapshotMeta>),
 }
 
@@ -127,7 +127,7 @@ impl<C: Caller> Node<C> {
         if let Some(Work::Campaign) = self.next_work(group) {
             self.group(group).should_campaign = false;
             self.replica_mut(group)
-                .input(now, Input::Fire(Timer::Election));
+                .input(now, ReplicaInput::Fire(Timer::Election));
             return true;
         }
         let Some((request, recipient)) = self.group(group).requests.pop_front() else {

@@ -4,7 +4,7 @@ use super::driving::Phase;
 use super::{AttemptId, Caller, MAIN, Node, Output};
 use crate::forward::Leadership;
 use crate::replica::Replica;
-use crate::request::{AdminRequest, Request};
+use crate::request::{AdminRequest, ReplicaRequest};
 use raftwerk_core::{NodeId, Term, Time};
 use raftwerk_wire::ranges::{LeaderReport, ReconfigureStep};
 use std::collections::VecDeque;
@@ -27,7 +27,7 @@ pub enum Work<'a> {
     /// The preferred leader of a new range campaigns before the others time out.
     Campaign,
     /// The request of a call, or of the node itself.
-    Request(&'a Request),
+    Request(&'a ReplicaRequest),
 }
 
 /// What a node keeps for one Raft group, whether or not it runs a replica of that group.
@@ -35,7 +35,7 @@ pub enum Work<'a> {
 pub(super) struct Group {
     pub replica: Option<Box<Replica<Recipient>>>,
     /// The requests that wait for the replica's next run, each with the recipient of its reply.
-    pub requests: VecDeque<(Request, Recipient)>,
+    pub requests: VecDeque<(ReplicaRequest, Recipient)>,
     /// The replica is the preferred leader of a new range, and should start an election.
     pub should_campaign: bool,
     pub phase: Phase,
@@ -133,7 +133,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Queues a request for a replica. Returns false if the replica is not running.
-    pub(super) fn enqueue(&mut self, group: u32, request: Request, to: Recipient) -> bool {
+    pub(super) fn enqueue(&mut self, group: u32, request: ReplicaRequest, to: Recipient) -> bool {
         let state = self.group(group);
         if state.replica.is_none() {
             return false;
@@ -155,7 +155,7 @@ impl<C: Caller> Node<C> {
                 }
                 ReconfigureStep::Transfer(to) => AdminRequest::Transfer(Some(to)),
             };
-            self.enqueue(group, Request::Admin(request), Recipient::Discard);
+            self.enqueue(group, ReplicaRequest::Admin(request), Recipient::Discard);
         }
     }
 

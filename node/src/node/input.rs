@@ -22,7 +22,7 @@ pub enum Input<C> {
     /// Delay throttled writes until this time, for a backup. It replaces any earlier pause.
     PauseWrites(Time),
     /// An event for this group's replica. Messages are dropped until the node is admitted.
-    Replica(u32, crate::Input),
+    Replica(u32, crate::ReplicaInput),
     /// At startup: the WAL contains this replica of a group, or its tombstone.
     Restore(u32, record::Replica),
     /// Run this replica of a group.

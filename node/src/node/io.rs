@@ -6,7 +6,7 @@ use crate::forward::{
     AttemptOutcome, Effect, Executor, Leadership, Policy, RequestError, RetryWindow,
 };
 use crate::placement::{self, ReplicaStep};
-use crate::request::{AdminOutcome, Reply, Request, WriteOutcome};
+use crate::request::{AdminOutcome, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_core::{ReadPath, Refusal, Span, Time};
 use raftwerk_kv::{Command, Payload, Range};
 use raftwerk_wire::client::Problem;
@@ -69,7 +69,7 @@ pub struct Call {
     /// The group.
     pub group: u32,
     /// The request for the replica.
-    pub request: Request,
+    pub request: ReplicaRequest,
     /// Who may execute it, and whether it may be repeated.
     pub policy: Policy,
     /// Which replica on this node it may use.
@@ -119,16 +119,16 @@ impl Call {
     /// A call with default options, which may use the local replica. A write is executed at most
     /// once.
     #[must_use]
-    pub fn new(group: u32, request: Request, retry_window: RetryWindow) -> Call {
+    pub fn new(group: u32, request: ReplicaRequest, retry_window: RetryWindow) -> Call {
         let (executor, effect) = match request {
-            Request::Write(_) | Request::Admin(_) | Request::Guarded(..) => {
+            ReplicaRequest::Write(_) | ReplicaRequest::Admin(_) | ReplicaRequest::Guarded(..) => {
                 (Executor::Leader, Effect::Once)
             }
-            Request::Read {
+            ReplicaRequest::Read {
                 path: Some(ReadPath::Leader | ReadPath::Lease),
                 ..
             } => (Executor::Leader, Effect::None),
-            Request::Read { .. } => (Executor::Local, Effect::None),
+            ReplicaRequest::Read { .. } => (Executor::Local, Effect::None),
         };
         Call {
             group,
@@ -152,7 +152,7 @@ impl Call {
 
     /// A call for [`Executor::Direct`]. It is queued at the replica without waiting for `advance`.
     #[must_use]
-    pub fn direct(group: u32, request: Request) -> Call {
+    pub fn direct(group: u32, request: ReplicaRequest) -> Call {
         let mut call = Call::new(group, request, RetryWindow::Short);
         call.policy.executor = Executor::Direct;
         call
@@ -173,7 +173,7 @@ pub struct Attempt {
     /// The target node.
     pub node: u64,
     /// The request to send, copied from the call.
-    pub request: Request,
+    pub request: ReplicaRequest,
     /// The node made the call itself, so there is no caller.
     pub is_internal: bool,
 }

@@ -8,7 +8,7 @@ use super::{AttemptId, Caller, Environment, MAIN, Node, Output, Recipient};
 use crate::forward::REQUEST_TIMEOUT;
 use crate::members::{MembershipError, safety};
 use crate::placement::TaskOutcome;
-use crate::request::{AdminOutcome, AdminRequest, Reply, Request};
+use crate::request::{AdminOutcome, AdminRequest, ReplicaRequest, Reply};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Outcome, Refusal, Span, Time};
 use raftwerk_wire::client::ChangeRequest;
@@ -192,7 +192,7 @@ impl<C: Caller> Node<C> {
                 false => State::Ended(AdminOutcome::Invalid(err)),
             };
         }
-        let request = Request::Admin(AdminRequest::Change(requested.clone()));
+        let request = ReplicaRequest::Admin(AdminRequest::Change(requested.clone()));
         self.enqueue(MAIN, request, Recipient::Change(change.number));
         State::Submitted
     }

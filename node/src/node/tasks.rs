@@ -8,7 +8,9 @@ use super::{
 };
 use crate::forward::{Executor, REQUEST_TIMEOUT, RequestError, RetryWindow};
 use crate::placement::{JobId, PlacementError, Task, TaskOutcome};
-use crate::request::{AdminOutcome, AdminRequest, ReadSubject, Reply, Request, WriteOutcome};
+use crate::request::{
+    AdminOutcome, AdminRequest, ReadSubject, ReplicaRequest, Reply, WriteOutcome,
+};
 use crate::settings::{Settings, hides_keys};
 use raftwerk_core::{Outcome, ReadPath, Time};
 use raftwerk_kv::{Command, CommandResult, IMPORT_VERSION, MigrationStep, StoreError};
@@ -103,7 +105,11 @@ impl<C> Tasks<C> {
 pub(super) fn main_read_barrier() -> Call {
     let path = Some(ReadPath::Follower);
     let subject = ReadSubject::Store;
-    Call::new(MAIN, Request::Read { path, subject }, RetryWindow::Short)
+    Call::new(
+        MAIN,
+        ReplicaRequest::Read { path, subject },
+        RetryWindow::Short,
+    )
 }
 
 impl<C: Caller> Node<C> {
@@ -217,7 +223,7 @@ impl<C: Caller> Node<C> {
             }
             Task::TransferLeadership(to) => {
                 let id = self.add_task(purpose, TaskState::Administering);
-                let request = Request::Admin(AdminRequest::Transfer(Some(to)));
+                let request = ReplicaRequest::Admin(AdminRequest::Transfer(Some(to)));
                 let mut call = Call::new(MAIN, request, RetryWindow::Short);
                 // Do not forward: this leader decided on the transfer, and a new leader decides for
                 // itself.
@@ -230,7 +236,11 @@ impl<C: Caller> Node<C> {
     /// Starts a write that the node itself needs, and whose result goes to `owner`.
     pub(super) fn write(&mut self, owner: CallOwner<C>, group: u32, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
-        let mut call = Call::new(group, Request::Write(entry.into()), RetryWindow::Short);
+        let mut call = Call::new(
+            group,
+            ReplicaRequest::Write(entry.into()),
+            RetryWindow::Short,
+        );
         let range = self.view().map.group(group);
         // A range replica that is being added or removed may lag far behind, so bypass it.
         let serves =

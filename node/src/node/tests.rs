@@ -10,7 +10,7 @@ mod rerouting;
 use super::*;
 use crate::forward::{RequestError, RetryWindow};
 use crate::placement::{ReplicaStep, Timing};
-use crate::{Host, Input as ReplicaInput, Replica, Reply, Request, WriteOutcome};
+use crate::{Host, Replica, ReplicaInput, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_core::{ClusterId, Config, Durable, HardState, Members, Message, Raft, Span};
 use raftwerk_kv::{Command, CommandResult, Store};
 use raftwerk_wire::ranges::{KeyRange, RangeChange};
@@ -291,7 +291,11 @@ impl Cluster {
 
     fn start_write(&mut self, node_index: usize, group: u32, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
-        let call = Call::new(group, Request::Write(entry.into()), RetryWindow::Election);
+        let call = Call::new(
+            group,
+            ReplicaRequest::Write(entry.into()),
+            RetryWindow::Election,
+        );
         self.call(node_index, call);
     }
 

@@ -2,7 +2,7 @@
 //! many are uncommitted, because a small write has to wait for everything ahead of it in the log.
 
 use super::{AttemptId, Call};
-use crate::Request;
+use crate::ReplicaRequest;
 use raftwerk_core::Time;
 use std::collections::BTreeMap;
 
@@ -45,7 +45,7 @@ pub(super) struct Throttle {
 /// against the queue's capacity. Small writes weigh nothing. Returns `None` for any other call.
 fn classify(call: &Call) -> Option<((u32, Class), usize)> {
     let (class, weight) = match &call.request {
-        Request::Write(entry) if call.is_throttled => match entry.len() {
+        ReplicaRequest::Write(entry) if call.is_throttled => match entry.len() {
             ..=SMALL_BYTES => (Class::Small, 0),
             bytes if bytes <= MEDIUM_BYTES => (Class::Medium, bytes),
             bytes if bytes <= MIB => (Class::Large, bytes),

@@ -3,7 +3,7 @@
 use super::Replica;
 use crate::access::LeaseGuard;
 use crate::node::MAIN;
-use crate::request::{ReadError, Reply, Request, WriteOutcome};
+use crate::request::{ReadError, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_core::trace::Role;
 
 impl<C> Replica<C> {
@@ -15,7 +15,7 @@ impl<C> Replica<C> {
     pub(super) fn guard_rejection(
         &mut self,
         guard: &LeaseGuard,
-        request: &Request,
+        request: &ReplicaRequest,
     ) -> Option<Reply> {
         // A follower skips the check, because the core rejects the request anyway and names the
         // leader.
@@ -32,7 +32,7 @@ impl<C> Replica<C> {
             .pending_changes
             .allow(guard, settings, &self.raft, state);
         (!is_allowed).then_some(match request {
-            Request::Read { .. } => Reply::Read(Err(ReadError::Unauthorized)),
+            ReplicaRequest::Read { .. } => Reply::Read(Err(ReadError::Unauthorized)),
             _ => Reply::Write(WriteOutcome::Unauthorized),
         })
     }

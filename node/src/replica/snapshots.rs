@@ -49,7 +49,8 @@ impl SnapshotState {
 
 impl<C> Replica<C> {
     /// Begins a snapshot, if one is due and none is being written. The driver writes
-    /// [`store`](Self::store) as it is now, and reports the end as an [`Input`](crate::Input).
+    /// [`store`](Self::store) as it is now, and reports the end as a
+    /// [`ReplicaInput`](crate::ReplicaInput).
     pub(crate) fn begin_snapshot(&mut self, now: Time) -> Option<SnapshotMeta> {
         let snapshots = &mut self.snapshots;
         let schedule = snapshots.schedule.as_mut();

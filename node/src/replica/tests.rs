@@ -82,7 +82,7 @@ impl Harness {
         let mut harness = Harness::leading(ReplicaOptions::default());
         let lease = 7;
         let seconds = 10;
-        harness.call(Request::Write(encoded(Command::GrantLease {
+        harness.call(ReplicaRequest::Write(encoded(Command::GrantLease {
             lease,
             seconds,
         })));
@@ -92,18 +92,18 @@ impl Harness {
 
     fn elect(&mut self) {
         self.now = self.replica.deadline();
-        self.replica.input(self.now, Input::Deadline);
+        self.replica.input(self.now, ReplicaInput::Deadline);
         assert_eq!(self.run(), None);
     }
 
     /// Deposes the leader with a message from a later term.
     fn step_down(&mut self) {
         let vote = message(1, Term(9), Body::VoteReply { granted: false });
-        self.replica.input(self.now, Input::Message(vote));
+        self.replica.input(self.now, ReplicaInput::Message(vote));
         assert_ne!(self.replica.raft().view().role(), Role::Leader);
     }
 
-    fn request(&mut self, request: Request) {
+    fn request(&mut self, request: ReplicaRequest) {
         self.replica.request(self.now, request, (), &mut self.host);
     }
 
@@ -121,7 +121,7 @@ impl Harness {
     fn sync(&mut self) {
         self.drain();
         while let Some(seq) = self.unsynced.take() {
-            self.replica.input(self.now, Input::Persisted(seq));
+            self.replica.input(self.now, ReplicaInput::Persisted(seq));
             self.drain();
         }
     }
@@ -145,7 +145,7 @@ impl Harness {
         self.serve()
     }
 
-    fn call(&mut self, request: Request) -> Option<Reply> {
+    fn call(&mut self, request: ReplicaRequest) -> Option<Reply> {
         self.request(request);
         self.run()
     }
@@ -162,13 +162,13 @@ fn encoded(command: Command) -> Payload {
     raftwerk_kv::Request::from(command).encode().into()
 }
 
-fn put() -> Request {
-    Request::Write(encoded(Command::put("x", "1")))
+fn put() -> ReplicaRequest {
+    ReplicaRequest::Write(encoded(Command::put("x", "1")))
 }
 
-fn read(subject: ReadSubject) -> Request {
+fn read(subject: ReadSubject) -> ReplicaRequest {
     let path = Some(ReadPath::Leader);
-    Request::Read { path, subject }
+    ReplicaRequest::Read { path, subject }
 }
 
 /// A command with one flipped bit.

@@ -76,7 +76,7 @@ impl NodeMut<'_> {
     }
 
     /// Passes an input to the replica, if it runs.
-    pub fn input(&mut self, now: u64, input: raftwerk_node::Input) {
+    pub fn input(&mut self, now: u64, input: raftwerk_node::ReplicaInput) {
         self.send_input(now, Input::Replica(self.node.group, input));
     }
 }

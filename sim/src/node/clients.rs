@@ -12,7 +12,7 @@ use raftwerk_kv::{CommandResult, DecodedEntry, Store};
 use raftwerk_node::node::{self, Call, Input, Recipient, ReplicaOutput, ReplicaWork};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as runtime, Accepted, Host, ReadError, Replica};
-use raftwerk_node::{ReadSubject, Request, RequestState, WriteOutcome};
+use raftwerk_node::{ReadSubject, ReplicaRequest, RequestState, WriteOutcome};
 use raftwerk_wire::view::NodeCondition;
 use std::hash::{Hash, Hasher};
 use std::ops::DerefMut;
@@ -239,11 +239,11 @@ impl NodeMut<'_> {
             });
         }
         let (request, key) = match request.body {
-            RequestBody::Write(command) => (Request::Write(command), None),
+            RequestBody::Write(command) => (ReplicaRequest::Write(command), None),
             RequestBody::Read { key, mode } => {
                 let path = mode.path();
                 let subject = ReadSubject::Store;
-                (Request::Read { path, subject }, Some(key))
+                (ReplicaRequest::Read { path, subject }, Some(key))
             }
         };
         let caller = Attempt {
@@ -257,7 +257,7 @@ impl NodeMut<'_> {
 
     /// Hands a request straight to this replica, without routing or forwarding, and lets the
     /// replica process it. `None` if the replica is not running.
-    pub fn submit(&mut self, now: Time, request: Request, caller: Caller) -> Option<()> {
+    pub fn submit(&mut self, now: Time, request: ReplicaRequest, caller: Caller) -> Option<()> {
         let runs_event_loop = self.machine.runs_event_loop;
         let (process, mut host) = self.process_and_host()?;
         process.handle(now, Input::Call(Call::direct(host.group, request), caller));

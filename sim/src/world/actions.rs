@@ -13,7 +13,7 @@ use crate::node::Caller;
 use crate::setup::MILLION;
 use raftwerk_core::trace::Timer;
 use raftwerk_core::{Members, NodeId, ReadPath};
-use raftwerk_node::{Input, ReadSubject, Request};
+use raftwerk_node::{ReadSubject, ReplicaInput, ReplicaRequest};
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Frozen, Up};
 
 impl World {
@@ -44,16 +44,16 @@ impl World {
     /// Tells a running node that a peer has stopped, which may be false. This is for tests:
     /// simulated crashes are silent, and recordings do not contain hints.
     pub fn hint_stopped(&mut self, node: u64, peer: u64) {
-        self.hint(node, Input::PeerStopped(NodeId(peer)));
+        self.hint(node, ReplicaInput::PeerStopped(NodeId(peer)));
     }
 
     /// Like [`hint_stopped`](Self::hint_stopped), but reports a restored connection.
     pub fn hint_reconnected(&mut self, node: u64, peer: u64) {
         let is_up = true;
-        self.hint(node, Input::Link(NodeId(peer), is_up));
+        self.hint(node, ReplicaInput::Link(NodeId(peer), is_up));
     }
 
-    fn hint(&mut self, node: u64, hint: Input) {
+    fn hint(&mut self, node: u64, hint: ReplicaInput) {
         let node_index = node as usize - 1;
         if self.nodes[node_index].condition == Up {
             self.begin_event_at(self.now);
@@ -119,9 +119,11 @@ impl World {
             Action::Freeze(node) => self.freeze(*node),
             Action::Thaw(node) => self.thaw(*node),
             Action::TimeOut(node) => self.time_out(*node),
-            Action::Heartbeat(node) => {
-                self.feed(*node as usize - 1, NO_CAUSE, Input::Fire(Timer::Heartbeat))
-            }
+            Action::Heartbeat(node) => self.feed(
+                *node as usize - 1,
+                NO_CAUSE,
+                ReplicaInput::Fire(Timer::Heartbeat),
+            ),
             Action::CompleteWrite(node) => self.complete_write(*node as usize - 1),
             Action::StallDisk(node) => self.set_disk_stalled(*node, true),
             Action::ResumeDisk(node) => self.set_disk_stalled(*node, false),
@@ -185,13 +187,17 @@ impl World {
                     .store(*node)
                     .and_then(|store| action::entry::decode_delta(entry, store));
                 let entry = entry.expect("validation has decoded the entry");
-                self.request(*node, Request::Write(entry), Caller::Discard);
+                self.request(*node, ReplicaRequest::Write(entry), Caller::Discard);
             }
             // Likewise, this repeats the read that confirms a node's routing table as current.
             Action::ConfirmMap(node) => {
                 let path = Some(ReadPath::Follower);
                 let subject = ReadSubject::Store;
-                self.request(*node, Request::Read { path, subject }, Caller::Discard);
+                self.request(
+                    *node,
+                    ReplicaRequest::Read { path, subject },
+                    Caller::Discard,
+                );
             }
             Action::Request { client, node, op } => {
                 let client_index = *client as usize - 1;
@@ -238,7 +244,11 @@ impl World {
     }
 
     pub(super) fn time_out(&mut self, node: u64) {
-        self.feed(node as usize - 1, NO_CAUSE, Input::Fire(Timer::Election));
+        self.feed(
+            node as usize - 1,
+            NO_CAUSE,
+            ReplicaInput::Fire(Timer::Election),
+        );
     }
 
     /// A stalled disk completes no writes. The pending write completes soon after it resumes.

@@ -10,7 +10,7 @@ use crate::faults::{AdminAction, AdminRequest};
 use crate::node::Caller;
 
 use raftwerk_core::{Members, Raft, Refusal, Ticket, Time};
-use raftwerk_node::{self as runtime, Request};
+use raftwerk_node::{self as runtime, ReplicaRequest};
 
 impl World {
     /// Asks a node to transfer leadership.
@@ -61,6 +61,6 @@ impl World {
     }
 
     fn submit_admin_request(&mut self, node: u64, request: runtime::AdminRequest) {
-        self.request(node, Request::Admin(request), Caller::Discard);
+        self.request(node, ReplicaRequest::Admin(request), Caller::Discard);
     }
 }

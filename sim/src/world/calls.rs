@@ -15,7 +15,7 @@ use raftwerk_node::members::apply_change;
 use raftwerk_node::node::{
     AttemptError, Call, Input, LocalReplicaPolicy, LockStep, ReplicaWork, Work,
 };
-use raftwerk_node::{AdminRequest, Request};
+use raftwerk_node::{AdminRequest, ReplicaRequest};
 
 use raftwerk_wire::view::NodeCondition;
 
@@ -65,7 +65,7 @@ impl World {
 
     /// Sends a test workload's request to a node's replica, as one event. The reply carries
     /// `number`. Returns false if the node accepts no input now.
-    pub fn call(&mut self, node: u64, number: u64, request: Request) -> bool {
+    pub fn call(&mut self, node: u64, number: u64, request: ReplicaRequest) -> bool {
         if !self.accepts_input(node) {
             return false;
         }
@@ -133,7 +133,7 @@ impl World {
     }
 
     /// Sends a request to a node's replica, and performs the resulting outputs.
-    pub(super) fn request(&mut self, node: u64, request: Request, caller: Caller) {
+    pub(super) fn request(&mut self, node: u64, request: ReplicaRequest, caller: Caller) {
         let node_index = node as usize - 1;
         let now = self.nodes[node_index].time(self.now);
         if self
@@ -164,7 +164,7 @@ impl World {
             // leave it out of the journal. The exception is `as_server` (the replicas use the real
             // server's options), where every request is recorded.
             let action = action.filter(|action| match work {
-                Work::Request(Request::Admin(_)) => {
+                Work::Request(ReplicaRequest::Admin(_)) => {
                     self.setup.as_server || self.validate_action(action).is_ok()
                 }
                 _ => true,
@@ -190,18 +190,18 @@ impl World {
             return Some(Action::TimeOut(node));
         };
         Some(match request {
-            Request::Write(entry) => Action::Propose {
+            ReplicaRequest::Write(entry) => Action::Propose {
                 node,
                 entry: action::entry::encode_delta(entry, self.store(node)?),
             },
             // A process reads only to confirm that its routing table is current.
-            Request::Read { .. } => Action::ConfirmMap(node),
+            ReplicaRequest::Read { .. } => Action::ConfirmMap(node),
             // No action can express a request that is valid only while a lease is held. Only the
             // test workloads of `raftwerk-lab` send such requests.
-            Request::Guarded(..) => return None,
-            Request::Admin(AdminRequest::Transfer(to)) => Action::Transfer { node, to: *to },
-            Request::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),
-            Request::Admin(AdminRequest::Change(change)) => {
+            ReplicaRequest::Guarded(..) => return None,
+            ReplicaRequest::Admin(AdminRequest::Transfer(to)) => Action::Transfer { node, to: *to },
+            ReplicaRequest::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),
+            ReplicaRequest::Admin(AdminRequest::Change(change)) => {
                 let active = &self.raft(node)?.view().membership()?.members;
                 // The action names the whole new membership, so compute it from the single change.
                 let is_id_used = |_id: u64| false;

@@ -5,14 +5,14 @@ use crate::checks::Check;
 use crate::network::{Content, Endpoint, Reply};
 use crate::node_events::NodeEvent;
 use raftwerk_core::{Fence, Output, Raft, Time};
-use raftwerk_node::Input;
+use raftwerk_node::ReplicaInput;
 use raftwerk_node::node::{ReplicaOutput, ReplicaWork};
 use raftwerk_wire::view::EventView;
 
 impl World {
     /// Feeds one input to a running node and performs its outputs. `cause` is the ID of the
     /// triggering trace event.
-    pub(super) fn feed(&mut self, node_index: usize, cause: TraceEventId, input: Input) {
+    pub(super) fn feed(&mut self, node_index: usize, cause: TraceEventId, input: ReplicaInput) {
         self.handle_input(node_index, cause, input);
         self.drain(node_index, cause);
     }

@@ -11,7 +11,7 @@ use crate::disk::SyncResult;
 use crate::network::{ClientRequest, Content, Endpoint, Envelope, ReplyBody};
 use crate::node::MAX_INBOX;
 use crate::queue::NEVER;
-use raftwerk_node::Input;
+use raftwerk_node::ReplicaInput;
 use raftwerk_wire::view::NodeCondition;
 
 /// Internal events of a node.
@@ -150,7 +150,7 @@ impl World {
                 if let Some(arrival) = &arrival {
                     self.checks.on_arrival(arrival);
                 }
-                self.handle_input(node_index, envelope.cause, Input::Message(message));
+                self.handle_input(node_index, envelope.cause, ReplicaInput::Message(message));
                 let group = &mut *self.groups;
                 let node = group.nodes[node_index].with_process(&self.machines);
                 if let (Some(arrival), Some(raft)) = (arrival, node.raft()) {
@@ -173,7 +173,7 @@ impl World {
             LocalEvent::Apply => self.complete_apply(node_index),
             LocalEvent::Timer => {
                 let cause = self.nodes[node_index].timer_cause;
-                self.handle_input(node_index, cause, Input::Deadline);
+                self.handle_input(node_index, cause, ReplicaInput::Deadline);
                 cause
             }
             LocalEvent::SnapshotWritten => self.snapshot_taken(node_index),
@@ -183,7 +183,12 @@ impl World {
     }
 
     /// Feeds one input to a replica, if it runs; `cause` is the event that led to it.
-    pub(super) fn handle_input(&mut self, node_index: usize, cause: TraceEventId, input: Input) {
+    pub(super) fn handle_input(
+        &mut self,
+        node_index: usize,
+        cause: TraceEventId,
+        input: ReplicaInput,
+    ) {
         if self.node(node_index).replica().is_some() {
             let now = self.now;
             self.node_mut(node_index).input(now, input);
@@ -224,7 +229,7 @@ impl World {
         if let Some(cut) = synced.truncated_from {
             self.check_disks_from(cut.0);
         }
-        self.handle_input(node_index, cause, Input::Persisted(seq));
+        self.handle_input(node_index, cause, ReplicaInput::Persisted(seq));
         cause
     }
 
@@ -244,7 +249,7 @@ impl World {
         if let Some(cut) = failed.truncated_from {
             self.check_disks_from(cut.0);
         }
-        self.handle_input(node_index, cause, Input::PersistFailed(seq));
+        self.handle_input(node_index, cause, ReplicaInput::PersistFailed(seq));
         cause
     }
 

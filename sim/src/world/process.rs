@@ -7,7 +7,7 @@ use crate::machine::{Peer, ServedReply, node_options};
 use crate::node::{Caller, Node, Process, Stage};
 use raftwerk_kv::Store;
 use raftwerk_node::node::{Environment, Input, MAIN, Output, Work};
-use raftwerk_node::{Reply, Request};
+use raftwerk_node::{ReplicaRequest, Reply};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -241,7 +241,7 @@ impl World {
         let is_range_admin_request = group != MAIN
             && matches!(
                 process.next_work(group),
-                Some(Work::Request(Request::Admin(_)))
+                Some(Work::Request(ReplicaRequest::Admin(_)))
             );
         let newest_map = self.sharding.maps.newest();
         let is_stale = process.view().map.generation < newest_map.generation;

@@ -8,7 +8,7 @@ use crate::checks::Check;
 use crate::snapshot::Snapshot;
 use raftwerk_core::{Durable, LogId, SnapshotMeta, Write};
 use raftwerk_kv::Store;
-use raftwerk_node::Input;
+use raftwerk_node::ReplicaInput;
 use raftwerk_wire::view::NodeCondition;
 use std::sync::Arc;
 
@@ -76,7 +76,7 @@ impl World {
         let was_low = std::mem::replace(&mut node.disk.uses_reserve, low);
         if low && !was_low && node.condition == NodeCondition::Up && node.busy_until.is_none() {
             self.begin_event(self.now);
-            self.feed(node_index, NO_CAUSE, Input::DiskFull);
+            self.feed(node_index, NO_CAUSE, ReplicaInput::DiskFull);
             self.end_event();
         }
     }

@@ -5,7 +5,7 @@ use crate::checks::Check;
 use crate::network::{Chunk, ChunkAck, Content, Endpoint};
 use crate::node::{ChunkOutcome, StreamStart, StreamStep};
 use raftwerk_core::{Lane, NodeId, SnapshotMeta};
-use raftwerk_node::Input;
+use raftwerk_node::ReplicaInput;
 
 impl World {
     /// Starts sending a snapshot at the core's request. `lane` is the leader's replication session
@@ -55,7 +55,7 @@ impl World {
         }
         // The whole snapshot is already on disk, so tell the core that it can be installed.
         if let Some((lane, meta)) = staged {
-            self.handle_input(node_index, cause, Input::Staged(lane, meta));
+            self.handle_input(node_index, cause, ReplicaInput::Staged(lane, meta));
         }
         cause
     }
@@ -106,7 +106,7 @@ impl World {
                 self.handle_input(
                     node_index,
                     cause,
-                    Input::Streamed(NodeId(to), lane, outcome),
+                    ReplicaInput::Streamed(NodeId(to), lane, outcome),
                 );
             }
         }
@@ -115,7 +115,7 @@ impl World {
     /// Tells the core that the node's own snapshot is on disk.
     pub(super) fn snapshot_taken(&mut self, node_index: usize) -> TraceEventId {
         if let Some(meta) = self.node_mut(node_index).snapshot_taken() {
-            self.handle_input(node_index, NO_CAUSE, Input::SnapshotTaken(meta));
+            self.handle_input(node_index, NO_CAUSE, ReplicaInput::SnapshotTaken(meta));
         }
         NO_CAUSE
     }
@@ -127,7 +127,7 @@ impl World {
             self.handle_input(
                 node_index,
                 NO_CAUSE,
-                Input::Staged(synced.lane, synced.meta),
+                ReplicaInput::Staged(synced.lane, synced.meta),
             );
         }
         NO_CAUSE

@@ -13,7 +13,7 @@ use raftwerk_node::forward::RetryWindow;
 use raftwerk_node::members::MembershipError;
 use raftwerk_node::node::{Call, MAIN};
 use raftwerk_node::settings::Settings;
-use raftwerk_node::{AdminOutcome, ReadSubject, Reply, Request, WriteOutcome};
+use raftwerk_node::{AdminOutcome, ReadSubject, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_sim::World;
 use raftwerk_wire::client::{MemberChange, MemberStatus, Status};
 use std::collections::BTreeMap;
@@ -313,7 +313,11 @@ impl Hosts {
             world.platform_call(
                 machine,
                 request_id,
-                Call::new(MAIN, Request::Read { path, subject }, RetryWindow::Short),
+                Call::new(
+                    MAIN,
+                    ReplicaRequest::Read { path, subject },
+                    RetryWindow::Short,
+                ),
             );
             Reservation::Reading
         });
@@ -346,7 +350,8 @@ impl Hosts {
                 let id =
                     settings.reserve_id(world.member_registry(machine).used_ids.clone(), members);
                 let command = settings.to_command();
-                let write = Request::Write(raftwerk_kv::Request::from(command).encode().into());
+                let write =
+                    ReplicaRequest::Write(raftwerk_kv::Request::from(command).encode().into());
                 world.platform_call(
                     machine,
                     request_id,

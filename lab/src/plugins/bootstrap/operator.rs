@@ -11,7 +11,7 @@ use raftwerk_core::NodeId;
 use raftwerk_kv::{Command, Detail, Transaction};
 use raftwerk_node::admission::{Exclusion, FIRST_LEVEL};
 use raftwerk_node::node::{Call, MAIN};
-use raftwerk_node::{AdminRequest, Request};
+use raftwerk_node::{AdminRequest, ReplicaRequest};
 use raftwerk_sim::ranges::{Event, MIN_NODES};
 use raftwerk_sim::{HostAction, Stream, World};
 use raftwerk_wire::client::MemberChange;
@@ -118,7 +118,7 @@ impl Plugin for Operator {
 
 /// Sends a membership change to `leader`, and ignores the reply.
 pub(super) fn change_members(world: &mut World, leader: u64, change: MemberChange) {
-    let request = Request::Admin(AdminRequest::Change(change));
+    let request = ReplicaRequest::Admin(AdminRequest::Change(change));
     let unused_call_id = 0;
     world.platform_call(leader, unused_call_id, Call::direct(MAIN, request));
 }
@@ -188,7 +188,7 @@ impl Hosts {
         world.platform_call(
             leader,
             unused_call_id,
-            Call::direct(MAIN, Request::Write(command.into())),
+            Call::direct(MAIN, ReplicaRequest::Write(command.into())),
         );
         Some(())
     }

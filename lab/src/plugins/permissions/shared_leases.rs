@@ -10,7 +10,7 @@ use raftwerk_node::access::{Caller, LeaseGuard, LeaseTicket, TicketStep};
 use raftwerk_node::forward::{Executor, RetryWindow};
 use raftwerk_node::node::{Call, MAIN};
 use raftwerk_node::settings::Settings;
-use raftwerk_node::{ReadSubject, Request};
+use raftwerk_node::{ReadSubject, ReplicaRequest};
 use raftwerk_sim::Stream;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -248,7 +248,7 @@ impl Attempt {
         if rng.below(3) > 0 {
             return Some(());
         }
-        let read = Request::Read {
+        let read = ReplicaRequest::Read {
             path: Some(ReadPath::Leader),
             subject: ReadSubject::Store,
         };
@@ -288,7 +288,7 @@ impl Attempt {
         cx: &mut Context,
         group: u32,
         step: TicketStep,
-        request: Request,
+        request: ReplicaRequest,
     ) -> Option<u64> {
         let map = cx.cluster.map();
         if map.migration.is_some() || map.migration_count != self.migration_count {

@@ -9,8 +9,8 @@ mod batch;
 use crate::http::websocket::TOO_SLOW;
 use crate::limits::OBSERVE_WRITE_TIMEOUT;
 use axum::extract::ws::{Message, Utf8Bytes, WebSocket};
-use batch::Batch;
 pub use batch::Class;
+use batch::SubscriberBatch;
 use futures_util::SinkExt;
 use raftwerk_channels::clock;
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub fn close_reason(code: u16, text: &'static str) -> CloseReason {
 pub struct Subscriber<'a> {
     socket: &'a mut WebSocket,
     /// The pending batch, if the subscriber has requested batching.
-    batch: Option<Batch>,
+    batch: Option<SubscriberBatch>,
 }
 
 impl<'a> Subscriber<'a> {
@@ -80,7 +80,7 @@ impl<'a> Subscriber<'a> {
 
     /// Waits until the subscriber sends a message or a batch is due. This is cancel safe.
     pub async fn listen(&mut self) -> Result<(), CloseReason> {
-        let due = self.batch.as_ref().and_then(Batch::due);
+        let due = self.batch.as_ref().and_then(SubscriberBatch::due);
         let wait = due.unwrap_or(0).saturating_sub(clock::now().0);
         let message = tokio::select! {
             message = self.socket.recv() => message,

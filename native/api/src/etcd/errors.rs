@@ -21,7 +21,7 @@ pub const UNEXPECTED_RESULT: Status = Internal.with_static(
 );
 
 /// A typed failure, for callers that act on the cause. A [`Status`] has only a code and a message.
-pub enum RequestError {
+pub enum EtcdError {
     /// The store rejected the command.
     Rejected(StoreError),
     /// This node or the leader could not serve it.
@@ -30,30 +30,30 @@ pub enum RequestError {
     Other(Status),
 }
 
-impl From<ApiError> for RequestError {
-    fn from(error: ApiError) -> RequestError {
-        RequestError::Node(error)
+impl From<ApiError> for EtcdError {
+    fn from(error: ApiError) -> EtcdError {
+        EtcdError::Node(error)
     }
 }
 
-impl From<AccessError> for RequestError {
-    fn from(error: AccessError) -> RequestError {
-        RequestError::Other(error.into())
+impl From<AccessError> for EtcdError {
+    fn from(error: AccessError) -> EtcdError {
+        EtcdError::Other(error.into())
     }
 }
 
-impl From<Status> for RequestError {
-    fn from(status: Status) -> RequestError {
-        RequestError::Other(status)
+impl From<Status> for EtcdError {
+    fn from(status: Status) -> EtcdError {
+        EtcdError::Other(status)
     }
 }
 
-impl From<RequestError> for Status {
-    fn from(error: RequestError) -> Status {
+impl From<EtcdError> for Status {
+    fn from(error: EtcdError) -> Status {
         match error {
-            RequestError::Rejected(error) => rejected(error),
-            RequestError::Node(error) => error.into(),
-            RequestError::Other(status) => status,
+            EtcdError::Rejected(error) => rejected(error),
+            EtcdError::Node(error) => error.into(),
+            EtcdError::Other(status) => status,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! etcd's `KV` service. `Range` is in `list`.
 
 use super::encode::Shared;
-use super::errors::{COMPACTED, RequestError, UNEXPECTED_RESULT, rejected};
+use super::errors::{COMPACTED, EtcdError, UNEXPECTED_RESULT, rejected};
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{EtcdCall, lease, requests, responses};
 use crate::http::maintenance::steps_before;
@@ -30,7 +30,7 @@ pub async fn put(
     // the store reports the key, as etcd does within a transaction. But for a single put, etcd
     // reports the lease.
     if request.lease != 0
-        && matches!(written, Err(RequestError::Rejected(StoreError::NoSuchKey)))
+        && matches!(written, Err(EtcdError::Rejected(StoreError::NoSuchKey)))
         && lease::remaining_ttl(&call, request.lease).await?.is_none()
     {
         return Err(rejected(StoreError::NoSuchLease));
@@ -87,7 +87,7 @@ pub async fn compact(
     for step in background::run(move || steps_before(&store, revision)).await? {
         match call.write(Command::Compact { revision: step }).await {
             // Automatic compaction or another client may already have compacted this far.
-            Ok(_) | Err(RequestError::Rejected(StoreError::Compacted { .. })) => {}
+            Ok(_) | Err(EtcdError::Rejected(StoreError::Compacted { .. })) => {}
             Err(error) => return Err(error.into()),
         }
     }
@@ -100,7 +100,7 @@ pub async fn compact(
         Ok(_) => return Err(UNEXPECTED_RESULT),
         // The revision is already compacted. As in etcd, that is an error if a client requested it
         // before. If automatic compaction was merely faster, the request succeeds.
-        Err(RequestError::Rejected(StoreError::Compacted { .. })) => {
+        Err(EtcdError::Rejected(StoreError::Compacted { .. })) => {
             if !record_compaction(&call, revision).await? {
                 return Err(COMPACTED);
             }

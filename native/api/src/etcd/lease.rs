@@ -1,6 +1,6 @@
 //! etcd's `Lease` service. Lease TTLs are tracked in `node/src/leases.rs`.
 
-use super::errors::{NO_LEADER, RequestError, UNEXPECTED_RESULT};
+use super::errors::{EtcdError, NO_LEADER, UNEXPECTED_RESULT};
 use super::methods::Requests;
 use super::{EtcdCall, pb};
 use crate::etcd::errors::rejected;
@@ -147,9 +147,9 @@ pub async fn remaining_ttl(call: &EtcdCall, id: i64) -> Result<Option<u64>, Stat
 
 /// Converts the error of a lease request. Like etcd, this reports "no leader" in place of a timeout
 /// or another server error, if there is no leader.
-fn lease_error(call: &EtcdCall, error: RequestError) -> Status {
+fn lease_error(call: &EtcdCall, error: EtcdError) -> Status {
     match error {
-        RequestError::Node(err) if err.kind().status() >= 500 && !call.has_leader() => NO_LEADER,
+        EtcdError::Node(err) if err.kind().status() >= 500 && !call.has_leader() => NO_LEADER,
         error => error.into(),
     }
 }

@@ -112,7 +112,7 @@ pub struct Subscription {
 }
 
 /// The events for one response.
-pub struct Batch<T> {
+pub struct EventBatch<T> {
     pub events: Vec<T>,
     /// The last revision that was read, or 0 if there was nothing new to read.
     pub revision: u64,
@@ -159,8 +159,8 @@ impl Subscription {
         &mut self,
         allows_fragments: bool,
         convert: fn(Event) -> T,
-    ) -> Result<Batch<T>, WatchError> {
-        let mut batch = Batch {
+    ) -> Result<EventBatch<T>, WatchError> {
+        let mut batch = EventBatch {
             events: Vec::new(),
             revision: 0,
             fragment: false,

@@ -6,7 +6,7 @@ use raftwerk_channels::error::NodeError;
 
 use raftwerk_core::{EntryBody, Fence, LogId, Membership, NodeId, Output, Term, Time};
 
-use raftwerk_node::{Halt, Input};
+use raftwerk_node::{Halt, ReplicaInput};
 use raftwerk_wire::entries::newer_entry_error;
 use tracing::{error, info, warn};
 
@@ -75,7 +75,7 @@ impl Iteration<'_> {
         self.driver.metrics.disk_low.set(u64::from(low));
         if low {
             warn!("{DISK_LOW}");
-            self.input(now, Input::DiskFull);
+            self.input(now, ReplicaInput::DiskFull);
         } else {
             info!("disk space is available again; accepting writes");
         }

@@ -12,7 +12,7 @@ use raftwerk_core::trace::Timer;
 use raftwerk_core::{Fence, Output, Time};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_node::node::{ReplicaOutput, ReplicaWork};
-use raftwerk_node::{Input, Node};
+use raftwerk_node::{Node, ReplicaInput};
 use raftwerk_peers::Peers;
 use std::collections::VecDeque;
 use tracing::{error, info};
@@ -41,7 +41,7 @@ impl Iteration<'_> {
 
         let timer_deadline = self.node[self.group].timer();
         if now >= timer_deadline {
-            self.input(now, Input::Deadline);
+            self.input(now, ReplicaInput::Deadline);
         }
         // End the batch of inputs, so that the replica produces its outputs for all of them.
         self.step(now, ReplicaWork::Flush);
@@ -108,32 +108,32 @@ impl Iteration<'_> {
                     .metrics
                     .dropped
                     .count_name(frame.message.body.name());
-                self.input(now, Input::Message(frame.message));
+                self.input(now, ReplicaInput::Message(frame.message));
             }
             PriorityEvent::Message(frame) => {
                 self.driver.metrics.received.count(&frame.message.body);
                 self.driver.publisher.on_receive(&frame);
-                self.input(now, Input::Message(frame.message));
+                self.input(now, ReplicaInput::Message(frame.message));
             }
             PriorityEvent::Disk(DiskReport::Synced(seq)) => {
                 self.driver.inbox.progress().set_synced(seq);
-                self.input(now, Input::Persisted(seq));
+                self.input(now, ReplicaInput::Persisted(seq));
             }
             PriorityEvent::Disk(DiskReport::LowSpace(low)) => self.on_disk_space_changed(now, low),
             // All groups share one WAL. This group's entries keep too many old segments from being
             // deleted, and a snapshot would release them.
             PriorityEvent::Disk(DiskReport::SnapshotNeeded) => {
-                self.input(now, Input::LogBlocksCleanup)
+                self.input(now, ReplicaInput::LogBlocksCleanup)
             }
             PriorityEvent::Disk(DiskReport::Failed { seq, error }) => {
                 error!("the disk failed, stopping: {error}");
                 self.driver.disk_error = Some(error);
-                self.input(now, Input::PersistFailed(seq));
+                self.input(now, ReplicaInput::PersistFailed(seq));
             }
-            PriorityEvent::Link { peer, up } => self.input(now, Input::Link(peer, up)),
+            PriorityEvent::Link { peer, up } => self.input(now, ReplicaInput::Link(peer, up)),
             PriorityEvent::PeerStopped(peer) => {
                 self.driver.publisher.on_peer_stopped();
-                self.input(now, Input::PeerStopped(peer));
+                self.input(now, ReplicaInput::PeerStopped(peer));
             }
             PriorityEvent::Snapshot(event) => self.on_snapshot_event(now, event),
             PriorityEvent::Store(reply) => {
@@ -148,9 +148,9 @@ impl Iteration<'_> {
                 corrupt,
             } => {
                 if corrupt {
-                    self.input(now, Input::SnapshotCorrupt);
+                    self.input(now, ReplicaInput::SnapshotCorrupt);
                 }
-                self.input(now, Input::Streamed(to, lane, outcome));
+                self.input(now, ReplicaInput::Streamed(to, lane, outcome));
             }
             // A large command has finished on its own thread. `apply` picks up the result.
             PriorityEvent::Executed(done) => {
@@ -183,7 +183,7 @@ impl Iteration<'_> {
                 self.driver.host.store_request.request(index, reply)
             }
             // Makes the election timer expire now.
-            PriorityEvent::TimeOut => self.input(now, Input::Fire(Timer::Election)),
+            PriorityEvent::TimeOut => self.input(now, ReplicaInput::Fire(Timer::Election)),
             PriorityEvent::Node(_) | PriorityEvent::Forwarded(..) => {
                 unreachable!("`serve_main` handles node-wide events")
             }
@@ -193,7 +193,7 @@ impl Iteration<'_> {
     }
 
     /// Passes an input to the replica, and publishes the trace events that it causes.
-    pub fn input(&mut self, now: Time, input: Input) {
+    pub fn input(&mut self, now: Time, input: ReplicaInput) {
         self.driver.publisher.begin_input();
         self.node.handle(now, NodeInput::Replica(self.group, input));
         self.publish_events();

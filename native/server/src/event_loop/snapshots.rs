@@ -5,7 +5,7 @@ use super::iteration::Iteration;
 use raftwerk_core::{LogId, SnapshotMeta, Time};
 use raftwerk_disk::snapshots::SnapshotEvent;
 use raftwerk_kv::Store;
-use raftwerk_node::Input;
+use raftwerk_node::ReplicaInput;
 use raftwerk_node::node::ReplicaWork;
 use tracing::{info, warn};
 
@@ -16,14 +16,14 @@ impl Iteration<'_> {
             SnapshotEvent::Taken(meta) => {
                 let last = meta.last;
                 info!("wrote a snapshot up to {last}, {} bytes", meta.bytes);
-                self.input(now, Input::SnapshotTaken(*meta));
+                self.input(now, ReplicaInput::SnapshotTaken(*meta));
                 // The core now knows this snapshot, so older ones can be deleted.
                 self.driver.snapshots.set_active(last);
                 self.driver.metrics.snapshots_taken.inc();
             }
             SnapshotEvent::Failed(reason) => {
                 warn!("could not write a snapshot, so the log keeps growing: {reason}");
-                self.input(now, Input::SnapshotFailed);
+                self.input(now, ReplicaInput::SnapshotFailed);
                 self.driver.metrics.snapshots_failed.inc();
             }
             // A snapshot from the leader is staged: verified and on disk, but not installed. Keep
@@ -43,7 +43,7 @@ impl Iteration<'_> {
                     .iter()
                     .any(|(staged, _)| *staged == *meta);
                 if has_store {
-                    self.input(now, Input::Staged(lane, *meta));
+                    self.input(now, ReplicaInput::Staged(lane, *meta));
                 }
             }
             SnapshotEvent::Warning(line) => warn!("{line}"),

@@ -20,7 +20,7 @@ use raftwerk_core::{NodeId, Outcome, Refusal};
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_node::forward::{Executor, RequestError, RetryWindow};
 use raftwerk_node::node::{AttemptError, Call, MAIN};
-use raftwerk_node::{AdminOutcome, AdminRequest, AdminResult, Reply, Request};
+use raftwerk_node::{AdminOutcome, AdminRequest, AdminResult, ReplicaRequest, Reply};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
@@ -98,7 +98,7 @@ impl RunningNode {
         let deadline = Instant::now() + TRANSFER_TIMEOUT;
         while Instant::now() < deadline && !self.event_loop.is_finished() {
             let any_successor = None;
-            let request = Request::Admin(AdminRequest::Transfer(any_successor));
+            let request = ReplicaRequest::Admin(AdminRequest::Transfer(any_successor));
             let mut call = Call::new(group, request, RetryWindow::Short);
             // If another node leads, the request must fail instead of being forwarded to it.
             call.policy.executor = Executor::LocalLeader;

@@ -4,7 +4,11 @@ use super::*;
 
 fn put() -> Call {
     let entry = raftwerk_kv::Request::from(Command::put("a", "1")).encode();
-    Call::new(MAIN, Request::Write(entry.into()), RetryWindow::Short)
+    Call::new(
+        MAIN,
+        ReplicaRequest::Write(entry.into()),
+        RetryWindow::Short,
+    )
 }
 
 impl Cluster {
@@ -87,7 +91,7 @@ fn a_new_leader_never_confirms_settings_that_its_predecessor_replaced() {
 fn burst_succeeds_only_with_queuing() {
     const BURST: usize = 200;
     let entry = raftwerk_kv::Request::from(Command::put("a", "v".repeat(1_000))).encode();
-    let request = Request::Write(entry.into());
+    let request = ReplicaRequest::Write(entry.into());
     // Each case has the time for which a write may queue, and whether all writes then succeed.
     for (queue_for, all_succeed) in [(Span(0), false), (Span::millis(15_000), true)] {
         let (mut cluster, leader) = Cluster::with_one_write();
@@ -111,7 +115,11 @@ fn throttled_put(bytes: usize) -> Call {
     Call {
         is_throttled: true,
         queue_for: Span::millis(15_000),
-        ..Call::new(MAIN, Request::Write(entry.into()), RetryWindow::Election)
+        ..Call::new(
+            MAIN,
+            ReplicaRequest::Write(entry.into()),
+            RetryWindow::Election,
+        )
     }
 }
 
@@ -211,7 +219,7 @@ fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
             isolated_node,
             ..Cluster::boot(is_starting)
         };
-        let read = Request::Read {
+        let read = ReplicaRequest::Read {
             path: None,
             subject: crate::ReadSubject::Store,
         };

@@ -26,15 +26,15 @@ fn attach(key: &str) -> Command {
     })
 }
 
-fn write(command: Command) -> Request {
-    Request::Write(raftwerk_kv::Request::from(command).encode().into())
+fn write(command: Command) -> ReplicaRequest {
+    ReplicaRequest::Write(raftwerk_kv::Request::from(command).encode().into())
 }
 
 /// The requests that need a guard, each with its rejection.
-fn guarded_requests() -> [(Request, Reply); 3] {
+fn guarded_requests() -> [(ReplicaRequest, Reply); 3] {
     let rejected = Reply::Write(WriteOutcome::Unauthorized);
     let leases = vec![LEASE];
-    let renewal = Request::Read {
+    let renewal = ReplicaRequest::Read {
         path: Some(ReadPath::Leader),
         subject: ReadSubject::Renewal(LEASE),
     };
@@ -76,7 +76,7 @@ impl Cluster {
         cluster
     }
 
-    fn begin_as_bob(&mut self, node: usize, request: Request) {
+    fn begin_as_bob(&mut self, node: usize, request: ReplicaRequest) {
         self.begin_guarded(node, bob(), None, request);
     }
 
@@ -85,7 +85,7 @@ impl Cluster {
         node: usize,
         caller: access::Caller,
         ticket: Option<LeaseTicket>,
-        request: Request,
+        request: ReplicaRequest,
     ) {
         let guard = LeaseGuard {
             caller,
@@ -130,7 +130,7 @@ impl Cluster {
         let leader = self.leader();
         let lease = self.nodes[leader][MAIN].store().shared_lease(LEASE);
         let request = match step {
-            TicketStep::Reserve | TicketStep::Check => Request::Read {
+            TicketStep::Reserve | TicketStep::Check => ReplicaRequest::Read {
                 path: Some(ReadPath::Leader),
                 subject: ReadSubject::Store,
             },

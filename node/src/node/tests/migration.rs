@@ -133,7 +133,7 @@ fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
             // afterwards.
             let end = cluster.now + Span::millis(1_990);
             if changes_leader {
-                let transfer = Request::Admin(crate::AdminRequest::Transfer(None));
+                let transfer = ReplicaRequest::Admin(crate::AdminRequest::Transfer(None));
                 cluster.call(cluster.leader_of(1).unwrap(), Call::direct(1, transfer));
             }
             cluster.run_until(|cluster| cluster.now >= end);

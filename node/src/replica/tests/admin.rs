@@ -22,7 +22,7 @@ fn transfer_does_not_overtake_batched_writes() {
     assert_eq!(harness.replica.deadline(), harness.now + Span::millis(2));
     // The transfer makes the batcher propose the second put. The transfer itself then fails,
     // because there is no other voter.
-    harness.request(Request::Admin(AdminRequest::Transfer(None)));
+    harness.request(ReplicaRequest::Admin(AdminRequest::Transfer(None)));
     harness.drain();
     assert_eq!(harness.replica.waiting_count(), 2);
     let rejected = AdminOutcome::Rejected(Refusal::NoTarget);
@@ -31,7 +31,7 @@ fn transfer_does_not_overtake_batched_writes() {
 
 #[test]
 fn only_leader_validates_membership_change() {
-    let remove = || Request::Admin(AdminRequest::Change(MemberChange::Remove { id: 1 }));
+    let remove = || ReplicaRequest::Admin(AdminRequest::Change(MemberChange::Remove { id: 1 }));
     let mut harness = Harness::new(ReplicaOptions::default());
     assert!(matches!(
         harness.call(remove()),

@@ -3,7 +3,7 @@
 use super::*;
 use raftwerk_kv::LeaseCheckpoint;
 
-const TRANSFER: Request = Request::Admin(AdminRequest::Transfer(Some(1)));
+const TRANSFER: ReplicaRequest = ReplicaRequest::Admin(AdminRequest::Transfer(Some(1)));
 
 impl Harness {
     /// A leader with lease 7 and one committed write that it has not applied.
@@ -92,13 +92,15 @@ fn a_transfer_waits_for_the_first_entry_of_the_term() {
     harness.run();
     harness
         .replica
-        .input(harness.now, Input::Fire(Timer::Election));
+        .input(harness.now, ReplicaInput::Fire(Timer::Election));
     // Sync one write at a time, to stop as soon as the election is won. Everything committed is
     // applied then, but the new term's first entry is not committed yet.
     while harness.replica.raft().view().role() != Role::Leader {
         harness.drain();
         let seq = harness.unsynced.take().unwrap();
-        harness.replica.input(harness.now, Input::Persisted(seq));
+        harness
+            .replica
+            .input(harness.now, ReplicaInput::Persisted(seq));
     }
     assert_eq!(
         harness.replica.applied(),

@@ -6,7 +6,7 @@ use raftwerk_core::{Entry, Round, Standing};
 #[test]
 fn corrupt_write_is_rejected() {
     let mut harness = Harness::leading(ReplicaOptions::default());
-    let reply = harness.call(Request::Write(corrupt_command()));
+    let reply = harness.call(ReplicaRequest::Write(corrupt_command()));
     assert_eq!(reply, Some(Reply::Write(WriteOutcome::Corrupt)));
     // The log still has only the initial membership and the leader's empty entry.
     assert_eq!(harness.replica.raft().view().last().index, Index(2));
@@ -72,7 +72,7 @@ fn newer_entry_halts_replica_without_snapshot() {
         let mut harness = Harness::leading(ReplicaOptions::default());
         harness.request(put());
         harness.propose_unchecked(raftwerk_kv::Request::with_checksum(content.to_vec()).into());
-        harness.replica.input(harness.now, Input::DiskFull);
+        harness.replica.input(harness.now, ReplicaInput::DiskFull);
         assert_eq!(harness.call(put()), None);
         let halt = Halt::Unreadable(LogId::new(1, 4));
         assert_eq!(harness.replica.halted(), Some(halt));

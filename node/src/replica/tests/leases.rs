@@ -38,8 +38,10 @@ fn an_expiry_does_not_revoke_a_new_lease_with_the_same_id() {
     let lease = 7;
     let seconds = 10;
     let leases = vec![lease];
-    harness.request(Request::Write(encoded(Command::RevokeLeases { leases })));
-    harness.request(Request::Write(encoded(Command::GrantLease {
+    harness.request(ReplicaRequest::Write(encoded(Command::RevokeLeases {
+        leases,
+    })));
+    harness.request(ReplicaRequest::Write(encoded(Command::GrantLease {
         lease,
         seconds,
     })));
@@ -59,7 +61,7 @@ fn a_lease_still_expires_after_a_rejected_revocation() {
     let revoke = Command::RevokeLeases { leases: vec![7] };
     // Session 99 does not exist, so the store rejects this revocation.
     let unknown_session = raftwerk_kv::Request::tagged(99, 1, revoke);
-    harness.request(Request::Write(unknown_session.encode().into()));
+    harness.request(ReplicaRequest::Write(unknown_session.encode().into()));
     harness.now = harness.now + Span::millis(10_000);
     // The first run applies the rejected revocation, and the second one the expiry.
     for is_alive in [true, false] {
@@ -76,7 +78,7 @@ fn continuous_rejected_revocations_do_not_defer_an_expiry() {
     let entry = raftwerk_kv::Request::tagged(99, 1, revoke).encode();
     harness.now = harness.now + Span::millis(10_000);
     for _ in 0..3 {
-        harness.request(Request::Write(entry.clone().into()));
+        harness.request(ReplicaRequest::Write(entry.clone().into()));
         harness.sync();
         let to = harness.replica.applicable();
         harness.replica.apply(harness.now, to, &mut harness.host);

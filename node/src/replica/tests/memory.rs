@@ -18,7 +18,9 @@ fn only_a_leader_compacts_and_one_step_at_a_time() {
     });
     // Request format 6 makes the leader, not the store, responsible for compaction.
     let first = raftwerk_kv::Request::upgrade_format(&encoded(Command::put("x", "1")), 6).unwrap();
-    assert!(is_applied(&harness.call(Request::Write(first.into()))));
+    assert!(is_applied(
+        &harness.call(ReplicaRequest::Write(first.into()))
+    ));
     let entries = |harness: &Harness| harness.replica.raft().view().last().index.0;
     let before = entries(&harness);
     for _ in 0..5 {
@@ -40,7 +42,7 @@ fn only_a_leader_compacts_and_one_step_at_a_time() {
     // Elected again, it compacts up to the put's revision, 3, without waiting another 100 ms.
     harness
         .replica
-        .input(harness.now, Input::Fire(Timer::Election));
+        .input(harness.now, ReplicaInput::Fire(Timer::Election));
     (0..2).for_each(|_| assert_eq!(harness.run(), None));
     assert_eq!(
         harness.replica.store().oldest_revision(),
@@ -62,7 +64,9 @@ fn snapshot_threshold_follows_memory_limit() {
     harness.elect();
     for _ in 0..20 {
         let put = Command::put("x", vec![7; 50_000]);
-        assert!(is_applied(&harness.call(Request::Write(encoded(put)))));
+        assert!(is_applied(
+            &harness.call(ReplicaRequest::Write(encoded(put)))
+        ));
     }
     // Applies a memory measurement, and returns the number of entries left in the log.
     let fit = |harness: &mut Harness, headroom| {
@@ -82,7 +86,7 @@ fn snapshot_threshold_follows_memory_limit() {
     let meta = harness.replica.begin_snapshot(harness.now).unwrap();
     harness
         .replica
-        .input(harness.now, Input::SnapshotTaken(meta));
+        .input(harness.now, ReplicaInput::SnapshotTaken(meta));
     // The two replicas share an eighth of the headroom, so the thresholds are 512 and 128 KiB. The
     // log keeps only as many entries of 50 kB as fit the threshold.
     assert_eq!(fit(&mut harness, 8 << 20), 10);
@@ -101,9 +105,13 @@ fn the_log_before_a_failed_snapshot_still_counts() {
     let logged = harness.replica.snapshots.log_bytes;
     assert!(logged > 0);
     // Reporting a corrupt snapshot forces a new one.
-    harness.replica.input(harness.now, Input::SnapshotCorrupt);
+    harness
+        .replica
+        .input(harness.now, ReplicaInput::SnapshotCorrupt);
     assert!(harness.replica.begin_snapshot(harness.now).is_some());
-    harness.replica.input(harness.now, Input::SnapshotFailed);
+    harness
+        .replica
+        .input(harness.now, ReplicaInput::SnapshotFailed);
     assert_eq!(harness.replica.snapshots.log_bytes, logged);
 }
 

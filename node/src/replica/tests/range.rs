@@ -27,9 +27,13 @@ fn range_pauses_without_confirmed_map() {
         assert_eq!(harness.call(read(ReadSubject::Store)), Some(rejected));
         let path = None;
         let subject = ReadSubject::Store;
-        assert!(is_permitted(&harness.call(Request::Read { path, subject })));
+        assert!(is_permitted(
+            &harness.call(ReplicaRequest::Read { path, subject })
+        ));
         let vote = message(1, Term(9), Body::VoteReply { granted: false });
-        harness.replica.input(harness.now, Input::Message(vote));
+        harness
+            .replica
+            .input(harness.now, ReplicaInput::Message(vote));
         assert_eq!(harness.replica.raft().view().term(), term);
     };
     assert_paused(&mut harness);
@@ -69,6 +73,6 @@ fn range_heartbeats_are_aligned() {
     assert_ne!(harness.now.0 % interval.0, 0);
     harness.now = harness.replica.deadline();
     assert_eq!(harness.now.0 % interval.0, 0);
-    harness.replica.input(harness.now, Input::Deadline);
+    harness.replica.input(harness.now, ReplicaInput::Deadline);
     assert_eq!(harness.replica.aligned_heartbeat(), harness.now + interval);
 }

@@ -23,11 +23,13 @@ fn a_starting_replica_serves_no_stale_read_before_it_has_caught_up() {
     });
     let starting = Reply::Read(Err(ReadError::Starting));
     assert_eq!(
-        harness.call(Request::Read { path, subject }),
+        harness.call(ReplicaRequest::Read { path, subject }),
         Some(starting)
     );
     harness.elect();
-    assert!(is_permitted(&harness.call(Request::Read { path, subject })));
+    assert!(is_permitted(
+        &harness.call(ReplicaRequest::Read { path, subject })
+    ));
 }
 
 /// A read must not be served once the leader lease has expired, for example because the process was

@@ -88,7 +88,7 @@ fn full_disk_rejects_only_local_writes() {
     );
     assert!(is_permitted(&harness.call(read(ReadSubject::Store))));
     assert_eq!(harness.replica.begin_snapshot(harness.now), None);
-    harness.replica.input(harness.now, Input::DiskFull);
+    harness.replica.input(harness.now, ReplicaInput::DiskFull);
     assert!(harness.replica.begin_snapshot(harness.now).is_some());
     harness.host.full = false;
     assert!(is_applied(&harness.call(put())));

@@ -13,7 +13,7 @@ use crate::setup::SnapshotModel;
 use crate::snapshot::Snapshot;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Lane, NodeId, SnapshotMeta, Streamed};
-use raftwerk_node::Input;
+use raftwerk_node::ReplicaInput;
 use std::sync::Arc;
 
 /// A snapshot transfer to a peer.
@@ -99,7 +99,7 @@ impl NodeMut<'_> {
             // Send nothing, and tell the core that its snapshot is corrupt. The transfer stays
             // open, as if the peer did not respond, until the resend timer ends it.
             outgoing.resend_at = now + model.resend;
-            self.input(now, Input::SnapshotCorrupt);
+            self.input(now, ReplicaInput::SnapshotCorrupt);
             StreamStart::Corrupt
         };
         self.snapshots.outgoing.retain(|other| other.to != to.0);
@@ -116,7 +116,7 @@ impl NodeMut<'_> {
         }
         let lane = outgoing.swap_remove(index).lane;
         self.injected.count(Class::CorruptSnapshotDetected);
-        self.input(now, Input::SnapshotCorrupt);
+        self.input(now, ReplicaInput::SnapshotCorrupt);
         StreamStep::End(lane, Streamed::Failed)
     }
 

@@ -106,7 +106,7 @@ struct QueuedItem {
 
 /// The items queued for one subscriber. Times are microseconds on this process's clock.
 #[derive(Default)]
-pub struct Batch {
+pub struct SubscriberBatch {
     items: Vec<QueuedItem>,
     /// The total length of the items' JSON.
     bytes: usize,
@@ -124,7 +124,7 @@ pub struct Batch {
     seen: BTreeMap<u64, usize>,
 }
 
-impl Batch {
+impl SubscriberBatch {
     /// Records that the subscriber has requested the next batch.
     pub fn request(&mut self, now: u64) {
         self.requested_at = now;
@@ -253,13 +253,13 @@ mod tests {
     const SECOND: u64 = 1_000_000;
 
     /// Adds an item that was created at `now`.
-    fn add(batch: &mut Batch, now: u64, class: Class, text: &str) {
+    fn add(batch: &mut SubscriberBatch, now: u64, class: Class, text: &str) {
         batch.add(now, (class, now), || text.into());
     }
 
     /// Simulates one second with `rounds` rounds of routine items. The essential event "leads"
     /// follows in its last microsecond.
-    fn busy_second(batch: &mut Batch, begin: u64, rounds: u64) {
+    fn busy_second(batch: &mut SubscriberBatch, begin: u64, rounds: u64) {
         let [sent_kind, routine_kind, state_kind] = [1, 2, 3];
         for round in 0..rounds {
             let now = begin + round * SECOND / rounds;
@@ -285,7 +285,7 @@ mod tests {
     #[test]
     fn batch_size_is_independent_of_load() {
         for rounds in [10, 10_000] {
-            let mut batch = Batch::default();
+            let mut batch = SubscriberBatch::default();
             batch.request(SECOND + 7);
             busy_second(&mut batch, SECOND, rounds);
             let last_round = 2 * SECOND - SECOND / rounds;
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn newer_state_does_not_delay_the_batch() {
-        let mut batch = Batch::default();
+        let mut batch = SubscriberBatch::default();
         for now in [1, OBSERVE_BATCH_INTERVAL] {
             add(&mut batch, now, Class::Newest(1), "state");
         }
@@ -311,7 +311,7 @@ mod tests {
 
     #[test]
     fn idle_subscriber_gets_all_essential_events_and_latest_state() {
-        let mut batch = Batch::default();
+        let mut batch = SubscriberBatch::default();
         // A new batch counts as requested at time 0.
         add(&mut batch, 0, Class::Essential, "hello");
         assert_eq!(batch.take(OBSERVE_BATCH_INTERVAL - 1), None, "not due yet");

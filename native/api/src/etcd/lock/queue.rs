@@ -2,7 +2,7 @@
 //! client's permissions.
 
 use super::with_unknown_code;
-use crate::etcd::errors::{BUSY, RequestError, STOPPED, is_timeout};
+use crate::etcd::errors::{BUSY, EtcdError, STOPPED, is_timeout};
 use crate::etcd::proto::v3electionpb::{CampaignRequest, LeaderKey};
 use crate::etcd::{EtcdCall, lease, pb};
 use bytes::Bytes;
@@ -130,7 +130,7 @@ async fn write(
 ) -> Result<QueueGuard, Status> {
     let revision = match call.write(command).await {
         Ok(result) => revision_of(&result),
-        Err(RequestError::Node(error)) if is_timeout(error.kind()) => None,
+        Err(EtcdError::Node(error)) if is_timeout(error.kind()) => None,
         Err(error) => return Err(with_unknown_code(error)),
     };
     guard.is_queued |= revision.is_some();

@@ -10,7 +10,7 @@ use raftwerk_net::budget::Reservation;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::{Effect, Executor, RequestError};
 use raftwerk_node::node::{AttemptError, Call, LocalReplicaPolicy};
-use raftwerk_node::{AdminOutcome, AdminRequest, AdminResult, ReadSubject, Request};
+use raftwerk_node::{AdminOutcome, AdminRequest, AdminResult, ReadSubject, ReplicaRequest};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -18,7 +18,7 @@ use tokio::time::timeout;
 impl GroupHandle {
     /// Wraps a request in a [`Call`], which tells the node where the request may run, how it is
     /// retried, and what to check before it runs.
-    pub(super) fn prepare(&self, origin: RequestContext, request: Request) -> Call {
+    pub(super) fn prepare(&self, origin: RequestContext, request: ReplicaRequest) -> Call {
         let mut call = Call::new(self.number(), request, origin.retry_window);
         // Choose who executes the request. At this point, `Local` stands for a read that any
         // replica can serve. That read stays on this node if it has a replica, and otherwise goes
@@ -30,7 +30,7 @@ impl GroupHandle {
             Executor::Local => Executor::Any,
             leader => leader,
         };
-        if let Request::Write(_) = call.request {
+        if let ReplicaRequest::Write(_) = call.request {
             call.settings = origin.unconfirmed_settings;
             // The node may hold the write back during a backup, or behind other large writes.
             call.is_throttled = true;
@@ -40,9 +40,9 @@ impl GroupHandle {
                 call.policy.effect = Effect::Idempotent;
             }
         }
-        if let Request::Write(_)
-        | Request::Admin(_)
-        | Request::Read {
+        if let ReplicaRequest::Write(_)
+        | ReplicaRequest::Admin(_)
+        | ReplicaRequest::Read {
             subject: ReadSubject::Renewal(_),
             ..
         } = call.request
@@ -55,12 +55,12 @@ impl GroupHandle {
         // keys. Only the steps that run at the leader carry that condition (the guard). The
         // request's other reads, such as those of the settings, use the local replica.
         if !origin.leases.is_empty()
-            && let Request::Write(_)
-            | Request::Read {
+            && let ReplicaRequest::Write(_)
+            | ReplicaRequest::Read {
                 path: Some(ReadPath::Leader),
                 ..
             }
-            | Request::Read {
+            | ReplicaRequest::Read {
                 subject: ReadSubject::Renewal(_),
                 ..
             } = call.request
@@ -181,7 +181,7 @@ impl GroupHandle {
                 auth_epoch,
                 ..origin
             };
-            let mut call = self.prepare(origin, Request::Admin(request.clone()));
+            let mut call = self.prepare(origin, ReplicaRequest::Admin(request.clone()));
             call.force = matches!(operation, ForwardedOperation::Change(change) if change.force);
             let envelope = Some(self.envelope(origin, operation.clone()));
             // The request reads nothing, so it passes the empty query, `Barrier`.

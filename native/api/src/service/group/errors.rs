@@ -7,7 +7,7 @@ use raftwerk_kv::StoreError;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::RequestError;
 use raftwerk_node::node::AttemptError;
-use raftwerk_node::{AdminOutcome, ReadError, Reply, Request, WriteOutcome};
+use raftwerk_node::{AdminOutcome, ReadError, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_wire::problem::ErrorKind;
 
 /// The kind of a request, which determines what an unknown outcome means for the client.
@@ -20,12 +20,12 @@ pub enum RequestKind {
 }
 
 impl RequestKind {
-    pub fn of(request: &Request) -> RequestKind {
+    pub fn of(request: &ReplicaRequest) -> RequestKind {
         match request {
-            Request::Write(_) => RequestKind::Write,
-            Request::Admin(_) => RequestKind::Change,
-            Request::Read { .. } => RequestKind::Read,
-            Request::Guarded(_, request) => RequestKind::of(request),
+            ReplicaRequest::Write(_) => RequestKind::Write,
+            ReplicaRequest::Admin(_) => RequestKind::Change,
+            ReplicaRequest::Read { .. } => RequestKind::Read,
+            ReplicaRequest::Guarded(_, request) => RequestKind::of(request),
         }
     }
 

@@ -16,7 +16,7 @@ use raftwerk_net::background;
 use raftwerk_net::budget::Reservation;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Executor;
-use raftwerk_node::{ReadSubject, Request};
+use raftwerk_node::{ReadSubject, ReplicaRequest};
 use raftwerk_wire::problem::ErrorKind;
 use serde::de::DeserializeOwned;
 use std::sync::atomic::Ordering::Relaxed;
@@ -59,7 +59,7 @@ impl GroupHandle {
     ) -> Result<Served<QueryResult>, ApiError> {
         let result = {
             let subject = query.subject();
-            let mut call = self.prepare(origin, Request::Read { path, subject });
+            let mut call = self.prepare(origin, ReplicaRequest::Read { path, subject });
             // After a split or a move, the local replica of a range may still be starting. A stale
             // read then falls back to ReadIndex instead of failing.
             let is_stale_read = path.is_none();
@@ -182,7 +182,7 @@ impl GroupHandle {
     ) -> Result<Located<T>, ApiError> {
         let call = self.prepare(
             origin,
-            Request::Read {
+            ReplicaRequest::Read {
                 path,
                 subject: ReadSubject::Store,
             },

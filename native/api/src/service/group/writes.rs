@@ -110,7 +110,7 @@ impl GroupHandle {
                 .map_err(|_| rejection_error(Refusal::Overloaded))?;
         }
         let result = {
-            let call = self.prepare(origin, raftwerk_node::Request::Write(entry));
+            let call = self.prepare(origin, raftwerk_node::ReplicaRequest::Write(entry));
             let envelope = (!origin.forwarded).then(|| self.write_envelope(origin, traffic_class));
             // A write reads nothing, so it passes the empty query, `Barrier`.
             self.call(origin, call, ReadQuery::Barrier, envelope, memory)

@@ -19,7 +19,7 @@ use raftwerk_disk::wal::{MAIN, Sizes, Wal};
 use raftwerk_kv::{Command, Keys, Range};
 use raftwerk_node::forward::{RequestError, RetryWindow};
 use raftwerk_node::node::{AttemptError, Call};
-use raftwerk_node::{Reply, Request};
+use raftwerk_node::{ReplicaRequest, Reply};
 use raftwerk_peers::records::PeerRecords;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::{ChunkAck, PeerHello};
@@ -214,7 +214,7 @@ impl Harness {
     /// Submits an entry. The returned closure waits for its outcome.
     pub fn propose(&self, entry: Payload) -> impl FnOnce() -> WriteOutcome + use<> {
         // A write reads nothing, so its query is a placeholder.
-        let result = self.submit(Request::Write(entry), ReadQuery::Barrier);
+        let result = self.submit(ReplicaRequest::Write(entry), ReadQuery::Barrier);
         move || match result.blocking_recv().expect("a result") {
             Ok(Completion::Written(write)) => WriteOutcome::Applied(write),
             Err(RequestError::Failed(failure)) => match *failure {
@@ -228,7 +228,7 @@ impl Harness {
     /// Reads the key `x` at the leader.
     pub fn get(&self) -> ReadResult {
         let query = ReadQuery::Range(Range::of(Keys::One((*b"x").into())));
-        let read = Request::Read {
+        let read = ReplicaRequest::Read {
             path: Some(ReadPath::Leader),
             subject: query.subject(),
         };
@@ -238,7 +238,7 @@ impl Harness {
         }
     }
 
-    fn submit(&self, request: Request, query: ReadQuery) -> oneshot::Receiver<CallResult> {
+    fn submit(&self, request: ReplicaRequest, query: ReadQuery) -> oneshot::Receiver<CallResult> {
         let (mut submission, result) =
             Submission::new(Call::new(MAIN, request, RetryWindow::Election));
         submission.pending.query = query;
