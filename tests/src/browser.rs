@@ -210,6 +210,12 @@ impl Browser {
         self.perform(input::mouse_path(&[middle])?).await
     }
 
+    /// Clicks a node on the stage.
+    pub async fn click_node(&self, node: u64) -> Result<()> {
+        let middle = self.node_center(node).await?;
+        self.perform(input::mouse_path(&[middle])?).await
+    }
+
     /// Taps the center of the element.
     pub async fn tap(&self, css: &str) -> Result<()> {
         let middle = self.center(css).await?;
@@ -247,6 +253,15 @@ impl Browser {
         coordinate(0)
             .zip(coordinate(1))
             .with_context(|| format!("{css} has no position"))
+    }
+
+    /// Like [`Browser::center`], for a node on the stage.
+    ///
+    /// A node's element includes its label, so the element's center can lie outside the node,
+    /// depending on the label's text. This returns the center of the node's body instead.
+    pub async fn node_center(&self, node: u64) -> Result<(f64, f64)> {
+        self.center(&format!(".node[data-node='{node}'] .body"))
+            .await
     }
 
     async fn perform(&self, actions: impl Into<ActionSequence>) -> Result<()> {

@@ -368,8 +368,7 @@ async fn select(browser: &Browser, node: u64) -> Result<()> {
         "return document.querySelector(\"{selector}\")?.getAttribute('aria-pressed') === 'true'"
     );
     until_true("the node is selected", async || {
-        // The node's center is not that of its element, which includes the label beside it.
-        browser.click(&format!("{selector} .body")).await?;
+        browser.click_node(node).await?;
         for _ in 0..20 {
             if browser.script(&pressed).await?.as_bool() == Some(true) {
                 return Ok(true);

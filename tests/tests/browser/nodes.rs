@@ -56,9 +56,7 @@ async fn one_node_shows_and_injects_faults_into_all() -> Result<()> {
     let first = browser.script(&leader_id).await?;
     let first = first.as_u64().context("expected a number")?;
     browser.click("#arm").await?;
-    browser
-        .click(&format!("[data-role][data-node='{first}']"))
-        .await?;
+    browser.click_node(first).await?;
     let isolate = "const b = [...document.querySelectorAll('button')]\
         .find(b => b.textContent.trim().startsWith('Isolate'));\
         if (!b || b.disabled) return false; b.click(); return true;";

@@ -41,9 +41,7 @@ async fn crashing_the_leader_elects_another() -> Result<()> {
     browser
         .screenshot(&artifact("playground-leader.png"))
         .await?;
-    browser
-        .click(&format!("[data-role][data-node='{first}']"))
-        .await?;
+    browser.click_node(first).await?;
     press_crash(&browser).await?;
     browser
         .find(&format!(
@@ -114,7 +112,7 @@ async fn lasso_creates_a_partition() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     browser.press("Space").await?;
     // Draw a lasso around only the top node.
-    let (x, y) = browser.center("[data-role][data-node='1']").await?;
+    let (x, y) = browser.node_center(1).await?;
     let corner = |dx: f64, dy: f64| (x + dx, y + dy);
     let around = [
         corner(-95.0, -62.0),

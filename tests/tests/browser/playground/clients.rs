@@ -43,11 +43,7 @@ async fn request_and_response_are_animated() -> Result<()> {
     put(&browser, 1, leader, "x", "1").await?;
     let (id, x, y) = step_until_in_flight(&browser, "OpenSession").await?;
     let dock = center_of(&browser, ".client[data-client='1']").await?;
-    let node = center_of(
-        &browser,
-        &format!("[data-role][data-node='{leader}'] .body"),
-    )
-    .await?;
+    let node = browser.node_center(leader).await?;
     // The request starts just above the client's box, wherever its path to the node is clearest.
     let width = "return document.querySelector('.client').getBoundingClientRect().width";
     let width: f64 = serde_json::from_value(browser.script(width).await?)?;
@@ -109,9 +105,7 @@ async fn client_shows_cached_leader() -> Result<()> {
     wait_for_outcome(&browser, "put x=1", "ok").await?;
     ensure!(browser.script(cached_leaders).await? == json!([format!("1-{leader}")]));
     // After a crash, the client keeps its cached leader until a request times out.
-    browser
-        .click(&format!("[data-role][data-node='{leader}']"))
-        .await?;
+    browser.click_node(leader).await?;
     browser.press("x").await?;
     browser
         .find(&format!(

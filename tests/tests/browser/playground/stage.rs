@@ -1,18 +1,9 @@
 //! Stage gestures: moving nodes, resetting the layout, and how these interact with other input.
 
-use super::helpers::{leader, open_playground, open_playground_with, speed_up};
+use super::helpers::{leader, open_playground, open_playground_with, open_stage, speed_up};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::{Value, json};
-
-/// The center of a node in viewport coordinates.
-async fn node_center(browser: &Browser, node: u64) -> Result<(f64, f64)> {
-    let script = format!(
-        "const r = document.querySelector(\"[data-role][data-node='{node}'] .body\")\
-         .getBoundingClientRect(); return [r.left + r.width / 2, r.top + r.height / 2]"
-    );
-    Ok(serde_json::from_value(browser.script(&script).await?)?)
-}
 
 async fn link_path(browser: &Browser, link: &str) -> Result<Value> {
     browser
@@ -32,7 +23,7 @@ async fn links_follow_dragged_node() -> Result<()> {
     speed_up(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
-    let origin = node_center(&browser, 2).await?;
+    let origin = browser.node_center(2).await?;
     let original_path = link_path(&browser, "1-2").await?;
     let unrelated_path = link_path(&browser, "3-4").await?;
     browser.press("a").await?;
@@ -40,7 +31,7 @@ async fn links_follow_dragged_node() -> Result<()> {
     let to = (origin.0 - 120.0, origin.1 + 40.0);
     browser.drag(origin, to).await?;
     until_true("S2 at its new place", async || {
-        Ok(near(node_center(&browser, 2).await?, to))
+        Ok(near(browser.node_center(2).await?, to))
     })
     .await?;
     ensure!(
@@ -57,18 +48,18 @@ async fn links_follow_dragged_node() -> Result<()> {
     // With the move tool off, dragging between two nodes cuts their link.
     browser.press("Escape").await?;
     browser.find("#move-tool[aria-pressed='false']").await?;
-    let start = node_center(&browser, 1).await?;
-    browser.drag(start, node_center(&browser, 3).await?).await?;
+    let start = browser.node_center(1).await?;
+    browser.drag(start, browser.node_center(3).await?).await?;
     browser.find(".link.both[data-link='1-3']").await?;
     ensure!(
-        near(node_center(&browser, 1).await?, start),
+        near(browser.node_center(1).await?, start),
         "S1 did not move"
     );
     browser.press("h").await?;
     // The L shortcut resets the layout.
     browser.press("l").await?;
     until_true("S2 on the ring", async || {
-        Ok(near(node_center(&browser, 2).await?, origin))
+        Ok(near(browser.node_center(2).await?, origin))
     })
     .await?;
     ensure!(link_path(&browser, "1-2").await? == original_path);
@@ -81,7 +72,7 @@ async fn alt_drag_and_arrow_keys_move_node() -> Result<()> {
     speed_up(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
-    let origin = node_center(&browser, 3).await?;
+    let origin = browser.node_center(3).await?;
     // Simulate an Alt-drag by dispatching the pointer events directly.
     let drag = format!(
         "const n = document.querySelector(\"[data-role][data-node='3']\"); \
@@ -94,7 +85,7 @@ async fn alt_drag_and_arrow_keys_move_node() -> Result<()> {
     browser.script(&drag).await?;
     until_true("S3 moved", async || {
         Ok(near(
-            node_center(&browser, 3).await?,
+            browser.node_center(3).await?,
             (origin.0 + 70.0, origin.1),
         ))
     })
@@ -106,12 +97,12 @@ async fn alt_drag_and_arrow_keys_move_node() -> Result<()> {
             == json!(0),
         "Alt-drag should not cut a link"
     );
-    let s5_origin = node_center(&browser, 5).await?;
-    browser.click("[data-role][data-node='5']").await?;
+    let s5_origin = browser.node_center(5).await?;
+    browser.click_node(5).await?;
     browser.find(".node.selected[data-node='5']").await?;
     browser.press("Shift+ArrowUp").await?;
     until_true("S5 higher", async || {
-        let now = node_center(&browser, 5).await?;
+        let now = browser.node_center(5).await?;
         Ok((now.0 - s5_origin.0).abs() < 3.0 && (5.0..20.0).contains(&(s5_origin.1 - now.1)))
     })
     .await?;
@@ -119,10 +110,33 @@ async fn alt_drag_and_arrow_keys_move_node() -> Result<()> {
     // This button returns all nodes to their places on the ring.
     browser.click("#ring").await?;
     until_true("both on the ring", async || {
-        Ok(near(node_center(&browser, 3).await?, origin)
-            && near(node_center(&browser, 5).await?, s5_origin))
+        Ok(near(browser.node_center(3).await?, origin)
+            && near(browser.node_center(5).await?, s5_origin))
     })
     .await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn click_selects_each_node_whatever_its_label() -> Result<()> {
+    // Paused just after S5's election, with messages in flight. S2, S4 and S5 have a wide label at
+    // their side, which moves the center of their element off the node.
+    let run = "?mode=playground#run=2BQcAAQAAAB0AAR262g_Y3eTTBwAAA_EKaA";
+    let (mut browser, _server) = open_stage(Viewport::DESKTOP, run).await?;
+    browser
+        .wait_for_text("[data-label='5']", "leader, writing")
+        .await?;
+    for node in 1..=5 {
+        browser.click_node(node).await?;
+        browser
+            .find(&format!(".node.selected[data-node='{node}']"))
+            .await?;
+        // The node's menu could cover the next node.
+        browser.press("Escape").await?;
+        browser
+            .wait_for("return !document.querySelector('.stage .menu')")
+            .await?;
+    }
     browser.ensure_no_console_errors().await
 }
 
@@ -133,7 +147,7 @@ async fn url_restores_node_positions() -> Result<()> {
     let board = "const r = document.querySelector('.board').getBoundingClientRect(); \
         return [r.left + 0.25 * r.width, r.top + 0.5 * r.height]";
     let expected: (f64, f64) = serde_json::from_value(browser.script(board).await?)?;
-    ensure!(near(node_center(&browser, 1).await?, expected));
+    ensure!(near(browser.node_center(1).await?, expected));
     browser.find("#ring").await?;
     browser.ensure_no_console_errors().await
 }
