@@ -360,25 +360,11 @@ async fn keys_do_what_buttons_do_and_nothing_while_locked() -> Result<()> {
     browser.ensure_no_console_errors().await
 }
 
-/// Selects a node, clicking again if necessary. On a busy machine, the press and release can be so
-/// far apart that the UI treats them as a long press.
+/// Clicks a node and waits until it is selected.
 async fn select(browser: &Browser, node: u64) -> Result<()> {
-    let selector = format!("[data-role][data-node='{node}']");
-    let pressed = format!(
-        "return document.querySelector(\"{selector}\")?.getAttribute('aria-pressed') === 'true'"
-    );
-    until_true("the node is selected", async || {
-        browser.click_node(node).await?;
-        for _ in 0..20 {
-            if browser.script(&pressed).await?.as_bool() == Some(true) {
-                return Ok(true);
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        browser.press("Escape").await?;
-        Ok(false)
-    })
-    .await
+    browser.click_node(node).await?;
+    let selected = format!("[data-role][data-node='{node}'][aria-pressed='true']");
+    browser.find(&selected).await.map(drop)
 }
 
 async fn wait_for_condition(browser: &Browser, node: u64, name: &str) -> Result<()> {
