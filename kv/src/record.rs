@@ -13,6 +13,11 @@ use crate::table::Row;
 /// Five varints of up to ten bytes.
 const MAX_HEADER_BYTES: usize = 50;
 
+const CACHE_LINE_BYTES: usize = 64;
+
+/// The most that [`Record::prefetch`] loads.
+const PREFETCH_BYTES: usize = 8 * CACHE_LINE_BYTES;
+
 /// The [`Header::position`] of a version whose index within its revision is not known. Such a
 /// version counts as its revision's first change.
 pub(crate) const UNKNOWN_POSITION: u64 = 0;
@@ -134,6 +139,16 @@ impl Record {
             version: read_varint(bytes),
             lease: read_varint(bytes).cast_signed(),
             position: read_varint(bytes),
+        }
+    }
+
+    /// Loads the start of the record into the CPU cache. The CPU prefetches the rest of a large
+    /// record by itself, once it is read sequentially.
+    pub fn prefetch(&self) {
+        let (buffer, _) = self.key.buffer_and_range();
+        let start = &buffer[..buffer.len().min(PREFETCH_BYTES)];
+        for byte in start.iter().step_by(CACHE_LINE_BYTES) {
+            std::hint::black_box(*byte);
         }
     }
 

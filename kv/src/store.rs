@@ -398,29 +398,27 @@ impl Store {
     pub(crate) fn put(
         &mut self,
         batch: &mut RevisionChanges,
-        key: &Payload,
+        key: &[u8],
         value: &[u8],
         lease: i64,
     ) -> Option<Record> {
         self.revision = batch.revision;
-        let present = self.keys.get_mut(key);
-        let old = present.as_deref().map(Record::header);
-        let header = Header {
-            mod_revision: batch.revision,
-            create_revision: old.map_or(batch.revision, |old| old.create_revision),
-            version: old.map_or(1, |old| old.version + 1),
-            lease,
-            position: batch.changes.len() as u64,
-        };
-        let record = Record::new(header, key, value);
-        self.bytes += record.bytes();
-        self.leases
-            .reattach(key, old.map_or(NO_LEASE, |old| old.lease), lease);
-        batch.changes.push(KeyChange::put(&record));
-        let previous = match present {
-            Some(present) => Some(std::mem::replace(present, record)),
-            None => self.keys.insert(record),
-        };
+        let previous = self.keys.insert_with(key, |present| {
+            let old = present.map(Record::header);
+            let header = Header {
+                mod_revision: batch.revision,
+                create_revision: old.map_or(batch.revision, |old| old.create_revision),
+                version: old.map_or(1, |old| old.version + 1),
+                lease,
+                position: batch.changes.len() as u64,
+            };
+            let record = Record::new(header, key, value);
+            self.bytes += record.bytes();
+            self.leases
+                .reattach(record.key(), old.map_or(NO_LEASE, |old| old.lease), lease);
+            batch.changes.push(KeyChange::put(&record));
+            record
+        });
         let is_deleted = false;
         self.retire_version(previous.as_ref(), is_deleted);
         previous

@@ -6,9 +6,11 @@
 //! shape depends on the order of updates.
 
 mod builder;
+mod prefetch;
 mod slots;
 
 pub(crate) use builder::Builder;
+pub(crate) use prefetch::PREFETCH_KEYS;
 pub(crate) use slots::Key;
 
 use slots::{Slots, WIDTH};
@@ -137,7 +139,21 @@ impl<R: Row> Table<R> {
 
     /// Inserts a row; returns the row that had the same key.
     pub fn insert(&mut self, row: R) -> Option<R> {
-        let (old, upper) = insert(&mut self.root, row);
+        let key = row.key().clone();
+        self.insert_with::<R::Key>(&key, |_| row)
+    }
+
+    /// Like [`Table::insert`], for a row that depends on the one it replaces. `make_row` must
+    /// return a row with this key.
+    pub fn insert_with<Q: Key + ?Sized>(
+        &mut self,
+        key: &Q,
+        make_row: impl FnOnce(Option<&R>) -> R,
+    ) -> Option<R>
+    where
+        R::Key: Borrow<Q>,
+    {
+        let (old, upper) = insert(&mut self.root, key, make_row);
         self.rows += usize::from(old.is_none());
         // If the root was split, its two parts become the children of a new root.
         if let Some(upper) = upper {
@@ -179,7 +195,7 @@ impl<R: Row> Table<R> {
 
     /// The row with this key. The caller must not change the key. Shared nodes on the search path
     /// are copied even if the row does not exist.
-    pub fn get_mut(&mut self, key: &R::Key) -> Option<&mut R> {
+    fn get_mut(&mut self, key: &R::Key) -> Option<&mut R> {
         let mut node = &mut self.root;
         loop {
             match Arc::make_mut(node) {
@@ -308,30 +324,47 @@ fn total_rows<R: Row>(children: &[Child<R>]) -> usize {
 
 /// Inserts a row into a subtree. Returns the replaced row, and the new right sibling if the node
 /// was split.
-fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R>>) {
+fn insert<R: Row, Q: Key + ?Sized>(
+    node: &mut Arc<Node<R>>,
+    key: &Q,
+    make_row: impl FnOnce(Option<&R>) -> R,
+) -> (Option<R>, Option<Child<R>>)
+where
+    R::Key: Borrow<Q>,
+{
     match Arc::make_mut(node) {
-        Node::Leaf(rows) => match rows.search(row.key()) {
-            Ok(found) => (Some(std::mem::replace(&mut rows[found], row)), None),
+        Node::Leaf(rows) => match rows.search(key) {
+            Ok(found) => {
+                let row = make_row(Some(&rows[found]));
+                (Some(std::mem::replace(&mut rows[found], row)), None)
+            }
             Err(index_in_node) => {
+                let row = make_row(None);
                 let upper = rows.insert_or_split(index_in_node, row).map(Node::Leaf);
                 (None, upper.map(|node| Child::new(node.into())))
             }
         },
         Node::Inner(children) => {
-            let at = child_for_key(children, row.key());
-            // The row's key may be below every bound, and then the first child's bound must be
-            // lowered. A node caches parts of its keys for searching, so the child is reinserted
-            // instead of being changed in place.
-            if at == 0 && *row.key() < children[0].lower_bound {
-                let mut first = children.remove(0);
-                first.lower_bound = row.key().separator();
-                children.insert(0, first);
-            }
-            let (replaced, upper) = insert(&mut children[at].node, row);
+            let position = children.search(key);
+            let at = position.unwrap_or_else(|next| next.saturating_sub(1));
+            let (replaced, upper) = insert(&mut children[at].node, key, make_row);
             if replaced.is_some() {
                 return (replaced, None);
             }
             children[at].rows += 1;
+            // If the key is below every bound, the first child's bound must be lowered. A node
+            // caches parts of its keys for searching, so the child is reinserted instead of being
+            // changed in place.
+            if position == Err(0) {
+                let Child { rows, node, .. } = children.remove(0);
+                children.insert(
+                    0,
+                    Child {
+                        rows,
+                        ..Child::new(node)
+                    },
+                );
+            }
             let Some(upper) = upper else {
                 return (None, None);
             };

@@ -10,16 +10,47 @@
 use super::{read_sessions, write_sessions};
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::command::Payload;
-use crate::entry::{
-    KeyFormat, borrow_key, borrow_value, read_key, read_lease, write_key_value, write_lease,
-};
+use crate::entry::{KeyFormat, borrow_key, borrow_value, read_key, read_lease, write_lease};
 use crate::leases::NO_LEASE;
 use crate::migrated::Migrated;
 use crate::record::{Header, Record, UNKNOWN_POSITION};
 use crate::store::{HistoryState, RevisionChanges, Store};
-use crate::table::Builder;
+use crate::table::{Builder, PREFETCH_KEYS};
 use crate::versions::{Revision, Versions};
 use std::collections::BTreeSet;
+use std::ops::Range;
+
+/// Pending changes are replayed once their keys and values reach this size, even if they are few.
+const PENDING_BYTES: usize = 64 << 10;
+
+/// Whole revisions that were read from a snapshot, but not replayed yet. Replaying them together
+/// lets the store prefetch their keys.
+#[derive(Default)]
+struct PendingChanges {
+    changes: Vec<PendingChange>,
+    /// The keys and values of `changes`.
+    bytes: Vec<u8>,
+}
+
+/// A put or a delete. The ranges refer to [`PendingChanges::bytes`].
+struct PendingChange {
+    revision: u64,
+    key: Range<usize>,
+    /// The value and the lease, or `None` for a delete.
+    put: Option<(Range<usize>, i64)>,
+}
+
+impl PendingChanges {
+    fn push_bytes(&mut self, bytes: &[u8]) -> Range<usize> {
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(bytes);
+        start..self.bytes.len()
+    }
+
+    fn key(&self, change: &PendingChange) -> &[u8] {
+        &self.bytes[change.key.clone()]
+    }
+}
 
 impl Store {
     /// Writes the sessions, the leases, the base state, and then the changes of each later
@@ -49,12 +80,13 @@ impl Store {
                 if self.snapshots_hold_positions() {
                     out.number(versions.position(record));
                 }
-                write_key_value(out, &record.item(), KeyFormat::WithLeases);
+                write_record(out, record);
             };
             // Merge superseded and current versions in key order.
             let replaced = versions.replaced_where(is_in_base_state);
             let mut replaced = replaced.iter().peekable();
-            for item in self.keys.iter().filter(|item| is_in_base_state(item)) {
+            let current = self.keys.iter_prefetching(Record::prefetch);
+            for item in current.filter(|item| is_in_base_state(item)) {
                 while let Some(old) = replaced.next_if(|old| old.key() < item.key()) {
                     write(old);
                 }
@@ -129,13 +161,15 @@ impl Store {
         self.history = HistoryState::Mvcc(versions);
         self.revision = compacted.max(1);
         // Replay the later revisions. In a store that tracks migrated intervals they have gaps, so
-        // each is stored with its number. Otherwise they are consecutive, and the `while` loop
-        // replays them.
+        // each is stored with its number. Otherwise they are consecutive.
         if self.tracks_migrated_intervals() {
             self.read_numbered_changes(from, revision)?;
-        }
-        while self.revision < revision {
-            self.read_changes(from)?;
+        } else {
+            let mut pending = PendingChanges::default();
+            for previous in self.revision..revision {
+                self.read_changes(from, previous + 1, &mut pending)?;
+            }
+            self.replay(&mut pending)?;
         }
         // Before request format 6, a store compacts itself when its history exceeds fixed limits. A
         // valid snapshot is within them, so the replay must not have compacted anything.
@@ -286,14 +320,16 @@ impl Store {
     /// list.
     fn read_numbered_changes(&mut self, from: &mut Reader, newest: u64) -> Result<(), DecodeError> {
         let invalid = DecodeError::Inconsistent("order of revisions");
+        let mut pending = PendingChanges::default();
+        let mut previous = self.revision;
         while let revision @ 1.. = from.number()? {
-            if revision <= self.revision || revision > newest {
+            if revision <= previous || revision > newest {
                 return Err(invalid);
             }
-            // Jump over any gap, because `read_changes` replays the revision after the current one.
-            self.revision = revision - 1;
-            self.read_changes(from)?;
+            self.read_changes(from, revision, &mut pending)?;
+            previous = revision;
         }
+        self.replay(&mut pending)?;
         // Every restore and migration makes the store skip to a later revision, so no migration can
         // be newer than the last skip. The newest revision is that of the last skip or last write.
         let last_skip = self.origin();
@@ -306,31 +342,82 @@ impl Store {
         Ok(())
     }
 
-    /// Reads and replays the changes of the next revision.
-    fn read_changes(&mut self, from: &mut Reader) -> Result<(), DecodeError> {
+    /// Adds the changes of `revision` to `pending`, and replays those once there are enough.
+    fn read_changes(
+        &mut self,
+        from: &mut Reader,
+        revision: u64,
+        pending: &mut PendingChanges,
+    ) -> Result<(), DecodeError> {
         let count = from.number()?;
         if count == 0 {
             return Err(DecodeError::Inconsistent("a revision without changes"));
         }
-        let revision = self.revision + 1;
-        let mut batch = RevisionChanges::after(self.revision);
-        let mut seen = BTreeSet::new();
+        let first = pending.changes.len();
         for _ in 0..count {
-            let key = read_key(from)?;
-            // Most revisions have one change, which needs no check for duplicates.
-            if count > 1 && !seen.insert(key.clone()) {
+            let key = borrow_key(from)?;
+            self.check_not_migrated_after(key, revision)?;
+            let key = pending.push_bytes(key);
+            let put = if from.flag("change")? {
+                let (value, [lease]) = borrow_value(from)?;
+                Some((pending.push_bytes(value), lease.cast_signed()))
+            } else {
+                None
+            };
+            pending.changes.push(PendingChange { revision, key, put });
+        }
+        // Most revisions have one change, which needs no check for duplicates.
+        if count > 1 {
+            let changes = pending.changes[first..].iter();
+            let mut keys = Vec::from_iter(changes.map(|change| pending.key(change)));
+            keys.sort_unstable();
+            if keys.windows(2).any(|pair| pair[0] == pair[1]) {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
-            self.check_not_migrated_after(&key, revision)?;
-            let is_put = from.flag("change")?;
-            if is_put {
-                let (value, [lease]) = borrow_value(from)?;
-                self.put(&mut batch, &key, value, lease.cast_signed());
-            } else if self.delete(&mut batch, &key).is_none() {
-                return Err(DecodeError::Inconsistent("a missing key was deleted"));
-            }
         }
-        self.finish_batch(batch);
+        if pending.changes.len() >= PREFETCH_KEYS || pending.bytes.len() >= PENDING_BYTES {
+            self.replay(pending)?;
+        }
         Ok(())
     }
+
+    /// Applies and removes the pending changes.
+    fn replay(&mut self, pending: &mut PendingChanges) -> Result<(), DecodeError> {
+        let changes = &pending.changes;
+        let mut upcoming = changes.chunks(PREFETCH_KEYS);
+        let mut replayed: usize = 0;
+        for same_revision in changes.chunk_by(|a, b| a.revision == b.revision) {
+            let mut batch = RevisionChanges::after(same_revision[0].revision - 1);
+            for change in same_revision {
+                if replayed.is_multiple_of(PREFETCH_KEYS) {
+                    let upcoming = upcoming.next().unwrap_or_default().iter();
+                    self.keys
+                        .prefetch(upcoming.map(|change| pending.key(change)));
+                }
+                replayed += 1;
+                let key = pending.key(change);
+                if let Some((value, lease)) = change.put.clone() {
+                    self.put(&mut batch, key, &pending.bytes[value], lease);
+                } else if self.delete(&mut batch, &key.into()).is_none() {
+                    return Err(DecodeError::Inconsistent("a missing key was deleted"));
+                }
+            }
+            self.finish_batch(batch);
+        }
+        pending.changes.clear();
+        pending.bytes.clear();
+        Ok(())
+    }
+}
+
+/// Writes a key of the base state. Going through [`Record::item`] would update the reference count
+/// of every record, which takes longer than copying it.
+fn write_record(out: &mut impl Sink, record: &Record) {
+    let header = record.header();
+    out.string(record.key());
+    out.string(record.value());
+    out.number(header.create_revision);
+    out.number(header.mod_revision);
+    out.number(header.version);
+    out.signed(header.lease);
 }

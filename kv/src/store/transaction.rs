@@ -114,6 +114,11 @@ impl Store {
     }
 
     fn execute_plan(&mut self, batch: &mut RevisionChanges, plan: Plan) -> Vec<OperationResult> {
+        self.keys
+            .prefetch(plan.steps.iter().filter_map(|step| match step {
+                PlannedOp::Put(put) => Some(&put.key[..]),
+                _ => None,
+            }));
         let steps = plan.steps.into_iter();
         let results = steps.map(|step| match step {
             PlannedOp::FinishedRead(found) => OperationResult::Range {

@@ -8,6 +8,7 @@
 use super::Row;
 use crate::command::Payload;
 use std::borrow::Borrow;
+use std::hint::black_box;
 use std::ops::{Deref, DerefMut, Range};
 
 /// The maximum number of rows or children in a node.
@@ -122,6 +123,19 @@ impl<T: Row> Slots<T> {
             None => &self.get(end.saturating_sub(1))?.key().bytes()?[..self.prefix_len],
         };
         (!self.is_empty() && key.starts_with(prefix)).then_some(start..end)
+    }
+
+    /// Reads from each cache line that [`Slots::candidates`] uses.
+    pub fn prefetch_hints(&self) {
+        let hints = self.hints[0] ^ self.hints[WIDTH / 2] ^ self.hints[WIDTH - 1];
+        black_box(self.len() ^ usize::from(self.prefix[0]) ^ hints as usize);
+    }
+
+    /// Reads every other slot, which reaches each cache line that an insert may move.
+    pub fn prefetch_slots(&self) {
+        for slot in self.iter().step_by(2) {
+            black_box(slot.key().bytes().map(<[u8]>::len));
+        }
     }
 
     /// Inserts a slot. If the node is full, splits it and returns the upper part.

@@ -235,3 +235,20 @@ fn bulk_loaded_table_accepts_inserts() {
         assert!(table.iter().cloned().eq((0..2 * rows).map(key)));
     }
 }
+
+/// Prefetching walks the tree by itself, so it must cope with any key and any number of them.
+#[test]
+fn prefetching_handles_missing_keys_and_visits_every_row() {
+    let key = |number: u32| Payload::from(number.wrapping_mul(2_654_435_761).to_be_bytes());
+    for rows in [0, 1, 20_000] {
+        let mut table = Table::new();
+        for number in 1..=rows {
+            table.insert(key(number));
+        }
+        let keys = Vec::from_iter((0..300).map(|number| key(number * 200)));
+        let extremes: [&[u8]; 2] = [&[], &[0xff; 9]];
+        table.prefetch(extremes.into_iter().chain(keys.iter().map(|key| &key[..])));
+        assert!(table.iter_prefetching(|_| {}).eq(table.iter()));
+        table.check();
+    }
+}

@@ -138,3 +138,43 @@ fn every_revision_of_a_long_history_is_read_as_it_was() {
         assert!(decode(&chunks).is_err());
     }
 }
+
+fn put_all(keys: impl Iterator<Item = String>) -> Command {
+    Command::Transaction(Transaction {
+        success: keys
+            .map(|key| Operation::Put(Put::new(key.into_bytes(), "v")))
+            .collect(),
+        ..Transaction::default()
+    })
+}
+
+/// A snapshot's changes are replayed in batches that span several revisions.
+#[test]
+fn history_of_mixed_revision_sizes_round_trips() {
+    let mut log = Log::default();
+    log.submit(ENABLE_MVCC);
+    for step in 0..200 {
+        let key = |number: u32| ((step * 31 + number) * 7 % 1_000).to_string();
+        match step % 5 {
+            0 => log.submit(put_all((0..step.min(127) + 1).map(key))),
+            1 => log.submit(Command::delete(key(0))),
+            // A large value ends a batch early.
+            2 if step % 50 == 2 => log.submit(Command::put(key(0), vec![0; 70_000])),
+            _ => log.submit(Command::put(key(0), "w")),
+        };
+    }
+    assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
+}
+
+#[test]
+fn snapshot_that_changes_a_key_twice_in_one_revision_is_rejected() {
+    let mut log = Log::default();
+    log.submit(put_all(
+        ["key-a", "key-b", "key-c"].map(String::from).into_iter(),
+    ));
+    let mut snapshot = log.store.encode();
+    let at = snapshot.windows(5).position(|key| key == b"key-c").unwrap();
+    snapshot[at..at + 5].copy_from_slice(b"key-a");
+    let error = raftwerk_kv::DecodeError::Inconsistent("a key changed twice");
+    assert_eq!(Store::decode(&snapshot), Err(error));
+}
