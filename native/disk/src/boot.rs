@@ -67,6 +67,8 @@ pub fn load<F: Files>(
     others: &OtherNodes,
     mut repair: impl FnMut(Repair) -> Result<State, WalError>,
 ) -> Result<LoadedGroup, BootError> {
+    // Verify the entries first, because another thread may still be loading the snapshot.
+    let has_corrupt_entry = entries::first_corrupt(&log.entries).is_some();
     let (found, corrupt) = boot::find(snapshot_dir, &log)?;
     let (snapshot, store) = match found {
         Lookup::NotNeeded => (None, Store::new()),
@@ -98,8 +100,9 @@ pub fn load<F: Files>(
     // snapshot covers it. Otherwise the log is treated as lost from that entry on.
     let covered = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
     let is_needed = |id: &LogId| id.index > covered;
-    if let Some(id) =
-        entries::first_corrupt(log.entries.iter().filter(|entry| is_needed(&entry.id)))
+    if has_corrupt_entry
+        && let Some(id) =
+            entries::first_corrupt(log.entries.iter().filter(|entry| is_needed(&entry.id)))
     {
         if others.cannot_restore(&log.entries, id.index, snapshot.as_ref()) {
             return Err(BootError::CorruptEntry(id));
@@ -109,7 +112,7 @@ pub fn load<F: Files>(
     }
     // Drop a corrupt entry that the snapshot covers, so that it is never sent to a follower.
     let covered_count = log.entries.partition_point(|entry| !is_needed(&entry.id));
-    if entries::first_corrupt(&log.entries[..covered_count]).is_some() {
+    if has_corrupt_entry && entries::first_corrupt(&log.entries[..covered_count]).is_some() {
         log.compact_to(covered);
     }
     Ok(LoadedGroup {

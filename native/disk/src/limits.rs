@@ -42,6 +42,12 @@ pub const RESERVE_PAUSE: Duration = Duration::from_secs(1);
 /// The maximum size of a snapshot's state, whether taken locally or received.
 pub const SNAPSHOT_BYTES: u64 = 8 << 30;
 
+/// A snapshot is loaded in blocks of this size.
+pub const SNAPSHOT_READ_BYTES: usize = 512 << 10;
+
+/// The number of blocks that may be queued for the snapshot decoder. The reader then waits.
+pub const SNAPSHOT_READS_WAITING: usize = 8;
+
 /// Files above this size are truncated in steps when they are deleted.
 pub const REMOVAL_BYTES: u64 = 64 << 20;
 

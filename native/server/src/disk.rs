@@ -18,7 +18,7 @@ use messages::bootstrap_message;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::NodeId;
 use raftwerk_disk::boot::OtherNodes;
-use raftwerk_disk::identity::{self, DataDir, Identity};
+use raftwerk_disk::identity::{self, DataDir, Identity, snapshot_dir_name};
 use raftwerk_disk::older_versions;
 use raftwerk_disk::recover::switch;
 use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, State, TornTail, Wal, WalError, free_reserve};
@@ -66,6 +66,15 @@ impl Disk {
             dir.check(stored, &expected)?;
         }
         let (urls, moved) = merge_urls(&dir, checked)?;
+        // Load the snapshot while the WAL is read. Until the WAL is accepted, a missing snapshot
+        // directory is not created.
+        let mut snapshot_dir = None;
+        if stored.is_some() && options.data.join(snapshot_dir_name(MAIN)).is_dir() {
+            let opened = GroupDisk::open_snapshots(options, MAIN)?;
+            // After an error, `GroupDisk::load` tries again and reports it.
+            let _ = opened.preload();
+            snapshot_dir = Some(opened);
+        }
         if stored.is_some() {
             info!("reading the WAL in {}", dir.log_path().display());
         }
@@ -79,7 +88,9 @@ impl Disk {
         };
         let log = wal.group(MAIN).clone();
         let repair = |method| wal.repair(MAIN, method);
-        let main = GroupDisk::load(options, MAIN, log, torn, &others, repair);
+        let main = snapshot_dir
+            .map_or_else(|| GroupDisk::open_snapshots(options, MAIN), Ok)
+            .and_then(|dir| GroupDisk::load(options, MAIN, dir, log, torn, &others, repair));
         // Raise the directory's format version (layout) in `identity.json`. Without that, the first
         // Raftwerk release would report this log as corrupt, instead of as too new. Nothing else
         // depends on this write, so a failure, such as a full disk, must not prevent startup.

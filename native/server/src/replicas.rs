@@ -137,7 +137,16 @@ impl Replicas {
         let repair = |method| log.call(move |wal| wal.repair(group, method));
         // A torn tail of the shared WAL was already reported for `main` at startup.
         let torn_tail = None;
-        let disk = GroupDisk::load(&self.options, group, state, torn_tail, &others, repair)?;
+        let snapshot_dir = GroupDisk::open_snapshots(&self.options, group)?;
+        let disk = GroupDisk::load(
+            &self.options,
+            group,
+            snapshot_dir,
+            state,
+            torn_tail,
+            &others,
+            repair,
+        )?;
         if disk.loaded.durable.condition != Condition::Clean {
             warn!("log: {}", disk.log_health);
         }

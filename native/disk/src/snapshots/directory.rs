@@ -18,10 +18,17 @@ use raftwerk_kv::Store;
 use raftwerk_wire::newer::NewerVersionError;
 use raftwerk_wire::snapshot::SnapshotHeader;
 use std::io;
+use std::panic::resume_unwind;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
 
 /// Snapshots are written and synced in chunks of this size, because WAL fsyncs on the same disk
 /// wait for each one.
 pub const SYNC_BYTES: usize = 1 << 20;
+
+/// After each chunk, this much of the file before it is dropped from the page cache. The kernel
+/// frees only whole folios, of up to 2 MiB, so consecutive ranges have to overlap.
+const RELEASE_BYTES: u64 = 4 << 20;
 
 /// The snapshot files of one group.
 #[derive(Clone, Debug)]
@@ -29,6 +36,17 @@ pub struct SnapshotDir<F> {
     files: F,
     cluster: ClusterId,
     progress: Progress,
+    preload: Arc<Mutex<Option<Preload>>>,
+}
+
+/// The outcome of loading a snapshot file. The outer error is an I/O failure.
+type LoadResult = io::Result<Result<(SnapshotMeta, Store), SnapshotError>>;
+
+/// A snapshot that another thread is loading.
+#[derive(Debug)]
+struct Preload {
+    name: String,
+    thread: JoinHandle<LoadResult>,
 }
 
 /// Why a snapshot file cannot be used.
@@ -79,6 +97,7 @@ impl<F: Files> SnapshotDir<F> {
             files,
             cluster,
             progress: Progress::default(),
+            preload: Arc::default(),
         }
     }
 
@@ -135,6 +154,9 @@ impl<F: Files> SnapshotDir<F> {
         state(&mut |chunk| {
             if written.is_ok() {
                 written = file.write_at(offset, chunk).and_then(|()| file.sync());
+                // Reusing a few pages costs much less CPU time than filling the page cache with a
+                // file that may never be read.
+                file.release_cache(offset.saturating_sub(RELEASE_BYTES)..offset);
                 offset += chunk.len() as u64;
             }
         });
@@ -169,12 +191,40 @@ impl<F: Files> SnapshotDir<F> {
         Err(io::Error::new(io::ErrorKind::NotFound, message))
     }
 
+    /// Starts loading the newest active snapshot on another thread, so that the caller can read the
+    /// WAL meanwhile. The next [`load`](Self::load) uses the result if it is for the same file.
+    pub fn preload(&self) -> io::Result<()> {
+        let Some(newest) = self.active()?.into_iter().next() else {
+            return Ok(());
+        };
+        let name = active_name(newest);
+        let file = self.files.open(&name)?;
+        let file_name = name.clone();
+        let cluster = self.cluster;
+        let progress = self.progress.clone();
+        let thread = thread::Builder::new()
+            .name("snapshot loader".to_string())
+            .spawn(move || load(file, &file_name, cluster, &Store::new(), &progress))?;
+        *self.preload.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(Preload { name, thread });
+        Ok(())
+    }
+
     /// Verifies and decodes a snapshot. The new store shares unchanged data with `current_store`.
-    pub fn load(
-        &self,
-        name: &str,
-        current_store: &Store,
-    ) -> io::Result<Result<(SnapshotMeta, Store), SnapshotError>> {
+    pub fn load(&self, name: &str, current_store: &Store) -> LoadResult {
+        let preload = self
+            .preload
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        if let Some(preload) = preload {
+            // Wait even for a different snapshot, so that two stores are never in memory at once.
+            let loaded = preload.thread.join();
+            let loaded = loaded.unwrap_or_else(|panic| resume_unwind(panic));
+            if preload.name == name {
+                return loaded;
+            }
+        }
         load(
             self.files.open(name)?,
             name,

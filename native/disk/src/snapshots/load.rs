@@ -1,8 +1,9 @@
 //! Verifies and decodes a snapshot file block by block, so that only the store itself is held in
-//! memory.
+//! memory. A second thread reads and hashes the blocks while the caller builds the store.
 
 use super::directory::SnapshotError;
 use crate::Progress;
+use crate::limits::{SNAPSHOT_READ_BYTES, SNAPSHOT_READS_WAITING};
 use crate::wal::LogFile;
 use raftwerk_core::{ClusterId, SnapshotMeta};
 use raftwerk_kv::{DecodeError, Store};
@@ -11,6 +12,10 @@ use raftwerk_wire::snapshot::{
     MAX_HEADER_BYTES, SnapshotFileError, SnapshotHasher, SnapshotHeader,
 };
 use std::io;
+use std::ops::Range;
+use std::panic::resume_unwind;
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::thread;
 
 /// Loads the snapshot file called `name`, which must belong to `cluster`. The outer error is an I/O
 /// failure.
@@ -38,22 +43,24 @@ pub(super) fn load(
         Ok(_) => return Ok(Err(unusable(SnapshotFileError::BadLength))),
         Err(err) => return Ok(Err(unusable(err))),
     };
-    let mut blocks = Blocks {
-        file,
-        offset: start,
-        end: length,
-        hash: SnapshotHasher::default(),
-        outcome: Ok(()),
-    };
+    let (sender, blocks) = sync_channel(SNAPSHOT_READS_WAITING);
+    let reader = thread::Builder::new()
+        .name("snapshot reader".to_string())
+        .spawn(move || read_blocks(file, start..length, &sender))?;
+    let mut offset = start;
     let mut next = |buffer: &mut Vec<u8>| {
-        if blocks.offset < length {
-            blocks.append_next(buffer);
-            progress.report(blocks.offset, length);
+        if let Ok(block) = blocks.recv() {
+            buffer.extend_from_slice(&block);
+            offset += block.len() as u64;
+            progress.report(offset, length);
         }
     };
     let store = Store::decode_chunked(&mut next, current_store);
+    // If decoding has failed early, the reader must not wait for room in the queue.
+    drop(blocks);
+    let hash = reader.join().unwrap_or_else(|panic| resume_unwind(panic))?;
     // Check the hash first, so that corruption is not mistaken for a newer version's format.
-    if blocks.finish()? != header.meta.hash {
+    if hash != header.meta.hash {
         return Ok(Err(unusable(SnapshotFileError::BadHash)));
     }
     Ok(check(header, cluster, store))
@@ -87,34 +94,22 @@ fn check(
     Ok((header.meta, store))
 }
 
-/// Reads a snapshot's state in blocks while hashing it.
-struct Blocks<F> {
-    file: F,
-    offset: u64,
-    end: u64,
-    hash: SnapshotHasher,
-    outcome: io::Result<()>,
-}
-
-impl<F: LogFile> Blocks<F> {
-    /// Appends the next block to `buffer`. Does nothing at the end of the file or after an error.
-    fn append_next(&mut self, buffer: &mut Vec<u8>) {
-        let length = (self.end - self.offset).min(SnapshotHasher::BLOCK as u64);
-        if length == 0 || self.outcome.is_err() {
-            return;
+/// Sends a snapshot's state to the decoder in blocks, and returns its hash. The hash covers the
+/// whole state even if the decoder stops early.
+fn read_blocks(
+    mut file: impl LogFile,
+    state: Range<u64>,
+    decoder: &SyncSender<Vec<u8>>,
+) -> io::Result<u64> {
+    const { assert!(SNAPSHOT_READ_BYTES.is_multiple_of(SnapshotHasher::BLOCK)) };
+    let mut hash = SnapshotHasher::default();
+    for offset in state.clone().step_by(SNAPSHOT_READ_BYTES) {
+        let mut block = vec![0; (state.end - offset).min(SNAPSHOT_READ_BYTES as u64) as usize];
+        file.read_at(offset, &mut block)?;
+        for part in block.chunks(SnapshotHasher::BLOCK) {
+            hash.update(part);
         }
-        let before = buffer.len();
-        buffer.resize(before + length as usize, 0);
-        self.outcome = self.file.read_at(self.offset, &mut buffer[before..]);
-        self.hash.update(&buffer[before..]);
-        self.offset += length;
+        let _ = decoder.send(block);
     }
-
-    /// Hashes any blocks that the decoder did not read, and returns the final hash.
-    fn finish(mut self) -> io::Result<u64> {
-        while self.offset < self.end && self.outcome.is_ok() {
-            self.append_next(&mut Vec::new());
-        }
-        self.outcome.map(|()| self.hash.finish())
-    }
+    Ok(hash.finish())
 }

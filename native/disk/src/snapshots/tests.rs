@@ -593,3 +593,53 @@ fn older_snapshots_are_deleted_on_activation() {
     let left = [20, 30, 40].map(|index| active_name(LogId::new(1, index)));
     assert_eq!(names, left);
 }
+
+/// A preloaded snapshot is used without reading its file again, but only if startup selects it.
+#[test]
+fn preloaded_snapshot_is_used_only_if_selected() {
+    let select = |dir: &SnapshotDir<MemFiles>| match find(dir, &log_after(0)).unwrap() {
+        (Lookup::Snapshot(_, store), corrupt) if corrupt.is_empty() => *store,
+        other => panic!("{other:?}"),
+    };
+    let files = MemFiles::default();
+    let dir = snapshot_dir(&files);
+    write(&files, 1, 9).unwrap();
+    dir.preload().unwrap();
+    // Only the preloading thread still has the content.
+    files.remove("9-1.snap").unwrap();
+    files.create("9-1.snap").unwrap();
+    assert_eq!(select(&dir), store(9));
+
+    write(&files, 1, 20).unwrap();
+    dir.preload().unwrap();
+    write(&files, 1, 30).unwrap();
+    assert_eq!(select(&dir), store(30));
+}
+
+/// The reader thread must finish the hash although the decoder stops taking blocks. Otherwise
+/// loading would hang, or corruption would look like a newer format.
+#[test]
+fn large_snapshot_is_hashed_to_the_end_after_a_decoding_error() {
+    use crate::limits::{SNAPSHOT_READ_BYTES, SNAPSHOT_READS_WAITING};
+    use directory::SnapshotError::{Corrupt, Newer};
+    let mut store = Store::new();
+    for index in 1..=(SNAPSHOT_READ_BYTES * (SNAPSHOT_READS_WAITING + 2) / 50_000) as u64 {
+        let put = Command::put(index.to_string(), vec![7; 50_000]);
+        store.apply(index, 0, &Request::from(put).encode());
+    }
+    let files = MemFiles::default();
+    let dir = snapshot_dir(&files);
+    let (mut meta, _) = snapshot(1, 200);
+    let load = |meta: &SnapshotMeta, state: &[u8]| {
+        dir.write(meta, state).unwrap();
+        dir.load("200-1.snap", &Store::new()).unwrap()
+    };
+    let mut state = store.encode();
+    set_length_and_hash(&mut meta, &state);
+    assert!(load(&meta, &state).is_ok_and(|(_, loaded)| loaded == store));
+    // The state begins with its version.
+    state[0] = 9;
+    assert!(matches!(load(&meta, &state), Err(Corrupt(_))));
+    set_length_and_hash(&mut meta, &state);
+    assert!(matches!(load(&meta, &state), Err(Newer(_))));
+}

@@ -7,6 +7,7 @@ use super::removal;
 use rustix::io::Errno;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -66,6 +67,9 @@ pub trait LogFile: Send + 'static {
 
     /// Makes all written data and the file length durable.
     fn sync(&mut self) -> io::Result<()>;
+
+    /// Hints that these bytes will not be read again soon, so the page cache can free them.
+    fn release_cache(&mut self, _bytes: Range<u64>) {}
 
     /// The file's length in bytes.
     fn length(&self) -> io::Result<u64>;
@@ -233,6 +237,14 @@ impl LogFile for DiskFile {
     fn sync(&mut self) -> io::Result<()> {
         // `fdatasync` also writes the length, which is needed to read the data back.
         self.file.sync_data()
+    }
+
+    #[cfg(target_os = "linux")]
+    fn release_cache(&mut self, bytes: Range<u64>) {
+        if let Some(length) = std::num::NonZeroU64::new(bytes.end - bytes.start) {
+            let advice = rustix::fs::Advice::DontNeed;
+            let _ = rustix::fs::fadvise(&self.file, bytes.start, Some(length), advice);
+        }
     }
 
     fn length(&self) -> io::Result<u64> {

@@ -83,7 +83,7 @@ pub fn inspect_log<F: Files>(files: &F) -> Result<LogContent, WalError> {
             .first()
             .map_or(0, |segment| next_record - segment.first),
         files: segments
-            .map(|segment| (segment.name.clone(), segment.bytes.len()))
+            .map(|segment| (segment.name.clone(), segment.length))
             .collect(),
         end,
         suspect_file_error: error.filter(|err| matches!(err, WalError::ForeignSuspectFile { .. })),

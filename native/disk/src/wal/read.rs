@@ -50,7 +50,7 @@ pub(super) fn read<F: Files>(
     // A repair rewrites the whole WAL as one new segment, which replaces all segments before it.
     let mut all_segments = read_segments(files, names)?;
     let first_live = all_segments.iter().rposition(is_rewrite).unwrap_or(0);
-    let segments = all_segments.split_off(first_live);
+    let mut segments = all_segments.split_off(first_live);
     let replaced = all_segments;
     let mut headers = segments
         .iter()
@@ -68,7 +68,7 @@ pub(super) fn read<F: Files>(
         last_synced,
         first,
     );
-    let end = match scan.run(&segments) {
+    let end = match scan.run(&mut segments) {
         Ok(end) => Ok(end),
         Err(ScanError::Corruption(corruption)) => Err(corruption),
         Err(ScanError::Error(error)) => return Err(error),

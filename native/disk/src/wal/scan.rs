@@ -86,14 +86,15 @@ impl Scan {
     }
 
     /// Replays all segments. Returns `None` if there is no valid record.
-    pub fn run<F>(&mut self, segments: &[Segment<F>]) -> Result<Option<LogEnd>, ScanError> {
+    pub fn run<F>(&mut self, segments: &mut [Segment<F>]) -> Result<Option<LogEnd>, ScanError> {
         // Check formats first: a newer version may have written only the last segment, and its WAL
         // must not be repaired.
         if let Some(newer) = segments.iter().find_map(newer_format) {
             return Err(ScanError::Error(newer));
         }
-        let mut end = None;
-        for (index, segment) in segments.iter().enumerate() {
+        let mut end: Option<LogEnd> = None;
+        for index in 0..segments.len() {
+            let segment = &segments[index];
             if segment.first != self.next_record {
                 return Err(self.corruption(index, segment, 0, "is missing, and so is its file"));
             }
@@ -106,7 +107,11 @@ impl Scan {
             let has_header = found.offset > 0;
             let is_complete = has_header && (!found.has_trailing_bytes || next_is_contiguous);
             if is_complete {
-                end = Some(found);
+                // Recovery needs only the segment in which the intact log ends, and later ones.
+                // Freeing the others keeps a large WAL from being in memory twice.
+                if let Some(earlier) = end.replace(found) {
+                    segments[earlier.segment].bytes = Vec::new();
+                }
                 continue;
             }
             // The segment ends in an unreadable record. That is a harmless torn write only in the

@@ -11,6 +11,9 @@ pub(super) struct Segment<F> {
     pub first: u64,
     pub name: String,
     pub file: F,
+    /// The file's length.
+    pub length: usize,
+    /// The file's content. A scan frees it once recovery can no longer need it.
     pub bytes: Vec<u8>,
 }
 
@@ -56,6 +59,7 @@ pub(super) fn read_segments<F: Files>(
             first,
             name,
             file,
+            length: bytes.len(),
             bytes,
         });
     }

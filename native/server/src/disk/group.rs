@@ -11,6 +11,7 @@ use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_channels::stats::Activity;
 use raftwerk_core::{Condition, Config, Raft, Write};
+use raftwerk_disk::Progress;
 use raftwerk_disk::boot::{self, LoadedGroup, OtherNodes};
 use raftwerk_disk::flusher::{Flusher, LogQueue};
 use raftwerk_disk::identity::applied::{APPLIED, AppliedRecorder, AppliedTracker};
@@ -80,30 +81,34 @@ pub struct Booted {
 }
 
 impl GroupDisk {
+    /// Opens a group's snapshot directory for [`GroupDisk::load`].
+    pub fn open_snapshots(
+        options: &NodeOptions,
+        group: u32,
+    ) -> Result<SnapshotDir<DirFiles>, NodeError> {
+        let path = options.data.join(snapshot_dir_name(group));
+        let files = DirFiles::new(&path).map_err(|error| data_error(&path, &error))?;
+        let snapshot_dir = SnapshotDir::new(files, group_cluster_id(options.cluster, group));
+        let first_byte = 0;
+        let loading = progress::logged("loading the snapshot", first_byte, "bytes");
+        Ok(snapshot_dir.with_progress(loading))
+    }
+
     /// Loads a group's snapshot, and repairs the log if the two disagree (see
     /// `raftwerk_disk::boot`). `torn` is the incomplete last write that opening the WAL truncated,
     /// if there was one. `others` tells whether another node could restore lost entries.
     pub fn load(
         options: &NodeOptions,
         group: u32,
+        snapshot_dir: SnapshotDir<DirFiles>,
         log: State,
         torn: Option<TornTail>,
         others: &OtherNodes,
         repair: impl FnMut(Repair) -> Result<State, WalError>,
     ) -> Result<GroupDisk, NodeError> {
-        let path = options.data.join(snapshot_dir_name(group));
-        let files = DirFiles::new(&path).map_err(|error| data_error(&path, &error))?;
-        let snapshot_dir = SnapshotDir::new(files, group_cluster_id(options.cluster, group));
         // The first index that a torn tail would have held.
         let cut_at = log.last_index().next();
-        let first_byte = 0;
-        let loading = progress::logged("loading the snapshot", first_byte, "bytes");
-        let loaded = boot::load(
-            log,
-            &snapshot_dir.clone().with_progress(loading),
-            others,
-            repair,
-        );
+        let loaded = boot::load(log, &snapshot_dir, others, repair);
         let mut loaded = loaded.map_err(|err| data_error(&options.data, &err))?;
         // Report a torn tail, unless the loader has found worse damage.
         if torn.is_some() && loaded.durable.condition == Condition::Clean {
@@ -114,8 +119,9 @@ impl GroupDisk {
             data: options.data.clone(),
             log_health: describe(loaded.durable.condition, torn),
             snapshots: SnapshotDisk {
-                dir: snapshot_dir,
-                path,
+                // Snapshots that arrive later are not part of the startup progress.
+                dir: snapshot_dir.with_progress(Progress::default()),
+                path: options.data.join(snapshot_dir_name(group)),
                 reserve: reserve_bytes(options),
             },
             loaded,

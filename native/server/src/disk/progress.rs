@@ -3,7 +3,7 @@
 use raftwerk_disk::Progress;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use tracing::info;
+use tracing::{Span, info};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -11,12 +11,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub fn logged(phase: &'static str, first: u64, unit: &'static str) -> Progress {
     let started = Instant::now();
     let throttle = Mutex::new(Throttle::default());
+    // Another thread may do the work.
+    let span = Span::current();
     Progress::new(move |done, total| {
         let [done, total] = [done, total].map(|count| count.saturating_sub(first));
         let mut throttle = throttle.lock().unwrap_or_else(PoisonError::into_inner);
         let elapsed = started.elapsed();
         if let Some(percent) = throttle.percent(elapsed, done, total) {
-            info!("{phase}: {percent}% of {total} {unit} after {elapsed:.1?}");
+            info!(parent: &span, "{phase}: {percent}% of {total} {unit} after {elapsed:.1?}");
         }
     })
 }
