@@ -88,6 +88,8 @@ pub fn find<F: Files>(
             }
         }
     }
+    // If every snapshot ends before the log starts, the preloaded store is still in memory.
+    drop(dir.take_preloaded());
     if let Some(last) = pending_install {
         dir.install(last)?;
     }

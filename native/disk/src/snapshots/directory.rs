@@ -210,20 +210,24 @@ impl<F: Files> SnapshotDir<F> {
         Ok(())
     }
 
-    /// Verifies and decodes a snapshot. The new store shares unchanged data with `current_store`.
-    pub fn load(&self, name: &str, current_store: &Store) -> LoadResult {
-        let preload = self
+    /// Waits for a pending [`preload`](Self::preload), and returns its file name and result.
+    pub(super) fn take_preloaded(&self) -> Option<(String, LoadResult)> {
+        let Preload { name, thread } = self
             .preload
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .take();
-        if let Some(preload) = preload {
-            // Wait even for a different snapshot, so that two stores are never in memory at once.
-            let loaded = preload.thread.join();
-            let loaded = loaded.unwrap_or_else(|panic| resume_unwind(panic));
-            if preload.name == name {
-                return loaded;
-            }
+            .take()?;
+        let loaded = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+        Some((name, loaded))
+    }
+
+    /// Verifies and decodes a snapshot. The new store shares unchanged data with `current_store`.
+    pub fn load(&self, name: &str, current_store: &Store) -> LoadResult {
+        // Wait even for a different snapshot, so that two stores are never in memory at once.
+        if let Some((preloaded_name, loaded)) = self.take_preloaded()
+            && preloaded_name == name
+        {
+            return loaded;
         }
         load(
             self.files.open(name)?,

@@ -614,6 +614,12 @@ fn preloaded_snapshot_is_used_only_if_selected() {
     dir.preload().unwrap();
     write(&files, 1, 30).unwrap();
     assert_eq!(select(&dir), store(30));
+
+    // A snapshot that ends before the log starts is freed without being used.
+    dir.preload().unwrap();
+    let (found, _) = find(&dir, &log_after(40)).unwrap();
+    assert!(matches!(found, Lookup::Lost));
+    assert!(dir.take_preloaded().is_none());
 }
 
 /// The reader thread must finish the hash although the decoder stops taking blocks. Otherwise
