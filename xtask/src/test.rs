@@ -45,7 +45,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     if args == ["--list"] {
         for step in STEPS {
             let set = format!("{:?}", step.when).to_lowercase();
-            println!("{:<16}{set:<9}{}", step.name, step.about);
+            println!("{:<19}{set:<9}{}", step.name, step.about);
         }
         return Ok(());
     }
