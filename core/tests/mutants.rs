@@ -14,6 +14,18 @@ impl Raft {
             _ => newer,
         }
     }
+
+    fn record(&mut self, last: u64) {
+        let new_match = Match {
+            index: last,
+        };
+        self.save(new_match);
+        match self.check(Probe {
+            term: 1,
+        }) {
+            _ => {}
+        }
+    }
 }
 ";
 
@@ -47,11 +59,22 @@ fn each_kind_of_edit_becomes_a_branch() {
             "Some(_)if!BROKEN&&(self.leads())=>false,",
         ),
         ("-_ => newer,\n+_ => true,", "_ifBROKEN=>true,_=>newer,"),
+        (
+            "-index: last,\n+index: 0,",
+            "letnew_match=ifBROKEN{Match{index:0,}}else{Match{index:last,}};",
+        ),
     ];
     for (edit, branch) in cases {
         let text = patched(edit).expect("the diff applies");
         assert!(text.contains(branch), "{edit}\n{text}");
     }
+}
+
+/// The patcher mistakes the fields of a value in the head of a `match` for its arms.
+#[test]
+fn edit_without_a_branch_fails_the_build() {
+    let err = patched("-term: 1,\n+term: 2,").expect_err("there is no arm to guard");
+    assert!(err.contains("a-rule: src/x.rs: the edit got no branch"));
 }
 
 #[test]

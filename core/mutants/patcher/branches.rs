@@ -69,7 +69,13 @@ pub fn apply(file: &str, text: &str, mutants: &[Mutant]) -> Result<String, Strin
                 .iter()
                 .map(|line| line.to_string()),
         );
-        patched.push(branches(&lines, &group));
+        let branches = branches(&lines, &group);
+        // Without its switch, a mutant would silently behave like the original code.
+        let is_lost = |edit: &&PlacedEdit| !branches.contains(&edit.mutant.switch);
+        if let Some(edit) = group.iter().find(is_lost) {
+            return Err(failed(edit.mutant, "the edit got no branch".to_string()));
+        }
+        patched.push(branches);
         next_line = span.end;
     }
     patched.extend(lines[next_line..].iter().map(|line| line.to_string()));

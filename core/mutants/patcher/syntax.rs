@@ -47,6 +47,12 @@ fn opens_statements(line: &str) -> bool {
                 .any(|end| line.ends_with(end)))
 }
 
+/// Whether the line opens the arms of a `match`. A name such as `new_match` is not the keyword.
+fn opens_match(line: &str) -> bool {
+    let mut words = line.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+    line.ends_with('{') && words.any(|word| word == "match")
+}
+
 /// Whether the position just before line `at` is a boundary between statements or match arms at
 /// indentation `level`. The start and the end of their block count as boundaries.
 fn is_boundary(lines: &[&str], at: usize, level: usize) -> bool {
@@ -114,7 +120,7 @@ pub fn enclosing_span(
         let mut above = lines[..start].iter().rev().filter(is_code);
         // The line that opens the enclosing block tells whether it holds arms or statements.
         let opener = above.find(|line| indent(line) < level).copied()?;
-        let is_match_block = opener.contains("match ") && opener.ends_with('{');
+        let is_match_block = opens_match(opener);
         let mutated = [&lines[start..changed.start], new, &lines[changed.end..end]].concat();
         // The range must not leave the block, and the mutated text must close its own brackets.
         if inside.all(|line| indent(line) >= level)
