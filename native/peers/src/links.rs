@@ -16,7 +16,7 @@ use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::LeaderReport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tracing::{Span, info};
 
 /// The maximum number of known peers, including non-members.
@@ -62,6 +62,18 @@ impl Links {
         self.by_id.read().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn by_id_mut(&self) -> RwLockWriteGuard<'_, ById> {
+        self.by_id.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Recounts the connected peers. Without the write lock, a thread could overwrite a newer count
+    /// with its own older one.
+    fn update_connected_gauge(&self) {
+        let links = self.by_id_mut();
+        let connected = links.values().filter(|link| link.is_up());
+        self.metrics.connected.set(connected.count() as u64);
+    }
+
     pub(crate) fn find(&self, id: u64) -> Option<Arc<Link>> {
         self.by_id().get(&id).cloned()
     }
@@ -92,7 +104,7 @@ impl Links {
 
     /// The link to a peer, which is added if there is none.
     pub(crate) fn add(&self, id: u64, url: &PeerUrl) -> Result<Arc<Link>, TooManyPeers> {
-        let mut links = self.by_id.write().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.by_id_mut();
         check_capacity(&links, id)?;
         let new = Link::new(id, PeerAddress::new(url.clone(), None), self.span.clone());
         Ok(Arc::clone(links.entry(id).or_insert(Arc::new(new))))
@@ -100,7 +112,7 @@ impl Links {
 
     /// Removes the links to these nodes, and returns them.
     pub(crate) fn remove(&self, ids: &[u64]) -> Vec<Arc<Link>> {
-        let mut links = self.by_id.write().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.by_id_mut();
         ids.iter().filter_map(|id| links.remove(id)).collect()
     }
 
@@ -160,7 +172,7 @@ impl Links {
 
     pub(crate) fn on_connected(&self, link: &Link) {
         link.mark_connected();
-        self.metrics.connected.set(self.connected().count() as u64);
+        self.update_connected_gauge();
         info!(parent: &self.span, "connected to node {} at {}", link.id, link.url());
         self.groups
             .report_peer(link.id, |peer| PriorityEvent::Link { peer, up: true });
@@ -168,7 +180,7 @@ impl Links {
 
     pub(crate) fn on_disconnected(&self, link: &Link, reason: &str) {
         link.up.store(false, SeqCst);
-        self.metrics.connected.set(self.connected().count() as u64);
+        self.update_connected_gauge();
         info!(parent: &self.span, "connection to node {} ended: {reason}", link.id);
         *lock(&link.error) = Some(reason.to_string());
         for outgoing in link.queue().clear() {
@@ -228,6 +240,36 @@ fn check_capacity(links: &ById, id: u64) -> Result<(), TooManyPeers> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Barrier;
+
+    #[tokio::test]
+    async fn connected_gauge_counts_simultaneous_connections() {
+        let harness = crate::snapshot_transfer::tests::harness();
+        let links = &harness.peers.links;
+        let url = links.url(2).unwrap();
+        // Many links make counting slow, so that the threads overlap.
+        let added = Vec::from_iter((10..60).map(|id| links.add(id, &url).unwrap()));
+        let reconnecting = &added[..2];
+        let barrier = Barrier::new(reconnecting.len());
+        let gauges_seen_by = |link| {
+            let reconnect = |_| {
+                links.on_disconnected(link, "closed");
+                barrier.wait();
+                links.on_connected(link);
+                barrier.wait();
+                let gauge = links.metrics.connected.get();
+                barrier.wait();
+                gauge
+            };
+            std::collections::BTreeSet::from_iter((0..5_000).map(reconnect))
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| gauges_seen_by(&reconnecting[0]));
+            // Node 2 is connected too.
+            assert_eq!(gauges_seen_by(&reconnecting[1]), [3].into());
+        });
+    }
+
     #[tokio::test]
     async fn peer_with_different_flags_is_not_reported_as_stopped() {
         let harness = crate::snapshot_transfer::tests::harness();
