@@ -247,9 +247,9 @@ mod tests {
         let harness = crate::snapshot_transfer::tests::harness();
         let links = &harness.peers.links;
         let url = links.url(2).unwrap();
-        // Many links make counting slow, so that the threads overlap.
+        // With many links and threads, a thread is likely to be preempted while it counts.
         let added = Vec::from_iter((10..60).map(|id| links.add(id, &url).unwrap()));
-        let reconnecting = &added[..2];
+        let reconnecting = &added[..8];
         let barrier = Barrier::new(reconnecting.len());
         let gauges_seen_by = |link| {
             let reconnect = |_| {
@@ -261,12 +261,14 @@ mod tests {
                 barrier.wait();
                 gauge
             };
-            std::collections::BTreeSet::from_iter((0..5_000).map(reconnect))
+            std::collections::BTreeSet::from_iter((0..3_000).map(reconnect))
         };
         std::thread::scope(|scope| {
-            scope.spawn(|| gauges_seen_by(&reconnecting[0]));
+            for link in &reconnecting[1..] {
+                scope.spawn(|| gauges_seen_by(link));
+            }
             // Node 2 is connected too.
-            assert_eq!(gauges_seen_by(&reconnecting[1]), [3].into());
+            assert_eq!(gauges_seen_by(&reconnecting[0]), [9].into());
         });
     }
 
