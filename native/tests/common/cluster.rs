@@ -17,10 +17,11 @@ pub struct Cluster {
     connections: Client,
 }
 
-/// A hash of a node's store, and the revision that it was taken at.
+/// A hash of a node's store, and the log index and revision that it was taken at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreDigest {
     pub hash: u64,
+    pub applied: u64,
     pub revision: u64,
 }
 
@@ -170,20 +171,22 @@ impl Cluster {
         }
     }
 
-    /// Waits until all nodes are at the same revision, and returns the digest of each.
+    /// Waits until all nodes have applied the same entries, and returns the digest of each. Equal
+    /// revisions are not enough, because the hash also covers entries that change no key.
     pub async fn digests(&self) -> Vec<StoreDigest> {
         let probe = || join_all(self.ids().into_iter().map(|id| self.digest(id)));
         wait_until(probe, |all| {
-            all.iter().all(|digest| digest.revision == all[0].revision)
+            all.iter().all(|digest| digest.applied == all[0].applied)
         })
         .await
     }
 
     async fn digest(&self, id: u64) -> StoreDigest {
-        let store = self.view(id).await.store;
+        let view = self.view(id).await;
         StoreDigest {
-            hash: store.digest,
-            revision: store.revision,
+            hash: view.store.digest,
+            applied: view.applied,
+            revision: view.store.revision,
         }
     }
 
