@@ -80,6 +80,8 @@ struct NodeState {
     /// The process state that the supervisor reported.
     process: NodeCondition,
     view: Option<NodeView>,
+    /// The time of the node's last report, on the recording's common clock.
+    reported_at: i64,
     cuts: Vec<u64>,
 }
 
@@ -90,11 +92,21 @@ impl NodeState {
             condition => condition,
         }
     }
+
+    /// The age of `view` at `now`. A running node's view is current, because it reports each change.
+    fn age(&self, now: i64) -> u64 {
+        if self.view.is_none() || self.process == NodeCondition::Up {
+            return 0;
+        }
+        now.abs_diff(self.reported_at)
+    }
 }
 
 #[derive(Clone)]
 pub struct ClusterState {
     nodes: BTreeMap<u64, NodeState>,
+    /// The time of the last applied step.
+    now: i64,
 }
 
 impl ClusterState {
@@ -115,6 +127,7 @@ impl ClusterState {
         let nodes = ids.into_iter().take(MAX_NODES);
         ClusterState {
             nodes: nodes.map(|id| (id, NodeState::default())).collect(),
+            now: 0,
         }
     }
 
@@ -140,6 +153,7 @@ impl ClusterState {
 
     /// Updates the state of the step's node.
     pub fn apply(&mut self, step: &RecordedStep, recorded_data: &RecordedData) {
+        self.now = step.time;
         let Some(node) = self.nodes.get_mut(&step.node) else {
             return;
         };
@@ -153,6 +167,7 @@ impl ClusterState {
         }
         let has_restarted = node.boot != step.boot;
         node.boot = step.boot;
+        node.reported_at = step.time;
         if has_restarted {
             node.cuts.clear();
         }
@@ -195,8 +210,8 @@ impl ClusterState {
         let card = |(id, node): (u64, NodeState)| NodeCard {
             id,
             condition: node.condition(),
+            age: node.age(self.now),
             view: node.view,
-            age: 0,
             last_event: None,
         };
         ClusterView {

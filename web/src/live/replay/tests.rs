@@ -100,6 +100,16 @@ fn failover_has_three_phases_and_commits_the_no_op() {
 }
 
 #[test]
+fn the_state_of_a_crashed_node_ages() {
+    let replay = Replay::new(failover()).unwrap();
+    let (old, new) = leaders(&replay);
+    let nodes = replay.view(replay.length()).nodes;
+    let age = |node: u64| nodes[node as usize - 1].age;
+    assert!(age(old) > 0);
+    assert_eq!(age(new), 0);
+}
+
+#[test]
 fn stepping_shows_each_broadcast_in_mid_flight() {
     let replay = Rc::new(Replay::new(failover()).unwrap());
     let mut player = Player::new(Rc::clone(&replay), AtEnd::Pause, Vec::new());
