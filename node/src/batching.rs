@@ -13,10 +13,17 @@
 use raftwerk_core::{Span, Time};
 use std::collections::VecDeque;
 
-/// The longest that a write waits. On an idle server, timer granularity adds up to 2 ms.
+/// The longest that a write waits, unless batches are spread over many groups. On an idle server,
+/// timer granularity adds up to 2 ms.
 const MAX_DELAY: Span = Span::millis(2);
 
-/// A batch of this size is sent even while a round is in flight.
+/// After a batch for many groups, a write waits up to this long for each of them.
+const DELAY_PER_GROUP: Span = Span(500);
+
+/// The longest that a write waits, whatever the number of groups.
+const MAX_SHARED_DELAY: Span = Span::millis(10);
+
+/// A batch with this many writes per group is sent even while a round is in flight.
 const FULL_BATCH: usize = 128;
 
 /// After a round with at least this many writes, the batcher waits for their clients to write
@@ -42,6 +49,8 @@ pub(crate) struct Batcher<W> {
     awaited_writes: usize,
     /// The remaining [`BACKOFF_ROUNDS`].
     backoff_rounds: u8,
+    /// The number of Raft groups that the last batch was spread over.
+    group_count: usize,
 }
 
 /// A replication round: the time from proposing a batch until the whole log is committed.
@@ -61,6 +70,7 @@ impl<W> Batcher<W> {
             round_in_flight: None,
             awaited_writes: 0,
             backoff_rounds: 0,
+            group_count: 1,
         }
     }
 
@@ -72,6 +82,25 @@ impl<W> Batcher<W> {
     pub fn add_urgent(&mut self, request: W) {
         self.add(request);
         self.urgent = true;
+    }
+
+    /// Drops the queued writes for which `keep` returns false.
+    pub fn retain(&mut self, keep: impl FnMut(&W) -> bool) {
+        self.writes.retain(keep);
+    }
+
+    /// Sets the number of groups that the last batch was spread over. Each group has a round of
+    /// its own, so a batch for many groups costs more, and is worth a longer wait.
+    pub fn set_group_count(&mut self, count: usize) {
+        self.group_count = count;
+    }
+
+    fn full_batch(&self) -> usize {
+        FULL_BATCH * self.group_count
+    }
+
+    fn max_delay(&self) -> Span {
+        Span(DELAY_PER_GROUP.0 * self.group_count as u64).clamp(MAX_DELAY, MAX_SHARED_DELAY)
     }
 
     /// The next write to propose, or `None` while the writes have to wait for a larger batch. After
@@ -91,7 +120,7 @@ impl<W> Batcher<W> {
             self.on_round_end(ended.write_count, now.since(ended.started), now);
         }
         let min_batch = if is_round_in_flight {
-            FULL_BATCH
+            self.full_batch()
         } else {
             self.awaited_writes
         };
@@ -114,7 +143,7 @@ impl<W> Batcher<W> {
             self.urgent = false;
             self.flushing = true;
         } else if !self.writes.is_empty() {
-            self.flush_at.get_or_insert(now + MAX_DELAY);
+            self.flush_at = self.flush_at.or(Some(now + self.max_delay()));
         }
     }
 
@@ -130,8 +159,8 @@ impl<W> Batcher<W> {
         if self.backoff_rounds > 0 {
             self.backoff_rounds -= 1;
         } else if write_count >= MIN_BATCH_TO_AWAIT {
-            self.awaited_writes = FULL_BATCH.min(self.writes.len() + write_count);
-            let max_wait = MAX_DELAY.min(Span(2 * duration.0));
+            self.awaited_writes = self.full_batch().min(self.writes.len() + write_count);
+            let max_wait = self.max_delay().min(Span(2 * duration.0));
             self.flush_at = Some(self.deadline().min(now + max_wait));
         }
     }
@@ -171,6 +200,17 @@ mod tests {
         // A full batch does not wait.
         let full = NewWrites(FULL_BATCH);
         assert_eq!(flushed(Time(3_000), full, ROUND_IN_FLIGHT), FULL_BATCH);
+    }
+
+    #[test]
+    fn delay_grows_with_group_count_up_to_limit() {
+        for (group_count, micros) in [(1, 2_000), (4, 2_000), (10, 5_000), (1_000, 10_000)] {
+            let mut batcher = Batcher::new();
+            batcher.set_group_count(group_count);
+            batcher.add(());
+            batcher.decide(ROUND_IN_FLIGHT, Time(0));
+            assert_eq!(batcher.deadline(), Time(micros));
+        }
     }
 
     /// Two groups of eight clients would write in alternating rounds, but the batcher merges them.

@@ -26,6 +26,9 @@ pub struct ReplicaOptions {
     pub starting: bool,
     /// The leader batches writes into replication rounds.
     pub batch_writes: bool,
+    /// The node batches this leader's writes together with those of its other ranges. Use it
+    /// instead of `batch_writes`.
+    pub batch_with_ranges: bool,
     /// Members take turns to snapshot, instead of all at once.
     pub stagger_snapshots: bool,
     /// A read that outlives the leader lease is confirmed again instead of rejected.

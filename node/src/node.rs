@@ -5,6 +5,7 @@
 //! those that wait for a newer range map. `locks` has the lock waiters, and `leases` the shared
 //! leases. `admitting` decides whether the node participates, and `members` checks membership
 //! changes. `tasks` performs I/O for placement, and `confirmation` keeps the range map confirmed.
+//! `range_batch` batches the writes of all ranges together.
 
 mod admitting;
 mod calls;
@@ -16,6 +17,7 @@ mod io;
 mod leases;
 mod locks;
 mod members;
+mod range_batch;
 mod rerouting;
 mod tasks;
 #[cfg(test)]
@@ -42,6 +44,7 @@ use locks::Locks;
 use members::PendingMemberChange;
 use raftwerk_core::{NodeId, Time};
 use raftwerk_wire::ranges::RangesView;
+use range_batch::RangeBatch;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
@@ -67,6 +70,7 @@ pub struct Node<C> {
     /// Indexed by group number, `main` first.
     groups: Vec<Group>,
     calls: Calls<C>,
+    range_batch: RangeBatch,
     /// Requests that wait to be routed again, for example until a key migration ends.
     awaiting_reroute: rerouting::Paused<C>,
     locks: Locks<C>,
@@ -116,6 +120,7 @@ impl<C: Caller> Node<C> {
             id: options.placement.id,
             groups: vec![Group::default()],
             calls: Calls::default(),
+            range_batch: RangeBatch::new(),
             awaiting_reroute: VecDeque::new(),
             locks: Locks::default(),
             tasks: Tasks::new(&options),
@@ -165,6 +170,7 @@ impl<C: Caller> Node<C> {
                 break;
             }
         }
+        self.advance_range_batch(now);
         if std::mem::take(&mut self.view_has_changed) {
             self.outputs.push_back(Output::ViewChanged);
         }
@@ -190,6 +196,7 @@ impl<C: Caller> Node<C> {
             .front()
             .map_or(Time::NEVER, |(due, _)| *due);
         let due = due.min(reroute).min(self.locks_deadline());
+        let due = due.min(self.range_batch.batcher.deadline());
         member_checks.fold(due.min(self.confirmation.due()), Time::min)
     }
 

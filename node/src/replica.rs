@@ -238,10 +238,7 @@ impl<C> Replica<C> {
     /// that are due.
     pub(crate) fn advance(&mut self, now: Time, host: &mut impl Host) {
         if self.options.batch_writes {
-            let view = self.raft.view();
-            let is_round_in_flight =
-                view.role() == Role::Leader && view.commit() < view.last().index;
-            self.batcher.decide(is_round_in_flight, now);
+            self.batcher.decide(self.is_replicating(), now);
             while let Some((request, caller)) = self.batcher.pop() {
                 self.begin(now, request, caller, host);
             }
@@ -381,6 +378,17 @@ impl<C> Replica<C> {
     #[must_use]
     pub fn timer(&self) -> Time {
         self.raft.deadline().min(self.aligned_heartbeat())
+    }
+
+    /// Whether this replica leads and has uncommitted entries.
+    pub(crate) fn is_replicating(&self) -> bool {
+        let view = self.raft.view();
+        view.role() == Role::Leader && view.commit() < view.last().index
+    }
+
+    /// Whether the node batches this replica's writes. A follower rejects them without delay.
+    pub(crate) fn shares_batches(&self) -> bool {
+        self.options.batch_with_ranges && self.raft.view().role() == Role::Leader
     }
 
     /// The core.

@@ -79,6 +79,8 @@ impl<C: Caller> Node<C> {
 
     /// Stops a range's replica and returns it, because dropping a large store is slow.
     pub(super) fn stop(&mut self, group: u32) -> Option<Box<Replica<Recipient>>> {
+        // `fail_local_attempts` fails these writes below.
+        self.range_batch.batcher.retain(|(to, ..)| *to != group);
         let state = self.group(group);
         let replica = state.replica.take();
         let requests = std::mem::take(&mut state.requests);
@@ -134,16 +136,28 @@ impl<C: Caller> Node<C> {
 
     /// Queues a request for a replica. Returns false if the replica is not running.
     pub(super) fn enqueue(&mut self, group: u32, request: ReplicaRequest, to: Recipient) -> bool {
-        let state = self.group(group);
-        if state.replica.is_none() {
+        let Some(replica) = &self.group(group).replica else {
             return false;
+        };
+        let shares_batches = replica.shares_batches();
+        let batcher = &mut self.range_batch.batcher;
+        match request.unguarded() {
+            ReplicaRequest::Write(_) if shares_batches => batcher.add((group, request, to)),
+            // A leadership transfer must not overtake batched writes, which would then be rejected.
+            ReplicaRequest::Admin(_) if shares_batches => batcher.add_urgent((group, request, to)),
+            _ => self.push_request(group, request, to),
         }
+        true
+    }
+
+    /// Queues a request for the next run of a running replica.
+    pub(super) fn push_request(&mut self, group: u32, request: ReplicaRequest, to: Recipient) {
+        let state = self.group(group);
         state.requests.push_back((request, to));
         // With a longer queue, the driver has already been told to run this replica.
         if state.requests.len() == 1 {
             self.outputs.push_back(Output::Run(group));
         }
-        true
     }
 
     /// Submits a placement step to the local leader of a range.

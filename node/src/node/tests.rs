@@ -5,6 +5,7 @@ mod calls;
 mod guard;
 mod locks;
 mod migration;
+mod range_batch;
 mod rerouting;
 
 use super::*;
@@ -122,6 +123,8 @@ impl Cluster {
             node: node_index as u64 + 1,
             group,
             needs_confirmed_map: group != MAIN,
+            batch_writes: group == MAIN,
+            batch_with_ranges: group != MAIN,
             starting: self.starting,
             ..crate::ReplicaOptions::server()
         };

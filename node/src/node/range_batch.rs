@@ -1,0 +1,57 @@
+//! Batches the writes of all ranges that this node leads, so that their rounds start together.
+//!
+//! Load that is spread over many ranges leaves each with too few writes to batch on its own, and
+//! their rounds start at unrelated times. With one [`Batcher`] for all of them, the rounds share
+//! their fsyncs, socket writes and wakeups, and each round carries more writes. Every range still
+//! commits on its own.
+
+use super::{Caller, Node, Recipient};
+use crate::batching::Batcher;
+use crate::request::ReplicaRequest;
+use raftwerk_core::Time;
+
+/// The queued writes of the replicas with [`crate::ReplicaOptions::batch_with_ranges`]. The limits
+/// on requests in progress bound the queue.
+#[derive(Clone)]
+pub(super) struct RangeBatch {
+    pub batcher: Batcher<(u32, ReplicaRequest, Recipient)>,
+    /// The ranges in the last batch that may not have committed it yet. Earlier batches are
+    /// forgotten, so that a range without a quorum does not keep delaying the others.
+    uncommitted: Vec<u32>,
+}
+
+impl RangeBatch {
+    pub fn new() -> RangeBatch {
+        RangeBatch {
+            batcher: Batcher::new(),
+            uncommitted: Vec::new(),
+        }
+    }
+}
+
+impl<C: Caller> Node<C> {
+    /// Passes the batched writes to their replicas, if the batch is due.
+    pub(super) fn advance_range_batch(&mut self, now: Time) {
+        let batch = &mut self.range_batch;
+        // Stopping at the first uncommitted range keeps the cost independent of their number.
+        let has_committed = |group: &mut u32| {
+            let state = &self.groups[*group as usize];
+            let replica = state.replica.as_ref();
+            state.requests.is_empty() && !replica.is_some_and(|replica| replica.is_replicating())
+        };
+        while batch.uncommitted.pop_if(has_committed).is_some() {}
+        batch.batcher.decide(!batch.uncommitted.is_empty(), now);
+
+        let mut ranges = Vec::new();
+        while let Some((group, request, to)) = self.range_batch.batcher.pop() {
+            self.push_request(group, request, to);
+            ranges.push(group);
+        }
+        if !ranges.is_empty() {
+            ranges.sort_unstable();
+            ranges.dedup();
+            self.range_batch.batcher.set_group_count(ranges.len());
+            self.range_batch.uncommitted = ranges;
+        }
+    }
+}

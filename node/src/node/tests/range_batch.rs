@@ -1,0 +1,76 @@
+//! Writes to different ranges that share a batch.
+
+use super::*;
+use crate::request::AdminRequest;
+
+/// A cluster with the ranges 1 and 2, which the first node leads. Range 1 has a write that cannot
+/// commit, and a write to range 2 waits for it.
+fn with_waiting_write() -> Cluster {
+    let mut cluster = Cluster::new();
+    for (group, from, to) in [(1, "a", "b"), (2, "b", "c")] {
+        let add = RangeChange::Add {
+            name: from.into(),
+            from: from.into(),
+            to: to.into(),
+        };
+        cluster.change_ranges(0, add);
+        cluster.start_put(0, group, from);
+        cluster.next_result().unwrap();
+    }
+    for group in [1, 2] {
+        let leader = |cluster: &Cluster| cluster.nodes[0].groups[group as usize].leadership.leader;
+        let old_leader = leader(&cluster).unwrap();
+        if old_leader != 1 {
+            let replica = cluster.nodes[0][group].raft().view().id().0;
+            let transfer = ReplicaRequest::Admin(AdminRequest::Transfer(Some(replica)));
+            cluster.nodes[old_leader as usize - 1].enqueue(group, transfer, Recipient::Discard);
+            cluster.run_until(|cluster| leader(cluster) == Some(1));
+        }
+        cluster.run_until(|cluster| !cluster.nodes[0][group].is_replicating());
+    }
+    cluster.isolated_group = Some(1);
+    cluster.start_put(0, 1, "a");
+    cluster.step();
+    assert!(cluster.nodes[0][1].is_replicating(), "a lone write waited");
+    cluster.start_put(0, 2, "b");
+    cluster.step();
+    assert!(!cluster.nodes[0][2].is_replicating());
+    cluster
+}
+
+#[test]
+fn range_without_quorum_delays_only_one_batch() {
+    let mut cluster = with_waiting_write();
+    assert!(cluster.nodes[0].deadline() <= cluster.now + Span::millis(2));
+    cluster.next_result().unwrap();
+    cluster.start_put(0, 2, "b");
+    cluster.step();
+    assert!(cluster.nodes[0][1].is_replicating());
+    assert!(cluster.nodes[0][2].is_replicating());
+}
+
+#[test]
+fn transfer_does_not_overtake_batched_write() {
+    let mut cluster = with_waiting_write();
+    let node = &mut cluster.nodes[0];
+    let transfer = ReplicaRequest::Admin(AdminRequest::Transfer(None));
+    node.enqueue(2, transfer, Recipient::Discard);
+    node.advance(cluster.now, &cluster.env);
+    assert!(matches!(
+        node.next_work(2),
+        Some(Work::Request(ReplicaRequest::Write(_)))
+    ));
+    cluster.next_result().unwrap();
+}
+
+#[test]
+fn stopping_replica_fails_its_batched_write() {
+    let mut cluster = with_waiting_write();
+    cluster.nodes[0].stop(2);
+    assert!(matches!(
+        cluster.next_result(),
+        Err(AttemptError::Stopped(_))
+    ));
+    cluster.nodes[0].advance(cluster.now + Span::millis(10), &cluster.env);
+    assert!(cluster.nodes[0].next_work(2).is_none());
+}
