@@ -11,6 +11,7 @@
 //! | `node`                      | the node's inputs and outputs, including forwarding    |
 //! | `group`, `host`             | per-replica state                                      |
 //! | `iteration`                 | runs one replica                                       |
+//! | `log_buffer`                | lets the ranges share an fsync                         |
 //! | `callers`, `changes`        | replies and reads; leader, membership and disk changes |
 //! | `snapshots`, `large_command` | work on other threads                                  |
 
@@ -20,6 +21,7 @@ mod group;
 mod host;
 mod iteration;
 mod large_command;
+mod log_buffer;
 mod node;
 mod snapshots;
 
@@ -171,6 +173,8 @@ impl EventLoop {
     async fn run_once(&mut self) -> Option<Result<(), NodeError>> {
         let mut position = MAIN_POSITION + 1;
         let mut last_yield = clock::now();
+        // The positions of the replicas whose WAL writes have yet to be submitted.
+        let mut unsubmitted = Vec::new();
         self.serve_main(last_yield);
         // Visit each range replica, unless `main` has decided to exit. Serving `main` inside this
         // loop may add or remove replicas, which shifts their positions. A replica that is skipped
@@ -185,11 +189,14 @@ impl EventLoop {
             if driver.inbox.has_input() || driver.due <= last_yield {
                 let batch = driver.inbox.take().events;
                 self.run_replica(position, batch);
+                unsubmitted.push(position);
                 if let Some(result) = self.groups[position].exit.take() {
+                    self.submit_writes(&mut unsubmitted);
                     return Some(result);
                 }
                 // Busy ranges must not delay the connections, or the heartbeats of `main`.
                 if clock::now().since(last_yield) >= YIELD_AFTER {
+                    self.submit_writes(&mut unsubmitted);
                     yield_now().await;
                     last_yield = clock::now();
                     self.serve_main(last_yield);
@@ -197,8 +204,17 @@ impl EventLoop {
             }
             position += 1;
         }
+        self.submit_writes(&mut unsubmitted);
         self.run_node();
         self.groups[MAIN_POSITION].exit.take()
+    }
+
+    /// Passes the WAL writes of the replicas at `positions` to the WAL thread. Call it before the
+    /// node runs again, because that may remove a replica and shift the positions.
+    fn submit_writes(&mut self, positions: &mut Vec<usize>) {
+        for position in positions.drain(..) {
+            self.groups[position].log.submit();
+        }
     }
 
     /// Drains the inbox of `main`, which carries both node-wide input and events for the `main`

@@ -1,6 +1,7 @@
 //! The event loop's per-replica state: inbox, disk threads and observers.
 
 use super::host::ServerHost;
+use super::log_buffer::LogBuffer;
 use crate::disk::Booted;
 use crate::publisher::Publisher;
 use raftwerk_channels::clock;
@@ -10,7 +11,6 @@ use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::{LogId, NodeId, SnapshotMeta, Time};
-use raftwerk_disk::flusher::LogQueue;
 use raftwerk_disk::identity::applied;
 use raftwerk_disk::snapshots::Snapshots;
 use raftwerk_kv::Store;
@@ -50,7 +50,7 @@ pub struct GroupDriver {
     pub(super) host: ServerHost,
     pub(super) inbox: Arc<Inbox>,
     /// Queues this group's writes for the WAL thread.
-    pub(super) log: Box<dyn LogQueue>,
+    pub(super) log: LogBuffer,
     pub(super) snapshots: Snapshots,
     pub(super) publisher: Publisher,
     /// Persists the applied index.
@@ -139,7 +139,7 @@ impl GroupDriver {
             group,
             host,
             inbox: parts.inbox,
-            log,
+            log: LogBuffer::new(log),
             snapshots,
             publisher,
             applied_tracker: applied,

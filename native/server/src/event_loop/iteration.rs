@@ -298,7 +298,11 @@ impl Iteration<'_> {
             Output::Write(write) => {
                 self.driver.publisher.on_write(write.seq);
                 self.driver.inbox.progress().set_written(write.seq);
-                self.driver.log.write(write);
+                self.driver.log.push(write);
+                // The writes of ranges are submitted together, by `EventLoop::submit_writes`.
+                if self.is_main() {
+                    self.driver.log.submit();
+                }
             }
             Output::Send(message) => {
                 // The serial number lets observers match this message with its receipt.
