@@ -10,6 +10,7 @@ mod console_lag;
 mod overload;
 mod server;
 mod size;
+mod spread;
 mod tls;
 
 use std::fs;
@@ -175,8 +176,11 @@ fn core(run: &Run) -> Result<()> {
         "--bench",
         "compare",
     ]);
+    bench.arg("--");
     if run.quick {
-        bench.args(["--", "--quick"]);
+        bench.arg("--quick");
+    } else {
+        bench.args(["--rounds", "9"]);
     }
     let mut sim = workspace.cargo();
     sim.args([
@@ -357,7 +361,7 @@ fn table(result: &Value) -> Result<String> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let headings = [
         "batch size",
-        "relative time",
+        "time of `raft` / `openraft`, `raftwerk` = 1",
         "ns/entry",
         "allocations/entry",
         "messages/entry",
@@ -368,7 +372,14 @@ fn table(result: &Value) -> Result<String> {
     for cell in list(&core["cells"])? {
         let contestants = list(&cell["contestants"])?;
         // The first contestant is `raftwerk-core`, the baseline for relative times.
-        let raftwerk_speed = number(&contestants[0]["per_second"])?;
+        let speeds = |contestant: &Value| {
+            let rounds = list(&contestant["rounds"])?;
+            rounds.iter().map(number).collect::<Result<Vec<_>>>()
+        };
+        let raftwerk_speeds = speeds(&contestants[0])?;
+        let relative_times = contestants[1..]
+            .iter()
+            .map(|other| Ok(spread::ratio_spread(&raftwerk_speeds, &speeds(other)?)));
         let column = |field: &str, format_cell: &dyn Fn(f64) -> String| {
             let values = contestants
                 .iter()
@@ -377,9 +388,7 @@ fn table(result: &Value) -> Result<String> {
         };
         let row = [
             cell["per_drain"].to_string(),
-            column("per_second", &|speed| {
-                format!("{:.2}", raftwerk_speed / speed)
-            })?,
+            relative_times.collect::<Result<Vec<_>>>()?.join(" / "),
             column("nanoseconds", &|time| grouped(time as u64))?,
             column("allocations", &|count| format!("{count:.2}"))?,
             column("messages", &|count| format!("{count:.2}"))?,
@@ -396,7 +405,8 @@ fn table(result: &Value) -> Result<String> {
     });
     let simulator = &result["simulator"];
     Ok(format!(
-        " The best of {} interleaved rounds. Each cell lists `raftwerk`, `raft` and `openraft`.\n\n\
+        " {} interleaved rounds. The last three columns list the best round of `raftwerk`, `raft` \
+         and `openraft`.\n\n\
          {table}\nVersions: {}.\n\nSimulator, all checks on, one thread: {} steps per second \
          ({} steps of {} seeds, {} violations).",
         core["rounds"],
@@ -419,6 +429,14 @@ pub fn list(value: &Value) -> Result<&[Value]> {
 /// Returns the JSON value as a number, or an error.
 pub fn number(value: &Value) -> Result<f64> {
     value.as_f64().context("expected a JSON number")
+}
+
+/// Returns the number in `field` of each report, or an error.
+fn numbers(reports: &[Value], field: &str) -> Result<Vec<f64>> {
+    reports
+        .iter()
+        .map(|report| number(&report[field]))
+        .collect()
 }
 
 #[cfg(test)]

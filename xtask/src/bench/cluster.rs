@@ -15,7 +15,7 @@ use raftwerk_launcher::{Cluster as Nodes, Port};
 use super::Run;
 use super::tls::Certificates;
 use crate::setup::{self, etcd_program};
-use crate::workspace::Workspace;
+use crate::workspace::{Workspace, run_checked};
 
 /// Field numbers in `/proc/PID/stat`: the user time of a process, and of its terminated children.
 const UTIME_FIELD: usize = 14;
@@ -51,7 +51,7 @@ pub struct Servers<'a> {
     pub raftwerk: PathBuf,
     baseline: Option<PathBuf>,
     /// The parent of the nodes' data directories.
-    data_dir: PathBuf,
+    pub data_dir: PathBuf,
 }
 
 impl<'a> Servers<'a> {
@@ -100,15 +100,16 @@ impl<'a> Servers<'a> {
 
     /// Starts an empty cluster, and waits for its leader.
     pub fn start(&self, system: System, nodes: usize) -> Result<Cluster> {
-        self.start_with(system, nodes, None)
+        self.start_with(system, nodes, None, &[])
     }
 
-    /// Like [`start`](Self::start), optionally with TLS.
+    /// Like [`start`](Self::start), optionally with TLS or additional flags.
     pub fn start_with(
         &self,
         system: System,
         nodes: usize,
         tls: Option<&Certificates>,
+        flags: &[&str],
     ) -> Result<Cluster> {
         let mut cluster = Cluster {
             addresses: Vec::new(),
@@ -118,6 +119,7 @@ impl<'a> Servers<'a> {
         };
         for id in cluster.nodes.ids() {
             let address = address(&cluster.nodes, id);
+            cluster.nodes.flags = Vec::from_iter(flags.iter().map(ToString::to_string));
             // With TLS, the metrics are served on a separate plaintext port.
             let metrics = match tls {
                 Some(tls) => cluster.configure_tls(system, tls),
@@ -134,6 +136,7 @@ impl<'a> Servers<'a> {
                 .metric("etcd_server_has_leader")
                 .is_ok_and(|values| values == vec![1.0; nodes])
             {
+                flush_page_cache()?;
                 return Ok(cluster);
             }
         }
@@ -142,7 +145,7 @@ impl<'a> Servers<'a> {
 }
 
 impl Cluster {
-    /// Sets the flags for the next node to start, and returns its metrics address.
+    /// Adds the TLS flags for the next node to start, and returns its metrics address.
     fn configure_tls(&mut self, system: System, tls: &Certificates) -> SocketAddr {
         let mut flags = tls.flags(system);
         let metrics = self.reserve_address();
@@ -153,7 +156,7 @@ impl Cluster {
             flags.push(format!("--listen-client-http-urls=https://{http}"));
         }
         self.nodes.scheme = "https";
-        self.nodes.flags = flags;
+        self.nodes.flags.extend(flags);
         metrics
     }
 
@@ -187,8 +190,12 @@ impl Cluster {
     /// The total CPU time of all nodes, in microseconds.
     pub fn cpu_micros(&self) -> Result<f64> {
         let ids = self.nodes.ids().into_iter();
-        ids.map(|id| cpu_micros(self.nodes.pid(id), UTIME_FIELD))
-            .sum()
+        ids.map(|id| process_cpu_micros(self.nodes.pid(id))).sum()
+    }
+
+    /// The process ID of the node with this zero-based index.
+    pub fn pid(&self, index: usize) -> u32 {
+        self.nodes.pid(index as u64 + 1)
     }
 
     /// The largest value of a `/proc/PID/status` field among the nodes, in MiB.
@@ -224,16 +231,24 @@ impl Cluster {
         Ok(feeds)
     }
 
-    pub fn kill_leader(&mut self) -> Result<()> {
+    /// The zero-based index of the node that leads the cluster.
+    pub fn leader(&self) -> Result<usize> {
         let is_leader = self.metric("etcd_server_is_leader")?;
         let leader = is_leader.iter().position(|is_leader| *is_leader > 0.0);
-        self.kill(leader.context("there is no leader")?)
+        leader.context("there is no leader")
     }
 
     /// Kills the node with this zero-based index.
     pub fn kill(&mut self, index: usize) -> Result<()> {
         self.nodes.process(index as u64 + 1).kill()
     }
+}
+
+/// Writes all dirty pages to disk. A new Raftwerk node leaves its 24 MiB disk reserve in the page
+/// cache, and a build leaves much more. Their write-back would stall every fsync on the disk, at
+/// some point during a measurement.
+pub fn flush_page_cache() -> Result<()> {
+    run_checked(&mut Command::new("sync"))
 }
 
 /// The client address of a node.
@@ -255,9 +270,19 @@ impl Drop for ConsoleFeeds {
 /// Sends an HTTP request, such as `GET /metrics`, and returns the response body. Any status other
 /// than 200 is an error.
 pub fn request(address: &SocketAddr, line: &str, body: &str) -> Result<String> {
+    request_with_timeout(address, line, body, Duration::from_secs(10))
+}
+
+/// Like [`request`], but fails once the server has sent nothing for `timeout`.
+pub fn request_with_timeout(
+    address: &SocketAddr,
+    line: &str,
+    body: &str,
+    timeout: Duration,
+) -> Result<String> {
     let mut stream = TcpStream::connect(address)?;
     let mut text = String::new();
-    stream.set_read_timeout(Some(Duration::from_secs(10)))?;
+    stream.set_read_timeout(Some(timeout))?;
     let request = format!(
         "{line} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
@@ -271,6 +296,11 @@ pub fn request(address: &SocketAddr, line: &str, body: &str) -> Result<String> {
         .with_context(|| format!("{line}: {text}"))?
         .1
         .to_string())
+}
+
+/// The CPU time of a process, in microseconds.
+pub fn process_cpu_micros(pid: u32) -> Result<f64> {
+    cpu_micros(pid, UTIME_FIELD)
 }
 
 /// The CPU time of this process's terminated children, in microseconds.

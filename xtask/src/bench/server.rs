@@ -4,6 +4,8 @@
 //! other system is idle. Each round uses new clusters.
 
 pub mod console_overhead;
+mod floor;
+mod login;
 pub mod ranges;
 mod tables;
 
@@ -20,6 +22,7 @@ use super::cluster::{
 };
 use super::tls::Certificates;
 use super::{Run, number};
+use floor::Floor;
 
 /// A load generator and its arguments, without the duration. `writes 64 256` means 64 clients that
 /// write values of 256 bytes.
@@ -57,9 +60,22 @@ const SECURE_LOADS: [(&str, &str); 3] = [
     ("64 readers, TLS and authentication", "reads 64"),
 ];
 
-/// The names under which two more measurements are recorded, like workloads: the write pause after
-/// killing the leader, and the memory of a cluster that was filled with keys.
+/// The workloads in [`LOADS`] that also run against the server that does nothing.
+const FLOOR_LOADS: [&str; 5] = [
+    "64 writers",
+    "256 writers",
+    "64 readers",
+    "64 writers, shared",
+    "64 readers, shared",
+];
+
+/// The name under which that server's results are recorded, like a system's.
+const FLOOR: &str = "Floor";
+
+/// The names under which more measurements are recorded, like workloads: the write pause after
+/// killing the leader, a login on a busy core, and the memory of a cluster that was filled with keys.
 const LEADER_KILLED: &str = "killed";
+const LOGIN: &str = "login";
 const FILLED: &str = "filled";
 
 /// The result of each round, keyed by `"SYSTEM WORKLOAD"`.
@@ -93,6 +109,10 @@ pub fn run(run: &Run) -> Result<()> {
     for _ in 0..rounds {
         comparison.round(&systems)?;
         comparison.secure_round(&systems, &certificates)?;
+        for &system in &systems {
+            let result = login::measure(&comparison.servers.start(system, 1)?)?;
+            comparison.record(system, LOGIN, result);
+        }
         // Alternate the order, so that no system always runs first.
         systems.reverse();
     }
@@ -106,7 +126,8 @@ pub fn run(run: &Run) -> Result<()> {
         eprintln!("\n{}", tables::write(&results, System::Baseline));
     }
     let tables = tables::write(&results, System::Etcd);
-    let text = format!(" etcd {etcd}. Medians of {rounds} rounds.\n\n{tables}");
+    let floor = tables::write_floor(&results);
+    let text = format!(" etcd {etcd}. Medians of {rounds} rounds.\n\n{tables}\n{floor}");
     let result = json!({"etcd": etcd, "results": results});
     run.publish("## Throughput and latency", &text, result)
 }
@@ -122,22 +143,23 @@ impl Comparison<'_> {
             run_load_generator(self.clients.command(&cluster.endpoints(), "objects"))?;
             clusters.push((system, cluster));
         }
+        let floor = Floor::start(&self.clients, &self.servers.data_dir)?;
+        // The floor alternates between first and last, as the systems do.
+        let is_floor_first = systems[0] != System::Etcd;
         for (name, load) in LOADS {
+            if is_floor_first {
+                self.measure_floor(&floor, name, load)?;
+            }
             for (system, cluster) in &clusters {
-                let seconds = self.seconds;
-                let generator = match load {
-                    Load::ThirdParty(load) => self
-                        .clients
-                        .command(&cluster.endpoints(), &format!("{load} {seconds}")),
-                    // etcd lacks Raftwerk's HTTP API.
-                    Load::Http(..) if *system == System::Etcd => continue,
-                    Load::Shared(flags) | Load::Http(flags, _) => bench(
-                        &self.servers,
-                        cluster,
-                        &format!("{flags} --seconds {seconds}"),
-                    ),
-                };
+                // etcd lacks Raftwerk's HTTP API.
+                if matches!(load, Load::Http(..)) && *system == System::Etcd {
+                    continue;
+                }
+                let generator = self.generator(load, &cluster.endpoints());
                 self.record(*system, name, measure(cluster, generator)?);
+            }
+            if !is_floor_first {
+                self.measure_floor(&floor, name, load)?;
             }
         }
         // Finally, kill each leader half a second into a write workload.
@@ -145,15 +167,40 @@ impl Comparison<'_> {
             // Without a short timeout, a write that etcd forwarded to its dead leader blocks for 7
             // seconds.
             let flags = "--seconds 4 --clients 16 --give-up-ms 100";
-            let generator = bench(&self.servers, &cluster, flags);
+            let generator = bench(&self.servers, &cluster.endpoints(), flags);
             let load_thread = std::thread::spawn(move || run_load_generator(generator));
             std::thread::sleep(Duration::from_millis(500));
-            cluster.kill_leader()?;
+            cluster.kill(cluster.leader()?)?;
             self.record(
                 system,
                 LEADER_KILLED,
                 load_thread.join().expect("the load thread panicked")?,
             );
+        }
+        Ok(())
+    }
+
+    fn generator(&self, load: Load, endpoints: &str) -> Command {
+        let seconds = self.seconds;
+        match load {
+            Load::ThirdParty(load) => self
+                .clients
+                .command(endpoints, &format!("{load} {seconds}")),
+            Load::Shared(flags) | Load::Http(flags, _) => bench(
+                &self.servers,
+                endpoints,
+                &format!("{flags} --seconds {seconds}"),
+            ),
+        }
+    }
+
+    /// Runs a workload against the server that does nothing, if it is one of [`FLOOR_LOADS`].
+    fn measure_floor(&mut self, floor: &Floor, name: &str, load: Load) -> Result<()> {
+        if FLOOR_LOADS.contains(&name) {
+            // Repeat the endpoint, so that the clients open as many connections as to a cluster.
+            let endpoints = [floor.endpoint.as_str(); 3].join(",");
+            let result = floor.measure(self.generator(load, &endpoints))?;
+            self.record_as(format!("{FLOOR} {name}"), result);
         }
         Ok(())
     }
@@ -167,7 +214,7 @@ impl Comparison<'_> {
             command
         };
         for &system in systems {
-            let cluster = self.servers.start_with(system, 3, Some(tls))?;
+            let cluster = self.servers.start_with(system, 3, Some(tls), &[])?;
             run_load_generator(command(&self.clients, &cluster, "fill 10000"))?;
             // The `user` workload enables authentication, and returns an ordinary user's token.
             let user = run_load_generator(command(&self.clients, &cluster, "user"))?;
@@ -205,16 +252,19 @@ impl Comparison<'_> {
     }
 
     fn record(&mut self, system: System, load: &str, result: Value) {
-        let name = format!("{system:?} {load}");
+        self.record_as(format!("{system:?} {load}"), result);
+    }
+
+    fn record_as(&mut self, name: String, result: Value) {
         eprintln!("{name}: {result}");
         self.results.entry(name).or_default().push(result);
     }
 }
 
 /// Builds a `raftwerk bench` command. It uses gRPC unless `flags` selects another API.
-fn bench(servers: &Servers, cluster: &Cluster, flags: &str) -> Command {
+fn bench(servers: &Servers, endpoints: &str, flags: &str) -> Command {
     let mut generator = Command::new(&servers.raftwerk);
-    generator.args(["bench", "--json", "--endpoint", &cluster.endpoints()]);
+    generator.args(["bench", "--json", "--endpoint", endpoints]);
     if !flags.contains("--api") {
         generator.args(["--api", "etcd"]);
     }
@@ -226,12 +276,25 @@ fn bench(servers: &Servers, cluster: &Cluster, flags: &str) -> Command {
 fn measure(cluster: &Cluster, generator: Command) -> Result<Value> {
     let costs = || {
         let syncs = cluster.metric("etcd_disk_wal_fsync_duration_seconds_count")?;
-        anyhow::Ok([
+        Ok(vec![
             ("syncs", syncs.iter().sum()),
             ("server_us", cluster.cpu_micros()?),
-            // The CPU time of the load generator, which counts once that process has exited.
-            ("driver_us", children_cpu_micros()?),
         ])
+    };
+    measure_costs(costs, generator)
+}
+
+/// Runs a load generator, and adds its own CPU time and the server's costs to its report, per
+/// request. `server_costs` reads counters, and names a JSON field for each.
+fn measure_costs(
+    server_costs: impl Fn() -> Result<Vec<(&'static str, f64)>>,
+    generator: Command,
+) -> Result<Value> {
+    let costs = || {
+        let mut costs = server_costs()?;
+        // The CPU time of the load generator, which counts once that process has exited.
+        costs.push(("driver_us", children_cpu_micros()?));
+        anyhow::Ok(costs)
     };
     let before = costs()?;
     let mut result = run_load_generator(generator)?;

@@ -2,6 +2,7 @@
 
 mod nodes;
 
+use std::cell::OnceCell;
 use std::iter::zip;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -11,10 +12,11 @@ use serde_json::json;
 
 use super::clients::{Clients, run_load_generator};
 use super::cluster::{PEAK_RESIDENT, RESIDENT};
+use super::spread::median;
 use super::{Run, overload};
 use crate::chart::grouped;
 use crate::report::Table;
-use nodes::{Node, Nodes, Order, TIMEOUT};
+use nodes::{Nodes, Order, TIMEOUT};
 
 /// The time between two polls of a node's metrics.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -35,8 +37,10 @@ type Measurement<'a> = dyn Fn(&mut Nodes, f64) -> Result<Column> + 'a;
 
 pub fn run(run: &Run) -> Result<()> {
     let clients = Clients::build(run)?;
-    let small = measure(run, &clients, 100_000)?;
-    let large = measure(run, &clients, if run.quick { 200_000 } else { 10_000_000 })?;
+    let small_rate = OnceCell::new();
+    let small = measure(run, &clients, 100_000, &small_rate)?;
+    let large_keys = if run.quick { 200_000 } else { 10_000_000 };
+    let large = measure(run, &clients, large_keys, &small_rate)?;
     // The first cell of each column is its number of keys, which serves as the heading.
     let (keys_label, small_keys) = &small[0];
     let (_, large_keys) = &large[0];
@@ -53,9 +57,10 @@ pub fn run(run: &Run) -> Result<()> {
     run.publish("## Large stores", &text, json!({ "rows": rows }))
 }
 
-/// Runs all measurements for one store size.
-fn measure(run: &Run, clients: &Clients, keys: u64) -> Result<Column> {
+/// Runs all measurements for one store size. The first call sets `small_rate` to its write rate.
+fn measure(run: &Run, clients: &Clients, keys: u64, small_rate: &OnceCell<f64>) -> Result<Column> {
     let mut column = vec![("keys", grouped(keys))];
+    let overwrite = |nodes: &mut Nodes, keys| measure_overwrite(nodes, keys, small_rate);
     let overload = |nodes: &mut Nodes, _| measure_overload(nodes, clients);
     // Each insertion order gets a new cluster. Its measurements run in sequence, and each starts
     // from the state that the previous one left.
@@ -91,51 +96,92 @@ fn ratio(numerator: f64, denominator: f64) -> String {
     format!("{:.2}", numerator / denominator)
 }
 
-/// A node's counters at the end of a snapshot.
-struct Checkpoint {
+/// The first node's state at one poll.
+struct Sample {
     at: Instant,
     writes: f64,
     disk_bytes: f64,
+    resident: f64,
+    is_writing_snapshot: bool,
 }
 
-/// Waits until the node finishes a snapshot. Samples its resident memory at each poll.
-fn next_snapshot(node: &Node, memory_samples: &mut Vec<f64>) -> Result<Checkpoint> {
+/// Polls the first node until it finishes a snapshot. The last sample is taken after that.
+fn sample_until_next_snapshot(nodes: &Nodes) -> Result<Vec<Sample>> {
+    let node = &nodes.all[0];
     let before = node.metric("snapshots_taken_total")?;
-    while node.metric("snapshots_taken_total")? == before {
-        memory_samples.push(node.memory_bytes(RESIDENT)?);
+    let mut samples = Vec::new();
+    loop {
+        let is_finished = node.metric("snapshots_taken_total")? > before;
+        let writes = node.metric("proposals_total")?;
+        samples.push(Sample {
+            at: Instant::now(),
+            writes,
+            disk_bytes: node.disk_bytes()?,
+            resident: node.memory_bytes(RESIDENT)?,
+            is_writing_snapshot: nodes.is_writing_snapshot()?,
+        });
+        if is_finished {
+            return Ok(samples);
+        }
         sleep(POLL_INTERVAL);
     }
-    Ok(Checkpoint {
-        at: Instant::now(),
-        writes: node.metric("proposals_total")?,
-        disk_bytes: node.disk_bytes()?,
-    })
+}
+
+/// The write rate in the intervals that begin and end with this `is_writing_snapshot`, or `None` if
+/// there are none.
+fn write_rate(samples: &[Sample], is_writing_snapshot: bool) -> Option<f64> {
+    let mut writes = 0.0;
+    let mut time = Duration::ZERO;
+    for [start, end] in samples.array_windows() {
+        if [start, end].map(|sample| sample.is_writing_snapshot) == [is_writing_snapshot; 2] {
+            writes += end.writes - start.writes;
+            time += end.at - start.at;
+        }
+    }
+    (!time.is_zero()).then(|| writes / time.as_secs_f64())
 }
 
 /// Measures throughput, write amplification and memory while existing keys are overwritten.
-fn overwrite(nodes: &mut Nodes, keys: f64) -> Result<Column> {
+fn measure_overwrite(nodes: &mut Nodes, keys: f64, small_rate: &OnceCell<f64>) -> Result<Column> {
     let load = nodes.start_writes(FULL_SPEED)?;
     let node = &nodes.all[0];
     // Measure whole snapshot cycles, so that infrequent snapshots get their true weight.
-    let first = next_snapshot(node, &mut Vec::new())?;
-    let mut samples = Vec::new();
-    let mut last = next_snapshot(node, &mut samples)?;
-    while last.at - first.at < MIN_DURATION {
-        last = next_snapshot(node, &mut samples)?;
+    sample_until_next_snapshot(nodes)?;
+    let mut samples = sample_until_next_snapshot(nodes)?;
+    while samples[0].at.elapsed() < MIN_DURATION {
+        samples.extend(sample_until_next_snapshot(nodes)?);
     }
+    let first = &samples[0];
+    let last = &samples[samples.len() - 1];
     // Include the log truncation that follows the snapshot.
     sleep(Duration::from_secs(3));
     let pause = load.longest_pause()?;
-    samples.sort_by(f64::total_cmp);
-    // The median.
-    let resident = samples[samples.len() / 2];
+    let resident = median(&Vec::from_iter(
+        samples.iter().map(|sample| sample.resident),
+    ));
     let peak = node.memory_bytes(PEAK_RESIDENT)?;
     let writes = last.writes - first.writes;
     let seconds = (last.at - first.at).as_secs_f64();
     let disk_bytes = last.disk_bytes - first.disk_bytes;
     let history = node.metric("store_history_bytes")?;
+    let small_rate = *small_rate.get_or_init(|| writes / seconds);
+    let during_snapshot = write_rate(&samples, true);
+    // A small store's snapshot may be shorter than the poll interval.
+    let or_missing = |cell: Option<String>| cell.unwrap_or("n/a".to_owned());
     Ok(vec![
         ("writes/s", rounded(writes / seconds)),
+        (
+            "writes/s between snapshots",
+            or_missing(write_rate(&samples, false).map(rounded)),
+        ),
+        (
+            "writes/s during a snapshot",
+            or_missing(during_snapshot.map(rounded)),
+        ),
+        (
+            "the same, relative to writes/s at 100,000 keys",
+            or_missing(during_snapshot.map(|rate| ratio(rate, small_rate))),
+        ),
         ("disk bytes per write", rounded(disk_bytes / writes)),
         ("longest pause, ms", pause.as_millis().to_string()),
         ("resident memory, MiB", rounded(resident / MIB)),
@@ -170,7 +216,7 @@ fn restart_after_bulk_load(nodes: &mut Nodes, keys: f64) -> Result<Column> {
 fn restart_with_longest_log(nodes: &mut Nodes, keys: f64) -> Result<Column> {
     let load = nodes.start_writes(FULL_SPEED)?;
     let started = Instant::now();
-    next_snapshot(&nodes.all[0], &mut Vec::new())?;
+    sample_until_next_snapshot(nodes)?;
     while !nodes.is_finishing_snapshot()? {
         ensure!(
             started.elapsed() < 2 * TIMEOUT,
@@ -288,6 +334,8 @@ fn fall_behind(nodes: &mut Nodes, _keys: f64) -> Result<Column> {
 fn measure_overload(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
     // Stop the learner that `catch_up` added.
     nodes.kill_last();
+    // Otherwise the baseline would include the disk activity of the previous measurement.
+    nodes.wait_until_idle()?;
     // `crowd` adds many watchers of a small value to the usual abusive workloads.
     let workloads = format!("{},crowd", overload::ALL);
     let apis = "grpc,gateway,http";
@@ -304,4 +352,32 @@ fn measure_overload(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
     ];
     let cell = |(name, pointer)| Ok((name, overload::cell(&result, pointer)?));
     rows.into_iter().map(cell).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn write_rate_omits_intervals_in_which_a_snapshot_starts_or_ends() {
+        let start = Instant::now();
+        let polls = [
+            (0, false),
+            (100, false),
+            (170, true),
+            (210, true),
+            (290, false),
+        ];
+        let sample = |(second, (writes, is_writing_snapshot))| Sample {
+            at: start + Duration::from_secs(second),
+            writes: f64::from(writes),
+            disk_bytes: 0.0,
+            resident: 0.0,
+            is_writing_snapshot,
+        };
+        let samples = Vec::from_iter(zip(0.., polls).map(sample));
+        assert_eq!(write_rate(&samples, false), Some(100.0));
+        assert_eq!(write_rate(&samples, true), Some(40.0));
+        assert_eq!(write_rate(&samples[..3], true), None);
+    }
 }

@@ -1,9 +1,9 @@
 //! Formats the server benchmark as Markdown: ratios to another system, then absolute values.
 
-use std::iter::zip;
-
-use super::{FILLED, LEADER_KILLED, LOADS, Load, Results, SECURE_LOADS, System};
-use crate::chart::grouped;
+use super::{
+    FILLED, FLOOR, FLOOR_LOADS, LEADER_KILLED, LOADS, LOGIN, Load, Results, SECURE_LOADS, System,
+};
+use crate::bench::spread::{median, ratio_spread, rounded};
 use crate::report::Table;
 
 /// The heading of each column, and its JSON field.
@@ -24,16 +24,12 @@ pub fn write(results: &Results, other: System) -> String {
         .map(|(load, _)| load)
         .into_iter()
         .chain(SECURE_LOADS.map(|(load, _)| load));
-    // Ratios are taken within each round, so that drift between rounds cancels out.
     let ratio = |load: &str, field: &str| {
         let [ours, theirs] = values_of_both(results, other, load, field);
-        let ratios = zip(ours, theirs).map(|(ours, theirs)| ours / theirs);
-        rounded(median(ratios.collect()))
+        ratio_spread(&ours, &theirs)
     };
-    let both_medians = |load: &str, field: &str| {
-        let medians = values_of_both(results, other, load, field).map(median);
-        medians.map(rounded).join(" / ")
-    };
+    let both_medians =
+        |load: &str, field: &str| medians_cell(values_of_both(results, other, load, field));
     let ratio_heading = format!("ratio to {name}");
     let both_heading = format!("Raftwerk / {name}");
     let mut ratios = Table::new(&ratio_heading, &["rate", "p99", "server CPU"]);
@@ -45,7 +41,7 @@ pub fn write(results: &Results, other: System) -> String {
     }
     // Filling writes one key per completed (`answered`) request.
     let filled = format!("Raftwerk {FILLED}");
-    let keys = rounded(median(values(results, &filled, "answered")));
+    let keys = rounded(median(&values(results, &filled, "answered")));
     let memory = format!("resident memory of a node with {keys} keys, MiB");
     let mut others = Table::new("measurement", &[both_heading, ratio_heading]);
     // Each row has a label, the workload that measured it, and the JSON field.
@@ -60,6 +56,7 @@ pub fn write(results: &Results, other: System) -> String {
             LEADER_KILLED,
             "longest_gap_ms",
         ),
+        ("login on a busy core, ms", LOGIN, "login_ms"),
         (&memory, FILLED, "resident"),
         (
             "resident memory excluding mapped files, MiB",
@@ -70,6 +67,36 @@ pub fn write(results: &Results, other: System) -> String {
         others.row(label, &[both_medians(load, field), ratio(load, field)]);
     }
     format!("{ratios}\n{medians}\n{others}")
+}
+
+/// Renders the table that compares Raftwerk with the server that does nothing.
+pub fn write_floor(results: &Results) -> String {
+    let headings = [
+        "rate ratio",
+        "server CPU ratio",
+        "requests/s",
+        "server CPU, µs",
+        "client CPU, µs",
+    ];
+    let mut table = Table::new("Raftwerk / floor", &headings);
+    for load in FLOOR_LOADS {
+        let both = |field| {
+            ["Raftwerk", FLOOR].map(|system| values(results, &format!("{system} {load}"), field))
+        };
+        let ratio = |field| {
+            let [ours, floor] = both(field);
+            ratio_spread(&ours, &floor)
+        };
+        let cells = [
+            ratio("per_second"),
+            ratio("server_us"),
+            medians_cell(both("per_second")),
+            medians_cell(both("server_us")),
+            medians_cell(both("driver_us")),
+        ];
+        table.row(load, &cells);
+    }
+    table.to_string()
 }
 
 /// The value of `field` in each round, for Raftwerk and for the other system.
@@ -92,15 +119,7 @@ fn values(results: &Results, name: &str, field: &str) -> Vec<f64> {
     rounds.filter_map(|round| round[field].as_f64()).collect()
 }
 
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values[values.len() / 2]
-}
-
-fn rounded(value: f64) -> String {
-    if value < 10.0 {
-        format!("{value:.2}")
-    } else {
-        grouped(value.round() as u64)
-    }
+/// Formats the medians of two systems as `OURS / THEIRS`.
+fn medians_cell(both: [Vec<f64>; 2]) -> String {
+    both.map(|values| rounded(median(&values))).join(" / ")
 }

@@ -12,7 +12,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use raftwerk_launcher::{Cluster, Process};
 
 use crate::bench::Run;
-use crate::bench::cluster::{Servers, System, address, request};
+use crate::bench::cluster::{Servers, System, address, flush_page_cache, request};
 
 /// The maximum wait for a node.
 pub const TIMEOUT: Duration = Duration::from_secs(600);
@@ -89,7 +89,23 @@ impl Nodes {
         let address = nodes.register(1);
         // Wait until the node accepts writes.
         retry_request(&address, "PUT /v1/kv/probe", "")?;
+        flush_page_cache()?;
         Ok(nodes)
+    }
+
+    /// Waits until the first node has finished any snapshot that is due, and the disk is idle.
+    pub fn wait_until_idle(&self) -> Result<()> {
+        let started = Instant::now();
+        loop {
+            flush_page_cache()?;
+            let before = self.all[0].disk_bytes()?;
+            // An idle node starts a snapshot that is due within two seconds.
+            sleep(Duration::from_secs(3));
+            if self.all[0].disk_bytes()? - before < 1e6 {
+                return Ok(());
+            }
+            ensure!(started.elapsed() < TIMEOUT, "the idle node keeps writing");
+        }
     }
 
     /// Registers a started node, and returns its address.
@@ -125,6 +141,18 @@ impl Nodes {
 
     /// Whether the first node is writing a snapshot that has reached 80% of the previous one's size.
     pub fn is_finishing_snapshot(&self) -> Result<bool> {
+        let (previous, written) = self.snapshot_bytes()?;
+        Ok(written > previous / 5 * 4)
+    }
+
+    /// Whether the first node is writing a snapshot.
+    pub fn is_writing_snapshot(&self) -> Result<bool> {
+        let (_, written) = self.snapshot_bytes()?;
+        Ok(written > 0)
+    }
+
+    /// The sizes of the first node's finished snapshot, and of the one that it is writing.
+    fn snapshot_bytes(&self) -> Result<(u64, u64)> {
         let mut previous = 0;
         let mut written = 0;
         for file in fs::read_dir(self.cluster.data(1).join("snapshots"))? {
@@ -139,7 +167,7 @@ impl Nodes {
                 _ => {}
             }
         }
-        Ok(written > previous / 5 * 4)
+        Ok((previous, written))
     }
 
     /// Writes `keys` keys of 15 bytes, with 256-byte values.
