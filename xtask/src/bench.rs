@@ -371,6 +371,10 @@ fn table(result: &Value) -> Result<String> {
     // (`contestants`) for one payload size and one batch size (`per_drain`).
     for cell in list(&core["cells"])? {
         let contestants = list(&cell["contestants"])?;
+        ensure!(
+            contestants.len() > 1,
+            "the other Raft crates were not built, so there is nothing to compare"
+        );
         // The first contestant is `raftwerk-core`, the baseline for relative times.
         let speeds = |contestant: &Value| {
             let rounds = list(&contestant["rounds"])?;
@@ -405,7 +409,7 @@ fn table(result: &Value) -> Result<String> {
     });
     let simulator = &result["simulator"];
     Ok(format!(
-        " {} interleaved rounds. The last three columns list the best round of `raftwerk`, `raft` \
+        " Of {} interleaved rounds, the last three columns list the best for `raftwerk`, `raft` \
          and `openraft`.\n\n\
          {table}\nVersions: {}.\n\nSimulator, all checks on, one thread: {} steps per second \
          ({} steps of {} seeds, {} violations).",

@@ -123,6 +123,10 @@ fn sample_until_next_snapshot(nodes: &Nodes) -> Result<Vec<Sample>> {
         if is_finished {
             return Ok(samples);
         }
+        ensure!(
+            samples[0].at.elapsed() < TIMEOUT,
+            "the node takes no snapshot"
+        );
         sleep(POLL_INTERVAL);
     }
 }

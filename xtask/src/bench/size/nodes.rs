@@ -58,6 +58,18 @@ impl Node {
         Ok(())
     }
 
+    /// Whether the snapshot thread is running, or waiting for a core.
+    fn is_snapshot_thread_busy(&self) -> Result<bool> {
+        for thread in fs::read_dir(format!("/proc/{}/task", self.pid))? {
+            // The thread may have exited since it was listed.
+            let stat = fs::read_to_string(thread?.path().join("stat")).unwrap_or_default();
+            if stat.contains("(snapshots) R") {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     fn proc_field(&self, file: &str, name: &str) -> Result<f64> {
         let path = format!("/proc/{}/{file}", self.pid);
         number_after(&fs::read_to_string(path)?, name)
@@ -101,7 +113,7 @@ impl Nodes {
             let before = self.all[0].disk_bytes()?;
             // An idle node starts a snapshot that is due within two seconds.
             sleep(Duration::from_secs(3));
-            if self.all[0].disk_bytes()? - before < 1e6 {
+            if self.all[0].disk_bytes()? - before < 1e6 && !self.is_writing_snapshot()? {
                 return Ok(());
             }
             ensure!(started.elapsed() < TIMEOUT, "the idle node keeps writing");
@@ -145,10 +157,10 @@ impl Nodes {
         Ok(written > previous / 5 * 4)
     }
 
-    /// Whether the first node is writing a snapshot.
+    /// Whether the first node is writing a snapshot, or hashing its store before it does so.
     pub fn is_writing_snapshot(&self) -> Result<bool> {
         let (_, written) = self.snapshot_bytes()?;
-        Ok(written > 0)
+        Ok(written > 0 || self.all[0].is_snapshot_thread_busy()?)
     }
 
     /// The sizes of the first node's finished snapshot, and of the one that it is writing.
