@@ -8,7 +8,8 @@
 //!   soon as they get a response, and would otherwise stay in two groups that just miss each other. If
 //!   they do not come, the next rounds do not wait for them.
 //!
-//! A single sequential client therefore never waits.
+//! A single sequential client therefore never waits. One batcher can serve several Raft groups, and
+//! a round then ends when all of them have committed their part of the batch.
 
 use raftwerk_core::{Span, Time};
 use std::collections::VecDeque;
@@ -17,13 +18,14 @@ use std::collections::VecDeque;
 /// timer granularity adds up to 2 ms.
 const MAX_DELAY: Span = Span::millis(2);
 
-/// After a batch for many groups, a write waits up to this long for each of them.
+/// The maximum delay grows by this much for each group in the last batch.
 const DELAY_PER_GROUP: Span = Span(500);
 
 /// The longest that a write waits, whatever the number of groups.
 const MAX_SHARED_DELAY: Span = Span::millis(10);
 
-/// A batch with this many writes per group is sent even while a round is in flight.
+/// A batch is sent even while a round is in flight, once it has this many writes for each group in
+/// the last batch.
 const FULL_BATCH: usize = 128;
 
 /// After a round with at least this many writes, the batcher waits for their clients to write
@@ -84,9 +86,11 @@ impl<W> Batcher<W> {
         self.urgent = true;
     }
 
-    /// Drops the queued writes for which `keep` returns false.
-    pub fn retain(&mut self, keep: impl FnMut(&W) -> bool) {
-        self.writes.retain(keep);
+    /// Removes and returns the queued writes that match `predicate`.
+    pub fn extract(&mut self, predicate: impl FnMut(&W) -> bool) -> VecDeque<W> {
+        let (extracted, kept) = self.writes.drain(..).partition(predicate);
+        self.writes = kept;
+        extracted
     }
 
     /// Sets the number of groups that the last batch was spread over. Each group has a round of

@@ -24,11 +24,9 @@ pub struct ReplicaOptions {
     pub last_ticket: u64,
     /// The store has not caught up with its state before the restart.
     pub starting: bool,
-    /// The leader batches writes into replication rounds.
+    /// The leader's writes are batched into replication rounds. `main` has a batch of its own, and
+    /// the ranges on a node share one.
     pub batch_writes: bool,
-    /// The node batches this leader's writes together with those of its other ranges. Use it
-    /// instead of `batch_writes`.
-    pub batch_with_ranges: bool,
     /// Members take turns to snapshot, instead of all at once.
     pub stagger_snapshots: bool,
     /// A read that outlives the leader lease is confirmed again instead of rejected.

@@ -15,6 +15,7 @@ use crate::access::PendingChanges;
 use crate::batching::Batcher;
 use crate::host::{Accepted, Host, ReplicaOptions};
 use crate::leases::LeaseDeadlines;
+use crate::node::MAIN;
 use crate::request::{ReadError, ReadPermit, ReplicaRequest, Reply};
 use crate::retention::Compactor;
 use crate::settings::Settings;
@@ -223,11 +224,9 @@ impl<C> Replica<C> {
         host: &mut impl Host,
     ) {
         match request.unguarded() {
-            ReplicaRequest::Write(_) if self.options.batch_writes => {
-                self.batcher.add((request, caller))
-            }
+            ReplicaRequest::Write(_) if self.has_own_batch() => self.batcher.add((request, caller)),
             // A leadership transfer must not overtake batched writes, which would then be rejected.
-            ReplicaRequest::Admin(_) if self.options.batch_writes => {
+            ReplicaRequest::Admin(_) if self.has_own_batch() => {
                 self.batcher.add_urgent((request, caller));
             }
             _ => self.begin(now, request, caller, host),
@@ -237,7 +236,7 @@ impl<C> Replica<C> {
     /// Call after a batch of inputs. Proposes the batched writes, lease expiries and compaction
     /// that are due.
     pub(crate) fn advance(&mut self, now: Time, host: &mut impl Host) {
-        if self.options.batch_writes {
+        if self.has_own_batch() {
             self.batcher.decide(self.is_replicating(), now);
             while let Some((request, caller)) = self.batcher.pop() {
                 self.begin(now, request, caller, host);
@@ -386,9 +385,16 @@ impl<C> Replica<C> {
         view.role() == Role::Leader && view.commit() < view.last().index
     }
 
-    /// Whether the node batches this replica's writes. A follower rejects them without delay.
+    fn has_own_batch(&self) -> bool {
+        self.options.batch_writes && self.options.group == MAIN
+    }
+
+    /// Whether the node batches this replica's writes together with those of its other ranges. A
+    /// follower's writes skip the batch, because it only rejects them.
     pub(crate) fn shares_batches(&self) -> bool {
-        self.options.batch_with_ranges && self.raft.view().role() == Role::Leader
+        self.options.batch_writes
+            && self.options.group != MAIN
+            && self.raft.view().role() == Role::Leader
     }
 
     /// The core.

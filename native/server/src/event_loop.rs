@@ -209,8 +209,8 @@ impl EventLoop {
         self.groups[MAIN_POSITION].exit.take()
     }
 
-    /// Passes the WAL writes of the replicas at `positions` to the WAL thread. Call it before the
-    /// node runs again, because that may remove a replica and shift the positions.
+    /// Passes the WAL writes of the replicas at `positions` to the WAL thread. Call it before
+    /// `serve_main` or `run_node`, which may remove a replica and shift the positions.
     fn submit_writes(&mut self, positions: &mut Vec<usize>) {
         for position in positions.drain(..) {
             self.groups[position].log.submit();

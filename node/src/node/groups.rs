@@ -79,11 +79,11 @@ impl<C: Caller> Node<C> {
 
     /// Stops a range's replica and returns it, because dropping a large store is slow.
     pub(super) fn stop(&mut self, group: u32) -> Option<Box<Replica<Recipient>>> {
-        // `fail_local_attempts` fails these writes below.
-        self.range_batch.batcher.retain(|(to, ..)| *to != group);
+        let batched = self.range_batch.take_writes_of(group);
         let state = self.group(group);
         let replica = state.replica.take();
-        let requests = std::mem::take(&mut state.requests);
+        let mut requests = std::mem::take(&mut state.requests);
+        requests.extend(batched);
         state.should_campaign = false;
         state.phase = Phase::Idle;
         for (_, recipient) in requests {
@@ -139,12 +139,17 @@ impl<C: Caller> Node<C> {
         let Some(replica) = &self.group(group).replica else {
             return false;
         };
-        let shares_batches = replica.shares_batches();
-        let batcher = &mut self.range_batch.batcher;
         match request.unguarded() {
-            ReplicaRequest::Write(_) if shares_batches => batcher.add((group, request, to)),
+            ReplicaRequest::Write(_) if replica.shares_batches() => {
+                self.range_batch.batcher.add((group, request, to));
+            }
             // A leadership transfer must not overtake batched writes, which would then be rejected.
-            ReplicaRequest::Admin(_) if shares_batches => batcher.add_urgent((group, request, to)),
+            ReplicaRequest::Admin(_) => {
+                for (write, to) in self.range_batch.take_writes_of(group) {
+                    self.push_request(group, write, to);
+                }
+                self.push_request(group, request, to);
+            }
             _ => self.push_request(group, request, to),
         }
         true

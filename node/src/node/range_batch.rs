@@ -10,13 +10,13 @@ use crate::batching::Batcher;
 use crate::request::ReplicaRequest;
 use raftwerk_core::Time;
 
-/// The queued writes of the replicas with [`crate::ReplicaOptions::batch_with_ranges`]. The limits
-/// on requests in progress bound the queue.
+/// The queued writes of all ranges. The limits on requests in progress bound the queue.
 #[derive(Clone)]
 pub(super) struct RangeBatch {
     pub batcher: Batcher<(u32, ReplicaRequest, Recipient)>,
     /// The ranges in the last batch that may not have committed it yet. Earlier batches are
-    /// forgotten, so that a range without a quorum does not keep delaying the others.
+    /// forgotten, so a range that is slow or has no quorum delays the others only once for each
+    /// batch that it is in.
     uncommitted: Vec<u32>,
 }
 
@@ -27,18 +27,28 @@ impl RangeBatch {
             uncommitted: Vec::new(),
         }
     }
+
+    /// Removes and returns the queued writes of one range.
+    pub fn take_writes_of(&mut self, group: u32) -> Vec<(ReplicaRequest, Recipient)> {
+        let writes = self.batcher.extract(|(target, ..)| *target == group);
+        writes
+            .into_iter()
+            .map(|(_, write, to)| (write, to))
+            .collect()
+    }
 }
 
 impl<C: Caller> Node<C> {
     /// Passes the batched writes to their replicas, if the batch is due.
     pub(super) fn advance_range_batch(&mut self, now: Time) {
         let batch = &mut self.range_batch;
-        // Stopping at the first uncommitted range keeps the cost independent of their number.
+        // Writes in `requests` have left the batch, but have not been proposed yet.
         let has_committed = |group: &mut u32| {
             let state = &self.groups[*group as usize];
             let replica = state.replica.as_ref();
             state.requests.is_empty() && !replica.is_some_and(|replica| replica.is_replicating())
         };
+        // Stop at the first uncommitted range, so that a call does not check every range.
         while batch.uncommitted.pop_if(has_committed).is_some() {}
         batch.batcher.decide(!batch.uncommitted.is_empty(), now);
 

@@ -123,8 +123,6 @@ impl Cluster {
             node: node_index as u64 + 1,
             group,
             needs_confirmed_map: group != MAIN,
-            batch_writes: group == MAIN,
-            batch_with_ranges: group != MAIN,
             starting: self.starting,
             ..crate::ReplicaOptions::server()
         };

@@ -13,7 +13,7 @@ use raftwerk_node::forward::RequestError;
 use raftwerk_node::locks::Waiter;
 use raftwerk_node::members::apply_change;
 use raftwerk_node::node::{
-    AttemptError, Call, Input, LocalReplicaPolicy, LockStep, ReplicaWork, Work,
+    AttemptError, Call, Input, LocalReplicaPolicy, LockStep, MAIN, ReplicaWork, Work,
 };
 use raftwerk_node::{AdminRequest, ReplicaRequest};
 
@@ -142,6 +142,9 @@ impl World {
             .is_some()
         {
             self.after_input(node_index, NO_CAUSE);
+            // An admin request to a range is queued behind the range's batched writes.
+            let is_batched_range = self.setup.as_server && self.setup.group != MAIN;
+            while is_batched_range && self.step_queued_work(node_index) {}
             self.drain(node_index, NO_CAUSE);
         }
     }

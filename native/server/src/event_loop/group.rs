@@ -107,8 +107,6 @@ impl GroupDriver {
             // A range replica pauses unless `main` has recently confirmed that this node's map of
             // the ranges is current.
             needs_confirmed_map: group != MAIN,
-            batch_writes: group == MAIN,
-            batch_with_ranges: group != MAIN,
             // A `starting` replica rejects stale reads until it has caught up with a leader. That
             // is needed if its own log cannot bring the store back to its state before the restart.
             starting: !applied.can_catch_up,

@@ -39,7 +39,7 @@ fn with_waiting_write() -> Cluster {
 }
 
 #[test]
-fn range_without_quorum_delays_only_one_batch() {
+fn write_without_quorum_delays_only_one_batch() {
     let mut cluster = with_waiting_write();
     assert!(cluster.nodes[0].deadline() <= cluster.now + Span::millis(2));
     cluster.next_result().unwrap();
@@ -64,13 +64,11 @@ fn transfer_does_not_overtake_batched_write() {
 }
 
 #[test]
-fn stopping_replica_fails_its_batched_write() {
+fn batched_write_is_retried_if_its_replica_stops() {
     let mut cluster = with_waiting_write();
     cluster.nodes[0].stop(2);
-    assert!(matches!(
-        cluster.next_result(),
-        Err(AttemptError::Stopped(_))
-    ));
-    cluster.nodes[0].advance(cluster.now + Span::millis(10), &cluster.env);
-    assert!(cluster.nodes[0].next_work(2).is_none());
+    // Let the write to range 1 commit too, so that both results must be successes.
+    cluster.isolated_group = None;
+    cluster.next_result().unwrap();
+    cluster.next_result().unwrap();
 }
