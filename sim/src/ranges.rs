@@ -32,7 +32,7 @@ use crate::{Action, GroupView, Op, Platform, Purpose, Run, Setup, Stream, World}
 use callers::MachineState;
 use raftwerk_core::Members;
 use raftwerk_kv::Store;
-use raftwerk_node::node::MigrationProgress;
+use raftwerk_node::node::{MAIN, MigrationProgress};
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use writers::Writers;
@@ -310,9 +310,11 @@ impl Cluster {
     /// A group's recorded actions, as a run that replays without the other groups.
     ///
     /// # Panics
-    /// If there is no such group.
+    /// If there is no such group, or if it is a range with the server's options. Its writes would
+    /// wait in the node's batch, which a replay does not run.
     #[must_use]
     pub fn run_of(&self, group: u32) -> Run {
+        assert!(group == MAIN || !self.group(group).setup().as_server);
         Run::of_group(self.group(group))
     }
 

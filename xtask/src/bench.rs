@@ -409,7 +409,7 @@ fn table(result: &Value) -> Result<String> {
     });
     let simulator = &result["simulator"];
     Ok(format!(
-        " Of {} interleaved rounds, the last three columns list the best for `raftwerk`, `raft` \
+        " The last three columns list the best of {} interleaved rounds for `raftwerk`, `raft` \
          and `openraft`.\n\n\
          {table}\nVersions: {}.\n\nSimulator, all checks on, one thread: {} steps per second \
          ({} steps of {} seeds, {} violations).",

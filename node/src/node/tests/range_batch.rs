@@ -52,6 +52,7 @@ fn write_without_quorum_delays_only_one_batch() {
 #[test]
 fn transfer_does_not_overtake_batched_write() {
     let mut cluster = with_waiting_write();
+    cluster.start_put(0, 1, "a");
     let node = &mut cluster.nodes[0];
     let transfer = ReplicaRequest::Admin(AdminRequest::Transfer(None));
     node.enqueue(2, transfer, Recipient::Discard);
@@ -60,6 +61,7 @@ fn transfer_does_not_overtake_batched_write() {
         node.next_work(2),
         Some(Work::Request(ReplicaRequest::Write(_)))
     ));
+    assert!(node.next_work(1).is_none(), "range 1 left the batch too");
     cluster.next_result().unwrap();
 }
 
