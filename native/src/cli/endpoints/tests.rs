@@ -17,6 +17,9 @@ const NO_LEADER: Option<u64> = None;
 const IS_FOLLOWER: Option<u64> = Some(2);
 
 /// Starts a mock node. `respond` maps the request number, from 0, to a raw HTTP response.
+///
+/// The mock closes each connection after one response. A complete response must announce that, or
+/// the client could send its next request on the closed connection.
 async fn node(leader: Option<u64>, respond: fn(usize) -> &'static str) -> Mock {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -38,7 +41,7 @@ async fn node(leader: Option<u64>, respond: fn(usize) -> &'static str) -> Mock {
                 let is_probe = String::from_utf8_lossy(&buffer[..bytes]).contains(" /v1/cluster ");
                 let text = if is_probe {
                     format!(
-                        "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{status}",
+                        "HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{status}",
                         status.len()
                     )
                 } else {
@@ -65,7 +68,7 @@ const OK_RESPONSE: &str = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: c
 const LEADERLESS: &str = "HTTP/1.1 503 x\r\ncontent-length: 45\r\nconnection: close\r\n\r\n{\"status\":503,\"kind\":\"no_leader\",\"detail\":\"\"}";
 const NO_TARGET: &str = "HTTP/1.1 503 x\r\ncontent-length: 45\r\nconnection: close\r\n\r\n{\"status\":503,\"kind\":\"no_target\",\"detail\":\"\"}";
 const FORBIDDEN: &str = "HTTP/1.1 403 x\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
-const REMOVED: &str = "HTTP/1.1 503 x\r\ncontent-length: 43\r\n\r\n{\"status\":503,\"kind\":\"removed\",\"detail\":\"\"}";
+const REMOVED: &str = "HTTP/1.1 503 x\r\ncontent-length: 43\r\nconnection: close\r\n\r\n{\"status\":503,\"kind\":\"removed\",\"detail\":\"\"}";
 const TRUNCATED: &str = "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhi";
 
 /// Sends one request with failover, and returns the URL of the endpoint that served it.
