@@ -232,6 +232,11 @@ impl Peers {
         self.tasks.stop()
     }
 
+    /// Waits for the writes to the data directory that began before [`Peers::shut_down`].
+    pub async fn wait_for_saves(&self) {
+        self.tasks.wait_for_saves().await;
+    }
+
     /// Adds a peer and starts dialing it. Does nothing if the peer is already known.
     pub fn add_peer(self: &Arc<Self>, id: u64, url: &PeerUrl) -> Result<(), TooManyPeers> {
         // Node IDs start at 1, so 0 never names a peer.

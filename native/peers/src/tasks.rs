@@ -6,6 +6,7 @@ use raftwerk_disk::identity::DataError;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::runtime::Handle;
+use tokio::sync::RwLock;
 use tokio::task::JoinHandle;
 use tracing::{Span, warn};
 
@@ -13,6 +14,8 @@ use tracing::{Span, warn};
 pub(crate) struct Tasks {
     running: Mutex<Running>,
     records: Arc<PeerRecords>,
+    /// Each background write holds a read guard, so taking the write guard waits for all of them.
+    pending_saves: Arc<RwLock<()>>,
     span: Span,
 }
 
@@ -30,6 +33,7 @@ impl Tasks {
         Tasks {
             running: Mutex::default(),
             records,
+            pending_saves: Arc::default(),
             span: Span::current(),
         }
     }
@@ -77,12 +81,46 @@ impl Tasks {
         let Some(runtime) = self.runtime() else {
             return;
         };
+        // This fails only if the node is stopping.
+        let Ok(guard) = Arc::clone(&self.pending_saves).try_read_owned() else {
+            return;
+        };
         let records = Arc::clone(&self.records);
         let span = self.span.clone();
         runtime.spawn_blocking(move || {
             if let Err(err) = write(&records) {
                 warn!(parent: &span, "{err}");
             }
+            drop(guard);
         });
+    }
+
+    /// Waits until all background writes have finished. Call it after [`Tasks::stop`].
+    pub async fn wait_for_saves(&self) {
+        drop(self.pending_saves.write().await);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use raftwerk_disk::identity::DataDir;
+
+    #[tokio::test]
+    async fn stopped_tasks_wait_for_a_background_write() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = DataDir::lock(&temp.path().join("data")).unwrap();
+        let tasks = Tasks::new(Arc::new(PeerRecords::new(dir).unwrap()));
+        tasks.start(async {});
+        let (finish, may_finish) = std::sync::mpsc::channel();
+        tasks.save_in_background(move |_| {
+            may_finish.recv().unwrap();
+            Ok(())
+        });
+        tasks.stop();
+        assert!(tasks.wait_for_saves().now_or_never().is_none());
+        finish.send(()).unwrap();
+        tasks.wait_for_saves().await;
     }
 }

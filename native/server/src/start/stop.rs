@@ -66,8 +66,12 @@ impl RunningNode {
             let _ = task.await;
         }
         self.inbox.push_event(PriorityEvent::Stop);
-        match timeout(STOP_TIMEOUT, join(&mut self.event_loop, &mut self.helper)).await {
-            Ok(_) => {
+        let finished = async {
+            let _ = join(&mut self.event_loop, &mut self.helper).await;
+            self.peers.wait_for_saves().await;
+        };
+        match timeout(STOP_TIMEOUT, finished).await {
+            Ok(()) => {
                 // The task of a client connection may hold a reference to the directory lock for a
                 // little longer. Release the lock now, so that the node can restart at once.
                 self.peers.records.unlock();
