@@ -27,6 +27,17 @@ const IDLE_TIME: Duration = Duration::from_secs(2);
 /// During a failover, a client repeats a write after this long, as in `bench server`.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// The columns of `rows` in the JSON output. Users' scripts may rely on their names and order.
+const JSON_COLUMNS: [&str; 7] = [
+    "nodes",
+    "ranges",
+    "writes/s",
+    "syncs/1,000",
+    "idle CPU ms/s",
+    "idle MiB",
+    "failover, ms",
+];
+
 pub fn run(run: &Run) -> Result<()> {
     let servers = Servers::new(run)?;
     // The first configuration is the baseline.
@@ -54,6 +65,7 @@ pub fn run(run: &Run) -> Result<()> {
         "failover, ms",
     ];
     let mut table = Table::new("ranges", &headings);
+    let mut rows = Vec::new();
     let baseline_rates = numbers(&results[0], "per_second")?;
     for (ranges, reports) in zip(range_counts, &results) {
         let median_of = |field| numbers(reports, field).map(|values| median(&values));
@@ -70,9 +82,19 @@ pub fn run(run: &Run) -> Result<()> {
             spread(&numbers(reports, "failover_ms")?),
         ];
         table.row(ranges, &cells);
+        rows.push([
+            NODES as f64,
+            *ranges as f64,
+            median_of("per_second")?,
+            1e3 * median_of("syncs")?,
+            median_of("idle_cpu_ms")?,
+            median_of("idle_mib")?,
+            median_of("failover_ms")?,
+        ]);
     }
     let text = format!(" Medians of {rounds} rounds.\n\n{table}");
-    run.publish("## Sharding", &text, json!({"results": results}))
+    let result = json!({"columns": JSON_COLUMNS, "rows": rows, "results": results});
+    run.publish("## Sharding", &text, result)
 }
 
 /// Measures idle cost, throughput and failover time on a new cluster.
