@@ -167,7 +167,7 @@ pub const STEPS: &[Step] = &[
     step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[]))
         .needing(&[etcd::NEEDS]).building(build_server).timing_sensitive(),
     step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs",
-        |workspace| passed(CHECKER.run(workspace, &[]))).running(&[CHECKER]),
+        |workspace| passed(CHECKER.run(workspace, &[]))).running(&[CHECKER]).timing_sensitive(),
     step("sweeps", When::Default, "property tests of the core and the store, and the simulator tests that run many seeds",
         |workspace| passed(SWEEPS.iter().try_for_each(|suite| suite.run(workspace, &[])))).running(&SWEEPS),
     step("sim-smoke", When::Default, "a few simulation runs of the main profiles", |workspace| {
