@@ -53,10 +53,12 @@ fn from_git(workspace: &Workspace, install_root: &Path) -> Result<()> {
 
 /// Runs two browser tests against the installed binary.
 fn check_web_ui(workspace: &Workspace, binary: &Path) -> Result<()> {
-    let mut test = BROWSER.command(workspace)?;
     // The tests start `raftwerk play` and a cluster of `raftwerk node`, outside the checkout.
-    test.arg("story::play_opens_the_story_and_a_node_opens_live");
-    test.arg("nodes::one_node_shows_and_injects_faults_into_all");
+    let names = [
+        "story::play_opens_the_story_and_a_node_opens_live",
+        "nodes::one_node_shows_and_injects_faults_into_all",
+    ];
+    let mut test = BROWSER.matching(workspace, &names)?;
     run_checked(test.env("RAFTWERK_BIN", binary))
         .with_context(|| format!("the web UI of {}", binary.display()))
 }

@@ -216,6 +216,7 @@ impl Need {
             "etcdctl" => ETCDCTL,
             "iproute2" => IPROUTE,
             "python3" => PYTHON3,
+            "schemathesis" => Need::Python("schemathesis"),
             "script" => SCRIPT,
             "unshare" => UNSHARE,
             _ => return None,

@@ -26,7 +26,7 @@ use crate::setup::{self, Need};
 use crate::workspace::{Workspace, run_checked};
 use crate::{compose, image, installed, mutation, sim, tidy};
 use rust::{CRATES, lint, lint_with_suites};
-use suite::{BROWSER, CHAOS, CHECKER, NETWORK, PROCESSES, SWEEPS, Suite};
+use suite::{BROWSER, CHAOS, CHECKER, NETWORK, PROCESSES, SCHEMATHESIS, SWEEPS, Suite};
 
 /// When a step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -208,7 +208,7 @@ pub const STEPS: &[Step] = &[
     step("axe", When::All, "accessibility of the web UI", browser::test_accessibility)
         .running(&[BROWSER]).needing(&[&[Need::Python("axe")]]).building(browser::build).timing_sensitive(),
     step("schemathesis", When::All, "requests generated from the OpenAPI description", schemathesis::run)
-        .needing(&[&[setup::UNIX, Need::Python("schemathesis")]]).timing_sensitive(),
+        .running(&[SCHEMATHESIS]).timing_sensitive(),
     step("proto", When::All, "the generated etcd API types are current", proto::run),
     step("cross-check", When::All, "the server compiles for macOS, and xtask for Windows", cross_check::run).needing(&[cross_check::NEEDS]),
     step("conformance", When::All, "part of etcd's end-to-end suite, and Patroni's etcd client",

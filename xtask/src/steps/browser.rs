@@ -33,6 +33,9 @@ const VIEW_TESTS: &[&str] = &[
     "poll::poll_survives",
 ];
 
+/// The tests of the replay URLs that failing simulations print.
+const LINK_TESTS: &str = "link::";
+
 pub fn build(workspace: &Workspace) -> Result<()> {
     ui::run(workspace, Profile::Quick)?;
     build_server(workspace)
@@ -44,33 +47,31 @@ pub fn build_release(workspace: &Workspace) -> Result<()> {
 
 /// Runs the tests in [`VIEW_TESTS`], a quick check of each view.
 pub fn test_each_view(workspace: &Workspace) -> Result<Outcome> {
-    passed(BROWSER.run_matching(workspace, VIEW_TESTS))
+    passed(run_checked(&mut BROWSER.matching(workspace, VIEW_TESTS)?))
 }
 
-/// Runs all other browser tests. Then repeats the tests of the replay URLs that failing simulations
-/// print (`link::`), with the mutants compiled in, because such a URL may name a mutant.
+/// Runs all other browser tests. Then repeats [`LINK_TESTS`] with the mutants compiled in, because a
+/// replay URL may name a mutant.
 pub fn test_remaining(workspace: &Workspace) -> Result<Outcome> {
     let skips = Vec::from_iter(VIEW_TESTS.iter().flat_map(|filter| ["--skip", filter]));
     BROWSER.run(workspace, &skips)?;
+    BROWSER.check_filters(workspace, &[LINK_TESTS])?;
     cargo(
         workspace,
-        &format!("test {WITH_MUTANTS} --test browser link::"),
+        &format!("test {WITH_MUTANTS} --test browser {LINK_TESTS}"),
     )
 }
 
 /// Checks that the optimized UI starts, and simulates the same runs as native code.
 pub fn test_release_build(workspace: &Workspace) -> Result<Outcome> {
-    let mut tests = BROWSER.command(workspace)?;
+    let mut tests = BROWSER.matching(workspace, &["page::", "playground::native_and_wasm"])?;
     // This directory holds the release build of the web UI.
-    tests.env("RAFTWERK_DIST", &workspace.dist);
-    passed(run_checked(
-        tests.args(["page::", "playground::native_and_wasm"]),
-    ))
+    passed(run_checked(tests.env("RAFTWERK_DIST", &workspace.dist)))
 }
 
 /// Runs axe-core, taken from a Python package, on every view.
 pub fn test_accessibility(workspace: &Workspace) -> Result<Outcome> {
-    let mut tests = BROWSER.command(workspace)?;
+    let mut tests = BROWSER.matching(workspace, &["--ignored", "axe::"])?;
     tests.env("RAFTWERK_AXE", setup::venv_dir(workspace, "axe"));
-    passed(run_checked(tests.args(["--ignored", "axe::"])))
+    passed(run_checked(&mut tests))
 }

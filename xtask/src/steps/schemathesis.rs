@@ -1,5 +1,6 @@
 //! Runs Schemathesis, which generates requests from the OpenAPI description and checks the responses.
 
+use super::suite::SCHEMATHESIS;
 use super::{Outcome, passed};
 use crate::setup;
 use crate::workspace::{Workspace, run_checked};
@@ -8,8 +9,6 @@ use anyhow::Result;
 /// Tests the HTTP API of a node that a test starts.
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
     let program = setup::venv_dir(workspace, "schemathesis").join("bin/st");
-    let mut tests = workspace.cargo();
-    tests.args(["test", "-p", "raftwerk-native"]);
-    tests.args(["--test", "cluster", "--", "--ignored", "schemathesis"]);
+    let mut tests = SCHEMATHESIS.command(workspace)?;
     passed(run_checked(tests.env("RAFTWERK_SCHEMATHESIS", program)))
 }

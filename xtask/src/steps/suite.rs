@@ -12,7 +12,7 @@
 //! ```
 
 use std::num::NonZero;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -24,6 +24,7 @@ use crate::workspace::{Workspace, run_checked};
 pub const PROCESSES: Suite = Suite::new("raftwerk-native", "processes");
 pub const NETWORK: Suite = Suite::new("raftwerk-native", "network");
 pub const CHAOS: Suite = Suite::new("raftwerk-native", "chaos");
+pub const SCHEMATHESIS: Suite = Suite::new("raftwerk-native", "schemathesis");
 pub const CHECKER: Suite = Suite::new("raftwerk-check", "checker");
 pub const SWEEPS: [Suite; 4] = [
     Suite::new("raftwerk-core", "sweeps"),
@@ -73,14 +74,24 @@ impl Suite {
         run_checked(self.command(workspace)?.args(args))
     }
 
-    /// Runs the tests that match a filter. A filter that matches nothing is an error, so renaming a test
-    /// cannot silently drop it from a step.
-    pub fn run_matching(self, workspace: &Workspace, filters: &[&str]) -> Result<()> {
-        self.run(workspace, filters)?;
-        let names = self.command(workspace)?.arg("--list").output()?.stdout;
-        let names = String::from_utf8(names)?;
-        for filter in filters {
-            let target = self.target;
+    /// The command that runs the tests selected by `args`, after [`Suite::check_filters`].
+    pub fn matching(self, workspace: &Workspace, args: &[&str]) -> Result<Command> {
+        self.check_filters(workspace, args)?;
+        let mut tests = self.command(workspace)?;
+        tests.args(args);
+        Ok(tests)
+    }
+
+    /// Fails if a name filter matches no test, so that a rename cannot silently drop tests from a step.
+    /// Besides filters, `args` may contain `--ignored`.
+    pub fn check_filters(self, workspace: &Workspace, args: &[&str]) -> Result<()> {
+        let mut command = self.command(workspace)?;
+        command.args(args).arg("--list").stderr(Stdio::inherit());
+        let output = command.output()?;
+        let target = self.target;
+        ensure!(output.status.success(), "cannot list the {target} tests");
+        let names = String::from_utf8(output.stdout)?;
+        for filter in args.iter().filter(|arg| **arg != "--ignored") {
             ensure!(names.contains(filter), "no {target} test matches {filter}");
         }
         Ok(())

@@ -14,8 +14,8 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
     run_checked(workspace.command("trunk").args(["build", "--offline"]))?;
     server(workspace)?;
     let test = |filters: &[&str]| {
-        let mut tests = BROWSER.command(workspace)?;
-        run_checked(tests.args(filters).env("RAFTWERK_DIST", DIST))
+        let mut tests = BROWSER.matching(workspace, filters)?;
+        run_checked(tests.env("RAFTWERK_DIST", DIST))
     };
     test(&["page::"])?;
     passed(test(&["--ignored", "trunk::"]))

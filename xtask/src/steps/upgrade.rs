@@ -49,8 +49,7 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         if commit == INTERMEDIATE {
             intermediate.clone_from(&released);
         }
-        let mut tests = PROCESSES.command(workspace)?;
-        tests.arg("--ignored").args(filters);
+        let mut tests = PROCESSES.matching(workspace, &[&["--ignored"], filters].concat())?;
         // The tests upgrade from the binary in `RAFTWERK_RELEASED`. If that is too old for a direct
         // upgrade, they first upgrade to the intermediate release in `RAFTWERK_PREVIOUS`.
         tests.env("RAFTWERK_PREVIOUS", &intermediate);

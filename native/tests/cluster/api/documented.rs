@@ -50,31 +50,3 @@ async fn every_route_is_documented() {
         "native/api/src/http/openapi.rs has a route that is gone"
     );
 }
-
-/// Schemathesis generates valid and invalid requests from `/v1/openapi.json` and checks the
-/// responses against it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs an external tool; `cargo xtask test schemathesis` runs it"]
-async fn schemathesis_finds_nothing() {
-    let program = std::env::var("RAFTWERK_SCHEMATHESIS").expect("the path of `st`");
-    let mut cluster = Cluster::new(1);
-    let mut options = cluster.options(1);
-    options.api.enable_chaos = false;
-    cluster.start_with(options);
-    cluster.leader().await;
-    assert_eq!(cluster.put(1, "city", b"Basel").await.status, 200);
-    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-    let mut command = std::process::Command::new(program);
-    // Schemathesis writes cache files to its working directory.
-    command.current_dir(&cluster.path);
-    command.arg(format!("--config-file={root}/schemathesis.toml"));
-    command.args(["run", &format!("{}/v1/openapi.json", cluster.url(1))]);
-    command.args(["--seed", "1", "--max-examples", "50", "--max-time", "60"]);
-    command.env("SCHEMATHESIS_HOOKS", "hooks");
-    command.env("PYTHONPATH", format!("{root}/tests/schemathesis"));
-    command.env("RAFTWERK_NODE", cluster.url(1));
-    command.env("NO_PROXY", "*");
-    let run = tokio::task::spawn_blocking(move || command.status());
-    let status = run.await.expect("no panic").expect("it starts");
-    assert!(status.success(), "schemathesis found something, see above");
-}
