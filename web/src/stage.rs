@@ -196,6 +196,8 @@ pub struct Stage {
     tried: Tried,
     /// Whether the user was choosing a partition side at the previous render.
     was_picking: bool,
+    /// Whether the props have changed since [`Layer`] was last updated.
+    is_layer_stale: bool,
     size_watch: Option<SizeWatch>,
 }
 
@@ -223,6 +225,7 @@ impl Component for Stage {
             draft: Draft::default(),
             tried: Tried::default(),
             was_picking: false,
+            is_layer_stale: false,
             size_watch: None,
         };
         let force = true;
@@ -231,6 +234,13 @@ impl Component for Stage {
     }
 
     fn changed(&mut self, ctx: &Context<Self>, old: &StageProps) -> bool {
+        // After a slow render, Yew yields to the browser before it calls `rendered`, and then handles
+        // new updates first. On a slow device, that can postpone `rendered` for as long as events keep
+        // arriving, so catch up here.
+        if self.is_layer_stale {
+            self.sync_layer(old);
+        }
+        self.is_layer_stale = true;
         let props = ctx.props();
         let force = props.layout != old.layout || props.large != old.large;
         self.lay_out(ctx, force);
@@ -365,15 +375,8 @@ impl Component for Stage {
                 link.send_message(Msg::Resized(width, height))
             });
         }
-        if let Some(root) = self.flights.cast::<Element>() {
-            let mut layer = props.layer.0.borrow_mut();
-            layer.set_reduced_motion(props.reduced_motion);
-            layer.select(match props.selection {
-                Selection::Message(id) => Some(id),
-                _ => None,
-            });
-            layer.sync(&root, &props.view, &self.geometry);
-        }
+        self.sync_layer(props);
+        self.is_layer_stale = false;
         // Record which faults have occurred, so that the headline stops suggesting them.
         self.tried.crash |= props
             .view
@@ -426,6 +429,19 @@ fn heading(props: &StageProps, headline: &Headline, shows_advice: bool) -> Html 
 }
 
 impl Stage {
+    /// Updates the messages and timers, which Yew does not render.
+    fn sync_layer(&self, props: &StageProps) {
+        if let Some(root) = self.flights.cast::<Element>() {
+            let mut layer = props.layer.0.borrow_mut();
+            layer.set_reduced_motion(props.reduced_motion);
+            layer.select(match props.selection {
+                Selection::Message(id) => Some(id),
+                _ => None,
+            });
+            layer.sync(&root, &props.view, &self.geometry);
+        }
+    }
+
     fn focus_button(&self, action: &str) -> Option<()> {
         let selector = format!("[data-action={action}]");
         let button = self

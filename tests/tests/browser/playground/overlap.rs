@@ -230,3 +230,32 @@ async fn messages_are_readable_and_do_not_cover_each_other() -> Result<()> {
     }
     browser.ensure_no_console_errors().await
 }
+
+/// Imitates a device on which every render is slow, and steps through 40 events without a pause.
+/// Returns the most messages that were on the stage at once.
+const STEP_ON_A_SLOW_DEVICE: &str = "return (async () => {
+    // Yew yields to the browser whenever this clock has advanced by 16 ms.
+    const now = Date.now;
+    let delay = 0;
+    Date.now = () => now() + (delay += 20);
+    let most = 0;
+    for (let step = 0; step < 40; step++) {
+        document.body.dispatchEvent(new KeyboardEvent('keydown', { key: '.', bubbles: true }));
+        await new Promise(done => setTimeout(done));
+        most = Math.max(most, document.querySelectorAll('.stage [data-flight]').length);
+    }
+    Date.now = now;
+    return most;
+})()";
+
+#[tokio::test]
+async fn messages_are_drawn_when_events_arrive_faster_than_renders() -> Result<()> {
+    let (mut browser, _server) = open_stage(Viewport::DESKTOP, "?mode=playground&seed=7").await?;
+    browser.press("Home").await?;
+    let is_at_start = "return document.getElementById('position').dataset.position === '0' \
+        && !document.querySelector('.stage [data-flight]')";
+    browser.wait_for(is_at_start).await?;
+    let most = browser.script(STEP_ON_A_SLOW_DEVICE).await?;
+    ensure!(most.as_u64() > Some(0), "no message was drawn");
+    browser.ensure_no_console_errors().await
+}
