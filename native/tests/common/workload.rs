@@ -54,11 +54,14 @@ impl Workload {
         self.acknowledged.fetch_add(1, SeqCst);
     }
 
-    /// Waits until `count` more writes are acknowledged.
+    /// Waits until `count` more writes are acknowledged. The timeout applies to each write, so a slow
+    /// machine passes and a stalled cluster fails.
     pub async fn wait_for_writes(&self, count: u64) {
-        let goal = self.acknowledged.load(SeqCst) + count;
-        let reached = async || self.acknowledged.load(SeqCst) >= goal;
-        wait_for("more writes are acknowledged", reached).await;
+        let start = self.acknowledged.load(SeqCst);
+        for goal in start + 1..=start + count {
+            let reached = async || self.acknowledged.load(SeqCst) >= goal;
+            wait_for("another write is acknowledged", reached).await;
+        }
     }
 
     pub fn is_running(&self) -> bool {

@@ -6,6 +6,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::process::Command;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::timeout;
 
 /// The first bytes of every value that [`put_sized`] writes.
 const START_OF_VALUE: &[u8] = b"vvv";
@@ -67,14 +68,29 @@ async fn slow_clients(cluster: &Cluster, target: &str) -> Vec<BufReader<TcpStrea
 }
 
 async fn read_until(client: &mut BufReader<TcpStream>, ending: &[u8]) {
+    let read = read_without_timeout(client, ending);
+    timeout(TIMEOUT, read).await.unwrap();
+}
+
+async fn read_without_timeout(client: &mut BufReader<TcpStream>, ending: &[u8]) -> Vec<u8> {
     let mut text = Vec::new();
     while !text.ends_with(ending) {
         let read = client.read_until(ending[ending.len() - 1], &mut text);
-        assert_ne!(
-            tokio::time::timeout(TIMEOUT, read).await.unwrap().unwrap(),
-            0
-        );
+        assert_ne!(read.await.unwrap(), 0);
     }
+    text
+}
+
+/// Reads a response up to the start of its value. Returns false if the node rejects the request
+/// instead, as it does after a long wait for memory.
+async fn receives_value(client: &mut BufReader<TcpStream>) -> bool {
+    let status_line = read_without_timeout(client, b"\r\n").await;
+    if status_line.starts_with(b"HTTP/1.1 503") {
+        return false;
+    }
+    assert_eq!(status_line, b"HTTP/1.1 200 OK\r\n");
+    read_without_timeout(client, START_OF_VALUE).await;
+    true
 }
 
 #[tokio::test]
@@ -100,13 +116,14 @@ async fn reads_that_wait_for_response_memory_hold_no_copies() {
         let mut clients = slow_clients(&cluster, target).await;
         // Wait for 55 responses. That is more than the node's response memory budget holds at once,
         // so the other requests have had to wait.
-        let reads = clients
-            .iter_mut()
-            .map(|client| read_until(client, START_OF_VALUE));
+        let reads = clients.iter_mut().map(receives_value);
         let mut first = FuturesUnordered::from_iter(reads).take(55);
-        while first.next().await.is_some() {
+        let mut any_value = false;
+        while let Some(has_value) = timeout(TIMEOUT, first.next()).await.unwrap() {
+            any_value |= has_value;
             assert!(cluster.memory(1) < 150 << 20, "{target}");
         }
+        assert!(any_value, "{target}");
     }
 }
 

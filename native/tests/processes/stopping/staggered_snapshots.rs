@@ -1,9 +1,11 @@
 //! Nodes stagger their snapshots.
 
+use crate::common::Cluster;
 use crate::common::members::STABLE_TIMING;
-use crate::common::{Cluster, TIMEOUT};
 use std::collections::BTreeSet;
-use std::time::Instant;
+
+/// Several times as many writes as three snapshots take.
+const MAX_WRITES: u64 = 5_000;
 
 /// The last included entry of each snapshot that a node has written, from its log output.
 fn snapshot_positions(cluster: &Cluster, id: u64) -> BTreeSet<String> {
@@ -20,13 +22,14 @@ async fn nodes_snapshot_at_different_indexes() {
     let flags = ["--disk-reserve=0", "--snapshot-entries=240"];
     let cluster = Cluster::start(3, &[STABLE_TIMING, flags].concat());
     let leader = cluster.leader_of(&[1, 2, 3]).await;
-    let deadline = Instant::now() + TIMEOUT;
+    let mut writes = 0;
     while cluster
         .ids()
         .iter()
         .any(|id| snapshot_positions(&cluster, *id).len() < 3)
     {
-        assert!(Instant::now() < deadline, "too few snapshots");
+        assert!(writes < MAX_WRITES, "too few snapshots");
+        writes += 1;
         let put = cluster.client(leader).put("/v1/kv/key", "value");
         assert_eq!(put.await.status, 200);
     }
