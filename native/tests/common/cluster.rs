@@ -154,13 +154,16 @@ impl Cluster {
         Some(value.map(|value| value.parse().unwrap()))
     }
 
-    /// Lists every key with follower reads.
+    /// Lists every key with follower reads. A read fails during a leader change, and is then repeated.
     pub async fn all_keys(&self, id: u64) -> BTreeMap<String, Item> {
         let mut all = BTreeMap::new();
         let mut after = String::new();
         loop {
             let path = format!("/v1/kv?read=follower&limit=1000{after}");
-            let response = self.client(id).get(&path).await;
+            let client = self.client(id);
+            let is_final = |response: &Response| !matches!(response.status.as_u16(), 503 | 504);
+            let response = wait_until(|| client.get(&path), is_final).await;
+            assert_eq!(response.status, 200, "{response:?}");
             let page: ListPage = serde_json::from_slice(&response.body).unwrap();
             let last = page.items.last().map(|item| item.key.clone());
             all.extend(page.items.into_iter().map(|item| (item.key.clone(), item)));

@@ -27,8 +27,11 @@ use std::process::{Command, Stdio};
 /// The size below which the cluster does not remove dead nodes.
 const MIN_NODES: usize = 3;
 
-/// The flags of [`Cluster::sharded`].
-const SHARDED_FLAGS: [&str; 1] = ["--autopilot-stable-ms=500"];
+/// The flags of [`Cluster::sharded`]. A killed node keeps its replicas, however long the test takes.
+const SHARDED_FLAGS: [&str; 2] = ["--autopilot-stable-ms=500", "--autopilot-dead-ms=600000"];
+
+/// The most changes to the range map that one wait allows. A map that keeps changing never settles.
+const MAX_MAP_CHANGES: usize = 200;
 
 /// The number of nodes that a test expects in the cluster.
 #[derive(Clone, Copy)]
@@ -60,12 +63,22 @@ impl Cluster {
         }
     }
 
-    /// Waits until a node's view of the ranges satisfies `holds`.
+    /// Waits until a node's view of the ranges satisfies `holds`. Ranges are created and moved one at a
+    /// time, so the timeout restarts with each change to the map.
     async fn wait_for_ranges(&self, node: u64, holds: impl Fn(&RangesView) -> bool) -> RangesView {
         let client = self.client(node);
         let probe = || client.try_json("/v1/ranges");
-        let accept = |view: &Option<RangesView>| view.as_ref().is_some_and(&holds);
-        wait_until(probe, accept).await.unwrap()
+        let mut generation = None;
+        for _ in 0..MAX_MAP_CHANGES {
+            let is_news = |view: &RangesView| holds(view) || Some(view.map.generation) > generation;
+            let accept = |view: &Option<RangesView>| view.as_ref().is_some_and(is_news);
+            let view = wait_until(probe, accept).await.unwrap();
+            if holds(&view) {
+                return view;
+            }
+            generation = Some(view.map.generation);
+        }
+        panic!("the range map keeps changing");
     }
 
     /// A node's current view of the ranges.

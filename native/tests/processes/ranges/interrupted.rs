@@ -135,7 +135,7 @@ impl Cluster {
     /// Starts five nodes with these ranges, and writes the keys `c` and `e`. The reports in the
     /// returned view include both writes.
     async fn with_keys_in(ranges: &str) -> (Cluster, RangesView) {
-        let cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
+        let cluster = Cluster::start(5, &super::SHARDED_FLAGS);
         cluster.leader().await;
         for range in ranges.split(',') {
             cluster.run(1, &format!("range add {range}")).unwrap();

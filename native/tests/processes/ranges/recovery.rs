@@ -306,7 +306,7 @@ async fn recover_merges_ranges_from_surviving_directories() {
 /// lacks keys and has keys that `low` no longer owns.
 #[tokio::test(flavor = "multi_thread")]
 async fn outdated_backup_is_clipped_to_current_range_bounds() {
-    let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
+    let mut cluster = Cluster::start(5, &super::SHARDED_FLAGS);
     cluster.leader().await;
     let [full, range] = [cluster.other_scratch_file(), cluster.scratch_file()]
         .map(|file| file.display().to_string());
@@ -367,7 +367,7 @@ async fn outdated_backup_is_clipped_to_current_range_bounds() {
 /// `main` now uses that ID for an unrelated lease.
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_from_pre_split_backup_is_relinked() {
-    let cluster = &mut Cluster::start(5, &["--autopilot-stable-ms=500"]);
+    let cluster = &mut Cluster::start(5, &super::SHARDED_FLAGS);
     cluster.leader().await;
     let file = cluster.scratch_file().display().to_string();
     for line in [
@@ -407,7 +407,7 @@ async fn lease_from_pre_split_backup_is_relinked() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovered_range_renews_exactly_the_leases_in_its_backup() {
-    let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
+    let mut cluster = Cluster::start(5, &super::SHARDED_FLAGS);
     cluster.leader().await;
     let file = cluster.scratch_file().display().to_string();
     // The leases of the range `low`:
@@ -454,7 +454,7 @@ async fn a_recovered_range_renews_exactly_the_leases_in_its_backup() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_missing_on_survivor_is_not_renewed() {
-    let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
+    let mut cluster = Cluster::start(5, &super::SHARDED_FLAGS);
     cluster.leader().await;
     cluster.run_all(&["range add low b..f", "put c kept"]);
     let view = cluster.wait_until_settled(1, NodeCount(5)).await;
@@ -508,7 +508,7 @@ async fn lease_missing_on_survivor_is_not_renewed() {
 /// checked. Root needs no such check.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_root_revokes_lease_shared_with_lost_range() {
-    let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
+    let mut cluster = Cluster::start(5, &super::SHARDED_FLAGS);
     cluster.leader().await;
     // Each lease gets two keys: its ID (such as `7`), which the user `app` may not access, and its
     // ID with the prefix `n` (such as `n7`), which `app` may access.

@@ -178,7 +178,10 @@ async fn range_leadership_transfer_pins_the_leader() {
 
 #[tokio::test]
 async fn multi_range_watch_survives_move_but_not_new_range() {
-    let cluster = Cluster::start(5, &[super::SHARDED_FLAGS[0], "--ranges=low=b..f,high=m..t"]);
+    let cluster = Cluster::start(
+        5,
+        &[&super::SHARDED_FLAGS[..], &["--ranges=low=b..f,high=m..t"]].concat(),
+    );
     cluster.wait_for_range_leaders(1, RangeCount(2)).await;
     let view = cluster.wait_until_settled(1, NodeCount(5)).await;
     let node = view.map.named("low").unwrap().replicas[0].node;
