@@ -1,5 +1,6 @@
 //! The test client: HTTP requests, streams and raw connections to one endpoint.
 
+use super::TIMEOUT;
 use crate::launcher::REQUEST_TIMEOUT;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -11,6 +12,7 @@ use raftwerk_net::client::{Client as Pool, ClientError, Limits, Response};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, Problem, SessionOpened};
 use serde::de::DeserializeOwned;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -82,7 +84,7 @@ impl Client {
         body: &(impl AsRef<[u8]> + ?Sized),
     ) -> Pending<Response> {
         let what = format!("{method} {}{path}", self.url);
-        expect_response(what, self.try_send(method, path, body))
+        expect_response(what, self.request(method, path, body.as_ref(), TIMEOUT))
     }
 
     pub fn try_get(&self, path: &str) -> Attempt {
@@ -103,15 +105,16 @@ impl Client {
         path: &str,
         body: &(impl AsRef<[u8]> + ?Sized),
     ) -> Attempt {
-        self.request(method, path, body.as_ref().to_vec())
+        self.request(method, path, body.as_ref(), REQUEST_TIMEOUT)
     }
 
-    fn request(&self, method: Method, path: &str, body: Vec<u8>) -> Attempt {
+    fn request(&self, method: Method, path: &str, body: &[u8], timeout: Duration) -> Attempt {
+        let body = body.to_vec();
         let pool = self.pool.clone();
         let headers = self.headers.clone();
         let url = format!("{}{path}", self.url);
         let limits = Limits {
-            total: REQUEST_TIMEOUT,
+            total: timeout,
             ..Limits::default()
         };
         Box::pin(async move { pool.request(method, &url, headers, body, limits).await })

@@ -10,7 +10,8 @@ use rustix::process::Pid;
 use std::time::Duration;
 
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_raftwerk");
-/// Short enough that a test can retry after a request to a paused node.
+/// The timeout of a `try_` request. It is short enough that a test can retry after a request to a
+/// paused node.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Whether a started node may fail to respond. A process takes a moment to bind its socket.
 pub const MAY_BE_UNREACHABLE: bool = true;
