@@ -15,7 +15,7 @@ mod wait;
 pub use browser::{Browser, ConsoleLine, Viewport};
 pub use files::{FileServer, ServerFault};
 pub use raftwerk_launcher::{Process, Signal, free_port};
-pub use server::{Raftwerk, binary, cluster};
+pub use server::{Raftwerk, binary, cli, cluster};
 pub use wait::{WAIT_TIMEOUT, until, until_true};
 
 use std::path::{Path, PathBuf};

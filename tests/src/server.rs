@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use raftwerk_launcher::{Cluster, Process, Signal};
 use tempfile::TempDir;
 
@@ -24,6 +24,17 @@ pub fn binary() -> Result<PathBuf> {
         );
     }
     Ok(path)
+}
+
+/// Runs a CLI command against the cluster, and returns its trimmed output. Fails if the command
+/// does.
+pub fn cli(url: &str, args: &[&str]) -> Result<String> {
+    let run = Command::new(binary()?)
+        .args(args)
+        .args(["--endpoint", url])
+        .output()?;
+    ensure!(run.status.success(), "{args:?}: {run:?}");
+    Ok(String::from_utf8_lossy(&run.stdout).trim().to_string())
 }
 
 /// A running `raftwerk` with its own temporary directory. Both are removed on drop.

@@ -26,7 +26,9 @@ use crate::setup::{self, Need};
 use crate::workspace::{Workspace, run_checked};
 use crate::{compose, image, installed, mutation, sim, tidy};
 use rust::{CRATES, lint, lint_with_suites};
-use suite::{BROWSER, CHAOS, CHECKER, NETWORK, PROCESSES, SCHEMATHESIS, SWEEPS, Suite};
+use suite::{
+    AXE, BROWSER, CHAOS, CHECKER, NETWORK, PROCESSES, SCHEMATHESIS, STARTERS, SWEEPS, Suite, TRUNK,
+};
 
 /// When a step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -180,7 +182,11 @@ pub const STEPS: &[Step] = &[
     step("chaos", When::All, "real nodes under random faults and load",
         |workspace| passed(CHAOS.run(workspace, &[]))).running(&[CHAOS]).timing_sensitive(),
     step("checker-all", When::All, "`raftwerk check` with every starter, and 1,000 runs of each legal Raft variant",
-        |workspace| passed(CHECKER.run(workspace, &["--ignored"]))).running(&[CHECKER]).needing(&[&[setup::NODEJS, setup::GO]]),
+        |workspace| {
+            STARTERS.run(workspace, &[])?;
+            passed(CHECKER.run(workspace, &["--ignored"]))
+        },
+    ).running(&[STARTERS, CHECKER]),
     step("fuzz", When::All, "every decoder with mutated input",
         |workspace| cargo(workspace, "test -p raftwerk-decoders --test bounded -- --ignored")).needing(&[&[setup::UNIX]]),
     step("browser-full", When::All, "the remaining browser tests: every panel and lesson", browser::test_remaining)
@@ -206,7 +212,7 @@ pub const STEPS: &[Step] = &[
         },
     ).needing(&[&[setup::UNIX]]),
     step("axe", When::All, "accessibility of the web UI", browser::test_accessibility)
-        .running(&[BROWSER]).needing(&[&[Need::Python("axe")]]).building(browser::build).timing_sensitive(),
+        .running(&[AXE]).building(browser::build).timing_sensitive(),
     step("schemathesis", When::All, "requests generated from the OpenAPI description", schemathesis::run)
         .running(&[SCHEMATHESIS]).timing_sensitive(),
     step("proto", When::All, "the generated etcd API types are current", proto::run),
@@ -295,8 +301,7 @@ pub const STEPS: &[Step] = &[
     .needing(&[&[setup::LINUX, setup::GIT, setup::MUSL, setup::DPKG]])
     .timing_sensitive(),
     step("trunk", When::Soak, "`trunk serve`, with Live", trunk::run)
-        .running(&[BROWSER])
-        .needing(&[&[setup::TRUNK, setup::WASM_BINDGEN]])
+        .running(&[BROWSER, TRUNK])
         .timing_sensitive(),
     step(
         "image",

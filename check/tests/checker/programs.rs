@@ -1,17 +1,14 @@
-//! Real child processes: the Python reference, the starters and programs that misbehave.
+//! Real child processes: the Python reference, and programs that misbehave.
 
-use raftwerk_check::{Case, Options, Processes, Report, STARTERS, Stage, check};
-use std::ffi::OsString;
-use std::process::Command;
-use std::sync::atomic::AtomicBool;
+use crate::common::{LONG_TIMEOUT, run};
+use raftwerk_check::{Case, Options, Report, Stage};
 use std::time::Duration;
 
 const REFERENCE: &str = include_str!("../raft.py");
 /// A reference that also implements the optional stages.
 const EXTENDED_REFERENCE: &str = include_str!("../raft_extended.py");
 const STATE_LINE: &str = r#"{"src":"S1","dest":"check","body":{"type":"state","role":"follower","term":0,"voted_for":null,"log":[],"commit_index":0}}"#;
-/// Step timeouts for programs that respond, and for those that are expected not to.
-const LONG_TIMEOUT: Duration = Duration::from_secs(60);
+/// The step timeout for a program that is expected not to respond.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
 
 const ALL_DEFAULT_CASES: Option<Stage> = None;
@@ -19,14 +16,6 @@ const DEFAULT_RUNS: Option<u64> = None;
 
 fn runs(count: u64) -> Option<u64> {
     Some(count)
-}
-
-fn run(command: &[&str], options: &Options, timeout: Duration) -> Report {
-    let command = Vec::from_iter(command.iter().map(OsString::from));
-    let interrupted = AtomicBool::new(false);
-    let mut processes = Processes::new(&command, Some(timeout), &interrupted);
-    let outcome = check(&mut processes, options, &mut |_, _| {});
-    Report::new(outcome, options, processes)
 }
 
 fn check_shell_script(script: &str, timeout: Duration) -> Report {
@@ -333,42 +322,6 @@ fn endless_messages_end_the_run() {
         "flood",
         "20,000 steps",
     );
-}
-
-#[test]
-#[ignore = "needs Node.js and Go; run by `cargo xtask test checker-all`"]
-fn every_starter_names_the_first_task() {
-    let directory = tempfile::tempdir().unwrap();
-    for (language, source) in STARTERS {
-        let path = format!("{}/{language}", directory.path().display());
-        let binary = format!("{path}.out");
-        std::fs::write(&path, source).unwrap();
-        let command = match language {
-            "python" => vec!["python3", &path],
-            "javascript" => vec!["node", &path],
-            "go" => {
-                let source = format!("{path}.go");
-                std::fs::rename(&path, &source).unwrap();
-                let go = Command::new("go")
-                    .args(["build", "-o", &binary, &source])
-                    .status();
-                assert!(go.unwrap().success());
-                vec![binary.as_str()]
-            }
-            _ => {
-                let rustc = Command::new("rustc")
-                    .args(["-Dwarnings", &path, "-o", &binary])
-                    .status();
-                assert!(rustc.unwrap().success());
-                vec![binary.as_str()]
-            }
-        };
-        let report = run(&command, &Options::default(), LONG_TIMEOUT).to_string();
-        assert!(
-            report.contains("Implement `election_timeout` first"),
-            "{report}"
-        );
-    }
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! The console of a live cluster: health, charts, tables, and the failover test, which kills the
 //! leader under load. Element IDs call the failover test `drill` and a chart `curve`.
 
-use crate::history::{cli, cluster as play, leader};
+use crate::history::{cluster as play, leader};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{
-    Browser, Raftwerk, Signal, Viewport, artifact, cluster, free_port, until, until_true,
+    Browser, Raftwerk, Signal, Viewport, artifact, cli, cluster, free_port, until, until_true,
 };
 use serde_json::json;
 use std::io::{Write, read_to_string};

@@ -2,9 +2,9 @@
 
 mod changes;
 
-use crate::history::{cli, cluster, inject_fault, leader};
+use crate::history::{cluster, inject_fault, leader};
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until_true};
+use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, cli, free_port, until_true};
 use serde_json::{Value, json};
 
 /// Starts a single-node cluster and opens its Data page. Returns the node, its URL and the browser.

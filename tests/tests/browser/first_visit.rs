@@ -1,7 +1,7 @@
 //! A first-time visitor writes, crashes, partitions, heals and reads, using only visible labels.
 
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, FileServer, Raftwerk, Viewport, dist, free_port, until};
+use raftwerk_tests::{Browser, FileServer, Raftwerk, Viewport, cli, dist, free_port, until};
 
 /// A phone, without the height that the browser's own bars take.
 const PHONE: Viewport = Viewport {
@@ -122,7 +122,7 @@ async fn live(viewport: Viewport) -> Result<()> {
     visitor.press("Unlock and continue").await?;
     // `_rw` is the key that the Write and Read buttons use in a live cluster.
     visitor.inject_faults_and_read("read _rw: 1").await?;
-    ensure!(crate::history::cli(&url, &["get", "_rw"])? == "1");
+    ensure!(cli(&url, &["get", "_rw"])? == "1");
     // The next visitor writes a different value, or reading it back would prove nothing.
     visitor.browser.goto(&format!("{url}/?mode=live")).await?;
     visitor

@@ -1,9 +1,8 @@
 //! The cluster's history in a page that is opened after an incident, and helpers for live clusters.
 
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until_true};
+use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, cli, free_port, until_true};
 use std::path::Path;
-use std::process::Command;
 
 /// Starts `raftwerk play` with three nodes. Returns the process and its URL.
 pub fn cluster() -> Result<(Raftwerk, String)> {
@@ -12,17 +11,6 @@ pub fn cluster() -> Result<(Raftwerk, String)> {
     let args = [&args[..], &["--data", "{dir}/data"]].concat();
     let play = Raftwerk::start(&args)?;
     Ok((play, format!("http://127.0.0.1:{port}")))
-}
-
-/// Runs a CLI command against the cluster, and returns its trimmed output. Fails if the command
-/// does.
-pub fn cli(url: &str, args: &[&str]) -> Result<String> {
-    let run = Command::new(raftwerk_tests::binary()?)
-        .args(args)
-        .args(["--endpoint", url])
-        .output()?;
-    ensure!(run.status.success(), "{args:?}: {run:?}");
-    Ok(String::from_utf8_lossy(&run.stdout).trim().to_string())
 }
 
 pub fn leader(url: &str) -> Result<u64> {

@@ -1,8 +1,8 @@
 //! Live mode under load. If the UI falls behind, it misses no fault and shows the age of its data.
 
-use super::history::{cli, cluster, inject_fault, leader};
+use super::history::{cluster, inject_fault, leader};
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, Signal, Viewport, artifact, until_true};
+use raftwerk_tests::{Browser, Signal, Viewport, artifact, cli, until_true};
 use serde_json::json;
 
 /// Counts the page's requests for a batch (`asked`), the batches received, and the peak number of

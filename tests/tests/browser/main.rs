@@ -1,7 +1,6 @@
 //! End-to-end tests of the web UI in a real browser. They form one test binary, so that they are
 //! linked once and run concurrently.
 
-mod axe;
 mod check;
 mod console;
 mod data;
@@ -19,4 +18,3 @@ mod sign_in;
 mod site;
 mod start;
 mod story;
-mod trunk;

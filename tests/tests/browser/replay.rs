@@ -1,8 +1,8 @@
 //! Slow-motion replays of real processes: in Live, from a saved file, and on the static site.
 
-use crate::history::{cli, cluster as play, drop_file, leader};
+use crate::history::{cluster as play, drop_file, leader};
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, Viewport, artifact, cluster, until};
+use raftwerk_tests::{Browser, Viewport, artifact, cli, cluster, until};
 
 /// Makes the next download available as `window.saved`.
 const CATCH_DOWNLOAD: &str = "const create = URL.createObjectURL; \

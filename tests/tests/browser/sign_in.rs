@@ -1,8 +1,8 @@
 //! Signing in to a node's console, and the cluster's identity in the header and tab title.
 
-use crate::history::{cli, leader};
+use crate::history::leader;
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, Viewport, cluster, until};
+use raftwerk_tests::{Browser, Viewport, cli, cluster, until};
 use serde_json::json;
 use std::io::{Write, read_to_string};
 use std::net::TcpStream;

@@ -1,8 +1,8 @@
-//! The tests in `tests/tests/browser`, which drive the web UI and a debug server with Chromium.
+//! The tests in `tests/tests`, which drive the web UI and a debug server with Chromium.
 
 use anyhow::Result;
 
-use super::suite::BROWSER;
+use super::suite::{AXE, BROWSER};
 use super::{Outcome, WITH_MUTANTS, build_server, cargo, passed};
 use crate::setup;
 use crate::ui::{self, Profile};
@@ -71,7 +71,7 @@ pub fn test_release_build(workspace: &Workspace) -> Result<Outcome> {
 
 /// Runs axe-core, taken from a Python package, on every view.
 pub fn test_accessibility(workspace: &Workspace) -> Result<Outcome> {
-    let mut tests = BROWSER.matching(workspace, &["--ignored", "axe::"])?;
+    let mut tests = AXE.command(workspace)?;
     tests.env("RAFTWERK_AXE", setup::venv_dir(workspace, "axe"));
     passed(run_checked(&mut tests))
 }

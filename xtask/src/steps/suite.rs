@@ -26,6 +26,7 @@ pub const NETWORK: Suite = Suite::new("raftwerk-native", "network");
 pub const CHAOS: Suite = Suite::new("raftwerk-native", "chaos");
 pub const SCHEMATHESIS: Suite = Suite::new("raftwerk-native", "schemathesis");
 pub const CHECKER: Suite = Suite::new("raftwerk-check", "checker");
+pub const STARTERS: Suite = Suite::new("raftwerk-check", "starters");
 pub const SWEEPS: [Suite; 4] = [
     Suite::new("raftwerk-core", "sweeps"),
     Suite::new("raftwerk-kv", "sweeps"),
@@ -33,6 +34,8 @@ pub const SWEEPS: [Suite; 4] = [
     Suite::new("raftwerk-lab", "sweeps"),
 ];
 pub const BROWSER: Suite = Suite::new("raftwerk-tests", "browser");
+pub const AXE: Suite = Suite::new("raftwerk-tests", "axe");
+pub const TRUNK: Suite = Suite::new("raftwerk-tests", "trunk");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Suite {

@@ -3,9 +3,8 @@
 use super::{
     fill, open_row, open_single_node, send, wait_for_keys, wait_for_query, wait_for_texts,
 };
-use crate::history::cli;
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, Viewport, artifact};
+use raftwerk_tests::{Browser, Viewport, artifact, cli};
 
 /// Clicks the button `#data-{id}` as soon as it is enabled.
 async fn press(browser: &Browser, id: &str) -> Result<()> {

@@ -6,7 +6,6 @@ use std::net::TcpStream;
 use std::process::Command;
 
 #[tokio::test]
-#[ignore = "needs Trunk: `cargo xtask test trunk`"]
 async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
     let page = free_port()?;
     let cluster = free_port()?.to_string();

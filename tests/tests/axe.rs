@@ -1,7 +1,7 @@
 //! Accessibility audit: runs axe-core on each state of the web UI and fails on serious violations.
 
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, FileServer, Raftwerk, Viewport, dist, free_port, until_true};
+use raftwerk_tests::{Browser, FileServer, Raftwerk, Viewport, cli, dist, free_port, until_true};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -147,7 +147,6 @@ impl Auditor {
 }
 
 #[tokio::test]
-#[ignore = "`cargo xtask test axe` installs what it needs"]
 async fn playground_has_no_serious_accessibility_violations() -> Result<()> {
     let server = FileServer::start(&dist())?;
     let mut auditor = Auditor::new().await?;
@@ -204,7 +203,6 @@ async fn playground_has_no_serious_accessibility_violations() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "`cargo xtask test axe` installs what it needs"]
 async fn live_cluster_has_no_serious_accessibility_violations() -> Result<()> {
     let port = free_port()?.to_string();
     let _play = Raftwerk::start(&["play", "--no-open", "--port", &port, "--data", "{dir}/data"])?;
@@ -212,8 +210,8 @@ async fn live_cluster_has_no_serious_accessibility_violations() -> Result<()> {
     let mut put = Command::new(raftwerk_tests::binary()?);
     put.args(["put", "city", "Basel", "--endpoint", &url]);
     until_true("a write", async || Ok(put.output()?.status.success())).await?;
-    crate::history::cli(&url, &["put", "city", "Bern"])?;
-    crate::history::cli(&url, &["put", "user/1", "Ada"])?;
+    cli(&url, &["put", "city", "Bern"])?;
+    cli(&url, &["put", "user/1", "Ada"])?;
     let mut auditor = Auditor::new().await?;
     for theme in ["light", "dark"] {
         let prefer = [("prefers-color-scheme", theme)];
