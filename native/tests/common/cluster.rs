@@ -1,6 +1,6 @@
 //! A test cluster, and the operations that work with either launcher.
 
-use super::{Client, TIMEOUT, wait_until};
+use super::{Client, TIMEOUT, problem, wait_until};
 use crate::launcher::{Launcher, MAY_BE_UNREACHABLE};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
@@ -10,6 +10,16 @@ use raftwerk_wire::observe::{Report, ReportKind};
 use raftwerk_wire::view::NodeView;
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
+
+/// The errors with which a read can fail while leadership changes.
+const LEADER_CHANGE_ERRORS: [&str; 6] = [
+    "leader_lost",
+    "no_leader",
+    "no_majority",
+    "not_ready",
+    "timeout",
+    "transferring",
+];
 
 /// Nodes with IDs from 1. Dereferences to the launcher that starts and stops them.
 pub struct Cluster {
@@ -161,7 +171,9 @@ impl Cluster {
         loop {
             let path = format!("/v1/kv?read=follower&limit=1000{after}");
             let client = self.client(id);
-            let is_final = |response: &Response| !matches!(response.status.as_u16(), 503 | 504);
+            let is_final = |response: &Response| {
+                response.status == 200 || !LEADER_CHANGE_ERRORS.contains(&&*problem(response).kind)
+            };
             let response = wait_until(|| client.get(&path), is_final).await;
             assert_eq!(response.status, 200, "{response:?}");
             let page: ListPage = serde_json::from_slice(&response.body).unwrap();

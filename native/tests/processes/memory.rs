@@ -3,7 +3,9 @@
 use crate::common::{Cluster, TIMEOUT};
 use crate::launcher::PROGRAM;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use raftwerk_net::limits::QUEUE_WAIT;
 use std::process::Command;
+use std::time::Instant;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
@@ -113,6 +115,7 @@ async fn reads_that_wait_for_response_memory_hold_no_copies() {
     for target in ["/v1/kv", "/v1/versions?key=b&whole"] {
         let cluster = with_ranges(NO_FLAGS, &["b"]).await;
         put_sized(&cluster, 1, "b", 1_000_000).await;
+        let start = Instant::now();
         let mut clients = slow_clients(&cluster, target).await;
         // Wait for 55 responses. That is more than the node's response memory budget holds at once,
         // so the other requests have had to wait.
@@ -121,6 +124,11 @@ async fn reads_that_wait_for_response_memory_hold_no_copies() {
         let mut any_value = false;
         while let Some(has_value) = timeout(TIMEOUT, first.next()).await.unwrap() {
             any_value |= has_value;
+            let has_waited = start.elapsed() >= QUEUE_WAIT;
+            assert!(
+                has_value || has_waited,
+                "{target}: rejected without waiting"
+            );
             assert!(cluster.memory(1) < 150 << 20, "{target}");
         }
         assert!(any_value, "{target}");
