@@ -385,7 +385,7 @@ fn run_frame(shared: &Rc<RefCell<Shared>>, on_change: &Callback<()>, timestamp: 
     yew::platform::spawn_local(async move {
         let mut shared = shared.borrow_mut();
         let now = shared.now();
-        // Yew's render has positioned the messages, so only the indicators are left to draw.
+        // The stage positions the messages when it renders, so only the indicators are left to draw.
         shared.drawn_time = now;
         shared.draw_indicators(now);
         shared.finish(start);

@@ -232,20 +232,21 @@ async fn messages_are_readable_and_do_not_cover_each_other() -> Result<()> {
 }
 
 /// Imitates a device on which every render is slow, and steps through 40 events without a pause.
-/// Returns the most messages that were on the stage at once.
+/// Returns how many different sets of messages were on the stage.
 const STEP_ON_A_SLOW_DEVICE: &str = "return (async () => {
     // Yew yields to the browser whenever this clock has advanced by 16 ms.
     const now = Date.now;
     let delay = 0;
     Date.now = () => now() + (delay += 20);
-    let most = 0;
+    const seen = new Set();
     for (let step = 0; step < 40; step++) {
         document.body.dispatchEvent(new KeyboardEvent('keydown', { key: '.', bubbles: true }));
         await new Promise(done => setTimeout(done));
-        most = Math.max(most, document.querySelectorAll('.stage [data-flight]').length);
+        const messages = [...document.querySelectorAll('.stage [data-flight]')];
+        if (messages.length) seen.add(messages.map(message => message.dataset.flight).join());
     }
     Date.now = now;
-    return most;
+    return seen.size;
 })()";
 
 #[tokio::test]
@@ -255,7 +256,10 @@ async fn messages_are_drawn_when_events_arrive_faster_than_renders() -> Result<(
     let is_at_start = "return document.getElementById('position').dataset.position === '0' \
         && !document.querySelector('.stage [data-flight]')";
     browser.wait_for(is_at_start).await?;
-    let most = browser.script(STEP_ON_A_SLOW_DEVICE).await?;
-    ensure!(most.as_u64() > Some(0), "no message was drawn");
+    let sets = browser.script(STEP_ON_A_SLOW_DEVICE).await?;
+    ensure!(
+        sets.as_u64() > Some(1),
+        "the stage showed {sets} sets of messages"
+    );
     browser.ensure_no_console_errors().await
 }
