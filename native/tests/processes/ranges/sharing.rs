@@ -7,6 +7,7 @@ use raftwerk_disk::inspect::inspect;
 use raftwerk_wire::ranges::RangesView;
 use raftwerk_wire::record::HEADER_BYTES;
 use rustix::process::Signal;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -38,21 +39,23 @@ impl Cluster {
         names.filter(|name| name == "raft log\n").count()
     }
 
-    /// Counts the AppendEntries messages and the TCP data segments that the nodes have sent each
-    /// other. With Nagle's algorithm off, each small socket write is one segment.
-    async fn appends_and_segments(&self) -> (u64, u64) {
+    /// Counts the AppendEntries messages that the nodes have sent, and the TCP data segments on each
+    /// open connection to a node. With Nagle's algorithm off, each small socket write is one segment.
+    async fn appends_and_segments(&self) -> (u64, BTreeMap<String, u64>) {
         let mut appends = 0;
-        let mut segments = 0;
-        let sum = |text: &[u8], before: &str| -> u64 {
-            let rests = str::from_utf8(text).unwrap().split(before).skip(1);
-            let numbers = rests.map(|rest| rest.split_whitespace().next().unwrap());
-            numbers.map(|number| number.parse::<u64>().unwrap()).sum()
-        };
+        let mut segments = BTreeMap::new();
         for node in self.ids() {
             appends += self.messages_sent(node, "Append").await;
-            let to = ["-tinH", "dst", &self.url(node)["http://".len()..]];
+            let to = ["-tinHO", "dst", &self.url(node)["http://".len()..]];
             let sockets = Command::new("ss").args(to).output().unwrap();
-            segments += sum(&sockets.stdout, "data_segs_out:");
+            for line in str::from_utf8(&sockets.stdout).unwrap().lines() {
+                let fields = Vec::from_iter(line.split_whitespace());
+                let addresses = fields[3..5].join(" ");
+                let count = fields
+                    .iter()
+                    .find_map(|field| field.strip_prefix("data_segs_out:"));
+                segments.insert(addresses, count.map_or(0, |count| count.parse().unwrap()));
+            }
         }
         (appends, segments)
     }
@@ -253,14 +256,19 @@ async fn groups_share_the_wal_thread_and_socket_writes() {
     cluster.wait_until_settled(1, NodeCount(3)).await;
     assert_eq!(cluster.log_threads(1), 1);
     // Wait for about 30 heartbeats per group.
-    let (appends_before, segments_before) = cluster.appends_and_segments().await;
-    let (appends, segments) = loop {
+    let (appends_before, mut previous) = cluster.appends_and_segments().await;
+    let mut appends = 0;
+    let mut segments = 0;
+    while appends < 30 * GROUPS {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        let (appends, segments) = cluster.appends_and_segments().await;
-        if appends - appends_before >= 30 * GROUPS {
-            break (appends - appends_before, segments - segments_before);
+        let (total, sockets) = cluster.appends_and_segments().await;
+        appends = total - appends_before;
+        // Count each connection separately, because nodes on a busy host may reconnect.
+        for (socket, count) in &sockets {
+            segments += count - previous.get(socket).unwrap_or(&0);
         }
-    };
+        previous = sockets;
+    }
     println!("{appends} heartbeats and their replies in {segments} writes");
     // Without batching, each heartbeat and each reply would need its own segment.
     assert!(segments > 0 && segments < appends / 2);
