@@ -55,7 +55,14 @@ impl Cluster {
 
     /// Repeats a subcommand until its output, which ends with `status: N`, contains `text`.
     pub fn expect_cli(&self, line: &str, text: &str) {
-        wait_for_text(text, &|| self.output(PROGRAM, line));
+        // If the CLI gives up on a change that later completes, repeating it fails. So let it wait.
+        let is_change = matches!(line.split(' ').next(), Some("member" | "range" | "restore"));
+        let line = if is_change && text == "status: 0" && !line.contains("--timeout") {
+            format!("{line} --timeout {}", TIMEOUT.as_secs())
+        } else {
+            line.to_string()
+        };
+        wait_for_text(text, &|| self.output(PROGRAM, &line));
     }
 
     /// Repeats a curl request until its output contains `text`.

@@ -39,13 +39,13 @@ async fn large_backup_and_restore_are_streamed() {
         assert_eq!(put.status, 200);
     }
     let file = temp_dir.path().join("all").display().to_string();
-    let backup = play.cli(&["backup", &file]);
+    let backup = play.cli(&["backup", &file, "--timeout=60"]);
     assert!(backup.status.success(), "{backup:?}");
     // `del --prefix` would list all the values first, so use a transaction.
     let all = r#"{"then":[{"do":"delete_prefix","prefix":""}]}"#;
     let deleted = play.client().post("/v1/txn", all).await;
     assert_eq!(deleted.status, 200, "{deleted:?}");
-    let restored = play.cli(&["restore", &file]);
+    let restored = play.cli(&["restore", &file, "--timeout=60"]);
     assert!(restored.status.success(), "{restored:?}");
     assert_eq!(play.cli_ok(&["get", "city"]), "Basel");
     let head = play.client().send(Method::HEAD, "/v1/backup", "").await;

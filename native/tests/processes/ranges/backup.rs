@@ -205,7 +205,7 @@ fn range_backup_and_recovery_work_with_auth_and_tls() {
     );
     let anonymous = format!("{ca} --endpoint https://@4");
     cluster.expect_cli(
-        &format!("restore copy2 {anonymous}"),
+        &format!("restore copy2 {anonymous} --timeout 60"),
         "authentication is now enabled",
     );
     cluster.expect_curl(
