@@ -27,7 +27,8 @@ use crate::workspace::{Workspace, run_checked};
 use crate::{compose, image, installed, mutation, sim, tidy};
 use rust::{CRATES, lint, lint_with_suites};
 use suite::{
-    AXE, BROWSER, CHAOS, CHECKER, NETWORK, PROCESSES, SCHEMATHESIS, STARTERS, SWEEPS, Suite, TRUNK,
+    AXE, BROWSER, CHAOS, CHECKER, LIMITS, NETWORK, PROCESSES, SCHEMATHESIS, STARTERS, SWEEPS,
+    Suite, TRUNK,
 };
 
 /// When a step runs.
@@ -162,8 +163,8 @@ pub const STEPS: &[Step] = &[
         .running(&[BROWSER]).building(browser::build).timing_sensitive(),
     step("core-package", When::Default, "the core can be published, and its rustdoc has no warnings", core_crate::package),
     step("python", When::Default, "ruff and mypy", python::run).needing(&[&[setup::UNIX, Need::Python("lint")]]),
-    step("processes", When::Default, "the CLI, real nodes with curl and etcdctl, the tutorials, and released data",
-        |workspace| passed(PROCESSES.run(workspace, &[]))).running(&[PROCESSES]).timing_sensitive(),
+    step("processes", When::Default, "the CLI, real nodes with curl and etcdctl, the tutorials, released data and resource limits",
+        |workspace| run_suites(workspace, &[PROCESSES, LIMITS])).running(&[PROCESSES, LIMITS]).timing_sensitive(),
     step("network", When::Default, "DNS and discovery, in network namespaces",
         |workspace| passed(NETWORK.run(workspace, &[]))).running(&[NETWORK]).timing_sensitive(),
     step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[]))
@@ -171,7 +172,7 @@ pub const STEPS: &[Step] = &[
     step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs",
         |workspace| passed(CHECKER.run(workspace, &[]))).running(&[CHECKER]).timing_sensitive(),
     step("sweeps", When::Default, "property tests of the core and the store, and the simulator tests that run many seeds",
-        |workspace| passed(SWEEPS.iter().try_for_each(|suite| suite.run(workspace, &[])))).running(&SWEEPS),
+        |workspace| run_suites(workspace, &SWEEPS)).running(&SWEEPS),
     step("sim-smoke", When::Default, "a few simulation runs of the main profiles", |workspace| {
         simulate(workspace, "--seeds 20")?;
         simulate(workspace, "--profile mixed --seeds 5")
@@ -344,6 +345,12 @@ const RUN_LAB_RELEASE: &str = "run --release -p raftwerk-lab --bin";
 /// Runs cargo with the arguments in `line`.
 fn cargo(workspace: &Workspace, line: &str) -> Result<Outcome> {
     passed(run_checked(workspace.cargo().args(line.split_whitespace())))
+}
+
+/// Runs every suite even if one fails, and then returns the first error.
+fn run_suites(workspace: &Workspace, suites: &[Suite]) -> Result<Outcome> {
+    let results = Vec::from_iter(suites.iter().map(|suite| suite.run(workspace, &[])));
+    passed(results.into_iter().collect())
 }
 
 fn passed(result: Result<()>) -> Result<Outcome> {

@@ -22,6 +22,7 @@ use crate::setup::Need;
 use crate::workspace::{Workspace, run_checked};
 
 pub const PROCESSES: Suite = Suite::new("raftwerk-native", "processes");
+pub const LIMITS: Suite = Suite::new("raftwerk-native", "limits");
 pub const NETWORK: Suite = Suite::new("raftwerk-native", "network");
 pub const CHAOS: Suite = Suite::new("raftwerk-native", "chaos");
 pub const SCHEMATHESIS: Suite = Suite::new("raftwerk-native", "schemathesis");
