@@ -44,6 +44,13 @@ pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiErro
     }
 }
 
+/// Reads and discards the body of a request that will be rejected. A client that is still sending
+/// would otherwise lose the response along with the connection.
+pub async fn discard(body: Body) {
+    // Every body that is not empty exceeds this limit, and is drained.
+    let _ = read_limited(body, 0).await;
+}
+
 /// Maps a read error. HTTP/2 drops input for which it has no memory, which is overload rather than
 /// a client error.
 fn read_error(error: axum::Error) -> ApiError {

@@ -388,12 +388,10 @@ fn is_event_stream(response: &Response<Body>) -> bool {
     content_type.is_some_and(|content_type| content_type == EVENT_STREAM)
 }
 
-/// Responds with 503. The request body is read and discarded first, because a client that is still
-/// sending would lose the response. That may take only [`PERMIT_WAIT`], because this connection
-/// holds a permit that is reserved for peers and operators.
+/// Responds with 503. Discarding the request body may take only [`PERMIT_WAIT`], because this
+/// connection holds a permit that is reserved for peers and operators.
 async fn reject_overloaded(request: Request<Body>) -> Response<Body> {
-    // With a limit of 0 bytes, the body is read and discarded.
-    let body = crate::request_body::read_limited(request.into_body(), 0);
+    let body = crate::request_body::discard(request.into_body());
     let _ = timeout(PERMIT_WAIT, body).await;
     ApiError::new(
         ErrorKind::Overloaded,

@@ -6,6 +6,7 @@
 
 use crate::options::NodeOptions;
 use axum::Router;
+use axum::body::Body;
 use axum::http::Method;
 use axum::routing::get;
 use futures_util::future::join_all;
@@ -13,6 +14,7 @@ use raftwerk_net::client::Client;
 use raftwerk_net::listener;
 use raftwerk_net::listener::{Listener, ListenerPolicy};
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::request_body;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_net::tls::Tls;
 use raftwerk_node::admission::UnassignedNode;
@@ -47,13 +49,14 @@ pub async fn serve<T>(
 ) -> io::Result<T> {
     socket.set_nonblocking(true)?;
     let socket = tokio::net::TcpListener::from_std(socket.try_clone()?)?;
-    let respond = move || {
+    let respond = move |body: Body| async move {
+        request_body::discard(body).await;
         let state = serde_json::json!(*state.borrow()).to_string();
         let message = "this node has not joined a cluster yet; see its log for the reason";
-        std::future::ready((
+        (
             [(HEADER, state)],
             ApiError::new(ErrorKind::Starting, message),
-        ))
+        )
     };
     // Liveness probes must not restart a node that is merely waiting for others.
     let alive = get(|| async { "ok\n" });
@@ -66,7 +69,9 @@ pub async fn serve<T>(
         tls,
         ..ListenerPolicy::OPEN
     };
-    let (phase, phases) = watch::channel(ShutdownPhase::Serving);
+    // This server can close at any moment, so it keeps no connection alive. A client that retried a
+    // write on an idle connection just as it closed could not tell whether the write was executed.
+    let (phase, phases) = watch::channel(ShutdownPhase::Draining);
     let mut listeners = vec![(socket, policy)];
     listeners.extend(probes);
     let mut server = pin!(listener::serve(listeners, routes, None, phases));
@@ -131,32 +136,52 @@ mod tests {
     use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
     use tokio::net::TcpStream;
 
-    #[tokio::test]
-    async fn request_during_id_assignment_gets_a_response() {
+    /// Runs the temporary server until `client` returns. `client` gets a connection to it.
+    async fn serve_until<T>(client: impl AsyncFnOnce(BufReader<TcpStream>) -> T) -> T {
         let socket = TcpListener::bind("127.0.0.1:0").unwrap();
         let (_sender, state) = watch::channel(UnassignedNode::default());
-        let search = async {
-            let stream = TcpStream::connect(socket.local_addr().unwrap()).await;
-            let mut stream = BufReader::new(stream.unwrap());
-            // The first response proves that the temporary server owns the connection.
-            stream
-                .write_all(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
-                .await
-                .unwrap();
-            let mut response = String::new();
-            while !response.ends_with("ok\n") {
-                assert_ne!(stream.read_line(&mut response).await.unwrap(), 0);
-            }
-            // The search ends right after this request is sent, which closes the server.
-            stream
-                .write_all(b"DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost\r\n\r\n")
-                .await
-                .unwrap();
-            stream
-        };
-        let mut stream = serve(&socket, None, Vec::new(), state, search)
+        let stream = TcpStream::connect(socket.local_addr().unwrap()).await;
+        let search = client(BufReader::new(stream.unwrap()));
+        serve(&socket, None, Vec::new(), state, search)
             .await
-            .unwrap();
+            .unwrap()
+    }
+
+    /// Reads a response's status line and headers.
+    async fn read_head(stream: &mut BufReader<TcpStream>) -> String {
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert_ne!(stream.read_line(&mut head).await.unwrap(), 0, "{head}");
+        }
+        head
+    }
+
+    #[tokio::test]
+    async fn response_closes_its_connection() {
+        let head = serve_until(async |mut stream| {
+            let request = b"DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost\r\n\r\n";
+            stream.write_all(request).await.unwrap();
+            read_head(&mut stream).await
+        })
+        .await;
+        assert!(head.starts_with("HTTP/1.1 503"), "{head}");
+        assert!(head.contains("connection: close"), "{head}");
+    }
+
+    #[tokio::test]
+    async fn write_during_id_assignment_gets_a_response() {
+        let mut stream = serve_until(async |mut stream| {
+            let request = b"PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\
+                            Expect: 100-continue\r\n\r\n";
+            stream.write_all(request).await.unwrap();
+            // This proves that the temporary server owns the connection, and reads the body.
+            let head = read_head(&mut stream).await;
+            assert!(head.starts_with("HTTP/1.1 100"), "{head}");
+            // The search ends right after the body is sent, which closes the server.
+            stream.write_all(b"1").await.unwrap();
+            stream
+        })
+        .await;
         let mut response = String::new();
         stream.read_to_string(&mut response).await.unwrap();
         assert!(response.starts_with("HTTP/1.1 503"), "{response}");
