@@ -55,14 +55,14 @@ impl Cluster {
 
     /// Repeats a subcommand until its output, which ends with `status: N`, contains `text`.
     pub fn expect_cli(&self, line: &str, text: &str) {
-        // If the CLI gives up on a change that later completes, repeating it fails. So let it wait.
-        let is_change = matches!(line.split(' ').next(), Some("member" | "range" | "restore"));
-        let line = if is_change && text == "status: 0" && !line.contains("--timeout") {
-            format!("{line} --timeout {}", TIMEOUT.as_secs())
-        } else {
-            line.to_string()
-        };
-        wait_for_text(text, &|| self.output(PROGRAM, &line));
+        wait_for_text(text, &|| self.output(PROGRAM, line));
+    }
+
+    /// Like [`Cluster::expect_cli`], for a change that can be applied only once. The CLI gets the
+    /// full timeout, because if it gave up on a change that later completes, a repetition would
+    /// fail.
+    pub fn expect_change(&self, line: &str, text: &str) {
+        self.expect_cli(&format!("{line} --timeout {}", TIMEOUT.as_secs()), text);
     }
 
     /// Repeats a curl request until its output contains `text`.

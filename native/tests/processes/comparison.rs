@@ -80,7 +80,7 @@ async fn comparisons(cluster: &Cluster) -> [u64; 2] {
 async fn a_flipped_bit_is_critical_until_the_replica_agrees_again() {
     let mut cluster = Cluster::start(3, &[]);
     let leader = cluster.leader().await;
-    cluster.expect_cli("range add zoo z.. --endpoint @1", "status: 0");
+    cluster.expect_change("range add zoo z.. --endpoint @1", "status: 0");
     cluster.expect_cli("status --check --endpoint @1", "status: 0");
     let victim = leader % 3 + 1;
     let pattern = "a value that only this test writes";
@@ -128,7 +128,7 @@ async fn a_flipped_bit_is_critical_until_the_replica_agrees_again() {
 async fn migrations_and_snapshots_raise_no_alarm() {
     let mut cluster = Cluster::start(3, &["--snapshot-entries=50", "--snapshot-keep=5"]);
     let leader = cluster.leader().await;
-    cluster.expect_cli("range add zoo z.. --endpoint @1", "status: 0");
+    cluster.expect_change("range add zoo z.. --endpoint @1", "status: 0");
     let restarted = leader % 3 + 1;
     let migrate = async |cluster: &Cluster| {
         for key in ["apple", "zebra", "zulu"] {
@@ -136,7 +136,7 @@ async fn migrations_and_snapshots_raise_no_alarm() {
         }
         for change in ["split zoo zm --new top", "merge top zoo"] {
             let line = format!("range {change} --endpoint @{leader}");
-            cluster.expect_cli(&line, "status: 0");
+            cluster.expect_change(&line, "status: 0");
         }
     };
     migrate(&cluster).await;
@@ -165,7 +165,7 @@ async fn a_diverged_node_stops_leading_and_writing_backups() {
     let backup_dir = format!("--backup-dir={}", backups.path().display());
     let cluster = Cluster::start(3, &[&backup_dir, "--backup-interval=5"]);
     let victim = cluster.leader().await;
-    cluster.expect_cli("range add zoo z.. --endpoint @1", "status: 0");
+    cluster.expect_change("range add zoo z.. --endpoint @1", "status: 0");
     cluster.expect_cli(
         &format!("transfer {victim} --range zoo --endpoint @1"),
         "status: 0",

@@ -126,11 +126,11 @@ async fn a_wiped_member_must_be_removed_before_its_url_is_reused() {
     cluster.expect_cli("member add 4 @3 --endpoint @1", remedy);
     wait_for_members(&cluster, 1, Voters(&[1, 2, 3]), Learners(&[])).await;
 
-    cluster.expect_cli("member remove 3 --endpoint @1", "status: 0");
+    cluster.expect_change("member remove 3 --endpoint @1", "status: 0");
     let _node = cluster.launch(3, &format!("{join} --data assigned {}", TIMING.join(" ")));
     wait_for_members(&cluster, 1, Voters(&[1, 2]), Learners(&[4])).await;
     cluster.expect_cli("status --check --endpoint @1", "only two voters");
-    cluster.expect_cli("member promote 4 --endpoint @1", "status: 0");
+    cluster.expect_change("member promote 4 --endpoint @1", "status: 0");
     cluster.expect_cli("status --check --endpoint @1", "status: 0");
 }
 
@@ -138,16 +138,16 @@ async fn a_wiped_member_must_be_removed_before_its_url_is_reused() {
 async fn the_remedy_for_a_wiped_member_works_with_ranges() {
     let mut cluster = Cluster::start(3, &TIMING);
     cluster.leader().await;
-    cluster.expect_cli("range add zoo z.. --endpoint @1", "status: 0");
+    cluster.expect_change("range add zoo z.. --endpoint @1", "status: 0");
     cluster.put_with_retry(1, "zebra", "1").await;
     cluster.kill(3);
     let remedy = "run `raftwerk drain 3`";
     cluster.expect_cli("member add 4 @3 --endpoint @1", remedy);
     cluster.expect_curl(r#"-d {"ID":3} @1/v3/cluster/member/remove"#, remedy);
     for step in ["drain 3", "member remove 3"] {
-        cluster.expect_cli(&format!("{step} --endpoint @1"), "status: 0");
+        cluster.expect_change(&format!("{step} --endpoint @1"), "status: 0");
     }
-    cluster.expect_cli("member add 4 @3 --endpoint @1", "status: 0");
+    cluster.expect_change("member add 4 @3 --endpoint @1", "status: 0");
 }
 
 #[tokio::test]
@@ -164,7 +164,7 @@ async fn a_lagging_seed_does_not_fail_a_join_at_a_freed_url() {
         let cut = format!(r#"{{"fault":"cut","from":{id},"to":{lagging}}}"#);
         cluster.chaos(id, &cut).await;
     }
-    cluster.expect_cli(
+    cluster.expect_change(
         &format!("member remove {removed} --endpoint @{leader}"),
         "status: 0",
     );

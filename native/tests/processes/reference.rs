@@ -112,7 +112,7 @@ fn the_http_and_metrics_references_are_current() {
         "--listen https://@1 --initial-cluster 1=@1 --etcd-listen http://@2 --lease-reads \
          --quota-bytes 1GB --memory-bytes 4GB --backup-dir backups",
     );
-    cluster.expect_cli("range add zoo z.. --endpoint @2", "status: 0");
+    cluster.expect_change("range add zoo z.. --endpoint @2", "status: 0");
     cluster.expect_cli("put zebra 1 --endpoint @2", "status: 0");
     cluster.expect_curl(r#"-d {"key":"YQ=="} @2/v3/kv/put"#, "revision");
     cluster.expect_curl(

@@ -185,7 +185,7 @@ async fn with_a_new_leader_from_the_start() {
 async fn with_migrations_no_replica_is_reported_as_diverged() {
     let mut upgrade = Upgrade::start().await;
     let run = |cluster: &Cluster, line: &str| {
-        cluster.expect_cli(&format!("{line} --endpoint @1"), "status: 0");
+        cluster.expect_change(&format!("{line} --endpoint @1"), "status: 0");
     };
     for id in [1, 2] {
         upgrade.restart_as(id, Version::New).await;

@@ -10,7 +10,7 @@ fn watch_disables_proxy_buffering_and_header_matches_events() {
     let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
     for key in ["a", "b", "b"] {
-        cluster.expect_cli(&format!("put {key} v --timeout 60 --endpoint @1"), SUCCESS);
+        cluster.expect_change(&format!("put {key} v --endpoint @1"), SUCCESS);
     }
     cluster.expect_curl("-m 1 http://@1/v1/watch?key=a", "x-accel-buffering: no");
     let watch =
@@ -31,10 +31,7 @@ fn alarm_and_watch_auth_errors_match_etcd() {
         "add-user ada pw",
         "enable",
     ] {
-        cluster.expect_cli(
-            &format!("access {change} --timeout 60 --endpoint @1"),
-            SUCCESS,
-        );
+        cluster.expect_change(&format!("access {change} --endpoint @1"), SUCCESS);
     }
     cluster.expect_cli(
         "status --timeout 600 --endpoint @2",

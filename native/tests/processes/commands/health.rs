@@ -43,7 +43,7 @@ fn a_full_store_is_reported_and_recovers_without_etcdctl() {
         let run =
             |line: &str, expected| cluster.expect_cli(&format!("{line} --endpoint @1"), expected);
         if range != "main" {
-            run("range add zoo z..", SUCCESS);
+            cluster.expect_change("range add zoo z.. --endpoint @1", SUCCESS);
         }
         let put = |key| format!("put {key} {} --timeout 1", "x".repeat(60_000));
         // The second value exceeds the quota. Its error names the remedy, which the test then
@@ -86,7 +86,7 @@ fn corruption_and_unfinished_restores_are_critical() {
         "critical",
         "unfinished restore",
     );
-    cluster.expect_cli("restore --abort --endpoint @1", SUCCESS);
+    cluster.expect_change("restore --abort --endpoint @1", SUCCESS);
     cluster.expect_cli(CHECK, SUCCESS);
 }
 
@@ -153,9 +153,9 @@ fn nospace_alarm_is_cleared_when_member_is_removed() {
     let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
     raise_alarm_for_node(&cluster, "NOSPACE", 2);
-    cluster.expect_cli("member add 2 @2 --endpoint @1", SUCCESS);
+    cluster.expect_change("member add 2 @2 --endpoint @1", SUCCESS);
     cluster.expect_cli("alarm list --endpoint @1", "2\tNOSPACE");
-    cluster.expect_cli("member remove 2 --endpoint @1", SUCCESS);
+    cluster.expect_change("member remove 2 --endpoint @1", SUCCESS);
     cluster.expect_cli("put a 1 --endpoint @1", SUCCESS);
 }
 

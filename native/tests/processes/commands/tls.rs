@@ -30,7 +30,7 @@ fn peers_connect_once_they_share_a_tls_dir() {
         copy(from, to).unwrap();
     }
     let ca = "--cacert n1/tls/ca.pem";
-    cluster.expect_cli(
+    cluster.expect_change(
         &format!("member add 3 @3 {ca} --endpoint https://@1"),
         SUCCESS,
     );
@@ -44,7 +44,7 @@ fn peers_connect_once_they_share_a_tls_dir() {
     let long = "x".repeat(100_000);
     cluster.expect_cli(&format!("put long {long} {learner}"), SUCCESS);
     cluster.expect_cli(&format!("get long {learner}"), &long);
-    cluster.expect_cli(&format!("member promote 3 {learner}"), SUCCESS);
+    cluster.expect_change(&format!("member promote 3 {learner}"), SUCCESS);
     cluster.expect_cli(&format!("status --check {learner}"), SUCCESS);
     cluster.expect_cli(&format!("backup copy {learner}"), SUCCESS);
     cluster.expect_curl(&format!("{ca} https://@3/v1/past"), r#""node":2,"boot""#);

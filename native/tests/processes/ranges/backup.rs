@@ -140,7 +140,7 @@ fn range_backup_and_recovery_work_with_auth_and_tls() {
     let [_survivor, lost @ ..] = [1, 2, 3].map(|id| cluster.launch_node(id, &flags(id)));
     let root = |id| format!("{ca} --endpoint https://@{id} --user root:secret");
     for line in ["range add users u..v", "put user/1 Ada"] {
-        cluster.expect_cli(&format!("{line} {ca} --endpoint https://@1"), "status: 0");
+        cluster.expect_change(&format!("{line} {ca} --endpoint https://@1"), "status: 0");
     }
     for change in [
         r#"{"do":"add_user","user":"root","password":"secret"}"#,
@@ -171,7 +171,7 @@ fn range_backup_and_recovery_work_with_auth_and_tls() {
         });
     }
     for (id, line) in [(1, "range split users user/"), (2, "range remove users-2")] {
-        cluster.expect_cli(&format!("{line} {}", root(id)), "status: 0");
+        cluster.expect_change(&format!("{line} {}", root(id)), "status: 0");
     }
     cluster.expect_cli(&format!("get user/1 --range main {}", root(1)), "Ada");
 
@@ -183,7 +183,7 @@ fn range_backup_and_recovery_work_with_auth_and_tls() {
         "member demote 2",
         "member demote 3",
     ] {
-        cluster.expect_cli(&format!("{line} {}", root(1)), "status: 0");
+        cluster.expect_change(&format!("{line} {}", root(1)), "status: 0");
     }
     // Dropping the processes kills nodes 2 and 3.
     drop(lost);
@@ -192,7 +192,7 @@ fn range_backup_and_recovery_work_with_auth_and_tls() {
         &format!("range recover users --yes {ca} --endpoint https://@1"),
         "authentication is enabled",
     );
-    cluster.expect_cli(
+    cluster.expect_change(
         &format!("range recover users --yes {}", root(1)),
         "status: 0",
     );
@@ -204,8 +204,8 @@ fn range_backup_and_recovery_work_with_auth_and_tls() {
         "--listen https://@4 --tls-dir n1/tls --initial-cluster 4=@4",
     );
     let anonymous = format!("{ca} --endpoint https://@4");
-    cluster.expect_cli(
-        &format!("restore copy2 {anonymous} --timeout 60"),
+    cluster.expect_change(
+        &format!("restore copy2 {anonymous}"),
         "authentication is now enabled",
     );
     cluster.expect_curl(
