@@ -183,10 +183,7 @@ pub const STEPS: &[Step] = &[
     step("chaos", When::All, "real nodes under random faults and load",
         |workspace| passed(CHAOS.run(workspace, &[]))).running(&[CHAOS]).timing_sensitive(),
     step("checker-all", When::All, "`raftwerk check` with every starter, and 1,000 runs of each legal Raft variant",
-        |workspace| {
-            STARTERS.run(workspace, &[])?;
-            passed(CHECKER.run(workspace, &["--ignored"]))
-        },
+        |workspace| run_all([STARTERS.run(workspace, &[]), CHECKER.run(workspace, &["--ignored"])]),
     ).running(&[STARTERS, CHECKER]),
     step("fuzz", When::All, "every decoder with mutated input",
         |workspace| cargo(workspace, "test -p raftwerk-decoders --test bounded -- --ignored")).needing(&[&[setup::UNIX]]),
@@ -347,10 +344,14 @@ fn cargo(workspace: &Workspace, line: &str) -> Result<Outcome> {
     passed(run_checked(workspace.cargo().args(line.split_whitespace())))
 }
 
-/// Runs every suite even if one fails, and then returns the first error.
 fn run_suites(workspace: &Workspace, suites: &[Suite]) -> Result<Outcome> {
-    let results = Vec::from_iter(suites.iter().map(|suite| suite.run(workspace, &[])));
-    passed(results.into_iter().collect())
+    run_all(suites.iter().map(|suite| suite.run(workspace, &[])))
+}
+
+/// Runs every check even if one fails, and then returns the first error.
+fn run_all<T>(checks: impl IntoIterator<Item = Result<T>>) -> Result<Outcome> {
+    let results = Vec::from_iter(checks);
+    passed(results.into_iter().try_for_each(|result| result.map(drop)))
 }
 
 fn passed(result: Result<()>) -> Result<Outcome> {

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use super::{Outcome, cargo};
+use super::{Outcome, cargo, run_all};
 use crate::tools;
 use crate::workspace::Workspace;
 
@@ -36,11 +36,7 @@ pub fn tools(workspace: &Workspace) -> Result<Outcome> {
     if !cfg!(unix) {
         return cargo(workspace, "test -p raftwerk-xtask");
     }
-    // Test every crate even if one fails, and then return the first error.
-    let results = TOOLS.map(|name| cargo(workspace, &format!("test -p raftwerk-{name}")));
-    results
-        .into_iter()
-        .try_fold(Outcome::Passed, |_, next| next)
+    run_all(TOOLS.map(|name| cargo(workspace, &format!("test -p raftwerk-{name}"))))
 }
 
 pub fn lint(workspace: &Workspace, crates: &str) -> Result<Outcome> {
