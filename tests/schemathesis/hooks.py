@@ -25,3 +25,8 @@ def harmless(value):
 def before_call(context, case, kwargs):
     if case.operation.path == "/v1/cluster/members":
         case.body = harmless(case.body)
+    if case.operation.path == "/v1/past" and case.meta.generation.mode.is_positive:
+        # OpenAPI cannot express that min_age_ms requires a max_age_ms that is at least as large.
+        query = case.query or {}
+        if "min_age_ms" in query:
+            query["max_age_ms"] = max(query["min_age_ms"], query.get("max_age_ms", 0), key=float)
