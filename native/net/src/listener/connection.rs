@@ -8,8 +8,8 @@ use super::policy::{ListenerPolicy, Stream};
 use crate::grpc::{self, Code};
 use crate::http2;
 use crate::limits::{
-    FIRST_REQUEST_TIMEOUT, HTTP2_REQUESTS_OF_CONNECTION, LAST_REQUEST_GRACE, PERMIT_WAIT,
-    REQUEST_HEAD_BYTES, REQUEST_HEAD_TIMEOUT,
+    FIRST_REQUEST_TIMEOUT, HTTP2_REQUESTS_OF_CONNECTION, PERMIT_WAIT, REQUEST_HEAD_BYTES,
+    REQUEST_HEAD_TIMEOUT,
 };
 use crate::problem::ApiError;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
@@ -231,10 +231,12 @@ pub async fn connection(
     let mut is_http2 = false;
     let closing = async {
         reached(phases.clone(), ShutdownPhase::Closing).await;
-        sleep(LAST_REQUEST_GRACE).await;
+        sleep(policy.last_request_grace).await;
     };
     // Errors are not logged: they mean that the client disconnected or does not speak HTTP/1.
     tokio::select! {
+        // After a stall, a request that has arrived must be read before the connection is closed.
+        biased;
         result = connection.as_mut() => is_http2 = result.is_err_and(|error| error.is_parse_version_h2()),
         () = closing => {
             connection.as_mut().graceful_shutdown();

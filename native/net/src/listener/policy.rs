@@ -9,6 +9,7 @@ use crate::tls::{CertifiedConnection, NODE_PROTOCOL, Remote, Tls, common_name, e
 use raftwerk_wire::problem::ErrorKind;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::io::{AsyncWriteExt, copy, sink};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -34,6 +35,8 @@ pub struct ListenerPolicy {
     pub accepts_plaintext: bool,
     /// The certificates, if it serves `https://`.
     pub tls: Option<Arc<Tls>>,
+    /// How long a connection may still take to begin a request once the listener is closing.
+    pub last_request_grace: Duration,
 }
 
 impl ListenerPolicy {
@@ -43,6 +46,7 @@ impl ListenerPolicy {
         probes_only: false,
         accepts_plaintext: true,
         tls: None,
+        last_request_grace: LAST_REQUEST_GRACE,
     };
 
     /// Sets up a new connection. Returns `None` if it was rejected or has closed.
@@ -80,9 +84,11 @@ impl ListenerPolicy {
         let handshake = Box::pin(self.tls_handshake(tls, stream, permit, &mut remote));
         let closing = async {
             reached(phases.clone(), ShutdownPhase::Closing).await;
-            sleep(LAST_REQUEST_GRACE).await;
+            sleep(self.last_request_grace).await;
         };
         let stream = tokio::select! {
+            // After a stall, let a completed handshake win over the expired grace period.
+            biased;
             stream = timeout(handshake_timeout, handshake) => stream.ok()??,
             () = state.evicted() => return None,
             () = closing => return None,

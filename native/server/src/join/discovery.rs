@@ -67,10 +67,12 @@ pub async fn serve<T>(
     let policy = ListenerPolicy {
         accepts_plaintext: tls.is_none(),
         tls,
+        // Each connection carries one request, so an open connection is about to send it.
+        last_request_grace: DRAIN_TIMEOUT,
         ..ListenerPolicy::OPEN
     };
-    // This server can close at any moment, so it keeps no connection alive. A client that retried a
-    // write on an idle connection just as it closed could not tell whether the write was executed.
+    // This server can close at any moment, so each HTTP/1 response closes its connection. A client
+    // that retried a write on an idle connection just as it closed would not know the outcome.
     let (phase, phases) = watch::channel(ShutdownPhase::Draining);
     let mut listeners = vec![(socket, policy)];
     listeners.extend(probes);
@@ -133,8 +135,10 @@ pub async fn survey(options: &NodeOptions, client: &Client) -> (DiscoveryRound, 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_net::limits::LAST_REQUEST_GRACE;
     use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
     use tokio::net::TcpStream;
+    use tokio::time::sleep;
 
     /// Runs the temporary server until `client` returns. `client` gets a connection to it.
     async fn serve_until<T>(client: impl AsyncFnOnce(BufReader<TcpStream>) -> T) -> T {
@@ -166,6 +170,20 @@ mod tests {
         .await;
         assert!(head.starts_with("HTTP/1.1 503"), "{head}");
         assert!(head.contains("connection: close"), "{head}");
+    }
+
+    #[tokio::test]
+    async fn late_request_on_an_open_connection_gets_a_response() {
+        let client = async |mut stream: BufReader<TcpStream>| {
+            // The search ends at once, so the server is already closing during this delay.
+            sleep(2 * LAST_REQUEST_GRACE).await;
+            let request = b"DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost\r\n\r\n";
+            stream.write_all(request).await.unwrap();
+            read_head(&mut stream).await
+        };
+        let client = serve_until(async |stream| tokio::spawn(client(stream))).await;
+        let head = client.await.unwrap();
+        assert!(head.starts_with("HTTP/1.1 503"), "{head}");
     }
 
     #[tokio::test]
