@@ -219,7 +219,7 @@ fn registered_record_lasts_as_long_as_its_process() {
     // Without a command, `register` prints the record's key and runs until it is killed. If its
     // lease is revoked, it registers the record again.
     let pid = sh(&format!(
-        "{register} --ttl 4 --text hi >key 2>>log & echo $!"
+        "{register} --ttl 12 --text hi >key 2>>log & echo $!"
     ));
     wait_blocking("its key", || try_sh("test -s key").ok());
     sh("raftwerk lease revoke $(raftwerk lease list | cut -f1)");

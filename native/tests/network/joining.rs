@@ -2,12 +2,17 @@
 
 use crate::common::wait_blocking;
 use crate::namespaces::{Network, sh, status, try_sh, wait_for_log};
+use raftwerk_disk::identity::JOINING_FILE;
+use raftwerk_node::admission::joining::JoinState;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// The flags for every node. The long autopilot delays keep learners from being promoted.
-pub const NODE_FLAGS: &str =
-    "--join node:7878 --expect 3 --autopilot-stable-ms 600000 --autopilot-dead-ms 600000";
+/// The flags for every node. The long autopilot delays keep learners from being promoted. The
+/// long election timeouts keep the leader in place on a busy host, because a leader change can leave
+/// a write's outcome unknown or skip a node ID.
+pub const NODE_FLAGS: &str = "--join node:7878 --expect 3 --autopilot-stable-ms 600000 \
+                              --autopilot-dead-ms 600000 --election-ms-min 1500 \
+                              --election-ms-max 2000";
 
 #[test]
 fn seven_nodes_bootstrap_and_survive_address_changes() {
@@ -32,6 +37,13 @@ fn seven_nodes_bootstrap_and_survive_address_changes() {
     assert_eq!(sh("raftwerk get city --endpoint node:7878"), "Basel");
 }
 
+/// Whether a data directory holds an assigned ID. The log cannot tell, because a node may be killed
+/// between storing its ID and logging it.
+fn has_node_id(data: &u8) -> bool {
+    let json = std::fs::read(format!("d{data}/{JOINING_FILE}")).unwrap_or_default();
+    serde_json::from_slice::<JoinState>(&json).is_ok_and(|state| state.assignment.is_some())
+}
+
 #[test]
 fn bootstrap_survives_crashes_at_every_stage() {
     let Some(mut net) = Network::enter() else {
@@ -45,15 +57,13 @@ fn bootstrap_survives_crashes_at_every_stage() {
     sh("raftwerk health");
     assert!(status(1).is_none());
     net.start(5, NODE_FLAGS);
-    // Each case is a log message of one bootstrap stage, how often it must have appeared, and how
-    // far the data directories move. At that point, kill all nodes, and restart data directory N on
-    // machine N + `shift`, which is one machine further than before.
-    for (stage, times, shift) in [
-        ("has proposed", 1, 1),
-        ("assigned a node ID", 1, 2),
-        ("assigned a node ID", 4, 3),
-    ] {
-        wait_for_log(stage, times);
+    wait_for_log("has proposed", 1);
+    // Kill all nodes after the proposal, when one node has an ID, and when four have one. Restart
+    // data directory N on machine N + `shift`, which is one machine further than before.
+    for (assigned, shift) in [(0, 1), (1, 2), (4, 3)] {
+        wait_blocking("node IDs", || {
+            ((1..=5).filter(has_node_id).count() >= assigned).then_some(())
+        });
         (1..=5).for_each(|n| net.kill(n + shift - 1));
         net.set_dns_hosts(1 + shift..=5 + shift);
         (1..=5).for_each(|n| net.start_with_data(n + shift, n, NODE_FLAGS));
@@ -119,8 +129,9 @@ fn removed_node_rejoins_with_a_new_id() {
     assert_eq!(sh("find d2 -name extra"), "");
 }
 
-const ENABLE_AUTH: &str = "raftwerk access add-user root secret --timeout 60; raftwerk access \
-                     grant root root; raftwerk access enable";
+const ENABLE_AUTH: &str = "raftwerk access add-user root secret --timeout 60; \
+                           raftwerk access grant root root --timeout 60; \
+                           raftwerk access enable --timeout 60";
 
 #[test]
 fn node_joins_by_srv_with_tls_and_auth() {
