@@ -349,9 +349,9 @@ fn run_suites(workspace: &Workspace, suites: &[Suite]) -> Result<Outcome> {
 }
 
 /// Runs every check even if one fails, and then returns the first error.
-fn run_all<T>(checks: impl IntoIterator<Item = Result<T>>) -> Result<Outcome> {
+fn run_all(checks: impl IntoIterator<Item = Result<()>>) -> Result<Outcome> {
     let results = Vec::from_iter(checks);
-    passed(results.into_iter().try_for_each(|result| result.map(drop)))
+    passed(results.into_iter().collect())
 }
 
 fn passed(result: Result<()>) -> Result<Outcome> {

@@ -36,7 +36,7 @@ pub fn tools(workspace: &Workspace) -> Result<Outcome> {
     if !cfg!(unix) {
         return cargo(workspace, "test -p raftwerk-xtask");
     }
-    run_all(TOOLS.map(|name| cargo(workspace, &format!("test -p raftwerk-{name}"))))
+    run_all(TOOLS.map(|name| cargo(workspace, &format!("test -p raftwerk-{name}")).map(drop)))
 }
 
 pub fn lint(workspace: &Workspace, crates: &str) -> Result<Outcome> {
