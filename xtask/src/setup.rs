@@ -143,9 +143,10 @@ pub const MUTANTS: Need = Need::Crate {
     version: "27.1.0",
     version_command: "cargo-mutants mutants --version",
 };
+/// The oldest supported Trunk. Version 0.22.1 does not compile with the oldest supported Rust.
 pub const TRUNK: Need = Need::Crate {
     name: "trunk",
-    version: "0.22.1",
+    version: "0.21.14",
     version_command: "trunk --version",
 };
 /// Trunk needs the CLI to have exactly the same version as the library.
