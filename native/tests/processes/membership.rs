@@ -248,3 +248,16 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
     let members = cluster.status(1).await.members;
     assert!(members.iter().all(|member| member.id != 3), "{members:?}");
 }
+
+#[test]
+#[ignore = "known bug: a node with --id serves nothing until a --join address responds"]
+fn node_with_an_id_is_live_while_it_waits_to_join() {
+    let cluster = Cluster::reserve_addresses(2);
+    let identity = format!("--id 2 --data n2 --cluster {}", cluster.cluster);
+    // No node listens at `@1`.
+    let line = format!("node {identity} --listen @2 --advertise @2 --join @1 --disk-reserve 0");
+    let _node = cluster.spawn(2, &line);
+    cluster.expect_log(2, "no --join address has responded");
+    let response = cluster.curl("@2/livez");
+    assert!(response.contains("200 OK"), "{response}");
+}
