@@ -145,7 +145,8 @@ mod serial {
 
     impl<'de> Deserialize<'de> for Payload {
         fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Payload, D::Error> {
-            from.deserialize_bytes(PayloadVisitor)
+            // `deserialize_bytes` lets a format reject data that exceeds its scratch buffer.
+            from.deserialize_byte_buf(PayloadVisitor)
         }
     }
 
