@@ -257,11 +257,12 @@ impl<C> Replica<C> {
                 None => self.read_stale(now, subject, caller),
             },
             ReplicaRequest::Admin(kind) => self.handle_admin(now, kind, caller, host),
-            ReplicaRequest::Guarded(guard, request) => match self.guard_rejection(&guard, &request)
-            {
-                Some(reply) => self.reply(caller, reply),
-                None => self.begin(now, *request, caller, host),
-            },
+            ReplicaRequest::Guarded(guard, request) => {
+                match self.guard_rejection(now, &guard, &request) {
+                    Some(reply) => self.reply(caller, reply),
+                    None => self.begin(now, *request, caller, host),
+                }
+            }
         }
     }
 

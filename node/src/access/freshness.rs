@@ -26,7 +26,7 @@
 use super::tickets::Reservations;
 use super::{Caller, LeaseTicket};
 use crate::settings::Settings;
-use raftwerk_core::{EntryBody, Index, Raft, Term};
+use raftwerk_core::{EntryBody, Index, Raft, Term, Time};
 use raftwerk_kv::{
     Command, ImportStep, LeaseStep, MigrationStep, Operation, Payload, Request, Store, Transaction,
 };
@@ -53,7 +53,7 @@ pub fn leases_of(command: &Command) -> Vec<i64> {
 }
 
 /// The lease and key of each put that names a lease, in both branches.
-fn leased_puts(transaction: &Transaction) -> Vec<(i64, &Payload)> {
+pub(super) fn leased_puts(transaction: &Transaction) -> Vec<(i64, &Payload)> {
     let mut puts = Vec::new();
     for operation in transaction.success.iter().chain(&transaction.failure) {
         match operation {
@@ -119,6 +119,7 @@ impl PendingChanges {
     /// that conflicts with the guard may fail, or may never commit.
     pub fn allow(
         &mut self,
+        now: Time,
         guard: &LeaseGuard,
         settings: &Settings,
         raft: &Raft,
@@ -143,11 +144,14 @@ impl PendingChanges {
         let term = raft.view().term().0;
         // If other groups have keys of the same lease, the request has a `ticket` for its step in
         // the reservation protocol (see `tickets`). `admit` performs that step, and fails if a
-        // write has lost its reservation to a concurrent request of another user.
+        // check has to wait for a conflicting request, or a write has lost its reservation to one.
         is_satisfied
             && guard.ticket.as_ref().is_none_or(|ticket| {
                 let mut leases = guard.leases.iter();
-                leases.all(|lease| self.reservations.admit(ticket, *lease, term, store))
+                leases.all(|lease| {
+                    self.reservations
+                        .admit(now, ticket, *lease, term, store, &settings.access)
+                })
             })
     }
 

@@ -6,8 +6,8 @@
 //! control for the others:
 //!
 //! 1. **Reserve** the lease at the deciding group's leader.
-//! 2. **Check** the guard at the leader of each copy, and of `main`. This cancels the reservations that
-//!    other users hold there.
+//! 2. **Check** the guard at the leader of each copy, and of `main`. This cancels the conflicting
+//!    reservations there.
 //! 3. **Write** the entry. The leader rejects it if the reservation is gone, and the request starts again.
 //!
 //! Suppose that Bob revokes a lease while Alice attaches a key in range `r`:
@@ -21,23 +21,43 @@
 //! denies him, or cancels her reservation. If Bob reserves first, Alice's check finds that the lease has
 //! ended, or cancels his reservation. So they cannot both write without seeing each other.
 //!
-//! Reservations live in the leader's memory and block nobody. Losing one only causes a retry.
+//! Two requests conflict only if one attaches a key that the other's user may not write. So that they
+//! do not cancel each other forever, one has priority, and the other's check waits for it.
+//!
+//! Reservations live in the leader's memory. Losing one only causes a retry.
 
-use super::Caller;
-use raftwerk_kv::Store;
+use super::freshness::leased_puts;
+use super::{Access, Caller, Permissions};
+use raftwerk_core::{Span, Time};
+use raftwerk_kv::{Command, Payload, Store};
+use raftwerk_wire::access::PermissionType;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Abandoned reservations accumulate, so a leader drops them all when it has this many.
 const MAX_RESERVATIONS: usize = 16_384;
 
+/// The most memory that the keys in a ticket may take.
+const MAX_KEY_BYTES: usize = 4 << 10;
+
+/// How long a reservation keeps its priority. Its request may have failed, so it must not delay
+/// others for long.
+const PRIORITY_TIME: Span = Span::millis(1_000);
+
+/// A check cancels a reservation of this age without comparing permissions, which bounds its work.
+const ABANDONED_AFTER: Span = Span::millis(30_000);
+
 /// Identifies one attempt to change a shared lease, and its current step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseTicket {
     /// Unique to the attempt.
     pub id: u64,
-    /// Requests of one user have the same permissions, so they do not cancel each other.
+    /// The sender of the request.
     pub user: Caller,
+    /// The keys that the request may attach. `None` stands for any key that its user may write: the
+    /// list is too large, or the ticket comes from a node before 0.6.0.
+    #[serde(default)]
+    pub keys: Option<Vec<Payload>>,
     /// What the guarded request does.
     pub step: TicketStep,
 }
@@ -48,7 +68,7 @@ pub struct LeaseTicket {
 pub enum TicketStep {
     /// A leader read that reserves the lease.
     Reserve,
-    /// A leader read that cancels other users' reservations.
+    /// A leader read that cancels conflicting reservations.
     Check,
     /// A write that attaches keys. Only the leases that are shared need a reservation.
     Attach {
@@ -63,6 +83,42 @@ pub enum TicketStep {
 }
 
 impl LeaseTicket {
+    /// The first step of an attempt to execute `command`.
+    #[must_use]
+    pub fn new(id: u64, user: Caller, command: &Command) -> LeaseTicket {
+        let puts = match command {
+            Command::Transaction(transaction) => leased_puts(transaction),
+            _ => Vec::new(),
+        };
+        let keys = puts.iter().map(|(_, key)| &key[..]);
+        let sizes = keys.clone().map(|key| size_of::<Payload>() + key.len());
+        let fits = sizes.sum::<usize>() <= MAX_KEY_BYTES;
+        LeaseTicket {
+            id,
+            user,
+            keys: fits.then(|| keys.map(Payload::from).collect()),
+            step: TicketStep::Reserve,
+        }
+    }
+
+    /// Whether this ticket's user may still change the lease once `other` has attached its keys.
+    fn is_allowed_after(&self, other: &LeaseTicket, access: &Access) -> bool {
+        if self.user == other.user {
+            return true;
+        }
+        match (access.permissions(&self.user), &other.keys) {
+            (Err(_), _) => false,
+            (Ok(Permissions::All), _) => true,
+            (Ok(own), Some(keys)) => keys
+                .iter()
+                .all(|key| own.key(PermissionType::Write, key).is_ok()),
+            (Ok(Permissions::Only(_, own)), None) => matches!(
+                access.permissions(&other.user),
+                Ok(Permissions::Only(_, theirs)) if theirs == own
+            ),
+        }
+    }
+
     /// The same attempt at another step.
     #[must_use]
     pub fn with_step(&self, step: TicketStep) -> LeaseTicket {
@@ -86,47 +142,159 @@ impl LeaseTicket {
 /// The reservations that a leader has accepted in its term.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reservations {
-    /// The user of each reservation, by (lease ID, attempt ID). A canceled reservation stays as
-    /// `None`, so that a delayed duplicate of its request cannot restore it.
-    users: BTreeMap<(i64, u64), Option<Caller>>,
+    /// The ticket and time of each reservation, by (lease ID, attempt ID). A canceled reservation
+    /// stays as `None`, so that a delayed duplicate of its request cannot restore it.
+    tickets: BTreeMap<(i64, u64), Option<(LeaseTicket, Time)>>,
 }
 
 impl Reservations {
-    /// Performs the ticket's step for one lease: reserves the lease, cancels the reservations of
-    /// other users, or consumes the reservation for a write. Returns false if a write needs a
-    /// reservation and has none.
+    /// Performs the ticket's step for one lease: reserves the lease, cancels conflicting
+    /// reservations, or consumes the reservation for a write. Returns false if a check has to wait,
+    /// or if a write needs a reservation and has none.
     pub fn admit(
         &mut self,
+        now: Time,
         ticket: &LeaseTicket,
         lease: i64,
         leader_term: u64,
         store: &Store,
+        access: &Access,
     ) -> bool {
         match ticket.step {
-            TicketStep::Reserve => self.reserve(ticket, lease),
-            TicketStep::Check => self.cancel_others(ticket, lease),
-            TicketStep::Attach { term } | TicketStep::Revoke { term } => {
-                let user = self.users.remove(&(lease, ticket.id)).flatten();
-                let is_reserved = user.is_some() && term == leader_term;
-                return is_reserved || !ticket.needs_reservation(lease, store);
+            TicketStep::Reserve => {
+                self.reserve(now, ticket, lease);
+                true
             }
+            TicketStep::Check => self.cancel_conflicts(now, ticket, lease, access),
+            TicketStep::Attach { term } | TicketStep::Revoke { term } => {
+                let reservation = self.tickets.remove(&(lease, ticket.id)).flatten();
+                let is_reserved = reservation.is_some() && term == leader_term;
+                is_reserved || !ticket.needs_reservation(lease, store)
+            }
+        }
+    }
+
+    fn reserve(&mut self, now: Time, ticket: &LeaseTicket, lease: i64) {
+        // Abandoned reservations pile up. Dropping all is safe, because it only causes retries.
+        if self.tickets.len() >= MAX_RESERVATIONS {
+            self.tickets.clear();
+        }
+        let entry = self.tickets.entry((lease, ticket.id));
+        entry.or_insert_with(|| Some((ticket.clone(), now)));
+    }
+
+    /// Cancels the reservations that conflict with `ticket`. Returns false if one has priority.
+    fn cancel_conflicts(
+        &mut self,
+        now: Time,
+        ticket: &LeaseTicket,
+        lease: i64,
+        access: &Access,
+    ) -> bool {
+        for (_, reservation) in self.tickets.range_mut((lease, 0)..=(lease, u64::MAX)) {
+            reservation.take_if(|(_, since)| now >= *since + ABANDONED_AFTER);
+            let Some((holder, since)) = reservation else {
+                continue;
+            };
+            // The request that locks the other user out has priority. That user could otherwise
+            // starve it with a series of requests, each of which succeeds.
+            let holder_has_priority = match (
+                holder.is_allowed_after(ticket, access),
+                ticket.is_allowed_after(holder, access),
+            ) {
+                (true, true) => continue,
+                (true, false) => true,
+                (false, true) => false,
+                (false, false) => holder.id < ticket.id,
+            };
+            if holder_has_priority && now < *since + PRIORITY_TIME {
+                return false;
+            }
+            *reservation = None;
         }
         true
     }
+}
 
-    fn reserve(&mut self, ticket: &LeaseTicket, lease: i64) {
-        // Abandoned reservations pile up. Dropping all is safe, because it only causes retries.
-        if self.users.len() >= MAX_RESERVATIONS {
-            self.users.clear();
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::access::{Change, Permission};
+    use raftwerk_kv::{Operation, Put, Transaction};
+
+    const LEASE: i64 = 7;
+
+    /// Ada and Amy may write the keys from `a` to `m`, and Zoe those from `m` to `z`.
+    fn access() -> Access {
+        let mut access = Access {
+            enabled: true,
+            ..Access::default()
+        };
+        for (name, key, end) in [("ada", "a", "n"), ("amy", "a", "n"), ("zoe", "m", "zz")] {
+            let permission = Permission {
+                key: key.into(),
+                end: end.into(),
+                right: PermissionType::Write,
+            };
+            for change in [
+                Change::AddUser(name.into(), None),
+                Change::AddRole(name.into()),
+                Change::GrantRole(name.into(), name.into()),
+                Change::GrantPermission(name.into(), permission),
+            ] {
+                access.change(change).unwrap();
+            }
         }
-        let entry = self.users.entry((lease, ticket.id));
-        entry.or_insert_with(|| Some(ticket.user.clone()));
+        access
     }
 
-    /// Sets the reservations that other users have for `lease` to `None` (canceled).
-    fn cancel_others(&mut self, ticket: &LeaseTicket, lease: i64) {
-        for (_, user) in self.users.range_mut((lease, 0)..=(lease, u64::MAX)) {
-            user.take_if(|user| *user != ticket.user);
+    fn attach(id: u64, name: &str, key: &str) -> LeaseTicket {
+        let put = Put {
+            lease: Some(LEASE),
+            ..Put::new(key, "")
+        };
+        let command = Command::Transaction(Transaction {
+            success: vec![Operation::Put(put)],
+            ..Transaction::default()
+        });
+        LeaseTicket::new(
+            id,
+            Caller::User(name.into(), access().users[name].since),
+            &command,
+        )
+    }
+
+    /// Returns whether the check passes, and whether the holder keeps its reservation.
+    fn check(holder: &LeaseTicket, checker: &LeaseTicket, after: Span) -> (bool, bool) {
+        let mut reservations = Reservations::default();
+        reservations.reserve(Time(0), holder, LEASE);
+        let passes = reservations.cancel_conflicts(Time(0) + after, checker, LEASE, &access());
+        (passes, reservations.tickets[&(LEASE, holder.id)].is_some())
+    }
+
+    #[test]
+    fn users_who_may_write_each_others_keys_do_not_conflict() {
+        let large = "a".repeat(MAX_KEY_BYTES);
+        for (one, other) in [
+            (attach(1, "ada", "m1"), attach(2, "zoe", "m2")),
+            (attach(1, "ada", &large), attach(2, "amy", &large)),
+        ] {
+            assert_eq!(check(&one, &other, Span(0)), (true, true));
+            assert_eq!(check(&other, &one, Span(0)), (true, true));
+        }
+    }
+
+    #[test]
+    fn a_conflict_has_one_winner_until_its_priority_ends() {
+        let large = "m".repeat(MAX_KEY_BYTES);
+        for (winner, loser) in [
+            (attach(2, "ada", "a"), attach(1, "zoe", "m")),
+            (attach(1, "ada", "a"), attach(2, "zoe", "z")),
+            (attach(2, "ada", &large), attach(1, "zoe", "m")),
+        ] {
+            assert_eq!(check(&loser, &winner, Span(0)), (true, false));
+            assert_eq!(check(&winner, &loser, Span(0)), (false, true));
+            assert_eq!(check(&winner, &loser, PRIORITY_TIME), (true, false));
         }
     }
 }

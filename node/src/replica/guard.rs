@@ -4,6 +4,7 @@ use super::Replica;
 use crate::access::LeaseGuard;
 use crate::node::MAIN;
 use crate::request::{ReadError, ReplicaRequest, Reply, WriteOutcome};
+use raftwerk_core::Time;
 use raftwerk_core::trace::Role;
 
 impl<C> Replica<C> {
@@ -14,6 +15,7 @@ impl<C> Replica<C> {
     /// a write nor confirm a renewal.
     pub(super) fn guard_rejection(
         &mut self,
+        now: Time,
         guard: &LeaseGuard,
         request: &ReplicaRequest,
     ) -> Option<Reply> {
@@ -30,7 +32,7 @@ impl<C> Replica<C> {
         let state = (&self.store, self.applied);
         let is_allowed = self
             .pending_changes
-            .allow(guard, settings, &self.raft, state);
+            .allow(now, guard, settings, &self.raft, state);
         (!is_allowed).then_some(match request {
             ReplicaRequest::Read { .. } => Reply::Read(Err(ReadError::Unauthorized)),
             _ => Reply::Write(WriteOutcome::Unauthorized),

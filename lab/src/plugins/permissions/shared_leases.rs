@@ -163,9 +163,15 @@ impl SharedLeases {
         for (user, key, groups_to_check) in [attachment, revocation] {
             let id = cx.clients.next_id();
             let step = TicketStep::Reserve;
+            let keys = Some(Vec::from_iter(key.iter().map(|key| key.as_bytes().into())));
             self.attempts.push(Attempt {
                 lease,
-                ticket: LeaseTicket { id, user, step },
+                ticket: LeaseTicket {
+                    id,
+                    user,
+                    keys,
+                    step,
+                },
                 settings: Arc::new(settings.clone()),
                 home_group: key
                     .as_ref()

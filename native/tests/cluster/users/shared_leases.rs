@@ -163,3 +163,21 @@ async fn a_lagging_replica_does_not_approve_a_renewal() {
         "{response:?}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn users_with_different_permissions_attach_keys_concurrently() {
+    let cluster = &sharded().await;
+    share_leases_with_range(cluster, 8..9).await;
+    let bob = log_in(cluster, "bob").await;
+    let root = log_in(cluster, "root").await;
+    let writers = (0..8).zip([&bob, &bob, &bob, &root].repeat(2));
+    let writers = writers.map(async |(index, user)| {
+        let client = range_client(cluster, index % 3 + 1, user);
+        let path = format!("/v1/kv/m/own/w{index}?lease=8");
+        for _ in 0..20 {
+            let response = client.put(&path, "").await;
+            assert_eq!(response.status, 200, "{response:?}");
+        }
+    });
+    futures_util::future::join_all(writers).await;
+}

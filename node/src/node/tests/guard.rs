@@ -140,7 +140,12 @@ impl Cluster {
                 leases: vec![lease.unwrap()],
             }),
         };
-        let ticket = LeaseTicket { id, user, step };
+        let ticket = LeaseTicket {
+            id,
+            user,
+            keys: None,
+            step,
+        };
         self.begin_guarded(leader, ticket.user.clone(), Some(ticket), request);
     }
 

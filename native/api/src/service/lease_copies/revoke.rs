@@ -84,12 +84,12 @@ impl GroupRouter {
         //
         // A user other than root may delete only some keys, so no key may be attached between the
         // permission check and the revocation. That user therefore reserves the lease with a ticket
-        // and checks the copies again. A concurrent attachment cancels the reservation.
+        // and checks the copies again. A conflicting attachment cancels the reservation.
         let was_alive = if is_root {
             self.write_lease_log(caller, LeaseStep::Revoke, lease)
                 .await?
         } else {
-            let ticket = new_ticket(caller);
+            let ticket = new_ticket(caller, &revoke_command(id));
             // A new ticket's step is `Reserve`, so this reserves the lease in `main`.
             let term = run_ticket_step(&self.main, &ticket, id).await?.term;
             (search, map) = Box::pin(self.check_all_copies(group, &ticket, id)).await?;

@@ -16,7 +16,7 @@ use raftwerk_wire::ranges::{CopySearch, RangeMap};
 impl GroupRouter {
     /// Prepares a write that attaches keys to leases, which may have copies in other groups. For
     /// each lease with copies, this checks that the caller may write the keys of every copy. It
-    /// also makes a reservation at the leader of `group`, which another user's concurrent change of
+    /// also makes a reservation at the leader of `group`, which another user's conflicting change of
     /// the lease cancels.
     ///
     /// Returns the ticket that the write must carry, so that the leader can verify those
@@ -35,7 +35,7 @@ impl GroupRouter {
         {
             return Ok(None);
         }
-        let ticket = new_ticket(caller);
+        let ticket = new_ticket(caller, command);
         let mut reservation_term = None;
         for lease in leases {
             if Box::pin(self.has_copies(group, lease)).await? {
@@ -57,7 +57,7 @@ impl GroupRouter {
     ///
     /// Another user may be revoking the lease at the same time, and must not delete the new key
     /// without permission. So each request first reserves the lease at the leader that will get its
-    /// write: `group` for an attachment, and `main` for a revocation. It then cancels other users'
+    /// write: `group` for an attachment, and `main` for a revocation. It then cancels conflicting
     /// reservations at the other leaders. A write fails if its reservation was cancelled, so the
     /// two requests cannot both succeed without seeing each other.
     async fn prepare_attachment(
@@ -68,7 +68,7 @@ impl GroupRouter {
     ) -> Result<u64, ApiError> {
         let is_root = self.node.is_root(&ticket.user);
         if !is_root {
-            // Check permissions first. The steps below cancel other users' reservations of the
+            // Check permissions first. The steps below cancel conflicting reservations of the
             // lease, which a user without permission must not be able to do.
             let query = ReadQuery::LeaseToChange(id);
             self.search(group, as_user(&ticket.user), query, SearchScope::All)
@@ -102,7 +102,7 @@ impl GroupRouter {
     }
 
     /// Checks at the leader of each copy that the ticket's user may write the copy's keys, and
-    /// cancels other users' reservations of the lease there.
+    /// cancels conflicting reservations of the lease there.
     pub(super) async fn check_all_copies(
         &self,
         group: &GroupHandle,
@@ -132,16 +132,12 @@ impl GroupRouter {
     }
 }
 
-pub(super) fn new_ticket(user: &Caller) -> LeaseTicket {
-    LeaseTicket {
-        id: random_id().cast_unsigned(),
-        user: user.clone(),
-        step: TicketStep::Reserve,
-    }
+pub(super) fn new_ticket(user: &Caller, command: &Command) -> LeaseTicket {
+    LeaseTicket::new(random_id().cast_unsigned(), user.clone(), command)
 }
 
 /// Executes the ticket's current step for lease `id` at the leader of `group`: reserves the lease,
-/// or cancels other users' reservations. This checks no key permissions, because in `main` the ID
+/// or cancels conflicting reservations. This checks no key permissions, because in `main` the ID
 /// may belong to an unrelated lease.
 pub(super) async fn run_ticket_step(
     group: &GroupHandle,
