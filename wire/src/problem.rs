@@ -184,6 +184,8 @@ kinds! {
         "The leader's disk, a node's memory or `--quota-bytes` is exhausted. Free space before \
          retrying.",
     Corrupt = 503 "corrupt": "The CORRUPT alarm is active. Writes fail until it is disarmed.",
+    Diverged = 503 "diverged":
+        "The node's replica differs from the majority, so it serves no data. Use another node.",
     Restoring = 503 "restoring":
         "A restore or range recovery is in progress. If it was interrupted, rerun the restore or \
          cancel it with `raftwerk restore --abort`; rerun a range recovery with `--from` and its \

@@ -118,6 +118,12 @@ impl Etcd {
         }
     }
 
+    /// The name of the range that `--etcd-range` assigns to a port.
+    fn range_of_port(&self, port: u16) -> Option<&str> {
+        let listener = self.range_ports.iter().find(|(other, _)| *other == port);
+        listener.map(|(_, name)| name.as_str())
+    }
+
     /// On shutdown, waits briefly until the cancelled lock calls have removed their keys. Each
     /// releases its permit when it is done, so this waits for all permits.
     pub(crate) async fn finish_lock_cleanups(&self) {
@@ -200,7 +206,7 @@ impl EtcdCall {
     }
 
     fn has_leader(&self) -> bool {
-        self.group.leader.borrow().leader.is_some()
+        self.group.leader.borrow().leader.is_some() || self.group.relay().is_some()
     }
 
     /// Whether this node reports itself as a learner. etcd's tools try to promote such a node. So a

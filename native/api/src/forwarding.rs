@@ -10,6 +10,7 @@ pub(crate) mod connection_pool;
 pub(crate) mod forwarded;
 mod messages;
 pub(crate) mod older_versions;
+pub(crate) mod relay;
 
 pub(crate) use codec::{encode, messages, write};
 pub(crate) use messages::{ForwardedHead, ForwardedOperation};
@@ -123,6 +124,12 @@ impl Forwarder {
             };
             *field = Bytes::from_owner(command);
         }
+        let relay = self
+            .peers
+            .groups
+            .relay(group)
+            .filter(|relay| relay.leader == node);
+        message.relay_to = relay.map(|relay| relay.leader);
         // An oversized frame would make the peer close the connection. The 32 bytes leave space for
         // the request ID, which is assigned later.
         if message.encoded_len() + 32 > MAX_FRAME_BYTES {
@@ -131,7 +138,11 @@ impl Forwarder {
                 &crate::service::group::rejection_error(Refusal::TooLarge),
             );
         }
-        self.send(node, traffic_class, (message, waiter));
+        self.send(
+            relay.map_or(node, |relay| relay.via),
+            traffic_class,
+            (message, waiter),
+        );
     }
 
     /// Sends a request to a particular node, instead of to a group's leader or replica. The request
@@ -141,34 +152,50 @@ impl Forwarder {
         node: u64,
         envelope: Envelope,
     ) -> impl Future<Output = Result<Bytes, ApiError>> + use<> {
-        let envelope = Arc::new(envelope);
+        let relay = self.peers.groups.relay_to(node);
+        let mut message = envelope.message_for(MAIN);
+        message.relay_to = relay.map(|relay| relay.leader);
+        let next_hop = relay.map_or(node, |relay| relay.via);
+        let response =
+            self.send_message(next_hop, envelope.traffic_class, RequestKind::Read, message);
+        async move { Ok(response.await?.result) }
+    }
+
+    /// Sends a message directly to `node`, once and without a timeout.
+    fn send_message(
+        &mut self,
+        node: u64,
+        traffic_class: TrafficClass,
+        kind: RequestKind,
+        message: ForwardedRequest,
+    ) -> impl Future<Output = Result<Box<ForwardedResponse>, ApiError>> + use<> {
+        let envelope = Arc::<Envelope>::default();
         let (reply, result) = oneshot::channel();
         let waiter = PendingForward {
-            kind: RequestKind::Read,
+            kind,
             envelope: Arc::downgrade(&envelope),
             recipient: Recipient::Task(reply),
         };
-        self.send(
-            node,
-            envelope.traffic_class,
-            (envelope.message_for(MAIN), waiter),
-        );
+        self.send(node, traffic_class, (message, waiter));
         async move {
             // Dropping the envelope would cancel the request.
             let _envelope = envelope;
-            let result = result.await.map_err(|_| ApiError::stopping())?;
-            let response = result.map_err(|failure| {
+            let result = result
+                .await
+                .map_err(|_| kind.outcome_unknown("a node stopped"))?;
+            result.map_err(|failure| {
                 let (_outcome, problem) = *failure;
                 ApiError::from_problem(problem)
-            })?;
-            Ok(response.result)
+            })
         }
     }
 
     /// Drops the connections to a peer that has not responded in time. The next request opens a new
     /// one.
     pub fn reconnect(&mut self, node: u64) {
-        self.connections.retain(|(peer, _), _| *peer != node);
+        let via = self.peers.groups.relay_to(node).map(|relay| relay.via);
+        self.connections
+            .retain(|(peer, _), _| *peer != node && Some(*peer) != via);
     }
 
     /// Queues a request on the connection for this peer and traffic class, which is opened if

@@ -305,6 +305,7 @@ impl Api {
             () = supervise("memory limit", memory_alarm::run(&self.groups)) => {}
             () = supervise("health", health::monitor(&self.groups)) => {}
             () = supervise("replica comparison", comparison::run(&self.groups, &self.ranges)) => {}
+            () = supervise("relay", forwarding::relay::run(main)) => {}
             () = supervise("DNS", dns::serve(main, dns)) => {}
         }
     }

@@ -48,6 +48,9 @@ pub struct ForwardedRequest {
     /// feature level 7 on know this field.
     #[prost(uint64, optional, tag = "12")]
     pub settings: Option<u64>,
+    /// The node to which the receiver passes the request on, because the sender cannot reach it.
+    #[prost(uint64, optional, tag = "13")]
+    pub relay_to: Option<u64>,
 }
 
 /// How older nodes (feature level 6) forward a streaming call: as a series of requests, each with

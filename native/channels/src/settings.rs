@@ -8,9 +8,11 @@
 use crate::clock;
 use raftwerk_core::{Entry, EntryBody, Time};
 use raftwerk_node::access::{KnownSettings, enabling_revision};
+use raftwerk_node::comparison::Divergence;
 use raftwerk_node::settings::Settings;
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use tokio::sync::watch;
 
 /// The settings as one node knows them: its event loop publishes them, and all its tasks read them.
@@ -32,6 +34,10 @@ pub struct LocalSettings {
     confirmations_due: AtomicU64,
     /// See [`LocalSettings::auth_epoch`].
     auth_epoch: AtomicU64,
+    /// See [`LocalSettings::divergences`].
+    divergences: watch::Sender<BTreeMap<u32, Divergence>>,
+    /// Whether `divergences` has an entry, readable without a lock.
+    has_divergences: AtomicBool,
 }
 
 impl LocalSettings {
@@ -159,6 +165,21 @@ impl LocalSettings {
         }
     }
 
+    /// The last [`Settings::diverged`] record of each group. A node of an older version erases the
+    /// records when it writes the settings, which must not put a wrong replica back into service.
+    #[must_use]
+    pub fn divergences(&self) -> BTreeMap<u32, Divergence> {
+        self.divergences.borrow().clone()
+    }
+
+    /// Whether this replica is known to differ from the majority of its group.
+    #[must_use]
+    pub fn is_diverged(&self, group: u32, replica: u64) -> bool {
+        let is_listed = |record: &Divergence| record.replicas.contains(&replica);
+        self.has_divergences.load(SeqCst)
+            && self.divergences.borrow().get(&group).is_some_and(is_listed)
+    }
+
     /// Makes newly applied settings visible to all tasks. Call this before serving any read from
     /// the store that holds these settings.
     pub fn publish(&self, settings: &Arc<Settings>) {
@@ -174,6 +195,11 @@ impl LocalSettings {
                 self.enabled_at.store(clock::now().0, SeqCst);
             }
         }
+        if !settings.diverged.is_empty() {
+            self.divergences
+                .send_modify(|known| known.extend(settings.diverged.clone()));
+            self.has_divergences.store(true, SeqCst);
+        }
         self.applied.send_replace(Arc::clone(settings));
         self.revision.store(settings.revision, SeqCst);
     }
@@ -182,6 +208,27 @@ impl LocalSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn erased_divergence_persists_until_cleared() {
+        let local = LocalSettings::default();
+        let mut wrong = Divergence::default();
+        wrong.replicas.insert(3);
+        for (revision, record, expected) in [
+            (1, Some(wrong), true),
+            (2, None, true),
+            (3, Some(Divergence::default()), false),
+            (4, None, false),
+        ] {
+            local.publish(&Arc::new(Settings {
+                revision,
+                diverged: BTreeMap::from_iter(record.map(|record| (1, record))),
+                ..Settings::default()
+            }));
+            assert_eq!(local.is_diverged(1, 3), expected);
+            assert!(!local.is_diverged(1, 2) && !local.is_diverged(0, 3));
+        }
+    }
 
     #[test]
     fn each_sign_of_authentication_raises_the_epoch_until_it_is_applied() {

@@ -33,7 +33,18 @@ pub struct Groups {
 pub struct Group {
     /// The group's leader, as published by the event loop.
     pub leader: watch::Sender<Leadership>,
+    /// Set while this node reaches the group's leader only through another replica.
+    pub relay: watch::Sender<Option<Relay>>,
     state: Mutex<GroupState>,
+}
+
+/// An indirect route to the leader of a range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Relay {
+    /// The node that passes requests on. It hosts a replica of the range.
+    pub via: u64,
+    /// The leader's node.
+    pub leader: u64,
 }
 
 #[derive(Default)]
@@ -105,6 +116,25 @@ impl Groups {
     /// If the group ID is 0 or out of range.
     pub fn get(&self, group: u32) -> &Group {
         self.ranges[group as usize - 1].get_or_init(Box::default)
+    }
+
+    /// The ID of a group's replica on this node, whose own ID is `node`.
+    pub fn local_id(&self, group: u32, node: u64) -> Option<u64> {
+        match group {
+            MAIN => Some(node),
+            _ => self.get(group).replica().map(|replica| replica.id),
+        }
+    }
+
+    /// The indirect route to a group's leader, if one is in use. `main` never has one.
+    pub fn relay(&self, group: u32) -> Option<Relay> {
+        (group != MAIN).then(|| *self.get(group).relay.borrow())?
+    }
+
+    /// An indirect route to this node, if any range uses one.
+    pub fn relay_to(&self, node: u64) -> Option<Relay> {
+        let mut relays = self.existing().filter_map(|group| *group.relay.borrow());
+        relays.find(|relay| relay.leader == node)
     }
 
     /// The replicas on this node.

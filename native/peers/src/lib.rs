@@ -178,6 +178,7 @@ impl Peers {
             tasks.clone(),
         );
         let transfers = SnapshotTransfers::new(
+            me,
             links.clone(),
             groups.clone(),
             settings.clone(),

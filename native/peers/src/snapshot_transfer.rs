@@ -42,7 +42,8 @@ pub struct SnapshotTransfers {
     transfers: Mutex<BTreeMap<(u32, u64), RunningTransfer>>,
     links: Arc<Links>,
     groups: Arc<Groups>,
-    /// Provides range names for log messages.
+    node: u64,
+    /// Provides the diverged replicas, and range names for log messages.
     settings: Arc<LocalSettings>,
     tasks: Arc<Tasks>,
     span: Span,
@@ -100,10 +101,13 @@ enum TransferError {
     TooManyRestarts,
     #[error("it does not respond")]
     Stalled,
+    #[error("this replica differs from the majority")]
+    Diverged,
 }
 
 impl SnapshotTransfers {
     pub(crate) fn new(
+        node: u64,
         links: Arc<Links>,
         groups: Arc<Groups>,
         settings: Arc<LocalSettings>,
@@ -111,6 +115,7 @@ impl SnapshotTransfers {
     ) -> SnapshotTransfers {
         SnapshotTransfers {
             transfers: Mutex::default(),
+            node,
             links,
             groups,
             settings,
@@ -220,6 +225,12 @@ impl SnapshotTransfers {
         self.groups.report(group, report);
     }
 
+    fn is_diverged(&self, group: u32) -> bool {
+        self.groups
+            .local_id(group, self.node)
+            .is_some_and(|replica| self.settings.is_diverged(group, replica))
+    }
+
     /// Sends the chunks that the peer lacks, retransmitting on timeout.
     async fn send_missing(
         &self,
@@ -235,6 +246,9 @@ impl SnapshotTransfers {
         while last_progress.elapsed() <= SNAPSHOT_STALL_TIMEOUT {
             while let Some((offset, length)) = window.next_chunk(total) {
                 let chunk = SnapshotFile::read_chunk(&source, &transfer, offset, length).await?;
+                if self.is_diverged(transfer.group) {
+                    return Err(TransferError::Diverged);
+                }
                 window.on_sent(chunk.bytes.len(), Instant::now());
                 self.links.send_bulk(transfer.to, chunk.encode());
             }

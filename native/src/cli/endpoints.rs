@@ -43,9 +43,14 @@ const LAST_ATTEMPT_MARGIN: Duration = LEADERLESS_TIMEOUT.saturating_add(Duration
 /// Errors that a retry would only repeat, although the request had no effect: a leadership transfer
 /// has timed out, or its target is recovering from log corruption.
 const PERMANENT_ERRORS: [ErrorKind; 2] = [ErrorKind::TimeLimit, ErrorKind::Suspect];
-/// Errors of a node that was removed, has lost its data, or has stopped after a fatal error. Only
-/// another node can serve the request.
-const NODE_ERRORS: [ErrorKind; 3] = [ErrorKind::Removed, ErrorKind::EmptyDisk, ErrorKind::Fenced];
+/// Errors of a node that was removed, has wrong data or none, or has stopped after a fatal error.
+/// Only another node can serve the request.
+const NODE_ERRORS: [ErrorKind; 4] = [
+    ErrorKind::Removed,
+    ErrorKind::Diverged,
+    ErrorKind::EmptyDisk,
+    ErrorKind::Fenced,
+];
 
 /// The endpoints of one command.
 #[derive(Clone, Debug)]

@@ -1,9 +1,11 @@
 //! Leaders compare their replicas: a flipped bit is reported, and migrations under load are not.
 
-use crate::common::{Cluster, Writers, wait_for};
+use crate::common::grpc::{pb, response, watch_key_request};
+use crate::common::{Cluster, TIMEOUT, Writers, wait_for};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// The value of the `role` metric for a leader.
 const LEADER: u64 = 3;
@@ -74,6 +76,38 @@ async fn comparisons(cluster: &Cluster) -> [u64; 2] {
     counts
 }
 
+/// The node rejects reads of its replica of `main`, and serves `zoo` from another replica.
+fn expect_no_wrong_data(cluster: &Cluster, node: u64, value: &str) {
+    let expect =
+        |request: &str, text: &str| cluster.expect_curl(&format!("@{node}{request}"), text);
+    for mode in ["follower", "quorum", "stale"] {
+        for route in [
+            "kv/KEY?",
+            "kv?prefix=KEY&",
+            "versions?key=KEY&",
+            "browse?prefix=KEY&",
+            "backup?prefix=KEY&",
+        ] {
+            let request = format!("/v1/{route}read={mode}");
+            expect(&request.replace("KEY", "apple"), "serves no data");
+            expect(&request.replace("KEY", "zebra"), value);
+        }
+    }
+    for request in [
+        "/v1/watch?key=apple",
+        "/v1/access",
+        "/v1/backup?read=stale&uncommitted=true -H raftwerk-range:zoo",
+        r#"/v3/kv/range -d {"key":"YXBwbGU="}"#,
+        "/ranges/main/v3/maintenance/snapshot -d {}",
+    ] {
+        expect(request, "serves no data");
+    }
+    expect("/v1/kv/apple", value);
+    expect("/v3/maintenance/alarm -d {}", "CORRUPT");
+    expect("/ranges/zoo/v3/maintenance/status -d {}", "CORRUPT");
+    expect("/v3/maintenance/hashkv -d {}", "200 OK");
+}
+
 /// One follower's memory is corrupted in two Raft groups. Every node must report that, until a
 /// restart rebuilds the follower's state from its log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -92,6 +126,16 @@ async fn a_flipped_bit_is_critical_until_the_replica_agrees_again() {
         let path = format!("/v1/kv/{key}?read=follower");
         assert_eq!(cluster.client(victim).get(&path).await.status, 200);
     }
+    let mut watches = Vec::new();
+    for (group, key) in [("main", "apple"), ("zoo", "zebra")] {
+        let client = cluster
+            .client(victim)
+            .with_headers(&[("raftwerk-range", group)]);
+        let request = watch_key_request(key);
+        let mut watch = client.grpc("etcdserverpb.Watch/Watch", request).await;
+        assert!(!response::<pb::WatchResponse>(&mut watch).await.canceled);
+        watches.push((client, watch));
+    }
     corrupt_memory(&cluster, victim, pattern);
     let writers = Writers::with_pause(&cluster, Duration::from_millis(25));
     for id in cluster.ids() {
@@ -101,8 +145,8 @@ async fn a_flipped_bit_is_critical_until_the_replica_agrees_again() {
         .await;
         let expected = ["main", "zoo"].map(|name| {
             format!(
-                "the replica of {name} on node {victim} differs from the majority, so it may \
-                 return wrong data"
+                "the replica of {name} on node {victim} differs from the majority, so its data \
+                 is wrong"
             )
         });
         assert_eq!(diverged(&cluster, id).await, expected);
@@ -115,6 +159,11 @@ async fn a_flipped_bit_is_critical_until_the_replica_agrees_again() {
     cluster.expect_curl(&format!("@{victim}/health"), r#""health":"false""#);
     cluster.expect_curl(&format!("@{victim}/health?serializable=true"), "200 OK");
     cluster.expect_curl(&format!("@{leader}/readyz"), "200 OK");
+    for (_client, mut watch) in watches {
+        let end = timeout(TIMEOUT, watch.next()).await.unwrap();
+        assert!(format!("{end:?}").contains("serves no data"), "{end:?}");
+    }
+    expect_no_wrong_data(&cluster, victim, &pattern.repeat(2));
 
     // No snapshot was taken, so the log on its disk is intact.
     cluster.kill(victim);

@@ -11,6 +11,7 @@ mod leases;
 mod migration;
 mod moving;
 mod plan;
+mod reachability;
 mod recovery;
 mod released;
 mod restore;

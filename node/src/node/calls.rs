@@ -19,20 +19,24 @@ use crate::forward::{
 use crate::request::{AdminRequest, ReadError, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{ReadPath, Refusal, Time};
-use raftwerk_wire::client::ChangeRequest;
+use raftwerk_kv::{Command, Request};
+use raftwerk_wire::client::{ChangeRequest, Problem};
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::KeyRange;
 use table::{CallState, OpenCall, StepResult};
 
-/// The best node for a read that any replica of a range can serve.
+/// The best node for a read that any replica of a range can serve. `is_reachable` takes a node ID,
+/// and `is_diverged` a replica ID.
 pub fn best_replica_node(
     range: &KeyRange,
     leader: Option<u64>,
     is_reachable: impl Fn(u64) -> bool,
+    is_diverged: impl Fn(u64) -> bool,
 ) -> Option<u64> {
     let reachable = range
         .replicas
         .iter()
-        .filter(|replica| is_reachable(replica.node));
+        .filter(|replica| is_reachable(replica.node) && !is_diverged(replica.id));
     // Prefer a replica that is not being added, then one that is not being removed, then the
     // leader.
     let best = reachable.min_by_key(|replica| {
@@ -43,6 +47,17 @@ pub fn best_replica_node(
         )
     });
     best.map(|replica| replica.node)
+}
+
+/// Whether a call's result comes from the leader's store. A change of the settings does not count,
+/// because a diverged leader must still be able to record the result of a comparison.
+fn needs_intact_leader(call: &Call) -> bool {
+    match call.request.unguarded() {
+        ReplicaRequest::Write(entry) => !Request::decode(entry)
+            .is_ok_and(|request| matches!(request.command, Command::SetSettings { .. })),
+        ReplicaRequest::Admin(_) => false,
+        _ => call.policy.executor != Executor::Local,
+    }
 }
 
 impl<C: Caller> Node<C> {
@@ -373,6 +388,16 @@ impl<C: Caller> Node<C> {
         {
             return self.fail_unstarted(id);
         }
+        // A diverged leader is about to step down, so the call waits for its successor.
+        if self.is_diverged(group, env)
+            && self[group].raft().view().role() == Role::Leader
+            && needs_intact_leader(&call)
+        {
+            // Nodes of every version retry a forwarded request after `NoLeader`.
+            let detail = "the leader differs from the majority. Nothing was done; try again";
+            let error = AttemptError::Reported(Problem::new(ErrorKind::NoLeader, detail));
+            return self.fail(id, AttemptOutcome::NotExecuted, error);
+        }
         // The caller's permissions were checked at a settings revision that this node cannot
         // confirm as current.
         if call.settings.is_some() && call.settings != self[super::MAIN].current_settings() {
@@ -423,11 +448,17 @@ impl<C: Caller> Node<C> {
     /// replica.
     fn target_of(&mut self, call: &Call, env: &impl Environment) -> Leadership {
         let mut leadership = self.group(call.group).leadership;
-        if call.policy.executor == Executor::Any {
+        if matches!(call.policy.executor, Executor::Leader | Executor::Any)
+            && let Some(leader) = env.relayed_leader(call.group)
+        {
+            leadership.leader = Some(leader);
+        } else if call.policy.executor == Executor::Any {
+            let is_diverged = |replica| env.is_diverged(call.group, replica);
             let is_reachable = |node| node == self.id || env.is_reachable(node);
             let range = self.view().map.group(call.group);
-            let best =
-                range.and_then(|range| best_replica_node(range, leadership.leader, is_reachable));
+            let best = range.and_then(|range| {
+                best_replica_node(range, leadership.leader, is_reachable, is_diverged)
+            });
             leadership.leader = best.or(leadership.leader);
         }
         leadership

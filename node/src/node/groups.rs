@@ -1,7 +1,7 @@
 //! Per-group state on a node: the local replica and the known leader.
 
 use super::driving::Phase;
-use super::{AttemptId, Caller, MAIN, Node, Output};
+use super::{AttemptId, Caller, Environment, MAIN, Node, Output};
 use crate::forward::Leadership;
 use crate::replica::Replica;
 use crate::request::{AdminRequest, ReplicaRequest};
@@ -132,6 +132,12 @@ impl<C: Caller> Node<C> {
     pub(super) fn is_running(&mut self, group: u32, replica: u64) -> bool {
         let replica_state = self.group(group).replica.as_ref();
         replica_state.is_some_and(|replica_state| replica_state.raft().view().id().0 == replica)
+    }
+
+    /// Whether this node runs a replica of the group that is known to hold wrong data.
+    pub(super) fn is_diverged(&mut self, group: u32, env: &impl Environment) -> bool {
+        let replica = self.group(group).replica.as_ref();
+        replica.is_some_and(|replica| env.is_diverged(group, replica.raft().view().id().0))
     }
 
     /// Queues a request for a replica. Returns false if the replica is not running.

@@ -43,6 +43,16 @@ pub trait Environment {
         true
     }
 
+    /// Whether a [comparison](crate::comparison) has shown that this replica holds wrong data.
+    fn is_diverged(&self, _group: u32, _replica: u64) -> bool {
+        false
+    }
+
+    /// The leader of a range, if the driver reaches it only through another node.
+    fn relayed_leader(&self, _group: u32) -> Option<u64> {
+        None
+    }
+
     /// Whether the disk is too full for client writes.
     fn is_disk_full(&self) -> bool {
         false
@@ -197,7 +207,7 @@ pub enum AttemptResult<'a> {
 pub enum AttemptError {
     /// A replica replied with a rejection.
     Replied(Reply),
-    /// The driver reported a connection or peer error.
+    /// The driver reported a connection or peer error, or that the local leader has diverged.
     Reported(Problem),
     /// The local replica timed out.
     TimedOut,

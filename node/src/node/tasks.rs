@@ -174,6 +174,10 @@ impl<C: Caller> Node<C> {
                 let outcome = done_if(self.refresh_view(now, env));
                 self.placement.on_task_end(now, job, outcome);
             }
+            // A migration would copy the wrong data to every replica of its target.
+            Task::ReadChunk { group, .. } if self.is_diverged(group, env) => {
+                self.placement.on_task_end(now, job, TaskOutcome::Failed);
+            }
             Task::ReadChunk { group, id, from } => {
                 let bytes = self.tasks.chunk_bytes;
                 let local = self.group(group).replica.as_ref();

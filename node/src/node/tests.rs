@@ -43,9 +43,14 @@ impl Host for TestHost {
 #[derive(Default)]
 struct TestEnvironment {
     auth_epoch: u64,
+    is_diverged: bool,
 }
 
 impl Environment for TestEnvironment {
+    fn is_diverged(&self, _group: u32, _replica: u64) -> bool {
+        self.is_diverged
+    }
+
     fn auth_epoch(&self) -> u64 {
         self.auth_epoch
     }
@@ -350,6 +355,19 @@ fn write_succeeds_at_any_node_and_leaves_no_timer() {
             .iter()
             .all(|node| node.deadline() == Time::NEVER)
     );
+}
+
+#[test]
+fn diverged_leader_accepts_only_settings() {
+    let mut cluster = Cluster::new();
+    let leader = cluster.leader();
+    cluster.env.is_diverged = true;
+    cluster.start_put(leader, MAIN, "a");
+    let result = cluster.next_result();
+    assert!(matches!(result, Err(AttemptError::Reported(_))));
+    cluster.start_write(leader, MAIN, Settings::default().to_command());
+    cluster.next_result().unwrap();
+    assert_eq!(cluster.nodes[leader][MAIN].store().keys(), 0);
 }
 
 #[test]

@@ -52,7 +52,8 @@ pub async fn authenticate(
     call: EtcdCall,
     request: pb::AuthenticateRequest,
 ) -> Result<pb::AuthenticateResponse, Status> {
-    let (header, _) = latest_settings(&call).await?;
+    // A diverged node accepts logins, because its diagnostic methods need them.
+    let header = call.header(call.linearizable_store().await?.revision());
     let token = call
         .etcd
         .users
@@ -139,6 +140,7 @@ async fn latest_settings(
     call: &EtcdCall,
 ) -> Result<(Option<pb::ResponseHeader>, Arc<Settings>), Status> {
     let revision = call.linearizable_store().await?.revision();
+    call.group.check_not_diverged()?;
     Ok((call.header(revision), call.group.node.settings()))
 }
 

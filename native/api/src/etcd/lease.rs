@@ -5,12 +5,14 @@ use super::methods::Requests;
 use super::{EtcdCall, pb};
 use crate::etcd::errors::rejected;
 use crate::http::leases::random_id;
+use crate::service::group::{GroupHandle, Served};
 use crate::service::{LeaseIds, LeaseKeys, Lookup, RenewLease, RevokeLease};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
-use raftwerk_kv::{Command, CommandResult, Store, StoreError};
+use raftwerk_kv::{Command, CommandResult, Lease, Store, StoreError};
 use raftwerk_net::background;
 use raftwerk_net::grpc::Status;
+use std::sync::Arc;
 
 /// The minimum TTL in seconds, as in etcd. It outlasts an election.
 const MIN_TTL: i64 = 2;
@@ -64,20 +66,39 @@ pub fn keep_alive(
 }
 
 async fn renew(
-    call: EtcdCall,
+    mut call: EtcdCall,
     request: Result<pb::LeaseKeepAliveRequest, Status>,
 ) -> Result<pb::LeaseKeepAliveResponse, Status> {
     let id = request?.id;
-    let renewed = call
-        .submit(&RenewLease(id))
-        .await
-        .map_err(|error| lease_error(&call, error))?;
+    let mut result = route_renewal(&mut call, id).await;
+    // The local replica may have left, diverged or lost its leader while the renewal was using it.
+    if result.is_err() && !Arc::ptr_eq(&call.group, &current_group(&call).await?) {
+        result = route_renewal(&mut call, id).await;
+    }
+    let renewed = result?;
     let header = call.header(renewed.revision);
     // etcd reports a TTL of 0 for a lease that has ended.
     let ttl = renewed
         .result
         .map_or(0, |lease| lease.seconds.cast_signed());
     Ok(pb::LeaseKeepAliveResponse { header, id, ttl })
+}
+
+/// Renews a lease wherever its range's replicas are now, because a stream outlives their moves.
+async fn route_renewal(call: &mut EtcdCall, id: i64) -> Result<Served<Option<Lease>>, Status> {
+    call.group = current_group(call).await?;
+    let renewed = call.submit(&RenewLease(id)).await;
+    renewed.map_err(|error| lease_error(call, error))
+}
+
+async fn current_group(call: &EtcdCall) -> Result<Arc<GroupHandle>, Status> {
+    let groups = &call.etcd.groups;
+    if !call.names_range() {
+        return Ok(Arc::clone(&groups.main));
+    }
+    Ok(groups
+        .named(&call.head.range, /* forwarded */ false)
+        .await?)
 }
 
 pub async fn time_to_live(
@@ -94,6 +115,7 @@ pub async fn time_to_live(
         }
         false => call.linearizable_store().await?,
     };
+    call.group.check_not_diverged()?;
     // The lease may have ended between the two reads. It counts only if both found it.
     let lease = store.lease(id).zip(left);
     let keys = match request.keys {

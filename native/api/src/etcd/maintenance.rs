@@ -10,6 +10,7 @@ use crate::etcd::errors::rejected;
 use crate::http::backup;
 use crate::http::members::Transfer;
 use crate::http::ranges::Ranges;
+use crate::monitor::comparison;
 use crate::service::Internal;
 use crate::service::group::RangeCheck;
 use crate::service::groups::Scope;
@@ -35,7 +36,9 @@ pub async fn status(call: EtcdCall, _: pb::StatusRequest) -> Result<pb::StatusRe
     let alarms = settings
         .alarms
         .iter()
-        .map(|&(id, alarm)| format!("memberID:{id} alarm:{} ", alarm_type(alarm).as_str_name()));
+        .copied()
+        .chain(divergence_alarm(&call))
+        .map(|(id, alarm)| format!("memberID:{id} alarm:{} ", alarm_type(alarm).as_str_name()));
     // Never report a size of 0, because clients divide by it.
     let size = call
         .group
@@ -66,6 +69,13 @@ pub async fn status(call: EtcdCall, _: pb::StatusRequest) -> Result<pb::StatusRe
     })
 }
 
+/// Shows a diverged local replica to etcd's tools. Other nodes do not list this alarm, because
+/// `etcdctl endpoint health` would then report them as unhealthy too.
+fn divergence_alarm(call: &EtcdCall) -> Option<(u64, Alarm)> {
+    let node = &call.group.node;
+    comparison::local_problem(node).map(|_| (node.id, Alarm::Corrupt))
+}
+
 pub fn alarm_type(alarm: Alarm) -> pb::AlarmType {
     match alarm {
         Alarm::NoSpace => pb::AlarmType::Nospace,
@@ -93,7 +103,8 @@ pub async fn alarm(call: EtcdCall, request: pb::AlarmRequest) -> Result<pb::Alar
             AlarmAction::Get => {
                 let wanted =
                     |(_, alarm): &(u64, Alarm)| alarm_filter.is_none_or(|filter| filter == *alarm);
-                alarms.iter().copied().filter(wanted).collect()
+                let local = divergence_alarm(&call).filter(|alarm| !alarms.contains(alarm));
+                alarms.iter().copied().chain(local).filter(wanted).collect()
             }
             AlarmAction::Activate => {
                 alarms.extend(entry);
@@ -215,7 +226,10 @@ pub fn snapshot(
         let snapshot =
             background::run(move || Snapshot::from_backup(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();
-        let chunks = backup::stream(permit, move |writer| snapshot.write(writer)).boxed();
+        let chunks = backup::stream(permit, move |writer| {
+            snapshot.write(backup::UntilDiverged(&call.group, writer))
+        })
+        .boxed();
         Ok::<_, Status>(stream::try_unfold(
             (chunks, length),
             |(mut chunks, left)| async move {

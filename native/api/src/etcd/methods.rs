@@ -2,9 +2,9 @@
 
 use super::encode::{Encode, encode};
 use super::errors::{BUSY, NO_LEADER, STOPPED, TOO_LARGE};
-use super::proto::grpc::health::v1::health_check_response::ServingStatus;
-use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
-use super::{EtcdCall, auth, cluster, kv, lease, list, lock, maintenance, pb, range_stream, watch};
+use super::{
+    EtcdCall, auth, cluster, kv, lease, list, lock, maintenance, pb, probes, range_stream, watch,
+};
 use crate::encoding::decoding;
 use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS_TIMEOUT};
 use crate::service::group::GroupHandle;
@@ -94,8 +94,8 @@ methods! {
     "/v3electionpb.Election/Leader", "election/leader", unary(lock::leader);
     "/v3electionpb.Election/Observe", "election/observe", server_streaming(lock::observe);
     "/v3electionpb.Election/Resign", "election/resign", unary(lock::resign);
-    "/grpc.health.v1.Health/Check", "", unary(health);
-    "/grpc.health.v1.Health/Watch", "", server_streaming(watch_health);
+    "/grpc.health.v1.Health/Check", "", unary(probes::check);
+    "/grpc.health.v1.Health/Watch", "", server_streaming(probes::watch);
 }
 
 /// Status codes that count as server failures.
@@ -337,7 +337,7 @@ where
 pub fn interruptible(call: EtcdCall, responses: Responses) -> Responses {
     let end = async move {
         let closed = async {
-            call.group.closed().await;
+            call.required_group().closed().await;
             // Let a local watch stream send its last responses and end by itself.
             if call.head.path.ends_with(b".Watch/Watch") && call.group.has_local_replica() {
                 sleep(WATCH_DRAIN).await;
@@ -345,6 +345,8 @@ pub fn interruptible(call: EtcdCall, responses: Responses) -> Responses {
         };
         tokio::select! {
             () = closed => STOPPED,
+            // Clients reconnect after this status, and their new call bypasses the replica.
+            () = call.required_group().cut_off() => STOPPED,
             () = leaderless(&call), if call.head.needs_leader => NO_LEADER,
         }
     };
@@ -378,6 +380,7 @@ async fn leaderless(call: &EtcdCall) {
         )
         .await
         .is_err()
+            && call.required_group().relay().is_none()
         {
             return;
         }
@@ -404,25 +407,4 @@ fn decode_within<Q: Message + Default>(max_bytes: usize, request: Bytes) -> Resu
         return Err(TOO_LARGE);
     }
     Q::decode(request).map_err(|error| Code::InvalidArgument.with_message(error))
-}
-
-async fn health(_: EtcdCall, request: HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
-    if !request.service.is_empty() {
-        return Err(Code::NotFound.with_static("unknown service"));
-    }
-    let status = ServingStatus::Serving.into();
-    Ok(HealthCheckResponse { status })
-}
-
-/// Sends the health status once, and keeps the stream open. As gRPC's health protocol requires, an
-/// unknown service is a status here, not an error.
-fn watch_health(
-    call: EtcdCall,
-    request: HealthCheckRequest,
-) -> impl Stream<Item = Result<HealthCheckResponse, Status>> {
-    let status = ServingStatus::ServiceUnknown.into();
-    let first = stream::once(health(call, request));
-    first
-        .map(move |known| known.or(Ok(HealthCheckResponse { status })))
-        .chain(stream::pending())
 }

@@ -1,17 +1,28 @@
-//! The etcd-compatible `/version` and `/health` routes.
+//! The etcd-compatible `/version` and `/health` routes, and gRPC's health service.
 
 use super::maintenance::alarm_type;
-use crate::etcd::Etcd;
+use super::proto::grpc::health::v1::health_check_response::ServingStatus;
+use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
+use crate::etcd::{Etcd, EtcdCall};
 use crate::json;
 use crate::limits::READY_TIMEOUT;
+use crate::monitor::comparison;
 use crate::monitor::health::hardware_problem;
-use crate::service::group::GroupHandle;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Response, StatusCode, Uri};
+use axum::http::{Request, Response, StatusCode};
+use futures_util::{Stream, stream};
+use raftwerk_net::grpc::{Code, Status};
+use raftwerk_net::problem::ApiError;
+use raftwerk_net::tls::Remote;
+use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::sync::Arc;
-use tokio::time::timeout;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// How often a gRPC health stream checks for a new status.
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `GET /version`.
 pub async fn version(State(etcd): State<Arc<Etcd>>) -> Response<Body> {
@@ -22,8 +33,10 @@ pub async fn version(State(etcd): State<Arc<Etcd>>) -> Response<Body> {
 }
 
 /// `GET /health?exclude=NOSPACE&serializable=true`.
-pub async fn health(State(etcd): State<Arc<Etcd>>, uri: Uri) -> Response<Body> {
-    let reason = unhealthy_reason(&etcd.groups.main, uri.query().unwrap_or_default()).await;
+pub async fn health(State(etcd): State<Arc<Etcd>>, request: Request<Body>) -> Response<Body> {
+    let (head, _) = request.into_parts();
+    let remote = head.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
+    let reason = unhealthy_reason(&etcd, remote, head.uri.query().unwrap_or_default()).await;
     let (status, mut body) = match reason {
         None => (StatusCode::OK, json!({"health": "true"})),
         Some(_) => (StatusCode::SERVICE_UNAVAILABLE, json!({"health": "false"})),
@@ -36,7 +49,8 @@ pub async fn health(State(etcd): State<Arc<Etcd>>, uri: Uri) -> Response<Body> {
 }
 
 /// The reason why the node is unhealthy, in etcd's wording.
-async fn unhealthy_reason(main: &GroupHandle, query: &str) -> Option<String> {
+async fn unhealthy_reason(etcd: &Etcd, remote: Option<&Remote>, query: &str) -> Option<String> {
+    let main = &etcd.groups.main;
     let has_parameter = |parameter: &str| query.split('&').any(|pair| pair == parameter);
     for &(_, alarm) in &main.node.settings().alarms {
         let name = alarm_type(alarm).as_str_name();
@@ -53,8 +67,89 @@ async fn unhealthy_reason(main: &GroupHandle, query: &str) -> Option<String> {
     if linearizable && main.leader.borrow().leader.is_none() {
         return Some("RAFT NO LEADER".to_string());
     }
-    match timeout(READY_TIMEOUT, main.store(linearizable)).await {
-        Ok(Ok(_)) => None,
+    match timeout(READY_TIMEOUT, main.probe(linearizable)).await {
+        Ok(Ok(())) => {
+            let error = check_port(etcd, remote, linearizable).await.err()?;
+            Some(error.problem().detail.clone())
+        }
         _ => Some("RANGE ERROR:etcdserver: request timed out".to_string()),
     }
+}
+
+/// If the probe arrived at a range's own port, checks that this node can serve that range. Other
+/// ports ignore ranges, or one unavailable range would take every node out of service.
+pub async fn check_port(
+    etcd: &Etcd,
+    remote: Option<&Remote>,
+    linearizable: bool,
+) -> Result<(), ApiError> {
+    let Some(name) = remote.and_then(|remote| etcd.range_of_port(remote.port)) else {
+        return Ok(());
+    };
+    let probe = async {
+        let group = etcd
+            .groups
+            .named(name.as_bytes(), /* forwarded */ false)
+            .await?;
+        group.probe(linearizable).await
+    };
+    let result = timeout(READY_TIMEOUT, probe).await;
+    result
+        .unwrap_or_else(|_| Err(ApiError::read_timeout()))
+        .map_err(|error| {
+            let message = format!(
+                "this node cannot serve range {name}: {}",
+                error.problem().detail
+            );
+            ApiError::new(ErrorKind::NotReady, message)
+        })
+}
+
+async fn serving_status(call: &EtcdCall, service: &str) -> ServingStatus {
+    if !service.is_empty() {
+        return ServingStatus::ServiceUnknown;
+    }
+    let port = check_port(
+        &call.etcd,
+        call.remote.as_deref(),
+        /* linearizable */ true,
+    );
+    match comparison::local_problem(&call.group.node).is_none() && port.await.is_ok() {
+        true => ServingStatus::Serving,
+        false => ServingStatus::NotServing,
+    }
+}
+
+pub(super) async fn check(
+    call: EtcdCall,
+    request: HealthCheckRequest,
+) -> Result<HealthCheckResponse, Status> {
+    match serving_status(&call, &request.service).await {
+        ServingStatus::ServiceUnknown => Err(Code::NotFound.with_static("unknown service")),
+        status => Ok(HealthCheckResponse {
+            status: status.into(),
+        }),
+    }
+}
+
+/// Sends the health status, and then each change. As gRPC's health protocol requires, an unknown
+/// service is a status here, not an error.
+pub(super) fn watch(
+    call: EtcdCall,
+    request: HealthCheckRequest,
+) -> impl Stream<Item = Result<HealthCheckResponse, Status>> {
+    // Only an empty name is known, so a long one need not be kept.
+    let service = String::from_iter(request.service.chars().next());
+    stream::unfold((call, service, None), |(call, service, sent)| async move {
+        loop {
+            let status = i32::from(serving_status(&call, &service).await);
+            if sent != Some(status) {
+                return Some((
+                    Ok(HealthCheckResponse { status }),
+                    (call, service, Some(status)),
+                ));
+            }
+            sleep(WATCH_INTERVAL).await;
+        }
+    })
 }

@@ -11,6 +11,9 @@ use raftwerk_wire::ranges::MAIN;
 /// Methods that concern the whole cluster, and so always run in `main`.
 const CLUSTER_METHODS: [&str; 5] = [".Cluster/", ".Auth/", ".Health/", "/Alarm", "/MoveLeader"];
 
+/// Methods that describe the local replica, even if other calls bypass it.
+const DIAGNOSTIC_METHODS: [&str; 3] = ["/Status", "/Hash", "/HashKV"];
+
 /// Splits `/ranges/NAME/rest` into the name and `/rest`.
 pub fn split(path: &str) -> Option<(&str, &str)> {
     let rest = path.strip_prefix("/ranges/")?;
@@ -26,11 +29,10 @@ impl EtcdCall {
             self.head.range = path.slice_ref(name.as_bytes());
             self.head.path = path.slice_ref(rest.as_bytes());
         }
-        let mut listeners = self.etcd.range_ports.iter();
         if self.head.range.is_empty()
-            && let Some((_, name)) = listeners.find(|(listener_port, _)| *listener_port == port)
+            && let Some(name) = self.etcd.range_of_port(port)
         {
-            self.head.range = Bytes::from(name.clone());
+            self.head.range = Bytes::from(name.to_owned());
             self.range_port = Some(port);
         }
         self
@@ -88,11 +90,17 @@ impl EtcdCall {
                 .groups
                 .named(&self.head.range, self.head.forwarded)
                 .await?;
+            if DIAGNOSTIC_METHODS.iter().any(|name| path.ends_with(name)) {
+                self.group = self.etcd.groups.without_bypass(self.group);
+            }
+            // A proxied stream ends with its replica. The client would have to log in again, and
+            // after a password change would lose its leases. So renewals are routed one by one.
+            let is_keep_alive = path.ends_with("/LeaseKeepAlive");
             // A lease may have a copy in another group, which can serve the call while this
             // range has no leader.
             let uses_copy =
                 self.may_use_lease_copy() && self.etcd.groups.is_leaderless(&self.group);
-            if !self.group.has_local_replica() && !uses_copy {
+            if !self.group.has_local_replica() && !uses_copy && !is_keep_alive {
                 return Box::pin(proxy::forward(self, path, requests)).await;
             }
             if self.head.needs_leader && self.required_group().leader.borrow().leader.is_none() {

@@ -345,7 +345,7 @@ impl WatchStream {
         }
     }
 
-    /// Wakes the watches whose keys have migrated to another range, so that they are cancelled.
+    /// Wakes the watches whose keys this replica no longer serves, so that they end.
     fn wake_migrated(&mut self) {
         let migrated = self
             .watches

@@ -1,7 +1,8 @@
 //! Serves the requests that other nodes forward. They take the same path as local requests, except that
-//! they are never forwarded again.
+//! they are never routed again. Only a request that names its next hop is passed on (`relay`).
 
 use super::older_versions;
+use super::relay::{self, Relayer};
 use crate::Api;
 use crate::console::browse;
 use crate::forwarding::{
@@ -46,12 +47,13 @@ pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
         first = requests.as_mut().peek() => first?.step.is_some(),
         () = groups.main.closed() => false,
     };
+    let relayer = Relayer::new(&groups.node);
     let replies = if has_streams {
         older_versions::replies(api, requests).left_stream()
     } else {
         requests
             .take_until(groups.main.closed())
-            .map(|request| reply(groups, request))
+            .map(|request| reply(groups, &relayer, request))
             .buffer_unordered(FORWARDED_REQUESTS as usize)
             .right_stream()
     };
@@ -68,9 +70,17 @@ pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
 const MAX_RESULT_BYTES: usize = FORWARDED_REPLY_BYTES / 2;
 
 /// Executes a request, and returns its result or error as a response with the request's ID.
-async fn reply(groups: &GroupRouter, request: ForwardedRequest) -> ForwardedResponse {
+async fn reply(
+    groups: &GroupRouter,
+    relayer: &Relayer,
+    mut request: ForwardedRequest,
+) -> ForwardedResponse {
     let id = request.id;
-    let error = match execute(groups, request).await {
+    let result = match request.relay_to.take() {
+        Some(node) => Box::pin(relayer.pass_on(node, request)).await,
+        None => execute(groups, request).await,
+    };
+    let error = match result {
         Ok(reply) if reply.result.len() < MAX_RESULT_BYTES => {
             return ForwardedResponse { id, ..reply };
         }
@@ -78,6 +88,10 @@ async fn reply(groups: &GroupRouter, request: ForwardedRequest) -> ForwardedResp
         // Older versions do not know this error kind, so nodes exchange another in its place.
         Err(error) if error.kind() == ErrorKind::StaleSettings => {
             ApiError::new(forwarding::STALE_SETTINGS_ON_WIRE, &error.problem().detail)
+        }
+        // The sender retries after this kind, and by then knows to choose another replica.
+        Err(error) if error.kind() == ErrorKind::Diverged => {
+            ApiError::new(ErrorKind::NoLeader, &error.problem().detail)
         }
         Err(error) => error,
     };
@@ -280,6 +294,10 @@ async fn perform(
                 result: serde_json::to_vec(&digest).expect("only numbers").into(),
                 ..ForwardedResponse::default()
             })
+        }
+        ForwardedOperation::FindLeader => {
+            check_root()?;
+            json(relay::confirmed_leader(group, origin).await?).await
         }
         ForwardedOperation::Midpoint(keys) => {
             check_root()?;

@@ -75,6 +75,8 @@ pub enum ForwardedOperation {
     CompactionSteps(Option<u64>),
     /// Hashes a replica's store, for a comparison.
     Digest(DigestRequest),
+    /// Returns the node of the group's leader, if the receiver can relay requests to it.
+    FindLeader,
 }
 
 impl EncodeHead for ForwardedHead<ForwardedOperation> {
@@ -100,6 +102,7 @@ impl ForwardedOperation {
             | KeepAlive(_)
             | LeaseToChange(_)
             | StaleLease(_)
+            | FindLeader
             | Change(_)
             | Transfer(_) => TrafficClass::Small,
             Write { paged: true } => TrafficClass::PagedWrites,

@@ -230,6 +230,22 @@ pub(crate) fn stream(
     })
 }
 
+/// A writer that fails once the group's local replica is known to have diverged, so that a backup
+/// in progress stays incomplete.
+pub(crate) struct UntilDiverged<'a>(pub &'a GroupHandle, pub &'a mut dyn Write);
+
+impl Write for UntilDiverged<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let checked = self.0.check_not_diverged();
+        checked.map_err(|error| io::Error::other(error.problem().detail.clone()))?;
+        self.1.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.1.flush()
+    }
+}
+
 /// A blocking writer that sends chunks to the response body.
 struct ChunkWriter {
     sender: mpsc::Sender<Bytes>,

@@ -1,7 +1,7 @@
 //! `/v1/cluster`, `/healthz`, `/readyz` and `/metrics`: node status for operators and probes.
 
 use super::ranges::{range_gauges, range_metrics};
-use crate::etcd::Etcd;
+use crate::etcd::{Etcd, probes};
 use crate::limits::{JSON_BODY_BYTES, READY_TIMEOUT};
 use crate::monitor::health;
 use crate::service::Requester;
@@ -33,8 +33,12 @@ pub async fn healthz(State(main): State<Arc<GroupHandle>>) -> HttpResult {
 }
 
 /// `GET /readyz`: 200 if this node can serve a linearizable read from its own store, which means
-/// that its leader has a quorum and it has caught up.
-pub async fn readyz(State(main): State<Arc<GroupHandle>>, request: Request<Body>) -> HttpResult {
+/// that its leader has a quorum and it has caught up. A range's own port also checks that range.
+pub async fn readyz(
+    State(main): State<Arc<GroupHandle>>,
+    State(etcd): State<Arc<Etcd>>,
+    request: Request<Body>,
+) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     if *main.node.phases.borrow() > ShutdownPhase::Serving {
         return Err(ApiError::stopping());
@@ -46,6 +50,7 @@ pub async fn readyz(State(main): State<Arc<GroupHandle>>, request: Request<Body>
         .await
         .map_err(|_| ApiError::new(ErrorKind::NotReady, message))??;
     health::check_ready(&main).await?;
+    probes::check_port(&etcd, call.remote.as_deref(), /* linearizable */ true).await?;
     Ok(text("ok\n".to_string()))
 }
 

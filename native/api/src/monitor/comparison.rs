@@ -4,7 +4,7 @@
 
 mod results;
 
-pub use results::{LocalDivergences, local_problem, problems};
+pub use results::{local_problem, problems};
 
 use crate::forwarding::{ForwardedOperation, Forwarder};
 use crate::http::members::transfer_leadership;
@@ -23,7 +23,7 @@ use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::problem::ErrorKind;
-use results::{Misses, describe, divergences};
+use results::{Misses, describe};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -153,13 +153,13 @@ fn pause(hashing_time: Duration, has_problem: bool) -> Duration {
     (hashing_time * factor).clamp(MIN_PAUSE, MAX_PAUSE)
 }
 
-/// Transfers leadership away from local replicas that have diverged. Such a leader would serve
-/// wrong reads to every node's clients, and spread its data in snapshots.
+/// Transfers leadership away from local replicas that have diverged. Such a leader serves no
+/// requests and sends no snapshots, so its group is unavailable until then.
 async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
     let node = &*groups.node;
     loop {
         sleep(STEP_DOWN_INTERVAL).await;
-        let divergences = divergences(node);
+        let divergences = node.local_settings.divergences();
         for group in local_groups(groups) {
             let Some(diverged_ids) = divergences
                 .get(&group.number())
@@ -231,25 +231,33 @@ impl Round<'_> {
             [only] => BTreeMap::from([(only.id, 0)]),
             members => self.collect(group, members).await,
         };
-        // The group's stored divergence record, and that record with the new digests applied.
+        // The group's stored divergence record.
         let recorded =
             |settings: &Settings| settings.diverged.get(&number).cloned().unwrap_or_default();
-        let updated = |settings: &Settings| {
-            let mut divergence = recorded(settings);
+        // This differs from the stored record if an older node has erased that.
+        let known = || {
+            node.local_settings
+                .divergences()
+                .remove(&number)
+                .unwrap_or_default()
+        };
+        let updated = || {
+            let mut divergence = known();
             divergence.update(&members, &digests);
             divergence
         };
         let record = |settings: &mut Settings| {
-            let divergence = updated(settings);
+            let divergence = updated();
             settings.diverged.insert(number, divergence);
             let exists = |group: u32| group == MAIN || settings.ranges.group(group).is_some();
             settings.diverged.retain(|group, _| exists(*group));
             Ok(())
         };
         let settings = node.settings();
-        let divergence = updated(&settings);
+        let divergence = updated();
         let mut unrecorded = Vec::new();
-        if divergence != recorded(&settings) && self.main.change_settings(record).await.is_err() {
+        let has_changed = divergence != recorded(&settings) || divergence != known();
+        if has_changed && self.main.change_settings(record).await.is_err() {
             unrecorded = describe(node, number, &divergence);
         }
         // Count the comparison as completed only if every replica that was asked has responded.

@@ -4,6 +4,7 @@
 use crate::limits::{MEMORY_CHECK_INTERVAL, MEMORY_LIMIT_INTERVAL};
 use crate::monitor::health::MEMORY_HIGH;
 use crate::service::group::GroupHandle;
+use crate::service::group::RequestContext;
 use crate::service::groups::GroupRouter;
 use raftwerk_channels::memory::{HIGH_PERCENT, MemoryGauge, memory_limit, resident_memory};
 use raftwerk_channels::node::NodeInput;
@@ -140,11 +141,19 @@ async fn compact_as_follower(
 /// Does nothing unless this node is a follower in that group.
 async fn compact(groups: &GroupRouter, name: &str, usage: MemoryUsage) -> Result<(), ApiError> {
     let group = groups.named(name.as_bytes(), /* forwarded */ false).await?;
+    let group = groups.without_bypass(group);
     let leader = group.leader.borrow().leader;
     if !group.has_local_replica() || leader.is_none_or(|id| id == groups.node.id) {
         return Ok(());
     }
-    let store = group.stale_store().await?;
+    let origin = RequestContext {
+        returns_no_data: true,
+        ..RequestContext::NODE
+    };
+    let store = group
+        .copy(origin, group.local_path(/* linearizable */ false).await)
+        .await?
+        .result;
     // Find the revision at which a compaction frees the `excess` bytes. `max_changes` limits the
     // work of one step, so a large excess takes several calls.
     let oldest = store.oldest_revision();

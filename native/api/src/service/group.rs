@@ -8,9 +8,11 @@
 //! | `permissions`, `keys`, `siblings`, `alarms` | checks                                        |
 //! | `freshness`                                 | keeps permission checks current               |
 //! | `errors`, `recovery`                        | API errors, and advice for unavailable ranges |
+//! | `bypass`                                    | a local replica that is diverged or cut off   |
 //! | `proxy`                                     | streams of a group without a local replica    |
 
 mod alarms;
+mod bypass;
 mod call;
 mod errors;
 mod freshness;
@@ -26,6 +28,7 @@ mod siblings;
 mod status;
 mod writes;
 
+pub use bypass::diverged;
 pub use errors::{RequestKind, rejection_error, stale_settings, too_old};
 pub use keys::RangeCheck;
 pub use origin::{RequestContext, Served};

@@ -104,9 +104,10 @@ impl GroupRouter {
     }
 
     /// The handle for a range. A replica that is being added or removed may lag far behind, so it
-    /// serves only requests that other nodes forwarded to it.
+    /// serves only requests that other nodes forwarded to it. A replica that has diverged, or is cut
+    /// off from its leader, is bypassed in the same way.
     pub fn for_range(&self, range: &KeyRange, forwarded: bool) -> Arc<GroupHandle> {
-        let is_serving = range.serving_on(self.node.id).is_some();
+        let is_serving = range.serving_on(self.node.id).is_some() && !self.is_bypassed(range.group);
         let replica = self
             .node
             .peers
@@ -146,6 +147,18 @@ impl GroupRouter {
             /* forwarded */ true,
         );
         group.has_local_replica().then_some(group)
+    }
+
+    fn is_bypassed(&self, number: u32) -> bool {
+        self.node.is_diverged(number) || self.node.peers.groups.relay(number).is_some()
+    }
+
+    /// The same group, for a request about the local replica itself, even if clients bypass it.
+    pub fn without_bypass(&self, group: Arc<GroupHandle>) -> Arc<GroupHandle> {
+        let bypassed = Some(group.number()).filter(|number| self.is_bypassed(*number));
+        bypassed
+            .and_then(|number| self.with_replica(number))
+            .unwrap_or(group)
     }
 
     /// The group with this name.

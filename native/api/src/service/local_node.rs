@@ -3,7 +3,6 @@
 use crate::forwarding::connection_pool::ConnectionPool;
 use crate::http::backup::Backups;
 use crate::http::backup::pins::Pins;
-use crate::monitor::comparison::LocalDivergences;
 use crate::monitor::health::Startup;
 use crate::{ApiOptions, NodeChannels, NodeInfo};
 use raftwerk_channels::memory::memory_limit;
@@ -63,8 +62,6 @@ pub struct LocalNode {
     pub confirmed_for: Span,
     /// The conditions that a node has to meet once after its start, before it reports itself ready.
     pub startup: Startup,
-    /// The replicas on this node whose data was found to differ from that of other replicas.
-    pub local_divergences: LocalDivergences,
     /// The store size above which a write raises the NOSPACE alarm.
     pub quota_bytes: Option<u64>,
     /// `--memory-bytes`.
@@ -100,7 +97,6 @@ impl LocalNode {
             autoscales: info.autoscales,
             confirmed_for: info.confirmed_for,
             startup: Startup::default(),
-            local_divergences: LocalDivergences::default(),
             watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
             quota_bytes: options.bounds.quota(),
             memory_bytes: options.bounds.memory_bytes,

@@ -135,7 +135,8 @@ pub fn count_keys(store: &Store, keys: &Keys) -> u64 {
     store.read(&range).map_or(0, |found| found.count)
 }
 
-/// Takes a copy of the local store, for a request that returns no keys.
+/// Takes a copy of the local store, for a request that returns no keys. A diverged replica allows
+/// this, so that operators can still list members and compare hashes there.
 pub struct CopyStore {
     pub linearizable: bool,
     /// The request needs no authentication.
@@ -147,7 +148,11 @@ impl Operation for CopyStore {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let path = cx.group.local_path(self.linearizable).await;
-        let store = cx.group.copy(cx.origin, path).await?.result;
+        let origin = RequestContext {
+            returns_no_data: true,
+            ..cx.origin
+        };
+        let store = cx.group.copy(origin, path).await?.result;
         // The read may have just shown this node that authentication is enabled.
         if !self.is_public {
             cx.group.node.check_authenticated(cx.origin.caller)?;

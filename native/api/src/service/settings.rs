@@ -46,6 +46,7 @@ impl Operation for ChangeAccess {
     }
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        cx.group.check_not_diverged()?;
         let change = |settings: &mut Settings| {
             settings.access.permissions(cx.origin.caller)?.root()?;
             settings.access.change(self.0.clone())
@@ -128,6 +129,7 @@ impl Operation for ReadAccess {
         cx.group.fetch_latest_settings().await?;
         let settings = cx.group.node.settings();
         settings.access.permissions(cx.origin.caller)?.root()?;
+        cx.group.check_not_diverged()?;
         Ok(settings)
     }
 

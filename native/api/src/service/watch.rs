@@ -95,8 +95,8 @@ fn check_may_watch(
 /// Why a watch has ended.
 pub enum WatchError {
     Compacted(Compacted),
-    /// The caller may no longer read the keys, its permissions cannot be verified, or the keys have
-    /// migrated to another group.
+    /// The caller may no longer read the keys, its permissions cannot be verified, the keys have
+    /// migrated to another group, or the replica has diverged.
     Rejected(ApiError),
 }
 
@@ -228,12 +228,14 @@ impl Subscription {
         self.watcher.progress()
     }
 
-    /// Whether some of the watched keys have migrated to another range. A migration produces no
-    /// watch event, so the caller has to check this.
+    /// Whether the replica has diverged, or some of the watched keys have migrated to another range.
+    /// Neither produces a watch event, so the caller has to check this.
     pub fn has_lost_keys(&self) -> bool {
-        self.group
-            .check_range(self.range_check, self.watcher.keys())
-            .is_err()
+        self.group.check_not_diverged().is_err()
+            || self
+                .group
+                .check_range(self.range_check, self.watcher.keys())
+                .is_err()
     }
 
     /// Checks that the caller may still read the watched keys, and that this group still owns them.
@@ -245,6 +247,7 @@ impl Subscription {
             .confirm_events(caller, self.permission_path, revision)
             .await;
         confirmed
+            .and_then(|()| group.check_not_diverged())
             .and_then(|()| check_may_watch(group, caller, self.range_check, self.watcher.keys()))
             .map_err(WatchError::Rejected)
     }

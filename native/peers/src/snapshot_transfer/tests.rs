@@ -231,3 +231,24 @@ async fn corrupt_snapshot_is_not_sent() {
     let link = harness.peers.links.find(2).unwrap();
     assert!(link.bulk().is_empty());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn diverged_replica_stops_sending_its_snapshot() {
+    let harness = harness();
+    let (meta, _, paths) = harness.write_snapshot(500_000);
+    harness.start_transfer(meta.clone(), paths);
+    harness.next_chunk().await;
+    let local = &harness.peers.transfers.settings;
+    let mut settings = (*local.get()).clone();
+    settings.revision = 1;
+    settings
+        .diverged
+        .entry(MAIN)
+        .or_default()
+        .replicas
+        .insert(1);
+    local.publish(&Arc::new(settings));
+    harness.acknowledge(meta.last, 0, INCOMPLETE);
+    assert_eq!(harness.outcome().await, (Streamed::Failed, NOT_CORRUPT));
+    assert!(harness.peers.links.find(2).unwrap().next_bulk().0.is_none());
+}

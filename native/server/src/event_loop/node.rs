@@ -33,6 +33,14 @@ impl Environment for Server<'_> {
         is_connected
     }
 
+    fn is_diverged(&self, group: u32, replica: u64) -> bool {
+        self.settings.is_diverged(group, replica)
+    }
+
+    fn relayed_leader(&self, group: u32) -> Option<u64> {
+        self.peers.groups.relay(group).map(|relay| relay.leader)
+    }
+
     fn is_disk_full(&self) -> bool {
         self.groups.iter().any(|driver| driver.host.disk_full)
     }

@@ -1,7 +1,7 @@
 //! `GET /v1/backup`.
 
 use super::consistent_cut::ConsistentCut;
-use super::{copy, permit, source_from, source_query, stream, with_uncommitted};
+use super::{UntilDiverged, copy, permit, source_from, source_query, stream, with_uncommitted};
 use crate::http::kv::local_read_path;
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::group::{GroupHandle, Served};
@@ -153,7 +153,7 @@ impl Operation for Download<'_> {
         }
         let length = backup.length();
         let revision = backup.store().revision();
-        let write: Writer = Box::new(move |to| backup.write(to));
+        let write: Writer = Box::new(move |to| backup.write(UntilDiverged(&group, to)));
         Ok(Backup::Local(Served {
             revision,
             ..served.with(File {

@@ -6,7 +6,7 @@
 
 use super::{copy_with, stream};
 use crate::forwarding::ForwardedOperation;
-use crate::service::group::{GroupHandle, Located, RequestContext, Served};
+use crate::service::group::{GroupHandle, Located, RequestContext, Served, diverged};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
@@ -237,6 +237,9 @@ pub async fn execute_step(
 ) -> Result<Bytes, ApiError> {
     let pins = &group.node.pins;
     match step {
+        BackupStep::Read(number) if group.node.is_diverged(number) => {
+            return Err(diverged(group.node.id));
+        }
         BackupStep::Pin { pause_writes } => {
             return Ok(json(&pin(group, origin, id, pause_writes).await?.result));
         }

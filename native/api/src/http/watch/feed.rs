@@ -65,6 +65,7 @@ impl Feed {
         let item = tokio::select! {
             biased;
             () = group.closed() => Err(ApiError::stopping()),
+            () = group.cut_off(), if self.until == Until::LeaderIsLost => Err(ApiError::no_leader()),
             item = self.wait_for_item() => item,
         };
         self.ended |= item.is_err();

@@ -7,37 +7,9 @@ use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::health::Severity::{Critical, Degraded};
 use raftwerk_wire::ranges::{MAIN, RangeMap};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 /// A replica is reported after this many consecutive rounds without its digest.
 const MAX_MISSES: u32 = 3;
-
-/// By group number.
-type Divergences = BTreeMap<u32, Divergence>;
-
-/// This node's own copy of the divergence records that name one of its replicas.
-///
-/// The records are stored in the replicated settings. A node of an older version does not know
-/// them, and erases them when it writes the settings. Without this copy, a node with wrong data
-/// would then report itself as ready again.
-#[derive(Default)]
-pub struct LocalDivergences(Mutex<Divergences>);
-
-impl LocalDivergences {
-    /// Returns the records in the settings (`recorded`), plus the records about local replicas that
-    /// an older node has erased from the settings. `is_local` takes a group and a replica ID.
-    fn restore_dropped(
-        &self,
-        recorded: &Divergences,
-        is_local: impl Fn(u32, u64) -> bool,
-    ) -> Divergences {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.extend(recorded.clone());
-        let all = kept.clone();
-        kept.retain(|group, record| record.replicas.iter().any(|id| is_local(*group, *id)));
-        all
-    }
-}
 
 /// For each group and node, the consecutive rounds in which a connected replica sent no digest.
 #[derive(Default)]
@@ -78,24 +50,16 @@ fn host_of(map: &RangeMap, group: u32, replica: u64) -> Option<u64> {
     }
 }
 
-/// The divergences that this node knows of.
-pub(super) fn divergences(node: &LocalNode) -> Divergences {
-    let settings = node.settings();
-    let is_local = |group, replica| host_of(&settings.ranges, group, replica) == Some(node.id);
-    node.local_divergences
-        .restore_dropped(&settings.diverged, is_local)
-}
-
 /// The known divergences, each attributed to the node that hosts the replica.
 pub fn problems(node: &LocalNode) -> Vec<HealthProblem> {
-    let all = divergences(node).into_iter();
+    let all = node.local_settings.divergences().into_iter();
     all.flat_map(|(group, divergence)| describe(node, group, &divergence))
         .collect()
 }
 
 /// A problem of this node, if one of its replicas is known to hold wrong data.
 pub fn local_problem(node: &LocalNode) -> Option<HealthProblem> {
-    let all = divergences(node).into_iter();
+    let all = node.local_settings.divergences().into_iter();
     let mut decided = all.flat_map(|(group, mut divergence)| {
         // Ignore the replicas that differ without a majority to compare with. They may be intact.
         divergence.undecided.clear();
@@ -118,7 +82,7 @@ pub(super) fn describe(
         let host = host.filter(|host| members.contains(host))?;
         let (finding, remedy) = if divergence.replicas.contains(replica) {
             (
-                "the majority, so it may return wrong data",
+                "the majority, so its data is wrong",
                 "Stop the node, and replace it with a new ID and an empty data directory. Test its \
                  RAM, and keep the old directory for a bug report.",
             )
@@ -156,22 +120,5 @@ mod tests {
             misses.problems(&RangeMap::default()).len()
         });
         assert_eq!(problems_after_round, [0, 0, 0, 0, 0, 1, 0]);
-    }
-
-    #[test]
-    fn dropped_record_persists_until_cleared() {
-        let local = LocalDivergences::default();
-        let known =
-            |recorded: &Divergences| local.restore_dropped(recorded, |_, replica| replica == 3);
-        let mut divergence = Divergence::default();
-        let cleared = Divergences::from([(0, divergence.clone())]);
-        divergence.replicas.insert(3);
-        let diverged = Divergences::from([(0, divergence)]);
-        assert_eq!(known(&diverged), diverged);
-        // The settings lose the record about the local replica 3, but this node remembers it.
-        assert_eq!(known(&Divergences::new()), diverged);
-        // Only a record without that replica clears it.
-        assert_eq!(known(&cleared), cleared);
-        assert!(known(&Divergences::new()).is_empty());
     }
 }

@@ -40,6 +40,8 @@ pub struct RequestContext<'a> {
     /// read of `main` that updates them. This skips that read, because another step of the request
     /// makes it.
     pub skips_settings_sync: bool,
+    /// The request returns none of the data that it reads, so a diverged replica may serve it.
+    pub returns_no_data: bool,
     /// The leases that the request changes. The leader checks that the caller may write their keys.
     pub leases: &'a [i64],
     /// Set if the request changes a lease that may have copies in several groups. Their leaders use
@@ -62,6 +64,7 @@ impl RequestContext<'static> {
         unconfirmed_settings: None,
         auth_epoch: None,
         skips_settings_sync: false,
+        returns_no_data: false,
         leases: &[],
         ticket: None,
         deadline: None,

@@ -28,9 +28,15 @@ impl GroupHandle {
         let settings = self.node.settings();
         let leader = self.leader.borrow().leader;
         let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
-        let is_reachable = |node| node == self.node.id || self.node.is_connected_to(node);
-        let best = range
-            .and_then(|range| raftwerk_node::node::best_replica_node(range, leader, is_reachable));
+        let relay = self.relay();
+        let is_reachable = |node| match relay {
+            Some(relay) => node == relay.via,
+            None => node == self.node.id || self.node.is_connected_to(node),
+        };
+        let is_diverged = |replica| self.node.local_settings.is_diverged(self.number(), replica);
+        let best = range.and_then(|range| {
+            raftwerk_node::node::best_replica_node(range, leader, is_reachable, is_diverged)
+        });
         best.ok_or_else(|| match settings.ranges.is_retired(self.number()) {
             true => crate::old_map(),
             false => self.with_advice(ApiError::no_leader()),
@@ -91,7 +97,8 @@ impl GroupHandle {
         opened.ok()?.ok()
     }
 
-    /// Sends `call` to `node` as a `GET`. Returns `None` if that node is unreachable or stopping.
+    /// Sends `call` to `node` as a `GET`. Returns `None` if that node is unreachable, stopping or
+    /// diverged.
     async fn get_at(&self, node: u64, call: &HttpCall) -> Option<HttpResult> {
         let (url, request) = self.proxy_request(node, &call.target, self.proxy_headers(call))?;
         let channel = self.node.channel_to(node);
@@ -101,7 +108,7 @@ impl GroupHandle {
         }
         let body = axum::body::to_bytes(response.into_body(), PROBLEM_BYTES).await;
         let error = ApiError::from_problem(serde_json::from_slice(&body.ok()?).ok()?);
-        (error.kind() != ErrorKind::Stopping).then_some(Err(error))
+        (!matches!(error.kind(), ErrorKind::Stopping | ErrorKind::Diverged)).then_some(Err(error))
     }
 
     /// The address of `node`, and the request to send to it, marked as forwarded.

@@ -141,6 +141,23 @@ impl GroupHandle {
             .map(drop)
     }
 
+    /// Checks that this node can serve a read of the group, locally or through another node.
+    pub async fn probe(&self, linearizable: bool) -> Result<(), ApiError> {
+        let origin = RequestContext::NODE;
+        if self.has_local_replica() {
+            let path = self.local_path(linearizable).await;
+            return Box::pin(self.read(origin, path, &ReadQuery::Barrier))
+                .await
+                .map(drop);
+        }
+        self.replica_host(/* forwarded */ false)?;
+        if linearizable {
+            // No lease has the ID 0, but the leader needs its quorum to report that.
+            self.lease_time(origin, 0).await?;
+        }
+        Ok(())
+    }
+
     /// Waits briefly for the local replica to apply the writes that this node has forwarded and
     /// acknowledged, so that a client's next stale read includes its own writes. Gives up silently.
     pub async fn catch_up(&self) {
@@ -246,14 +263,17 @@ impl GroupHandle {
         }
     }
 
-    /// Converts the result of a local read. Fails if a key migration, a restore or a snapshot that
-    /// is being installed makes the result unreliable.
+    /// Converts the result of a local read. Fails if a divergence, a key migration, a restore or a
+    /// snapshot that is being installed makes the result unreliable.
     fn local_result(
         &self,
         origin: RequestContext<'_>,
         keys: Option<&Keys>,
         found: ReadResult,
     ) -> Result<Served<QueryResult>, ApiError> {
+        if !origin.returns_no_data && !matches!(found.result, QueryResult::Nothing) {
+            self.check_not_diverged()?;
+        }
         keys.map_or(Ok(()), |keys| {
             origin.check_read_is_complete(found.missing, keys)
         })?;

@@ -128,9 +128,11 @@ impl GroupRouter {
         Ok((search, map))
     }
 
-    /// Whether a group is a range whose leader has not reported recently.
+    /// Whether a group is a range whose leader has not reported recently, and has no relay.
     pub fn is_leaderless(&self, group: &GroupHandle) -> bool {
-        group.range.is_some() && self.node.handle.view().report(group.number()).is_none()
+        group.range.is_some()
+            && group.relay().is_none()
+            && self.node.handle.view().report(group.number()).is_none()
     }
 
     pub(super) fn was_never_sharded(&self) -> bool {
