@@ -121,6 +121,7 @@ impl Placement {
             || options.min_nodes.is_some()
             || !options.zone.is_empty()
             || options.preemptible
+            || options.self_healing
             || !options.ranges.is_empty()
             || self.leaving.is_some()
     }

@@ -281,6 +281,9 @@ pub struct Status {
     /// All member IDs ever used, as inclusive intervals. These cannot be reused.
     #[serde(default)]
     pub used_ids: Vec<[u64; 2]>,
+    /// Whether the cluster was created with `--bootstrap`, and so replaces dead members by itself.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub self_healing: bool,
 }
 
 /// Body of `POST /v1/cluster/members`. All changes are idempotent.

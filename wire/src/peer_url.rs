@@ -83,6 +83,13 @@ impl PeerUrl {
             .rsplit_once(':')
             .map_or(&self.authority, |(host, _)| host)
     }
+
+    /// Whether the host is a name, and not an IP address.
+    #[must_use]
+    pub fn has_host_name(&self) -> bool {
+        let host = self.host().trim_matches(['[', ']']);
+        host.parse::<std::net::IpAddr>().is_err()
+    }
 }
 
 impl std::fmt::Display for PeerUrl {

@@ -26,6 +26,7 @@ mod span;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod zones;
 
 pub use completeness::subtract;
 pub use copies::CopySearch;
@@ -80,6 +81,10 @@ pub struct RangeMap {
     /// Highest group ID ever used. Set from the first key migration onward.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub last_group: u32,
+    /// Whether the cluster was created with `--bootstrap`, so that every leader manages the voters.
+    // Needs no feature level: if an older node drops it, the nodes that have seen it set it again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub self_healing: bool,
 }
 
 /// A shard: a key interval with its own Raft group and store.

@@ -16,6 +16,13 @@ pub struct PlacementConfig {
     pub preemptible: bool,
     /// The minimum cluster size, if autoscaling is enabled.
     pub min_nodes: Option<usize>,
+    /// This node knows that its cluster was created with `--bootstrap`, and records that in the
+    /// range map for all future leaders.
+    pub self_healing: bool,
+    /// Replaces [`Timing::stable_after`] in such a cluster.
+    pub self_healing_stable_after: Option<Span>,
+    /// The core's autopilot manages the voters while this node leads, even in such a cluster.
+    pub has_autopilot: bool,
     /// Ranges to add if they are missing, once this node leads `main`.
     pub ranges: Vec<RangeChange>,
     /// Whether a new range takes its interval from `main` in a key migration, and records the

@@ -352,7 +352,19 @@ impl Placement {
         let transfer = must_transfer
             .then(|| view.transfer_from_full_disk(self.options.id))
             .flatten();
-        transfer.or_else(|| view.decide(self.options.min_nodes))
+        let options = &self.options;
+        let autoscales =
+            options.min_nodes.is_some() || (view.map.self_healing && !options.has_autopilot);
+        transfer
+            .or_else(|| self.enable_self_healing())
+            .or_else(|| view.decide(autoscales.then(|| self.min_nodes())))
+    }
+
+    fn enable_self_healing(&self) -> Option<Decision> {
+        (self.options.self_healing && !self.view.map.self_healing).then(|| Decision {
+            action: Action::EnableSelfHealing,
+            reason: reason!("placement.self_healing"),
+        })
     }
 
     /// The decision that updates this node's label, if it is out of date. A label is a node's entry

@@ -28,12 +28,19 @@ impl Placement {
         // A map can change without a new generation: when an older release writes the settings, it
         // drops the fields of node labels that it does not know. Accept such a map, so that this
         // node notices the loss and restores its label.
-        let is_unchanged = map.generation == current.generation && map.labels == current.labels;
+        let is_unchanged = map.generation == current.generation
+            && map.labels == current.labels
+            && map.self_healing == current.self_healing;
         if map.generation < current.generation || is_unchanged {
             return;
         }
         if !self.is_active() {
             // While placement was inactive, health was sampled too rarely to mean anything.
+            self.health.clear();
+        }
+        if map.self_healing && !self.options.self_healing {
+            self.options.self_healing = true;
+            // The trackers were created with another `stable_after`.
             self.health.clear();
         }
         if map.migration.is_some() && map.migration != self.view.map.migration {
@@ -61,7 +68,11 @@ impl Placement {
             return;
         }
         let timing = self.options.timing;
-        let new_tracker = HealthTracker::new(timing.stable_after, timing.dead_after);
+        let stable_after = match self.options.self_healing_stable_after {
+            Some(span) if self.options.self_healing => span,
+            _ => timing.stable_after,
+        };
+        let new_tracker = HealthTracker::new(stable_after, timing.dead_after);
         let before = std::mem::take(&mut self.health);
         self.view.nodes.clear();
         for &MemberState {

@@ -52,6 +52,8 @@ pub enum Action {
     TransferLeadership(u64),
     /// Starts, advances or ends a key migration.
     Migrate(MigrationEvent),
+    /// Sets [`RangeMap::self_healing`].
+    EnableSelfHealing,
 }
 
 impl Action {
@@ -146,6 +148,7 @@ impl RangeMap {
                     self.labels.push(label.clone());
                 }
             }
+            Action::EnableSelfHealing => self.self_healing = true,
             // These actions change the Raft group `main`, and not the map.
             Action::Members(_) | Action::TransferLeadership(_) => {}
         }

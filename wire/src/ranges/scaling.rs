@@ -4,7 +4,8 @@
 //! A majority of the voters is alive after each change. A node is removed only once it hosts no
 //! replica, so a range that has lost its majority can still regain it. Preemptible nodes stay a
 //! minority of the voters, so the others have a quorum without them. An unresponsive voter may have
-//! lost its data, so no change relies on it for that quorum.
+//! lost its data, so no change relies on it for that quorum. Within those rules, the voters are
+//! spread over zones.
 
 use super::{Action, Decision, Health, MAIN, NodeLabel, NodeState, RangesView};
 use crate::client::MemberChange;
@@ -12,6 +13,9 @@ use crate::reason;
 
 /// More voters make commits slower, and add little safety.
 const MAX_VOTERS: usize = 7;
+
+/// The limit in a cluster that was created with `--bootstrap`.
+const MAX_BOOTSTRAP_VOTERS: usize = 5;
 
 impl RangesView {
     /// The next decision about the members or leader of the default group, `main`.
@@ -94,9 +98,7 @@ impl RangesView {
 
     /// Promotes or demotes one node, toward the largest odd voter count that the nodes allow.
     fn adjust_voters(&self, min_nodes: usize) -> Option<Decision> {
-        let stays =
-            |node: &&NodeState| node.health != Health::Dead && !self.map.label(node.id).leaving;
-        let staying = || self.nodes.iter().filter(stays);
+        let staying = || self.nodes.iter().filter(|node| self.stays(node));
 
         let counted = || staying().filter(|node| node.voter || self.is_ready_learner(node));
         let preemptible = counted()
@@ -107,7 +109,13 @@ impl RangesView {
         // voters. For example, 2 permanent and 3 preemptible nodes count as 3 nodes.
         let present = permanent + preemptible.min(permanent.saturating_sub(1));
         // `min_nodes` keeps the number of voters from shrinking while nodes are missing.
-        let unrounded = present.max(min_nodes).clamp(1, MAX_VOTERS);
+        let unrounded = match self.map.self_healing {
+            // A sole voter waits for two learners, because either of two voters stops the cluster.
+            true if self.voters().len() == 1 => present.min(MAX_BOOTSTRAP_VOTERS),
+            true => present.min(MAX_BOOTSTRAP_VOTERS).max(min_nodes),
+            false => present.max(min_nodes),
+        };
+        let unrounded = unrounded.clamp(1, MAX_VOTERS);
         // An even number of voters tolerates no more failures than one voter fewer, so round down.
         let wanted = if unrounded.is_multiple_of(2) {
             unrounded - 1
@@ -119,17 +127,8 @@ impl RangesView {
             _ if present < wanted => reason!("placement.keep_voters", wanted),
             _ => reason!("placement.voters", present, wanted),
         };
-        // If there are too many voters, demote one: preferably a departing or unhealthy voter, and
-        // never the leader.
         if self.voters().len() > wanted || self.dead_voter_blocks_replacement() {
-            let others = self
-                .nodes
-                .iter()
-                .filter(|node| node.voter && Some(node.id) != self.leader)
-                .filter(|node| self.may_demote(node.id));
-            // The largest key wins: `true` sorts last, and `Health` is ordered from best to worst.
-            let node = others
-                .max_by_key(|node| (!stays(node), node.health, self.is_preemptible(node.id)))?;
+            let node = self.voter_to_demote()?;
             let id = node.id;
             // A preemptible leader should give up its own vote rather than that of a healthy
             // permanent node, so it lets that node lead.
@@ -153,12 +152,40 @@ impl RangesView {
         }
 
         // If there are too few voters, promote a learner that has been reachable for a while.
-        let id = staying()
-            .find(|node| self.is_ready_learner(node) && self.may_promote(node.id, wanted))?
+        let mut learners = staying()
+            .filter(|node| self.is_ready_learner(node) && self.may_promote(node.id, wanted));
+        if staying().filter(|node| node.voter).count() >= wanted {
+            return learners.find_map(|learner| self.promote_for_zone(learner.id));
+        }
+        let id = learners
+            .min_by_key(|node| self.other_voters_in_zone(node.id))?
             .id;
-        let too_few = staying().filter(|node| node.voter).count() < wanted;
-        let change = too_few.then_some(MemberChange::Promote { id })?;
-        Action::Members(change).with_reason(reason!("placement.promote", node = id).due_to(cause))
+        Action::Members(MemberChange::Promote { id })
+            .with_reason(reason!("placement.promote", node = id).due_to(cause))
+    }
+
+    /// Chooses a surplus voter: preferably a departing or unhealthy one, then one from the zone with
+    /// the most voters, and never the leader.
+    pub(super) fn voter_to_demote(&self) -> Option<&NodeState> {
+        let others = self
+            .nodes
+            .iter()
+            .filter(|node| node.voter && Some(node.id) != self.leader)
+            .filter(|node| self.may_demote(node.id));
+        // The largest key wins: `true` sorts last, and `Health` is ordered from best to worst.
+        others.max_by_key(|node| {
+            let in_zone = self.other_voters_in_zone(node.id);
+            (
+                !self.stays(node),
+                node.health,
+                in_zone,
+                self.is_preemptible(node.id),
+            )
+        })
+    }
+
+    pub(super) fn stays(&self, node: &NodeState) -> bool {
+        node.health != Health::Dead && !self.map.label(node.id).leaving
     }
 
     /// Whether a node is a learner that has been reachable for a while, and has set its label.

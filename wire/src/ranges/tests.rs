@@ -3,6 +3,7 @@
 
 mod preemptible;
 mod recovery;
+mod voters;
 
 use super::*;
 use proptest::collection::vec;

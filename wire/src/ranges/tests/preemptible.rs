@@ -15,7 +15,7 @@ fn mixed_cluster(nodes: u64) -> RangesView {
 
 /// Makes a node preemptible. Every node then sets its label again, which marks all nodes that are
 /// not preemptible as `permanent`. A node with neither mark would get no new vote or replica.
-fn mark_preemptible(view: &mut RangesView, node: u64) {
+pub(super) fn mark_preemptible(view: &mut RangesView, node: u64) {
     set_label(view, node, true);
     for other in view.nodes.clone() {
         let preemptible = view.map.label(other.id).preemptible;
@@ -50,7 +50,7 @@ fn move_replica(from: u64, to: u64) -> RangeChange {
 const MIN_NODES: usize = 3;
 
 /// Applies automatic promotions and demotions until there are none. Returns the resulting voters.
-fn settled_voters(view: &mut RangesView, min_nodes: usize) -> Vec<u64> {
+pub(super) fn settled_voters(view: &mut RangesView, min_nodes: usize) -> Vec<u64> {
     for _ in 0..20 {
         match view.decide(Some(min_nodes)).map(|decision| decision.action) {
             Some(Action::Members(MemberChange::Promote { id })) => member(view, id).voter = true,

@@ -1,0 +1,91 @@
+//! The voters of `main`: their number after `--bootstrap`, and their zones.
+
+use super::preemptible::{mark_preemptible, settled_voters};
+use super::*;
+use crate::client::MemberStatus;
+
+/// One node for each letter, which names its zone. The first `voters` nodes vote, and node 1 leads.
+fn zoned_cluster(zones: &str, voters: u64) -> RangesView {
+    let mut view = cluster(zones.len() as u64);
+    view.leader = Some(1);
+    for (node, zone) in (1..).zip(zones.chars()) {
+        member(&mut view, node).voter = node <= voters;
+        view.map.labels.push(NodeLabel {
+            node,
+            zone: zone.to_string(),
+            ..NodeLabel::default()
+        });
+    }
+    view
+}
+
+fn warns(view: &RangesView) -> bool {
+    let members = view.nodes.iter().map(|node| MemberStatus {
+        id: node.id,
+        kind: if node.voter { "voter" } else { "learner" }.to_string(),
+        ..MemberStatus::default()
+    });
+    view.map.zone_problem(&Vec::from_iter(members)).is_some()
+}
+
+#[test]
+fn bootstrapped_cluster_grows_to_three_and_then_five_voters() {
+    for (nodes, voters) in (1..).zip([1, 1, 3, 3, 5, 5, 5, 5]) {
+        let mut view = zoned_cluster(&"a".repeat(nodes), 1);
+        view.map.self_healing = true;
+        assert_eq!(settled_voters(&mut view, 3).len(), voters, "{nodes} nodes");
+    }
+    let mut view = zoned_cluster("aaa", 3);
+    view.map.self_healing = true;
+    member(&mut view, 3).health = Health::Dead;
+    assert_eq!(view.decide(Some(3)), None, "it never shrinks below three");
+}
+
+#[test]
+fn voters_move_out_of_a_crowded_zone() {
+    for (zones, voters) in [("aabc", 3), ("abbc", 3), ("aaabbc", 5), ("aaaabbbc", 7)] {
+        let mut view = zoned_cluster(zones, voters);
+        assert!(warns(&view), "{zones}");
+        assert_eq!(settled_voters(&mut view, 3).len() as u64, voters, "{zones}");
+        assert!(!warns(&view), "{zones}");
+    }
+}
+
+#[test]
+fn voters_stay_while_one_is_unreachable() {
+    let mut view = zoned_cluster("aabc", 3);
+    member(&mut view, 3).health = Health::Silent;
+    assert_eq!(view.decide(Some(3)), None);
+}
+
+#[test]
+fn only_an_avoidable_zone_majority_is_reported() {
+    for (zones, expected) in [
+        ("aaa", false),
+        ("aab", false),
+        ("aabc", true),
+        ("aaabc", true),
+    ] {
+        assert_eq!(warns(&zoned_cluster(zones, 5)), expected, "{zones}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn zone_swaps_end_with_a_permanent_majority(
+        zones in vec(0..3u8, 4..10),
+        preemptible in vec(4..10u64, 0..5),
+    ) {
+        let zones = String::from_iter(zones.iter().map(|zone| char::from(b'a' + zone)));
+        let mut view = zoned_cluster(&zones, 3);
+        for node in preemptible.into_iter().filter(|node| *node <= zones.len() as u64) {
+            mark_preemptible(&mut view, node);
+        }
+        for leader in settled_voters(&mut view, 3) {
+            view.leader = Some(leader);
+            let voters = settled_voters(&mut view, 3);
+            let preemptible = voters.iter().filter(|id| view.map.label(**id).preemptible);
+            prop_assert!(voters.len() % 2 == 1 && 2 * preemptible.count() < voters.len());
+        }
+    }
+}
