@@ -5,8 +5,8 @@
 //! intact. Silence also closes the connection, since the dialer pings regularly (see `keepalive`).
 
 use crate::handshake::{
-    CLOSE_REJECTED, ProtocolError, close_code, decode_handshake, handle_close, handshake_for,
-    truncate_reason, validate_sender,
+    CLOSE_REJECTED, ProtocolError, close_code, decode_handshake, handle_close,
+    handle_other_cluster, handshake_for, truncate_reason, validate_sender,
 };
 use crate::keepalive::silence_timeout;
 use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS};
@@ -87,7 +87,13 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
     let accepted = validate_sender(peers, &peer_hello).await;
     let accepted = accepted.and_then(|()| peers.levels.on_handshake(node, &headers));
     if let Err(reason) = accepted {
-        log_rejection(peers, node, &reason);
+        // Each former peer retries forever, which would bury the advice for a node that lost its data.
+        if !peers.records.has_lost_data() || peer_hello.cluster == peers.hello.cluster {
+            log_rejection(peers, node, &reason);
+        }
+        if peer_hello.cluster != peers.hello.cluster {
+            handle_other_cluster(peers, node, &headers);
+        }
         if peer_hello.initial_members_checksum != peers.hello.initial_members_checksum {
             // This node may be the one at fault: it may have been wiped, and restarted with other
             // initial members. The peer would notice the new data directory in this node's

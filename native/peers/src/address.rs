@@ -8,6 +8,9 @@
 //! A node can therefore restart at another address, and an unreachable candidate does no harm. The
 //! disk ID in the handshake proves that it is the same node. Learned addresses are persisted, but
 //! the flags are tried first at the next start.
+//!
+//! Discovery may find a peer's IP address before its advertised name resolves again. That address is
+//! used to connect, but only the name is shown and persisted, because the address may be reassigned.
 
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::VecDeque;
@@ -22,17 +25,33 @@ pub(super) struct PeerAddress {
     pub known: PeerUrl,
     /// Other addresses that may work; the next one to try comes first.
     candidates: VecDeque<PeerUrl>,
+    /// The URL in the peer's last handshake, if it has a host name.
+    advertised_name: Option<PeerUrl>,
+    /// `known` is an IP address that was learned in this run, and not configured.
+    is_learned_ip: bool,
 }
 
 impl PeerAddress {
     /// Starts from the configured address, and one that a previous run learned.
     pub fn new(known: PeerUrl, learned: Option<PeerUrl>) -> PeerAddress {
         let candidates = learned.into_iter().filter(|url| *url != known).collect();
-        PeerAddress { known, candidates }
+        PeerAddress {
+            known,
+            candidates,
+            advertised_name: None,
+            is_learned_ip: false,
+        }
+    }
+
+    /// The address to show and to store.
+    pub fn published(&self) -> &PeerUrl {
+        let name = self.advertised_name.as_ref();
+        name.filter(|_| self.is_learned_ip).unwrap_or(&self.known)
     }
 
     /// Records the address that the peer advertises. Returns whether it is a new candidate.
     pub fn set_advertised(&mut self, url: &PeerUrl) -> bool {
+        self.advertised_name = url.has_host_name().then(|| url.clone());
         if *url == self.known {
             // The peer confirms the known address, so the candidates are outdated.
             self.candidates.clear();
@@ -70,6 +89,10 @@ impl PeerAddress {
             let before = std::mem::replace(&mut self.known, url.clone());
             // Keep the old address, in case the peer moves back.
             self.candidates = VecDeque::from([before]);
+            self.is_learned_ip = !url.has_host_name();
+            if let Some(name) = self.advertised_name.clone() {
+                self.add_candidate(&name);
+            }
         }
         moved
     }
@@ -132,6 +155,24 @@ mod tests {
         // An address that a previous run learned starts as a candidate.
         let mut learned = PeerAddress::new(url(1), Some(url(7)));
         assert_eq!(learned.next_to_try_after(&url(1)), url(7));
+    }
+
+    #[test]
+    fn advertised_name_outlives_discovered_ip_addresses() {
+        let name = url(1);
+        let ips = ["http://127.0.0.2:1", "http://[::1]:1"].map(|ip| PeerUrl::parse(ip).unwrap());
+        let mut address = PeerAddress::new(name.clone(), None);
+        for ip in &ips {
+            address.set_advertised(&name);
+            address.mark_reached(ip);
+            assert_eq!((&address.known, address.published()), (ip, &name));
+            assert_eq!(address.next_to_try_after(ip), name);
+        }
+        // A configured IP address stays, because this node may be unable to resolve the name.
+        let mut configured = PeerAddress::new(ips[0].clone(), None);
+        configured.set_advertised(&name);
+        configured.mark_reached(&ips[0]);
+        assert_eq!(configured.published(), &ips[0]);
     }
 
     /// Nodes 1 (this node) and 2 are the members. The removed node 4 reconnects, and gets a link

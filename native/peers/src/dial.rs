@@ -31,7 +31,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Bytes, Message as Ws};
-use tracing::{info, warn};
+use tracing::info;
 
 type Socket = WebSocketStream<Stream>;
 
@@ -174,14 +174,15 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                 // The first handshake records a peer's feature level (the log entry format that it
                 // supports), so a peer without a level has never connected.
                 Disconnect::Lost(reason) if peers.levels.of(link.id).is_none() => {
-                    link.set_error(&format!("never connected: {reason}"));
+                    link.set_unreachable(&format!("never connected: {reason}"));
                 }
+                Disconnect::Lost(reason) => link.set_unreachable(reason),
                 _ => link.set_error(&reason),
             }
         } else if last_candidate_error != reason {
             // `url` is only a candidate address, to which the peer may have moved. Its error must
             // not replace that of the known address, so it is merely logged, without repeats.
-            warn!(parent: &peers.span, "node {} at {url}: {reason}", link.id);
+            info!(parent: &peers.span, "node {} at {url}: {reason}", link.id);
             last_candidate_error = reason;
         }
         tokio::time::sleep(backoff.delay_after(&disconnect, is_known_address)).await;
@@ -277,6 +278,7 @@ async fn exchange_handshakes(
     peers.flags.add_to(request.headers_mut());
     peers.levels.add_to(request.headers_mut());
     handshake::add_leader_header(peers, request.headers_mut());
+    handshake::add_known_member_header(peers, link, peer_url, request.headers_mut());
     let opened = tokio_tungstenite::client_async_with_config(request, stream, Some(config)).await;
     let (mut socket, response) = opened.map_err(|error| lost(&error))?;
     let hello = handshake::handshake_for(peers, link.id).encode();

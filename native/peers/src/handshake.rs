@@ -4,12 +4,14 @@
 //! it in `/v1/cluster`.
 
 use super::Peers;
+use crate::link::Link;
 use hyper::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_core::NodeId;
 use raftwerk_node::admission::{HandshakeError, check_handshake};
 use raftwerk_wire::frame::{self, Incoming, PeerHello};
+use raftwerk_wire::peer_url::PeerUrl;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
@@ -28,6 +30,10 @@ const MAX_REASON_BYTES: usize = 120;
 /// data, the report is trusted only if that peer leads, or this node has just started with an empty
 /// log.
 const LEADER_HEADER: &str = "raftwerk-leads";
+
+/// Marks a connection request to the address of a member that the sender has connected to before,
+/// as opposed to a guessed address or one that was only given to `member add`.
+const KNOWN_MEMBER_HEADER: &str = "raftwerk-known-member";
 
 /// A peer sent a frame that the protocol does not allow.
 #[derive(Debug, thiserror::Error)]
@@ -138,6 +144,31 @@ fn notify_node(peers: &Peers, input: NodeInput) {
 pub fn add_leader_header(peers: &Peers, headers: &mut HeaderMap) {
     if peers.groups.main.progress().is_leader() {
         headers.insert(LEADER_HEADER, HeaderValue::from(1));
+    }
+}
+
+/// Adds the header for a known member to a request to `url`, if it applies.
+pub fn add_known_member_header(peers: &Peers, link: &Link, url: &PeerUrl, headers: &mut HeaderMap) {
+    let has_connected = peers
+        .records
+        .admission()
+        .known_peers()
+        .any(|id| id == link.id);
+    if has_connected && *url == link.published_url() && !peers.records.has_lost_data() {
+        headers.insert(KNOWN_MEMBER_HEADER, HeaderValue::from(1));
+    }
+}
+
+/// Handles a connection from a node of another cluster. If that node knew a member at this address,
+/// then `--bootstrap` ran on that member's wiped disk, or with a wrong `--data`.
+pub fn handle_other_cluster(peers: &Peers, peer: u64, headers: &HeaderMap) {
+    let created_cluster = peers.records.admission().created_cluster;
+    if created_cluster
+        && headers.contains_key(KNOWN_MEMBER_HEADER)
+        && !peers.records.has_lost_data()
+    {
+        let peer_is_leader = headers.contains_key(LEADER_HEADER);
+        notify_node(peers, NodeInput::DataLossReported(peer, peer_is_leader));
     }
 }
 

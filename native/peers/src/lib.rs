@@ -304,7 +304,7 @@ impl Peers {
         let links = self.links.all().into_iter();
         links
             .filter(|link| self.contacts.counts_as_member(link.id))
-            .map(|link| (link.id, link.url().to_string()))
+            .map(|link| (link.id, link.published_url().to_string()))
             .collect()
     }
 

@@ -8,11 +8,15 @@ use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard};
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tracing::{Span, info, warn};
 
 /// The maximum number of distinct errors that are logged for a peer until it reconnects.
 const MAX_REASONS: usize = 16;
+
+/// How long a peer may take to start before its absence is a warning.
+const STARTUP_GRACE: Duration = Duration::from_secs(30);
 
 /// The outgoing connection to one peer.
 pub(crate) struct Link {
@@ -33,6 +37,8 @@ pub(crate) struct Link {
     /// The errors logged since the last connection. A set is needed because two errors may
     /// alternate.
     logged_errors: Mutex<BTreeSet<String>>,
+    /// The end of [`STARTUP_GRACE`], or `None` once it has passed or the peer has connected.
+    expected_by: Mutex<Option<Instant>>,
     /// How its flags differ from this node's, if they do.
     flag_mismatch: Mutex<Option<String>>,
     span: Span,
@@ -50,6 +56,7 @@ impl Link {
             up: AtomicBool::new(false),
             error: Mutex::default(),
             logged_errors: Mutex::default(),
+            expected_by: Mutex::new(Some(Instant::now() + STARTUP_GRACE)),
             flag_mismatch: Mutex::default(),
             span,
         }
@@ -58,6 +65,11 @@ impl Link {
     /// The address that worked last, or the configured one.
     pub fn url(&self) -> PeerUrl {
         self.address().known.clone()
+    }
+
+    /// The address to show and to store.
+    pub fn published_url(&self) -> PeerUrl {
+        self.address().published().clone()
     }
 
     pub fn address(&self) -> MutexGuard<'_, PeerAddress> {
@@ -117,6 +129,7 @@ impl Link {
     /// connections.
     pub fn mark_connected(&self) {
         *lock(&self.error) = None;
+        *lock(&self.expected_by) = None;
         lock(&self.logged_errors).clear();
         self.queue().clear();
         self.bulk().clear();
@@ -125,11 +138,32 @@ impl Link {
 
     /// Records why there is no connection, and logs each reason once.
     pub fn set_error(&self, reason: &str) {
-        *lock(&self.error) = Some(reason.to_string());
-        let mut logged = lock(&self.logged_errors);
-        if logged.len() < MAX_REASONS && logged.insert(reason.to_string()) {
+        if self.record_error(reason) {
             warn!(parent: &self.span, "node {} at {}: {reason}", self.id, self.url());
         }
+    }
+
+    /// Like [`Self::set_error`], for a peer that may not have been started yet.
+    pub fn set_unreachable(&self, reason: &str) {
+        let mut expected_by = lock(&self.expected_by);
+        if expected_by
+            .take_if(|deadline| Instant::now() >= *deadline)
+            .is_some()
+        {
+            lock(&self.logged_errors).clear();
+        }
+        if expected_by.is_none() {
+            self.set_error(reason);
+        } else if self.record_error(reason) {
+            info!(parent: &self.span, "waiting for node {} at {}: {reason}", self.id, self.url());
+        }
+    }
+
+    /// Returns whether the error should be logged.
+    fn record_error(&self, reason: &str) -> bool {
+        *lock(&self.error) = Some(reason.to_string());
+        let mut logged = lock(&self.logged_errors);
+        logged.len() < MAX_REASONS && logged.insert(reason.to_string())
     }
 
     /// Records how the peer's flags differ from this node's, and logs each change.

@@ -97,6 +97,12 @@ impl Links {
         self.find(id).map(|link| link.url())
     }
 
+    /// The URL to show for a peer. It keeps its host name while [`Self::url`] is an IP address.
+    #[must_use]
+    pub fn published_url(&self, id: u64) -> Option<PeerUrl> {
+        self.find(id).map(|link| link.published_url())
+    }
+
     /// Checks that the peer `id` already has a link, or that one more link can be added.
     pub fn check_capacity_for(&self, id: u64) -> Result<(), TooManyPeers> {
         check_capacity(&self.by_id(), id)

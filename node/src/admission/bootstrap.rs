@@ -91,8 +91,8 @@ pub fn step(
 ) -> BootstrapStep {
     let wait = |reason: &str| BootstrapStep::Wait(reason.to_string());
     let Some(expect) = local.expect.map(usize::from) else {
-        let reason = "found no cluster to join. To bootstrap a new cluster, start new nodes with \
-                   --expect and without --cluster";
+        let reason = "found no cluster to join. To create one, start one node with --bootstrap, or \
+                   all with --expect and without --cluster";
         return BootstrapStep::Wait([&[reason.to_string()], unreachable].concat().join("; "));
     };
     // A node that has accepted another node's plan is bound until the proposer withdraws it.

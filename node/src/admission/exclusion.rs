@@ -20,6 +20,11 @@ pub enum Exclusion {
         /// The marker file that keeps it excluded.
         marker_file: String,
     },
+    /// It created a cluster with `--bootstrap` at the address of an existing cluster's member.
+    BootstrappedAgain {
+        /// The marker file that keeps it excluded.
+        marker_file: String,
+    },
     /// Its data directory is new, and these initial members have not confirmed it yet.
     Waiting(Vec<u64>),
 }
@@ -30,7 +35,9 @@ impl Exclusion {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Exclusion::Removed => ErrorKind::Removed,
-            Exclusion::EmptyDisk { .. } => ErrorKind::EmptyDisk,
+            Exclusion::EmptyDisk { .. } | Exclusion::BootstrappedAgain { .. } => {
+                ErrorKind::EmptyDisk
+            }
             Exclusion::Waiting(_) => ErrorKind::WaitingForMembers,
         }
     }
@@ -58,6 +65,16 @@ impl fmt::Display for Exclusion {
                  Only if that cluster is no longer needed: stop its nodes, delete {marker_file} \
                  and restart this node",
                 nodes(reporters)
+            ),
+            Exclusion::BootstrappedAgain { marker_file } => write!(
+                f,
+                "this node has stopped serving: --bootstrap created a new cluster in an empty data \
+                 directory, but an existing cluster has a member at this address. If --data was \
+                 wrong, restart with the correct directory. If the data is lost, stop this node, \
+                 move its data directory aside, and start it with --join and another member's \
+                 address instead of --bootstrap. Writes since the bootstrap exist only in the new \
+                 cluster. To keep that one instead, stop the old cluster's nodes, delete \
+                 {marker_file} and restart this node"
             ),
             Exclusion::Waiting(pending) => write!(
                 f,

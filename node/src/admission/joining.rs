@@ -23,6 +23,12 @@ pub struct JoinState {
     pub plan: Option<BootstrapPlan>,
     /// The result, once discovery is complete.
     pub assignment: Option<Assignment>,
+    /// The node created the cluster in `assignment` by itself, with `--bootstrap`.
+    #[serde(default)]
+    pub created_cluster: bool,
+    /// Where a removed node rejoins if it has `--bootstrap` instead of `--join`.
+    #[serde(default)]
+    pub former_peers: Vec<String>,
 }
 
 /// The identity that a new node would otherwise get from flags.

@@ -21,6 +21,10 @@
 //! therefore stops when those nodes return. Other reports are ignored: the reporter may be left
 //! over from an earlier cluster, or may have seen another node that was started with this ID by
 //! mistake.
+//!
+//! A wiped node with `--bootstrap` has a new cluster ID, so no disk IDs are compared. There, the
+//! report is a connection from another cluster's node that knew a member at this address. The node
+//! also trusts it for as long as it is the only voter.
 
 use super::{Exclusion, HandshakeError, StartState};
 use raftwerk_core::{Span, Term, Time};
@@ -50,6 +54,8 @@ pub struct Admission {
     /// A Raft message has shown that the cluster has held an election.
     has_seen_election: bool,
     removed: bool,
+    /// This node created its cluster with `--bootstrap`.
+    pub created_cluster: bool,
 }
 
 impl Admission {
@@ -203,6 +209,10 @@ impl Admission {
             None
         } else if self.removed {
             Some(Exclusion::Removed)
+        } else if self.has_lost_data() && self.created_cluster {
+            Some(Exclusion::BootstrappedAgain {
+                marker_file: marker_path(),
+            })
         } else if self.has_lost_data() {
             let reporters = self.data_loss_reporters();
             Some(Exclusion::EmptyDisk {

@@ -52,9 +52,15 @@ impl<C: Caller> Node<C> {
 
     /// Handles a peer's report that it knows this node with a different disk.
     pub(super) fn on_data_loss_reported(&mut self, now: Time, peer: u64, peer_is_leader: bool) {
-        let is_new_and_trusted = self
-            .admission
-            .on_data_loss_reported(now, peer, peer_is_leader);
+        // After `--bootstrap`, no other voter vouches for this node, and the cluster that it may have
+        // left may be unable to elect a leader without it.
+        let is_unconfirmed = self.admission.created_cluster && {
+            let membership = self[MAIN].raft().view().membership();
+            membership.is_none_or(|membership| membership.members.voters.len() == 1)
+        };
+        let is_new_and_trusted =
+            self.admission
+                .on_data_loss_reported(now, peer, peer_is_leader || is_unconfirmed);
         if is_new_and_trusted {
             self.outputs
                 .extend([Output::AdmissionChanged, Output::DataLossDetected]);
