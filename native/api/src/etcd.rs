@@ -215,7 +215,7 @@ impl EtcdCall {
     fn reports_as_learner(&self) -> bool {
         !self.names_range()
             && self.group.local().inbox.progress().is_learner()
-            && !self.group.node.autoscales
+            && !self.group.node.autoscales()
             && !self
                 .group
                 .node

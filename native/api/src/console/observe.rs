@@ -153,7 +153,7 @@ fn observed_members(group: &GroupHandle) -> Vec<(u64, String)> {
     range
         .replicas
         .iter()
-        .filter_map(|replica| Some((replica.id, group.node.url(replica.node)?)))
+        .filter_map(|replica| Some((replica.id, group.node.published_url(replica.node)?)))
         .collect()
 }
 

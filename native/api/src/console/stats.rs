@@ -125,7 +125,10 @@ pub async fn cluster_stats_handler(
         problems.retain(|problem| !(has_unresponsive_node && problem.kind == PEER_UNREACHABLE));
         add_lists(&mut metrics, &stats);
         samples.extend(stats.samples);
-        let url = sampler.node.url(stats.node.id).unwrap_or_default();
+        let url = sampler
+            .node
+            .published_url(stats.node.id)
+            .unwrap_or_default();
         metrics.nodes.push(NodeMetrics { url, ..stats.node });
     }
     samples.retain(|sample| sample.at < end_second);

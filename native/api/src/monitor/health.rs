@@ -2,6 +2,7 @@
 
 mod disk_probe;
 mod lag;
+mod settling;
 mod startup;
 
 pub use startup::Startup;
@@ -73,6 +74,7 @@ pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
     status.leaderless_ranges = leaderless_ranges(&main.node);
     status.range_advice = range_advice(&main.node);
     status.used_ids = main.node.peers.roster.used_ids().0;
+    status.self_healing = main.node.settings().ranges.self_healing;
     let levels = status.members.iter().map(|member| member.level);
     // A member's feature level is 0 while it is unknown.
     let known = levels.filter(|level| *level > 0);
@@ -89,6 +91,7 @@ pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
     let mut problems = status.all_problems();
     problems.extend(other_problems(main));
     problems.extend(voter_problems(&main.node, &status));
+    problems.extend(main.node.settings().ranges.zone_problem(&status.members));
     problems.extend(lifecycle_problem(&main.node));
     problems.sort();
     problems.dedup();
@@ -277,7 +280,7 @@ pub async fn check_ready(main: &GroupHandle) -> Result<(), ApiError> {
         return not_ready("this node's range replicas have not caught up; try another node".into());
     }
     // In a cluster that manages its own members, a learner may be about to replace a dead voter.
-    if node.autoscales
+    if node.autoscales()
         && let Some(voter) = startup.voter_to_replace(node.id, &main.status().await?.members)
     {
         return not_ready(format!(
@@ -344,6 +347,8 @@ pub async fn monitor(groups: &GroupRouter) {
 
 /// Updates the gauges, and logs each problem when it appears and when it is resolved.
 async fn publish(main: &GroupHandle) {
+    let mut settling = settling::Settling::default();
+    let mut logged = Vec::new();
     loop {
         sleep(CHECK_INTERVAL).await;
         let problems = match status(main).await {
@@ -352,7 +357,9 @@ async fn publish(main: &GroupHandle) {
             Ok(status) => status.problems,
             Err(_) => HealthProblem::while_unresponsive(main.node.id, &main.node.problems.borrow()),
         };
-        let before = main.node.problems.send_replace(problems.clone());
+        main.node.problems.send_replace(problems.clone());
+        let problems = settling.filter(Instant::now(), problems);
+        let before = std::mem::replace(&mut logged, problems.clone());
         let should_log =
             |problem: &&HealthProblem| !LOGGED_AT_SOURCE.contains(&problem.kind.as_str());
         for problem in problems.iter().chain(&before).filter(should_log) {

@@ -56,7 +56,7 @@ pub struct LocalNode {
     /// The data directory (`--data`).
     pub data: PathBuf,
     /// `--expect` is given, so the cluster adds and removes members by itself.
-    pub autoscales: bool,
+    has_expect_flag: bool,
     /// How long this node may serve its ranges after the leader of `main` last confirmed that the
     /// node's range map is current.
     pub confirmed_for: Span,
@@ -94,7 +94,7 @@ impl LocalNode {
             problems: watch::Sender::default(),
             findings: watch::Sender::default(),
             data: info.data.clone(),
-            autoscales: info.autoscales,
+            has_expect_flag: info.autoscales,
             confirmed_for: info.confirmed_for,
             startup: Startup::default(),
             watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
@@ -165,11 +165,24 @@ impl LocalNode {
         self.address(id).map(|url| url.to_string())
     }
 
+    /// The URL to show for a node. It keeps its host name while [`Self::url`] is an IP address.
+    pub fn published_url(&self, id: u64) -> Option<String> {
+        let url = self.peers.links.published_url(id);
+        url.map(|url| url.to_string()).or_else(|| self.url(id))
+    }
+
+    /// Whether the cluster promotes and removes members by itself.
+    pub fn autoscales(&self) -> bool {
+        self.has_expect_flag || self.settings().ranges.self_healing
+    }
+
     /// Every known node, with its URL.
     pub fn known_nodes(&self) -> Vec<(u64, String)> {
         let mut ids: Vec<u64> = self.peers.links.ids().chain([self.id]).collect();
         ids.sort_unstable();
-        let known = ids.into_iter().filter_map(|id| Some((id, self.url(id)?)));
+        let known = ids
+            .into_iter()
+            .filter_map(|id| Some((id, self.published_url(id)?)));
         known.collect()
     }
 
@@ -184,7 +197,7 @@ impl LocalNode {
     /// state.
     pub fn add_peer_status(&self, members: &mut [MemberStatus]) {
         for member in members {
-            member.url = self.url(member.id).unwrap_or_default();
+            member.url = self.published_url(member.id).unwrap_or_default();
             member.level = self.peers.levels.of(member.id).unwrap_or_default();
             let (connected, error) = if member.id == self.id {
                 (true, None)

@@ -53,8 +53,11 @@ pub async fn add(
     url: &PeerUrl,
 ) -> Result<Served<MemberList>, ApiError> {
     let node = &main.node;
-    if let Some(known) = node.address(id).filter(|known| known != url) {
-        return Err(id_in_use(id, &known.to_string()));
+    if let Some(known) = node
+        .published_url(id)
+        .filter(|known| *known != url.to_string())
+    {
+        return Err(id_in_use(id, &known));
     }
     let capacity = node.peers.links.check_capacity_for(id);
     capacity.map_err(|err| ApiError::new(ErrorKind::Overloaded, err.to_string()))?;
@@ -172,7 +175,8 @@ fn try_reserve(
     };
     // The ID must not be recorded with another URL. The exception is a member that has since
     // restarted at `url`, which makes its recorded URL outdated.
-    let has_moved_here = members.contains(&id) && node.address(id).as_ref() == Some(url);
+    let has_moved_here =
+        members.contains(&id) && node.published_url(id).as_ref() == Some(&url_text);
     if let Some(recorded_url) = urls
         .get(&id)
         .filter(|reserved| **reserved != url_text && !has_moved_here)
@@ -184,7 +188,7 @@ fn try_reserve(
     }
     // Reject a URL that another member or reservation has. A cluster that manages its own members
     // allows this: new nodes reuse the addresses of dead ones, which the leader then removes.
-    if !node.autoscales {
+    if !node.autoscales() {
         let entry = |id: u64, url: String| MemberStatus {
             id,
             url,
@@ -192,7 +196,7 @@ fn try_reserve(
         };
         let current = members
             .iter()
-            .map(|id| entry(*id, node.url(*id).unwrap_or_default()));
+            .map(|id| entry(*id, node.published_url(*id).unwrap_or_default()));
         check_url(Some(id), &url_text, &Vec::from_iter(current)).map_err(|err| {
             ApiError::new(ErrorKind::UrlInUse, format!("{err}. Nothing was changed"))
         })?;

@@ -50,7 +50,7 @@ impl GroupHandle {
             RequestError::Failed(failure) => self.attempt_error(kind, *failure),
             RequestError::NoLeader => ApiError::no_leader(),
             RequestError::NotLeader(leader) => {
-                ApiError::not_leader().leader(leader.and_then(|id| self.node.url(id)))
+                ApiError::not_leader().leader(leader.and_then(|id| self.node.published_url(id)))
             }
         };
         // Status 503 invites a retry, but a retry cannot succeed in a group that was removed for
