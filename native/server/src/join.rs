@@ -11,6 +11,7 @@
 pub mod address;
 pub mod archive;
 pub mod assign;
+pub mod bootstrap;
 mod discovery;
 pub mod record;
 pub mod removal;
@@ -29,6 +30,7 @@ use raftwerk_peers::seeds::{self, Seed};
 use raftwerk_wire::client::{MemberChange, Problem, Status};
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::TcpListener;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -38,12 +40,14 @@ use tracing::{info, warn};
 const LEADER_CONTACT_WARNING: Duration = Duration::from_secs(10);
 
 /// Fetches the cluster's members through `--join`. Returns `None` if this node has run before.
+/// Meanwhile, a temporary server responds to probes on `socket`.
 ///
 /// # Errors
 /// No node responds in time, or the responding node belongs to another cluster.
 pub async fn fetch_cluster_info(
     options: &NodeOptions,
     client: &Client,
+    socket: &TcpListener,
 ) -> Result<Option<ClusterInfo>, NodeError> {
     if options.data.join("identity.json").exists() {
         return Ok(None);
@@ -52,6 +56,16 @@ pub async fn fetch_cluster_info(
         let message = "--join lists only this node; specify existing cluster members";
         return Err(NodeError::Options(vec![message.to_string()]));
     }
+    let checked = options.check().map_err(NodeError::Options)?;
+    let (tls, probes) = discovery::open(options, &checked)?;
+    discovery::serve(socket, tls, probes, None, poll_members(options, client))
+        .await
+        .map_err(|err| NodeError::Listen(format!("cannot listen: {err}")))?
+        .map(Some)
+}
+
+/// Queries the `--join` addresses until a member responds.
+async fn poll_members(options: &NodeOptions, client: &Client) -> Result<ClusterInfo, NodeError> {
     let deadline = Instant::now() + JOIN_TIMEOUT;
     let mut logged = false;
     loop {
@@ -66,7 +80,7 @@ pub async fn fetch_cluster_info(
         while let Some(task_result) = requests.join_next().await {
             match task_result {
                 Ok((Ok(status), url)) => match trustworthy_status(options, client, status).await {
-                    Ok(status) => return cluster_info(options, &url, status).map(Some),
+                    Ok(status) => return cluster_info(options, &url, status),
                     Err(err) => failures.push(format!("{url}: {err}")),
                 },
                 Ok((Err(err), url)) => failures.push(format!("{url}: {err}")),
@@ -76,7 +90,7 @@ pub async fn fetch_cluster_info(
         let reasons = failures.join("; ");
         if !logged {
             let seconds = JOIN_TIMEOUT.as_secs();
-            warn!(parent: &logging::node(options.id), "no --join address has responded yet; retrying for \
+            info!(parent: &logging::node(options.id), "no --join address has responded yet; retrying for \
                                                        {seconds} s: {reasons}");
             logged = true;
         }
@@ -136,11 +150,11 @@ async fn trustworthy_status(
     Err(UnconfirmedOwner(taken))
 }
 
-/// Checks that no other member has this node's URL. The check is skipped with `--expect`: such a
-/// member must be dead, since this node now has its address, and the leader removes dead members
-/// automatically.
+/// Checks that no other member has this node's URL. The check is skipped in a self-healing cluster:
+/// such a member must be dead, since this node now has its address, and the leader removes dead
+/// members automatically.
 fn check_own_url(options: &NodeOptions, status: &Status) -> Result<(), UrlTaken> {
-    if options.placement.expect.is_some() {
+    if options.placement.expect.is_some() || status.self_healing {
         return Ok(());
     }
     let own_url = options.advertise.as_deref().unwrap_or_default();
@@ -214,6 +228,7 @@ pub async fn join_cluster(
         for seed in seeds {
             let client = client.clone();
             let body = body.clone();
+            let own_url = options.advertise.clone().unwrap_or_default();
             requests.spawn(async move {
                 let added = async {
                     // A new node has just verified the cluster ID. A restarted node must verify it
@@ -222,7 +237,7 @@ pub async fn join_cluster(
                     if may_be_member {
                         check_cluster(&client, &seed, options.cluster).await?;
                     }
-                    add(&client, &seed, options.id, body).await
+                    add(&client, &seed, options.id, &own_url, body).await
                 };
                 (added.await, seed.to_string())
             });
@@ -294,7 +309,13 @@ async fn check_cluster(
 }
 
 /// Sends the request to add this node to one `--join` address.
-async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(), AddError> {
+async fn add(
+    client: &Client,
+    seed: &Seed,
+    id: u64,
+    url: &str,
+    body: Vec<u8>,
+) -> Result<(), AddError> {
     let response = seed
         .request(client, Method::POST, "/v1/cluster/members", &body)
         .await;
@@ -319,9 +340,9 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
             if status.members.iter().any(|member| member.id == id) {
                 return Ok(());
             }
-            AddError::Temporary(
-                "authentication is enabled, so root must run `raftwerk member add`".into(),
-            )
+            AddError::Temporary(format!(
+                "authentication is enabled, so root must run `raftwerk member add {id} {url}`"
+            ))
         }
         Ok(problem) => AddError::Temporary(problem.detail),
         Err(_) => AddError::Temporary(format!("it returned {}", response.status)),
@@ -356,7 +377,6 @@ async fn wait_for_leader(options: &NodeOptions, peers: &Peers) -> Result<(), Nod
 mod tests {
     use super::*;
     use raftwerk_core::ClusterId;
-    use std::net::TcpListener;
 
     /// A restart must not depend on the `--join` nodes, because they may be down.
     #[tokio::test]
@@ -370,9 +390,13 @@ mod tests {
         let mut options = NodeOptions::new(4, data, ClusterId(1), Vec::new());
         options.join = vec![format!("http://{address}")];
         assert_eq!(
-            fetch_cluster_info(&options, &Client::default())
-                .await
-                .expect("a restart needs no peer"),
+            fetch_cluster_info(
+                &options,
+                &Client::default(),
+                &TcpListener::bind("127.0.0.1:0").expect("a free port")
+            )
+            .await
+            .expect("a restart needs no peer"),
             None
         );
         assert!(other.accept().is_err(), "the node connected to a peer");

@@ -84,9 +84,11 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
         ended = node.ended() => ended.map(|()| ExitReason::Stopped),
         // A node whose ID the cluster assigned can get a new ID after its removal. It exits, and
         // its next start archives the old data and joins again.
-        () = join::removal::wait(&options, &client), if options.names.cluster_assigns_id => {
+        former_peers = join::removal::wait(&options, &client), if options.names.cluster_assigns_id => {
             info!(parent: &span, "no longer a member; rejoining as a new node");
-            join::archive::schedule(&options.data).map(|()| ExitReason::Removed)
+            join::record::set_former_peers(&options.data, former_peers)
+                .and_then(|()| join::archive::schedule(&options.data))
+                .map(|()| ExitReason::Removed)
         }
         signal = signals.next() => {
             info!(parent: &span, "received {signal}; stopping");
@@ -118,7 +120,10 @@ async fn start_node(options: &mut NodeOptions) -> Result<(RunningNode, Client), 
     options.check_data()?;
     let listener = start::listen(options.listen)?;
     let mut client = Client::default();
-    if !options.join.is_empty() {
+    if options.bootstrap {
+        join::bootstrap::prepare(options)?;
+    }
+    if options.bootstrap || !options.join.is_empty() {
         if options.advertise.is_none() {
             options.advertise = Some(join::address::advertised_url(options, &listener).await?);
         }
@@ -130,9 +135,10 @@ async fn start_node(options: &mut NodeOptions) -> Result<(RunningNode, Client), 
         client = Client::for_node(options.certificates(&checked)?);
         // With `--id`, only the member list is missing.
         if !options.names.cluster_assigns_id {
-            options.cluster_info = join::fetch_cluster_info(options, &client).await?;
+            options.cluster_info = join::fetch_cluster_info(options, &client, &listener).await?;
         }
     }
+    options.names.created_cluster = join::bootstrap::has_created_cluster(options);
     let options = options.clone();
     let started = spawn_blocking(move || RunningNode::start(options, listener)).await;
     let node = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;

@@ -40,9 +40,14 @@ pub struct NodeOptions {
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
     /// URL that peers use to reach this node [default: from --initial-cluster or --listen; for
-    /// 0.0.0.0, the local address that routes to --join].
+    /// 0.0.0.0, the local address that routes to --join, or with --bootstrap that of the first network
+    /// interface].
     #[arg(long, value_name = "URL", value_parser = url)]
     pub advertise: Option<String>,
+    /// Create a cluster with a random ID if the data directory is empty. It serves at once, and nodes
+    /// that --join it become voters automatically: three, and then five. Use it on one node only.
+    #[arg(long, conflicts_with_all = ["initial_cluster", "bootstrap_members", "join", "expect", "autopilot"])]
+    pub bootstrap: bool,
     /// Initial members, such as 1=host:port,2=host:port. Not needed on restart.
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = member)]
     pub initial_cluster: Vec<(u64, String)>,
@@ -65,11 +70,12 @@ pub struct NodeOptions {
     #[arg(long, value_name = "VOTERS")]
     pub autopilot: Option<u64>,
     /// How long a node must be connected and up to date before it is promoted or assigned replicas.
-    /// Applies to --autopilot, --expect and ranges [default: 10000].
+    /// Applies to --autopilot, --bootstrap, --expect and ranges [default: 10000; 2000 in a cluster
+    /// that was created with --bootstrap].
     #[arg(long, value_name = "MS", value_parser = units::millis)]
     pub autopilot_stable_ms: Option<u64>,
-    /// How long a node must be unresponsive before it is replaced. Applies to --autopilot, --expect
-    /// and ranges [default: 30000].
+    /// How long a node must be unresponsive before it is replaced. Applies to --autopilot,
+    /// --bootstrap, --expect and ranges [default: 30000].
     #[arg(long, value_name = "MS", value_parser = units::millis)]
     pub autopilot_dead_ms: Option<u64>,
     /// Additional host names that browsers may use for this node. IP addresses, localhost and
@@ -199,7 +205,8 @@ impl NodeOptions {
         if self.id == 0 || self.initial_cluster.iter().any(|(id, _)| *id == 0) {
             errors.push("0 is not a valid node ID; IDs start at 1".to_string());
         }
-        let uses_initial_cluster = self.join.is_empty() && self.cluster_info.is_none();
+        let uses_initial_cluster =
+            !self.bootstrap && self.join.is_empty() && self.cluster_info.is_none();
         let mut urls = if uses_initial_cluster {
             self.check_initial_member(&mut errors)
         } else {

@@ -1,5 +1,6 @@
 //! Node startup. `stop` has the shutdown sequence.
 
+mod hints;
 mod listeners;
 mod stop;
 mod warning;
@@ -117,6 +118,7 @@ impl RunningNode {
         // `admission` decides whether this node may take part in Raft. For example, an initial
         // member with a new disk must first be accepted by the other initial members.
         let mut admission = records.admission().clone();
+        admission.created_cluster = options.names.created_cluster;
         admission.start(clock::now(), &disk.start);
         records.publish(&admission);
         let peers = state.peers(&checked, hello, urls, disk.moved, records);
@@ -174,6 +176,7 @@ impl RunningNode {
         let inbox = Arc::clone(&state.inbox);
         // Warn the operator about risky flags, and about missing TLS or authentication.
         tokio::spawn(warning::warn(options.clone(), inbox, state.settings).in_current_span());
+        let hints = hints::lines(&options, &checked.urls[&options.id]);
         let (join_error_sender, join_error) = oneshot::channel();
         let join_peers = Arc::clone(&peers);
         let run_join = |request| async move {
@@ -187,6 +190,8 @@ impl RunningNode {
         }
         if removed {
             warn!("{REMOVED}");
+        } else if !peers.records.has_lost_data() {
+            hints.iter().for_each(|hint| info!("{hint}"));
         }
         Ok(RunningNode {
             listen_urls,

@@ -23,8 +23,9 @@ use std::path::Path;
 
 pub const HELP: &str = "\
 Examples:
-  raftwerk node --data n1 --id 1 --cluster c0ffee --listen :7001 --initial-cluster 1=:7001
-  raftwerk node --data n2 --listen :7002 --join 127.0.0.1:7001
+  raftwerk node --data n1 --bootstrap
+  raftwerk node --data n2 --listen :7879 --join :7878
+  raftwerk node --data n3 --listen :7880 --join :7878
   raftwerk config --config raftwerk.toml
 
 Every node flag can also be set as an environment variable, such as RAFTWERK_HEARTBEAT_MS=50, or in

@@ -26,11 +26,11 @@ pub struct NodeCommand {
     /// Node ID: one listed in --initial-cluster, or an unused ID when joining. Not needed on
     /// restart. If omitted with --join, the cluster assigns an ID, and a removed node rejoins
     /// automatically.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", conflicts_with = "bootstrap")]
     id: Option<u64>,
     /// Cluster ID: up to 32 random hexadecimal digits, the same on all nodes. Not needed on
     /// restart.
-    #[arg(long, value_name = "HEX", value_parser = cluster_id)]
+    #[arg(long, value_name = "HEX", value_parser = cluster_id, conflicts_with = "bootstrap")]
     cluster: Option<ClusterId>,
     /// Listen address for clients, peers and the web UI. A bare port such as :7001 binds to
     /// loopback. An https:// prefix enables TLS, with mutual TLS between peers; all nodes must use
@@ -77,7 +77,8 @@ impl NodeCommand {
         }
         let names = NameOptions {
             // With --join but no --id, the cluster assigns the node ID.
-            cluster_assigns_id: self.id.is_none() && !self.options.join.is_empty(),
+            cluster_assigns_id: self.options.bootstrap
+                || (self.id.is_none() && !self.options.join.is_empty()),
             dns: dns.map(|dns| dns.address),
             ..NameOptions::default()
         };
@@ -143,9 +144,9 @@ impl NodeCommand {
             None if cluster_assigns_id && !has_orphaned_log => (Some(0), Some(options.cluster)),
             None => (id_flag, cluster_flag),
         };
-        // Without --initial-cluster or --join, the data directory must describe an existing node.
+        // Without a flag that creates or joins a cluster, the directory must describe an existing node.
         let is_restart = options.initial_cluster.is_empty() && options.join.is_empty();
-        if is_restart && previous.is_none() {
+        if is_restart && previous.is_none() && !options.bootstrap {
             bail!(previous_run::missing(data));
         }
         let (Some(id), Some(cluster)) = (id, cluster) else {
@@ -155,7 +156,7 @@ impl NodeCommand {
         options.cluster = cluster;
         // Only a plain restart takes the rest of its settings from the previous run.
         let resumed_run = previous.filter(|_| is_restart);
-        if resumed_run.is_some() && options.advertise.is_none() {
+        if resumed_run.is_some() && options.advertise.is_none() && !options.bootstrap {
             options.advertise = Some(previous_run::url_of(options.listen)?);
         }
         // An unfinished join is repeated, through the nodes that the previous run knew.

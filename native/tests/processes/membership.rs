@@ -250,7 +250,6 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
 }
 
 #[test]
-#[ignore = "known bug: a node with --id serves nothing until a --join address responds"]
 fn node_with_an_id_is_live_while_it_waits_to_join() {
     let cluster = Cluster::reserve_addresses(2);
     let identity = format!("--id 2 --data n2 --cluster {}", cluster.cluster);

@@ -49,6 +49,10 @@ pub fn ensure_private_dir(path: &Path) -> io::Result<Option<String>> {
     let is_owner = metadata.uid() == geteuid().as_raw();
     if is_owner && mode & SHARED == 0 && holds_only_data(path)? {
         std::fs::set_permissions(path, Permissions::from_mode(0o700))?;
+        // An empty directory, such as a new volume, has exposed nothing.
+        if path.read_dir()?.next().is_none() {
+            return Ok(None);
+        }
         return Ok(Some(format!(
             "{dir} had mode {mode:o}, so other users could read the data. Changed its mode to \
              700"

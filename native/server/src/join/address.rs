@@ -1,15 +1,16 @@
-//! The URL of a node that has `--join` and no `--advertise`. It is derived at every start, since a
-//! container may get another address each time.
+//! The URL of a node that has `--join` or `--bootstrap`, and no `--advertise`. It is derived at every
+//! start, since a container may get another address each time.
 
 use crate::limits::{JOIN_RETRY_DELAY, JOIN_TIMEOUT};
 use crate::logging;
-use crate::options::{ListenUrl, NodeOptions};
+use crate::options::{DEFAULT_LISTEN, ListenUrl, NodeOptions};
 use raftwerk_channels::error::NodeError;
 use raftwerk_disk::identity::{Addresses, read_json};
 use raftwerk_peers::seeds;
 use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::path::Path;
 use tokio::time::{Instant, sleep};
-use tracing::warn;
+use tracing::info;
 
 /// The socket's address. For `0.0.0.0` or `::`, uses the local address that routes to the other
 /// nodes.
@@ -28,16 +29,37 @@ pub async fn advertised_url(
     Ok(ListenUrl { address, tls }.to_string())
 }
 
-async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
-    // Fall back to stored addresses: a restart must work while DNS is down, and this cluster may
-    // itself be the DNS server.
-    let stored = read_json::<Addresses>(&options.data.join("addresses.json"));
-    let stored_urls: Vec<String> = stored
+/// The peers' URLs in `addresses.json`.
+pub(super) fn stored_urls(data: &Path) -> Vec<String> {
+    let stored = read_json::<Addresses>(&data.join("addresses.json"));
+    stored
         .ok()
         .flatten()
         .unwrap_or_default()
         .into_values()
-        .collect();
+        .collect()
+}
+
+/// The address of the first network interface that `listen` covers, or else loopback.
+fn interface_ip(listen: SocketAddr) -> IpAddr {
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+    let external = interfaces.iter().filter(|interface| {
+        interface.is_oper_up() && !interface.is_loopback() && !interface.is_link_local()
+    });
+    let mut ips = external.map(if_addrs::Interface::ip);
+    ips.find(|ip| ip.is_ipv4() || listen.is_ipv6())
+        .unwrap_or(DEFAULT_LISTEN.ip())
+}
+
+async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
+    // Fall back to stored addresses: a restart must work while DNS is down, and this cluster may
+    // itself be the DNS server.
+    let stored_urls = stored_urls(&options.data);
+    if options.bootstrap {
+        let routed = route(options, &[&options.join[..], &stored_urls].concat()).await;
+        let routed = routed.ok().filter(|ip| !ip.is_loopback());
+        return Ok(routed.unwrap_or_else(|| interface_ip(options.listen)));
+    }
     let deadline = Instant::now() + JOIN_TIMEOUT;
     let mut logged = false;
     loop {
@@ -58,7 +80,7 @@ async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
             logged = true;
             let span = logging::node(options.id);
             let seconds = JOIN_TIMEOUT.as_secs();
-            warn!(parent: &span, "no route to a --join address yet; retrying for {seconds} s: \
+            info!(parent: &span, "no route to a --join address yet; retrying for {seconds} s: \
                                   {reason}");
         }
         sleep(JOIN_RETRY_DELAY).await;

@@ -50,7 +50,14 @@ pub fn archive_if_removed(
     move_all(data, files_to_keep).map_err(|err| archive_error(data, &err))?;
     // Remember that a cluster exists, so that the emptied node never bootstraps a second one.
     let was_member = true;
-    record::write(&record::new(was_member)?, data)?;
+    let mut state = record::new(was_member)?;
+    if let Ok(Some(archived)) = record::read(&data.join(STAGING_DIR)) {
+        state.former_peers = archived.former_peers;
+    }
+    if state.former_peers.is_empty() {
+        state.former_peers = super::address::stored_urls(&data.join(STAGING_DIR));
+    }
+    record::write(&state, data)?;
     let finished =
         fs::rename(data.join(STAGING_DIR), data.join(ARCHIVE_DIR)).and_then(|()| sync(data));
     finished.map_err(|err| archive_error(data, &err))?;
@@ -112,8 +119,11 @@ mod tests {
         // Nothing is archived until `removed.json` records the removal, and then only once.
         assert_eq!(archive(), None);
         write("removed.json");
+        fs::write(data.join("addresses.json"), r#"{"2":"http://b:1"}"#).unwrap();
         assert!(archive().unwrap().join("ranges/1").exists() && !data.join("ranges").exists());
         assert_eq!(archive(), None);
+        let state = record::read(data).unwrap().unwrap();
+        assert_eq!(state.former_peers, ["http://b:1"]);
         // The node was removed again, and archiving was interrupted: `removed.json` is already in
         // the staging directory, but the log is not. Finishing replaces the first archive.
         ["before-removal.new/removed.json", "log/1"]

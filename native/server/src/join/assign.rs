@@ -5,7 +5,6 @@ use super::{discovery, record};
 use crate::limits::JOIN_TIMEOUT;
 use crate::logging;
 use crate::options::{ClusterInfo, NodeOptions};
-use crate::start::open_for_probes;
 use crate::systemd;
 use axum::http::Method;
 use raftwerk_channels::error::NodeError;
@@ -89,18 +88,10 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     if let Some(note) = &dir.permission_warning {
         warn!(parent: &logging::node(NO_ID), "{note}");
     }
-    let tls = with_id.certificates(&checked)?;
-    // The wait for an ID may take so long that certificates are renewed meanwhile, so start the
-    // task that reloads them. That task also frees what `tls` remembers about closed connections.
-    if let Some(tls) = &tls {
-        logging::node(NO_ID).in_scope(|| tls.watch_files());
-    }
-    let probes = open_for_probes(&mut options.listen_metrics_urls.clone(), tls.as_ref())?;
-    // The certificates may be needed only for other listeners, while `--listen` is plaintext.
-    let tls = tls.filter(|_| options.listen_tls);
+    let (tls, probes) = discovery::open(&with_id, &checked)?;
     // Resume from the `joining.json` of an earlier attempt, or else start as a new node.
-    let was_member = false;
-    let record = record::read(&options.data)?.map_or_else(|| record::new(was_member), Ok)?;
+    let url = &checked.urls[&with_id.id];
+    let record = record::read(&options.data)?.map_or_else(|| record::for_url(url), Ok)?;
     record::write(&record, &options.data)?;
     // With --expect, this node waits until enough nodes are running to bootstrap a cluster. Those
     // may be started only after systemd has reported this one as ready, so notify systemd now.
@@ -123,7 +114,7 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
         discovery,
         published,
     };
-    discovery::serve(socket, tls, probes, state, driver.run())
+    discovery::serve(socket, tls, probes, Some(state), driver.run())
         .await
         .map_err(|err| NodeError::Listen(format!("cannot listen: {err}")))?
 }
@@ -264,8 +255,11 @@ impl Driver<'_> {
         }
         // This node will need a new ID, which is an error if another member already has its URL. A
         // lagging node may still list a removed member, so check only the most up-to-date status.
+        // A self-healing cluster replaces that member by itself.
         let statuses = members.iter().map(|(_, status)| status);
-        if let Some(newest) = statuses.max_by_key(|status| (status.term, status.last)) {
+        if let Some(newest) = statuses.max_by_key(|status| (status.term, status.last))
+            && !newest.self_healing
+        {
             let own_id = None;
             check_url(own_id, &self.discovery.url, &newest.members)?;
         }

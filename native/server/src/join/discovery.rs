@@ -4,12 +4,16 @@
 //! Such a node responds with 503 and its state in a header, so one request distinguishes it from a
 //! member.
 
-use crate::options::NodeOptions;
+use crate::logging;
+use crate::options::{NodeOptions, ValidOptions};
+use crate::start::open_for_probes;
 use axum::Router;
 use axum::body::Body;
 use axum::http::Method;
+use axum::response::AppendHeaders;
 use axum::routing::get;
 use futures_util::future::join_all;
+use raftwerk_channels::error::NodeError;
 use raftwerk_net::client::Client;
 use raftwerk_net::listener;
 use raftwerk_net::listener::{Listener, ListenerPolicy};
@@ -35,26 +39,42 @@ const HEADER: &str = "raftwerk-newcomer";
 /// How long open connections may delay the node's start.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Loads the certificates for `--listen` and opens the probe listeners, for [`serve`].
+pub fn open(
+    options: &NodeOptions,
+    checked: &ValidOptions,
+) -> Result<(Option<Arc<Tls>>, Vec<Listener>), NodeError> {
+    let tls = options.certificates(checked)?;
+    // The wait may take so long that certificates are renewed meanwhile, so start the task that
+    // reloads them. That task also frees what `tls` remembers about closed connections.
+    if let Some(tls) = &tls {
+        logging::node(0).in_scope(|| tls.watch_files());
+    }
+    let probes = open_for_probes(&mut options.listen_metrics_urls.clone(), tls.as_ref())?;
+    // The certificates may be needed only for other listeners, while `--listen` is plaintext.
+    Ok((tls.filter(|_| options.listen_tls), probes))
+}
+
 /// Runs a temporary HTTP server while `search` looks for a cluster, and returns the result of
 /// `search`. The server rejects all requests except liveness probes, and puts `state` in
-/// [`HEADER`].
+/// [`HEADER`]. A node with `--id` has no such state, because it takes part in no bootstrap.
 ///
 /// Afterward, `socket` stays open for the node's real server. The `probes` listeners are closed.
 pub async fn serve<T>(
     socket: &TcpListener,
     tls: Option<Arc<Tls>>,
     probes: Vec<Listener>,
-    state: watch::Receiver<UnassignedNode>,
+    state: Option<watch::Receiver<UnassignedNode>>,
     search: impl Future<Output = T>,
 ) -> io::Result<T> {
     socket.set_nonblocking(true)?;
     let socket = tokio::net::TcpListener::from_std(socket.try_clone()?)?;
     let respond = move |body: Body| async move {
         request_body::discard(body).await;
-        let state = serde_json::json!(*state.borrow()).to_string();
+        let header = state.map(|state| (HEADER, serde_json::json!(*state.borrow()).to_string()));
         let message = "this node has not joined a cluster yet; see its log for the reason";
         (
-            [(HEADER, state)],
+            AppendHeaders(header),
             ApiError::new(ErrorKind::Starting, message),
         )
     };
@@ -146,7 +166,7 @@ mod tests {
         let (_sender, state) = watch::channel(UnassignedNode::default());
         let stream = TcpStream::connect(socket.local_addr().unwrap()).await;
         let search = client(BufReader::new(stream.unwrap()));
-        serve(&socket, None, Vec::new(), state, search)
+        serve(&socket, None, Vec::new(), Some(state), search)
             .await
             .unwrap()
     }

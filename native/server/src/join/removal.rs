@@ -3,6 +3,7 @@
 //! The leader does not notify a learner that was offline, so the node polls. It discards its data
 //! only once the removal is known to be committed.
 
+use super::address::stored_urls;
 use crate::options::NodeOptions;
 use axum::http::Method;
 use futures_util::future::join_all;
@@ -12,26 +13,43 @@ use raftwerk_peers::seeds::{self, Seed};
 use raftwerk_wire::client::Status;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits until the cluster's leader confirms that this node's removal is committed. The node then
 /// gives up its data, so a stale or uncommitted membership is not enough.
-pub async fn wait(options: &NodeOptions, client: &Client) {
+///
+/// Returns the URLs of the remaining members.
+pub async fn wait(options: &NodeOptions, client: &Client) -> Vec<String> {
+    let mut peer_urls = stored_urls(&options.data);
+    let mut saved_urls = Vec::new();
     let own_url = options.advertise.as_slice();
     loop {
         sleep(POLL_INTERVAL).await;
         // Start with this node's own status. If it follows a leader and knows of no removal, it is
         // still a member, and there is no need to ask other nodes.
         let mut known = statuses(options, client, own_url).await;
-        if known
+        if let Some((_, local)) = known
             .iter()
-            .any(|(_, local)| local.leader.is_some() && !local.removed)
+            .find(|(_, local)| local.leader.is_some() && !local.removed)
         {
+            // A removed node forgets its peers, so remember them now.
+            peer_urls = member_urls(local);
             continue;
         }
-        known.extend(statuses(options, client, &options.seeds()).await);
+        // With `--bootstrap`, no flag names another node.
+        let seeds = if options.bootstrap {
+            // The node may be stopped before a leader has confirmed its removal.
+            if peer_urls != saved_urls && save_peers(options, peer_urls.clone()).await {
+                saved_urls.clone_from(&peer_urls);
+            }
+            peer_urls.clone()
+        } else {
+            options.seeds()
+        };
+        known.extend(statuses(options, client, &seeds).await);
         // The leader may not be among the `--join` nodes, so look up its URL in their statuses.
         let leaders = known.iter().filter_map(|(_, status)| {
             let leader = status
@@ -45,10 +63,22 @@ pub async fn wait(options: &NodeOptions, client: &Client) {
             if has_removed(&status, options.id)
                 && is_removal_committed(&seed, client, &status).await
             {
-                return;
+                return member_urls(&status);
             }
         }
     }
+}
+
+/// Records where this node can rejoin. Returns whether that succeeded.
+async fn save_peers(options: &NodeOptions, urls: Vec<String>) -> bool {
+    let data = options.data.clone();
+    let saved = spawn_blocking(move || super::record::set_former_peers(&data, urls));
+    matches!(saved.await, Ok(Ok(())))
+}
+
+fn member_urls(status: &Status) -> Vec<String> {
+    let urls = status.members.iter().map(|member| member.url.clone());
+    urls.filter(|url| !url.is_empty()).collect()
 }
 
 /// The statuses of this cluster's nodes that respond at `urls`.

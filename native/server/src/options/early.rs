@@ -12,7 +12,7 @@ impl NodeOptions {
         if self.names.cluster_assigns_id {
             complete.id = self.id.max(1);
         }
-        if !self.join.is_empty() {
+        if self.bootstrap || !self.join.is_empty() {
             let placeholder_url = format!("http://{DEFAULT_LISTEN}");
             complete.advertise.get_or_insert(placeholder_url);
         }
@@ -26,7 +26,7 @@ impl NodeOptions {
     /// A node would reject these flags.
     pub fn check_explicit_flags(mut self) -> Result<(), NodeError> {
         let mut errors = Vec::new();
-        if !self.join.is_empty() || !self.initial_cluster.is_empty() {
+        if self.bootstrap || !self.join.is_empty() || !self.initial_cluster.is_empty() {
             // Without --id, it is not known which initial member this node is, so pretend that it
             // is the first. Drop --advertise, which may be the URL of one of the other members.
             let is_id_missing = self.id == 0;

@@ -2,8 +2,8 @@
 
 use super::{NodeOptions, ValidOptions};
 use crate::limits::{
-    LEAVE_BLOCKED_TIMEOUT, LEAVE_MOVE_TIMEOUT, MAP_CONFIRMATION_ELECTIONS, MAP_CONFIRMATION_TTL,
-    RANGE_REPORT_INTERVAL, TRANSFER_TIMEOUT,
+    BOOTSTRAP_STABLE_AFTER, LEAVE_BLOCKED_TIMEOUT, LEAVE_MOVE_TIMEOUT, MAP_CONFIRMATION_ELECTIONS,
+    MAP_CONFIRMATION_TTL, RANGE_REPORT_INTERVAL, TRANSFER_TIMEOUT,
 };
 use clap::Args;
 use raftwerk_api::limits::{MIGRATION_CHUNK_BYTES, REQUEST_TIMEOUT};
@@ -27,11 +27,11 @@ pub struct PlacementOptions {
     #[arg(long)]
     pub leave: bool,
     /// Failure domain of this node, such as a rack or site. A range's replicas are spread across
-    /// zones.
+    /// zones, and so are the voters of a cluster that uses --bootstrap or --expect.
     #[arg(long, value_name = "NAME", value_parser = name)]
     pub zone: Option<String>,
     /// This node may be taken away without notice, as in a scale-down. Such nodes are kept a
-    /// minority of each range's replicas and, with --expect, of the voters.
+    /// minority of each range's replicas and, with --bootstrap or --expect, of the voters.
     #[arg(long)]
     pub preemptible: bool,
     /// Ranges to create if they do not exist, such as `low=a..n,high=n..`.
@@ -75,6 +75,12 @@ impl NodeOptions {
             zone: self.placement.zone.clone().unwrap_or_default(),
             preemptible: self.placement.preemptible,
             min_nodes: self.placement.expect.map(usize::from),
+            self_healing: self.names.created_cluster,
+            self_healing_stable_after: self
+                .autopilot_stable_ms
+                .is_none()
+                .then(|| span(BOOTSTRAP_STABLE_AFTER)),
+            has_autopilot: self.autopilot.is_some(),
             ranges: self.placement.ranges.clone(),
             migrates_new_ranges: true,
             max_replica_id: None,

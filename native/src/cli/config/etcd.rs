@@ -255,6 +255,7 @@ impl EtcdSettings {
         if let Some(native_flag) = native_flags
             .into_iter()
             .find(|native_flag| settings.is_set(native_flag))
+            .or((settings.text("bootstrap").as_deref() == Some("true")).then_some("bootstrap"))
         {
             let unused = self
                 .by_name

@@ -1,7 +1,7 @@
 //! Recovers a restarting node's flags from its data directory.
 //!
-//! A node without `--initial-cluster` or `--join` starts only if its data directory has an
-//! identity, so a wrong `--data` never creates a second cluster.
+//! A node without `--bootstrap`, `--initial-cluster` or `--join` starts only if its data directory
+//! has an identity, so a wrong `--data` never creates a second cluster.
 
 use anyhow::{Result, anyhow};
 use raftwerk_core::ClusterId;
@@ -92,8 +92,12 @@ pub fn missing(data: &Path) -> String {
         );
     }
     format!(
-        "{} contains no node data. To restart a node, correct --data. A new node needs --join \
-         alone, or --id and --cluster with --initial-cluster or --join",
+        "{} contains no node data. To restart a node, correct --data. To create a cluster and \
+         add nodes to it, run:\n  \
+         raftwerk node --data n1 --bootstrap\n  \
+         raftwerk node --data n2 --listen :7879 --join :7878\n  \
+         raftwerk node --data n3 --listen :7880 --join :7878\n\
+         A new node with --initial-cluster or --id needs both --id and --cluster",
         absolute_path.display()
     )
 }

@@ -1,0 +1,161 @@
+//! Clusters that one node creates with `--bootstrap`, and that others join without further flags.
+
+use crate::common::Cluster;
+use crate::common::members::{Learners, STABLE_TIMING, Voters, wait_for_members};
+use raftwerk_launcher::Process;
+
+const SUCCESS: &str = "status: 0";
+const FAST_REPLACEMENT: &str = "--autopilot-dead-ms 4s";
+
+/// Starts the Nth node, and waits until it has an ID.
+fn node(cluster: &Cluster, n: u64, flags: &str) -> Process {
+    let timing = STABLE_TIMING.join(" ");
+    cluster.launch(
+        n,
+        &format!("node --data n{n} --disk-reserve 0 {timing} {flags}"),
+    )
+}
+
+/// Starts the Nth node with the README's command.
+fn start(cluster: &Cluster, n: u64, flags: &str) -> Process {
+    let role = if n == 1 { "--bootstrap" } else { "--join @1" };
+    node(cluster, n, &format!("--listen @{n} {role} {flags}"))
+}
+
+async fn three_voters(cluster: &Cluster, flags: &str) -> [Process; 3] {
+    let nodes = [1, 2, 3].map(|n| start(cluster, n, flags));
+    wait_for_members(cluster, 2, Voters(&[1, 2, 3]), Learners(&[])).await;
+    cluster.expect_cli("put city Basel --endpoint @3", SUCCESS);
+    nodes
+}
+
+fn assert_quiet(cluster: &Cluster) {
+    cluster.expect_cli("status --check --endpoint @1", SUCCESS);
+    for n in 1..=3 {
+        let log = cluster.log(n);
+        assert!(
+            log.contains(&format!("web console: {}", cluster.url(n))),
+            "{log}"
+        );
+        assert!(log.contains(&format!("--join {}", cluster.url(n))), "{log}");
+        assert!(!log.to_lowercase().contains("warn"), "{log}");
+    }
+}
+
+#[tokio::test]
+async fn cluster_starts_and_restarts_quietly_and_grows_under_any_leader() {
+    let cluster = Cluster::reserve_addresses(5);
+    std::fs::create_dir(cluster.directory().join("n1")).unwrap();
+    let nodes = three_voters(&cluster, "").await;
+    assert_quiet(&cluster);
+    drop(nodes);
+    let _nodes = [3, 2, 1].map(|n| start(&cluster, n, ""));
+    cluster.expect_cli("get city --endpoint @1", "Basel");
+    assert_quiet(&cluster);
+    cluster.expect_cli("transfer 2 --endpoint @2", SUCCESS);
+    let _more = [4, 5].map(|n| start(&cluster, n, ""));
+    wait_for_members(&cluster, 2, Voters(&[1, 2, 3, 4, 5]), Learners(&[])).await;
+}
+
+#[tokio::test]
+async fn wiped_node_stops_serving_and_its_advice_works() {
+    let cluster = Cluster::reserve_addresses(3);
+    let [first, _second, _third] = three_voters(&cluster, FAST_REPLACEMENT).await;
+    drop(first);
+    let data = cluster.directory().join("n1");
+    std::fs::remove_dir_all(&data).unwrap();
+    let wiped = start(&cluster, 1, "");
+    cluster.expect_log(1, "instead of --bootstrap");
+    for path in ["readyz", "v1/kv/city", "v1/kv/city?read=stale"] {
+        let response = cluster.curl(&format!("@1/{path}"));
+        assert!(response.starts_with("HTTP/1.1 503"), "{response}");
+    }
+    drop(wiped);
+    std::fs::rename(&data, data.with_extension("old")).unwrap();
+    let _rejoined = node(&cluster, 1, "--listen @1 --join @2");
+    wait_for_members(&cluster, 2, Voters(&[2, 3, 4]), Learners(&[])).await;
+    cluster.expect_cli("get city --endpoint @1", "Basel");
+}
+
+#[test]
+fn mistaken_addition_to_another_cluster_does_not_stop_a_node() {
+    let cluster = Cluster::reserve_addresses(2);
+    let _nodes = [1, 2].map(|n| node(&cluster, n, &format!("--listen @{n} --bootstrap")));
+    cluster.expect_change("member add 2 @2 --endpoint @1", SUCCESS);
+    cluster.expect_log(1, "wrong cluster");
+    cluster.expect_cli("put city Bern --endpoint @2", SUCCESS);
+}
+
+#[tokio::test]
+async fn replaced_first_node_rejoins_with_the_same_command() {
+    let cluster = Cluster::reserve_addresses(4);
+    let [first, _second, _third] = three_voters(&cluster, FAST_REPLACEMENT).await;
+    let _fourth = start(&cluster, 4, FAST_REPLACEMENT);
+    wait_for_members(&cluster, 4, Voters(&[1, 2, 3]), Learners(&[4])).await;
+    drop(first);
+    wait_for_members(&cluster, 2, Voters(&[2, 3, 4]), Learners(&[])).await;
+    for _ in 0..2 {
+        let _first = start(&cluster, 1, "");
+        wait_for_members(&cluster, 1, Voters(&[2, 3, 4]), Learners(&[5])).await;
+        cluster.expect_cli("get city --endpoint @1", "Basel");
+    }
+}
+
+#[test]
+fn nodes_join_with_tls_and_authentication() {
+    let cluster = Cluster::reserve_addresses(3);
+    let secure = |n, role| {
+        node(
+            &cluster,
+            n,
+            &format!("--listen https://@{n} --tls-dir tls {role}"),
+        )
+    };
+    let first = secure(1, "--bootstrap");
+    for change in ["add-user root secret", "grant root root", "enable"] {
+        let line = format!("access {change} --cacert tls/ca.pem --endpoint https://@1");
+        cluster.expect_change(&line, SUCCESS);
+    }
+    let _others = [2, 3].map(|n| secure(n, "--join @1"));
+    for n in [2, 3] {
+        cluster.expect_log(1, &format!("Node {n} becomes a voter"));
+    }
+    drop(first);
+    let put = "put city Basel --cacert tls/ca.pem --user root:secret --endpoint https://@2";
+    cluster.expect_cli(put, SUCCESS);
+    std::fs::remove_dir_all(cluster.directory().join("n1")).unwrap();
+    let _wiped = secure(1, "--bootstrap");
+    cluster.expect_log(1, "instead of --bootstrap");
+}
+
+#[tokio::test]
+async fn voters_are_spread_over_zones() {
+    let cluster = Cluster::reserve_addresses(5);
+    let start_in = |(n, zone)| start(&cluster, n, &format!("--zone {zone}"));
+    let _nodes = [(1, "a"), (2, "a"), (3, "b")].map(start_in);
+    wait_for_members(&cluster, 1, Voters(&[1, 2, 3]), Learners(&[])).await;
+    let _fourth = start_in((4, "c"));
+    wait_for_members(&cluster, 1, Voters(&[1, 3, 4]), Learners(&[2])).await;
+    let _fifth = start_in((5, "a"));
+    cluster.expect_cli("status --endpoint @1", "Zone a has 3 of the 5 voters");
+}
+
+#[test]
+fn cluster_is_created_only_by_the_flag_alone() {
+    let cluster = Cluster::reserve_addresses(2);
+    cluster.expect_cli(
+        "node --data d --listen @1",
+        "raftwerk node --data n1 --bootstrap\n",
+    );
+    for flag in [
+        "--join @2",
+        "--id 1",
+        "--cluster 1",
+        "--expect 3",
+        "--initial-cluster 1=@1",
+    ] {
+        let line = format!("node --data d --listen @1 --bootstrap {flag}");
+        cluster.expect_cli(&line, "cannot be used with");
+    }
+    assert!(!cluster.directory().join("d").exists());
+}
