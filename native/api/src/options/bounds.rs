@@ -28,12 +28,12 @@ pub struct LimitOptions {
     #[arg(long, value_name = "BYTES", value_parser = within::<u64>(units::bytes, 1..=2 << 30))]
     pub history_bytes: Option<u64>,
     /// Maximum etcd API request size, up to 10MiB [default: 1.5MiB].
-    #[arg(long, value_name = "BYTES", value_parser = within::<usize>(units::bytes, 1..=Limits::MAX.value_bytes as u64))]
+    #[arg(long, value_name = "BYTES", value_parser = within::<usize>(units::bytes, 1..=u64::MAX))]
     pub max_request_bytes: Option<usize>,
     /// Maximum number of comparisons, and of operations per branch, in an etcd API transaction, up
     /// to 16384 [default: 128].
-    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=Limits::MAX.operations as i64))]
-    pub max_txn_ops: Option<u16>,
+    #[arg(long, value_name = "NUMBER", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
+    pub max_txn_ops: Option<usize>,
 }
 
 impl LimitOptions {
@@ -62,16 +62,19 @@ impl LimitOptions {
         }
     }
 
-    /// The size limits for etcd API requests.
+    /// The size limits for etcd API requests. etcd configurations often exceed the maximums, so
+    /// larger values are capped.
     #[must_use]
     pub fn request_limits(&self) -> Limits {
         Limits {
             value_bytes: self
                 .max_request_bytes
-                .unwrap_or(Limits::DEFAULT.value_bytes),
+                .unwrap_or(Limits::DEFAULT.value_bytes)
+                .min(Limits::MAX.value_bytes),
             operations: self
                 .max_txn_ops
-                .map_or(Limits::DEFAULT.operations, usize::from),
+                .unwrap_or(Limits::DEFAULT.operations)
+                .min(Limits::MAX.operations),
         }
     }
 }

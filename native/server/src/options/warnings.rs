@@ -34,6 +34,21 @@ impl NodeOptions {
                 SNAPSHOT_BYTES >> 30
             ));
         }
+        let limits = bounds.request_limits();
+        for (flag, requested, limit) in [
+            (
+                "--max-request-bytes",
+                bounds.max_request_bytes,
+                limits.value_bytes,
+            ),
+            ("--max-txn-ops", bounds.max_txn_ops, limits.operations),
+        ] {
+            if requested > Some(limit) {
+                warnings.push(format!(
+                    "{flag} is lowered to the maximum of {limit}. Larger requests are rejected"
+                ));
+            }
+        }
         if let Some(bytes @ 1..MIN_MEMORY_BYTES) = bounds.memory_bytes {
             warnings.push(format!(
                 "--memory-bytes is only {bytes} bytes, so the cluster may reject all new data. Use \
@@ -76,6 +91,8 @@ mod tests {
         let too_many_ranges = range_list(MAX_RANGES + 1);
         for (flag, within, past) in [
             ("--quota-bytes", "8GiB", "9GiB"),
+            ("--max-request-bytes", "10MiB", "52428800"),
+            ("--max-txn-ops", "16384", "100000"),
             ("--memory-bytes", "64MiB", "63MiB"),
             // 0 disables the limit, so it needs no warning.
             ("--memory-bytes", "0", "6"),

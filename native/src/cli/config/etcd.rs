@@ -5,17 +5,22 @@
 
 mod members;
 mod table;
+mod token;
 mod urls;
 mod yaml;
 
 use super::{Settings, Source, file, is_flag};
 use crate::cli::variables::is_from_kubernetes;
 use anyhow::{Context, Result, anyhow, bail};
+use raftwerk_api::options::units;
 use raftwerk_disk::identity::{Identity, read_json};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 use table::{Handling, handling_of};
+
+/// The maximum of `--history-seconds` and `--token-seconds`. etcd has none.
+const YEAR_SECONDS: u64 = 365 * 24 * 3600;
 
 /// The etcd settings passed to a node, keyed by their names in `table`.
 #[derive(Debug, Default)]
@@ -337,8 +342,10 @@ impl RawSetting {
             bail!(message);
         }
         match handling_of(name).context("this setting is unknown")? {
-            // In etcd, a snapshot count of 0 selects the default, and a negative quota disables it.
-            Handling::Flag("snapshot-entries") if value == "0" => Ok(()),
+            // In etcd, a snapshot count or token TTL of 0 selects the default, and a negative quota
+            // disables the quota.
+            Handling::Flag("snapshot-entries" | "token-seconds") if value == "0" => Ok(()),
+            Handling::Flag(flag @ "token-seconds") => self.set_seconds(settings, flag, value),
             Handling::Flag("quota-bytes") if value.parse().is_ok_and(i64::is_negative) => Ok(()),
             Handling::Flag(target_flag @ ("etcd-listen" | "listen-metrics-urls")) => {
                 self.set(settings, target_flag, &urls::dual_stack(value))
@@ -363,9 +370,18 @@ impl RawSetting {
                 }
                 "initial-advertise-peer-urls" => self.set_single_url(settings, "advertise", value),
                 "auto-compaction-retention" if value.parse::<u64>().is_ok() => {
-                    self.set(settings, "history-seconds", &format!("{value}h"))
+                    self.set_seconds(settings, "history-seconds", &format!("{value}h"))
                 }
-                "auto-compaction-retention" => self.set(settings, "history-seconds", value),
+                "auto-compaction-retention" => self.set_seconds(settings, "history-seconds", value),
+                "auth-token" => {
+                    let Some(ttl) = token::jwt_ttl(value)? else {
+                        return Ok(());
+                    };
+                    settings
+                        .warnings
+                        .push(format!("{origin}: {}", token::JWT_WARNING));
+                    self.set_seconds(settings, "token-seconds", ttl)
+                }
                 // `false` is ignored, because `trusted-ca-file` alone enables client
                 // authentication.
                 "client-cert-auth" if as_bool != "false" => {
@@ -394,6 +410,20 @@ impl RawSetting {
             settings.warnings.push(self.overridden_by(target_flag));
         }
         settings.set_default(target_flag, value)
+    }
+
+    /// Sets a duration flag, and warns if the value has to be lowered to one year.
+    fn set_seconds(&self, settings: &mut Settings, target_flag: &str, value: &str) -> Result<()> {
+        let is_too_long = units::seconds(value).is_ok_and(|seconds| seconds > YEAR_SECONDS);
+        if !is_too_long || settings.is_set(target_flag) {
+            return self.set(settings, target_flag, value);
+        }
+        let warning = format!(
+            "{}: {value} is lowered to the maximum of one year",
+            self.origin
+        );
+        settings.warnings.push(warning);
+        settings.set_default(target_flag, &YEAR_SECONDS.to_string())
     }
 
     /// Sets a flag that takes a single URL from an etcd URL list, and warns about the unused URLs.
@@ -482,6 +512,28 @@ mod tests {
         let warning = "--enable-v2 has no effect";
         assert!(warns(&translated("--enable-v2=true"), warning));
         assert!(!warns(&translated("--enable-v2=false"), warning));
+    }
+
+    #[test]
+    fn jwt_keeps_its_ttl_with_a_warning() {
+        let settings = translated("--auth-token jwt,priv-key=k,ttl=10m --auth-token-ttl 7");
+        assert_eq!(settings.text("token-seconds").unwrap(), "10m");
+        assert!(warns(&settings, "JWT is not supported"));
+        assert!(warns(&settings, "--auth-token-ttl has no effect"));
+        assert!(!warns(&translated("--auth-token simple"), "--auth-token"));
+    }
+
+    #[test]
+    fn durations_are_lowered_to_one_year() {
+        for (line, flag) in [
+            ("--auto-compaction-retention 10000", "history-seconds"),
+            ("--auth-token-ttl 999999999", "token-seconds"),
+            ("--auth-token jwt,priv-key=k,ttl=87600h", "token-seconds"),
+        ] {
+            let settings = translated(line);
+            assert_eq!(settings.text(flag).unwrap(), "31536000");
+            assert!(warns(&settings, "maximum of one year"), "{line}");
+        }
     }
 
     #[test]

@@ -44,6 +44,9 @@ const TABLE: &[(&str, Handling)] = &[
     ("max-request-bytes", Flag("max-request-bytes")),
     ("auto-compaction-retention", Translated("`--history-seconds`; as in etcd, a bare number means hours")),
     ("watch-progress-notify-interval", Flag("watch-progress-notify-interval")),
+    ("auth-token",
+     Translated("`jwt` is replaced by Raftwerk's own tokens, and its `ttl` sets `--token-seconds`; \
+                 rejected with `pub-key` but no `priv-key`")),
     ("auth-token-ttl", Flag("token-seconds")),
     ("log-level", Flag("log-level")),
     ("log-format", Flag("log-format")),
@@ -110,9 +113,6 @@ const TABLE: &[(&str, Handling)] = &[
     ("enable-v2", Ignored(&["false"], "there is no v2 API, so only v3 clients work")),
     ("enable-v2v3 proxy",
      Rejected(&["false", "off"], "there is no v2 API; every node forwards requests")),
-    ("auth-token",
-     Rejected(&["simple"], "JWT is not supported; signed tokens are valid on all nodes \
-                           (`--token-seconds`)")),
     ("host-whitelist", Rejected(&["*"], "`--allowed-hosts` restricts only browsers")),
     ("peer-crl-file", Rejected(&[], "`--client-crl` also applies to nodes")),
     ("client-cert-file client-key-file peer-client-cert-file peer-client-key-file",
