@@ -42,6 +42,15 @@ export class Client {
     });
   }
 
+  /** The ID of the node that leads the group with this key, which is the node that serves a default read. */
+  leaderOf(key) {
+    return this.#repeat(async (node) => {
+      const response = await this.#send(node, `/v1/kv?prefix=${encodeURIComponent(key)}&limit=1`, {});
+      await response.text();
+      return Number(response.headers.get("Raftwerk-Node"));
+    });
+  }
+
   /** Executes a transaction once, after all earlier ones, however often it is sent. Null: its answer is lost. */
   transact(transaction) {
     const write = () => this.#inSession(transaction);

@@ -4,24 +4,39 @@ const PAUSE_MS = 300;
 // An answer that takes longer means that the picture is no longer the present.
 const STALE_MS = 2000;
 
-/** Shows the members in `list`, as the node that answers `client` sees them. Ends only if refused. */
-export async function followNodes(client, list, template) {
+const pause = () => new Promise((wake) => setTimeout(wake, PAUSE_MS));
+
+/** Shows the members in `list`, and crowns the leader of the group that holds `key`. Ends only if refused. */
+export function followNodes(client, key, list, template) {
+  const group = { leader: null };
+  // Two loops, because a read waits during an election, and the members must stay current.
+  return Promise.all([followLeader(client, key, group), followMembers(client, group, list, template)]);
+}
+
+async function followLeader(client, key, group) {
+  for (; ; await pause()) {
+    const stale = setTimeout(() => (group.leader = null), STALE_MS);
+    group.leader = await client.leaderOf(key).finally(() => clearTimeout(stale));
+  }
+}
+
+async function followMembers(client, group, list, template) {
   for (let shown; ; ) {
     const stale = setTimeout(() => (list.ariaBusy = true), STALE_MS);
     const cluster = await client.ask("/v1/cluster").finally(() => clearTimeout(stale));
     list.ariaBusy = false;
-    const nodes = cluster.members.map((member) => [member.id, state(member, cluster)]);
+    const leader = cluster.members.find((member) => member.connected && member.id === group.leader);
+    const nodes = cluster.members.map((member) => [member.id, state(member, leader)]);
     if (String(nodes) !== shown) list.replaceChildren(...nodes.map((node) => draw(node, template)));
     shown = String(nodes);
-    await new Promise((wake) => setTimeout(wake, PAUSE_MS));
+    await pause();
   }
 }
 
-function state(member, cluster) {
-  // For a moment, a follower still names a dead node as its leader.
+function state(member, leader) {
   if (!member.connected) return "no contact";
-  if (member.id === cluster.leader) return "leader";
-  if (!cluster.leader) return "no leader";
+  if (member === leader) return "leader";
+  if (!leader) return "no leader";
   return member.kind === "learner" ? "learner" : "follower";
 }
 

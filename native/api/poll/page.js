@@ -79,7 +79,7 @@ function follow() {
   const refused = (error) => (error.kind === "unauthenticated" ? showEnd() : showError(error));
   poll.follow(voter, show, showNode).catch(refused);
   // Only the wall asks for the nodes: a room full of phones would keep them busy.
-  if (!isStudent) followNodes(poll.student, $("nodes"), $("node")).catch(refused);
+  if (!isStudent) followNodes(poll.student, poll.question, $("nodes"), $("node")).catch(refused);
 }
 
 function showForm(visible) {

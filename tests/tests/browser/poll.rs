@@ -139,6 +139,19 @@ async fn votes_follow_their_keys(screen: &Browser, phone: &Browser, port: u16) -
 }
 
 #[tokio::test]
+async fn crown_follows_the_range_with_the_votes() -> Result<()> {
+    let (_nodes, ports) = cluster()?;
+    enable_auth(ports[0])?;
+    let (screen, _phone) = start_poll(ports[0]).await?;
+    as_root(ports[0], "range add polls poll/..poll0")?;
+    for node in 1..=3 {
+        as_root(ports[0], &format!("transfer {node} --range polls"))?;
+        wait_for_node_state(&screen, node, "leader").await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn poll_survives_a_leader_crash() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let leader = enable_auth(ports[0])?;

@@ -4,7 +4,6 @@
 use crate::service::local_node::LocalNode;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
-use raftwerk_wire::client::HEADER_CLUSTER;
 
 /// Removes the `Origin` header if it names a cluster node and the route is one that the `/poll`
 /// demo app uses. The cross-origin check then accepts the request. Returns the removed value.
@@ -26,7 +25,7 @@ pub fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
     let names = HeaderValue::from_static(names);
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, names);
-    let exposed = HeaderValue::from_static(HEADER_CLUSTER);
+    let exposed = HeaderValue::from_static("raftwerk-cluster, raftwerk-node");
     headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
     headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(600));
 }
