@@ -6,13 +6,21 @@
 # files that this stage copies from `build`.
 
 FROM rust:1-bookworm AS build
-RUN apt-get update && apt-get install --yes --no-install-recommends musl-tools
+RUN apt-get update && apt-get install --yes --no-install-recommends musl-tools rsync
+RUN rustup target add wasm32-unknown-unknown "$(uname -m)-unknown-linux-musl"
 WORKDIR /source
 COPY . .
-RUN cargo xtask image --program \
-    && install --mode=755 target/*-unknown-linux-musl/release/raftwerk /raftwerk \
-    && mkdir /empty \
-    && rm -r target
+# The caches outlive the build, so Cargo recompiles only what has changed. It detects changes by
+# modification time, which another checkout would defeat. rsync therefore compares the contents with
+# those of the previous build, and gives only the changed files a new time.
+ARG TARGETARCH
+RUN --mount=type=cache,id=raftwerk-registry,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,id=raftwerk-build-$TARGETARCH,target=/build,sharing=locked \
+    rsync --recursive --links --perms --checksum --delete --exclude=/target --exclude=/dist /source/ /build \
+    && cd /build \
+    && cargo xtask image --program \
+    && install --mode=755 "target/$(uname -m)-unknown-linux-musl/release/raftwerk" /raftwerk \
+    && mkdir /empty
 
 FROM scratch
 COPY --from=build /raftwerk /raftwerk

@@ -84,6 +84,30 @@ jobs:
           name: logs-compose
           path: target/checks
 
+  # Compiles inside Docker, as a user without Rust does. The other jobs skip the Dockerfile's build stage.
+  dockerfile:
+    if: github.event_name == 'workflow_dispatch' || github.ref == 'refs/heads/main' || github.ref_type == 'tag'
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v6
+      - run: docker compose up --wait
+      - name: Write a key and load the console
+        run: |
+          docker compose exec -T node1 /raftwerk put city Basel --timeout 60
+          curl -fsS http://node2.localhost:7902/v1/kv/city | grep -Fx Basel
+          curl -fsS http://127.0.0.1:7878/ | grep -F .wasm
+      - name: Check that an edit recompiles only its own crate
+        run: |
+          echo '// An edit.' >>native/src/main.rs
+          docker build --progress plain . 2>&1 | tee "$RUNNER_TEMP/build.log"
+          test "$(grep -o 'Compiling [^ ]*' "$RUNNER_TEMP/build.log" | sort -u)" = 'Compiling raftwerk-native'
+      - if: failure()
+        run: docker compose logs
+
   # Tests the latest stable Rust.
   macos:
     runs-on: macos-latest
