@@ -66,7 +66,8 @@ pub fn main() {
         build(&root, &out)
     };
     let files = format!(
-        "#[derive(rust_embed::RustEmbed)]\n#[folder = {page:?}]\n#[allow_missing = true]\nstruct Files;\n"
+        "const DIRECTORY: &str = {page:?};\n\
+         #[derive(rust_embed::RustEmbed)]\n#[folder = {page:?}]\n#[allow_missing = true]\nstruct Files;\n"
     );
     fs::write(out.join("page.rs"), files).expect("OUT_DIR should be writable");
 }

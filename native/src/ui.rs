@@ -10,6 +10,8 @@
 //! The content security policy restricts resources and connections to the same origin, and scripts
 //! to the UI's own files and the inline scripts of `index.html`.
 
+mod files;
+
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
@@ -17,16 +19,13 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use files::File;
+use raftwerk_net::background;
 use raftwerk_net::etag::matches_tag;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
-use rust_embed::EmbeddedFile;
 use sha2::{Digest, Sha256};
-use std::borrow::Cow;
 use std::fmt::Write;
-
-// Defines `struct Files`, which embeds the directory that the build script chose.
-include!(concat!(env!("OUT_DIR"), "/page.rs"));
 
 const INDEX: &str = "index.html";
 
@@ -50,8 +49,10 @@ pub fn routes(mode: &'static str) -> Router {
     Router::new().fallback_service(get(move |uri, headers| serve(uri, headers, mode)))
 }
 
-async fn serve(uri: Uri, headers: HeaderMap, mode: &str) -> Response {
-    file(uri.path(), &headers, mode).unwrap_or_else(|| {
+async fn serve(uri: Uri, headers: HeaderMap, mode: &'static str) -> Response {
+    let path = uri.path().to_string();
+    let found = background::run(move || file(&path, &headers, mode)).await;
+    found.ok().flatten().unwrap_or_else(|| {
         let detail = format!("no route for {}", uri.path());
         ApiError::new(ErrorKind::NoSuchPath, detail).into_response()
     })
@@ -63,18 +64,22 @@ pub fn page(path: &str, headers: &HeaderMap) -> Option<Response> {
     file(path, headers, NODE)
 }
 
-/// Looks up an embedded file. Precompressed copies are not served under their own names.
+/// Looks up a file in the best encoding. Precompressed copies are not served under their own names.
 fn file(path: &str, headers: &HeaderMap, mode: &str) -> Option<Response> {
     let name = match path.trim_start_matches('/') {
         "" => INDEX,
         name => name,
     };
-    match Files::get(name) {
-        Some(file) if !ENCODINGS.iter().any(|(_, suffix)| name.ends_with(suffix)) => {
-            Some(respond(name, &file, headers, mode))
-        }
-        None if name == INDEX => Some(missing()),
-        _ => None,
+    if ENCODINGS.iter().any(|(_, suffix)| name.ends_with(suffix)) {
+        return None;
+    }
+    // The mode tag and the security policy need a page's text, so its compressed copies are not used.
+    let compressed = accepted_encodings(headers)
+        .filter(|_| !name.ends_with(".html"))
+        .find_map(|(coding, suffix)| Some((Some(coding), files::get(&format!("{name}{suffix}"))?)));
+    match compressed.or_else(|| Some((None, files::get(name)?))) {
+        Some((coding, file)) => Some(respond(name, &file, coding, headers, mode)),
+        None => (name == INDEX).then(missing),
     }
 }
 
@@ -86,25 +91,21 @@ fn missing() -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, response_headers, MISSING).into_response()
 }
 
-/// Builds the response for a file: picks its encoding, handles `If-None-Match` and sets the caching
-/// and security headers.
+/// Builds the response for a file: handles `If-None-Match` and sets the caching and security
+/// headers.
 fn respond(
     name: &str,
-    uncompressed: &EmbeddedFile,
+    file: &File,
+    coding: Option<&'static str>,
     request_headers: &HeaderMap,
     mode: &str,
 ) -> Response {
-    // The index gets its mode tag per request, so its precompressed copies cannot be used.
-    let compressed = accepted_encodings(request_headers)
-        .filter(|_| name != INDEX)
-        .find_map(|(coding, suffix)| Some((coding, Files::get(&format!("{name}{suffix}"))?)));
-    let file = compressed.as_ref().map_or(uncompressed, |(_, file)| file);
     let (data, hash) = if name == INDEX {
-        let html = with_mode_tag(&String::from_utf8_lossy(&uncompressed.data), mode).into_bytes();
+        let html = with_mode_tag(&String::from_utf8_lossy(&file.data), mode).into_bytes();
         let hash = Sha256::digest(&html);
         (Bytes::from(html), hash.into())
     } else {
-        (bytes(file), file.metadata.sha256_hash())
+        (file.data.clone(), file.version)
     };
     let entity_tag = entity_tag(&hash);
     let not_modified = request_headers
@@ -132,7 +133,7 @@ fn respond(
         "no-cache"
     };
     headers.insert(header::CACHE_CONTROL, fixed(cache_control));
-    if let Some((coding, _)) = compressed
+    if let Some(coding) = coding
         && !not_modified
     {
         headers.insert(header::CONTENT_ENCODING, fixed(coding));
@@ -141,20 +142,12 @@ fn respond(
         headers.insert(header::ETAG, entity_tag);
     }
     if name.ends_with(".html") {
-        let policy = policy(&String::from_utf8_lossy(&uncompressed.data));
+        let policy = policy(&String::from_utf8_lossy(&file.data));
         if let Ok(policy) = HeaderValue::try_from(policy) {
             headers.insert(header::CONTENT_SECURITY_POLICY, policy);
         }
     }
     response
-}
-
-/// Returns a file's contents, without copying if they are embedded in the binary.
-fn bytes(file: &EmbeddedFile) -> Bytes {
-    match &file.data {
-        Cow::Borrowed(data) => Bytes::from_static(data),
-        Cow::Owned(data) => Bytes::copy_from_slice(data),
-    }
 }
 
 /// Inserts the `raftwerk-mode` meta tag.
@@ -314,21 +307,17 @@ mod tests {
 
     #[test]
     fn matching_etag_returns_not_modified() {
-        // Only the hash in `metadata` matters, so any embedded file can supply it. If the web UI has not
-        // been built, there is no index, and a source file that this test module embeds is used.
-        let file = EmbeddedFile {
-            data: b"<p>hi".into(),
-            metadata: Files::get(INDEX)
-                .map_or_else(|| SourceFiles::get("lib.rs"), Some)
-                .unwrap()
-                .metadata,
+        let file = File {
+            data: "<p>hi".into(),
+            version: [7; 32],
         };
-        let first = respond("x.html", &file, &HeaderMap::new(), NODE);
+        let first = respond("x.html", &file, None, &HeaderMap::new(), NODE);
         assert_eq!(first.status(), StatusCode::OK);
         let entity_tag = first.headers()[header::ETAG].to_str().unwrap().to_string();
         let again = respond(
             "x.html",
             &file,
+            None,
             &request_headers(header::IF_NONE_MATCH, &entity_tag),
             NODE,
         );
@@ -336,6 +325,7 @@ mod tests {
         let other = respond(
             "x.html",
             &file,
+            None,
             &request_headers(header::IF_NONE_MATCH, "\"other\""),
             NODE,
         );
@@ -358,11 +348,6 @@ mod tests {
             );
         }
     }
-
-    /// Supplies file metadata when the web UI has not been built.
-    #[derive(rust_embed::RustEmbed)]
-    #[folder = "src"]
-    struct SourceFiles;
 
     #[test]
     fn unknown_paths_and_compressed_files_are_not_served() {

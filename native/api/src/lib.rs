@@ -460,7 +460,13 @@ async fn fallback_route(
 ) -> HttpResult {
     let path = request.uri().path();
     let page = match http_state.page {
-        Some(page) if !path.starts_with("/v1/") => page(path, request.headers()),
+        Some(page) if !path.starts_with("/v1/") => {
+            // A debug build reads the file from disk, which must not delay heartbeats.
+            let path = path.to_string();
+            let headers = request.headers().clone();
+            let found = raftwerk_net::background::run(move || page(&path, &headers));
+            found.await.ok().flatten()
+        }
         _ => None,
     };
     let Some(page) = page else {

@@ -146,6 +146,35 @@ async fn rejections_include_allow_or_upgrade_header() {
     assert_eq!(gone.await.status, 404);
 }
 
+/// The runtime has one thread, so a page that was loaded on it would stop the whole node.
+#[tokio::test]
+async fn writes_continue_while_a_page_loads() {
+    use std::sync::{Condvar, Mutex};
+    static LOADING: tokio::sync::Notify = tokio::sync::Notify::const_new();
+    static IS_WRITTEN: Mutex<bool> = Mutex::new(false);
+    static CHANGED: Condvar = Condvar::new();
+    let mut cluster = Cluster::new(1);
+    let mut options = cluster.options(1);
+    options.page = Some(|_, _| {
+        LOADING.notify_one();
+        let timeout = std::time::Duration::from_secs(30);
+        let waited = CHANGED.wait_timeout_while(IS_WRITTEN.lock().unwrap(), timeout, |done| !*done);
+        let is_written = *waited.unwrap().0;
+        is_written.then(Default::default)
+    });
+    cluster.start_with(options);
+    cluster.leader_of(&[1]).await;
+    let client = cluster.client(1);
+    let write = async {
+        LOADING.notified().await;
+        assert_eq!(client.send(Method::PUT, "/v1/kv/a", "1").await.status, 200);
+        *IS_WRITTEN.lock().unwrap() = true;
+        CHANGED.notify_one();
+    };
+    let (page, ()) = tokio::join!(client.send(Method::GET, "/ui.wasm", ""), write);
+    assert_eq!(page.status, 200);
+}
+
 /// DNS rebinding: an attacker's host name can resolve to this node, which makes the attacker's page
 /// same-origin.
 #[tokio::test(flavor = "multi_thread")]
