@@ -1,14 +1,17 @@
 # A cluster of three or five nodes, without TLS or authentication. See docs/operate/containers.md.
 #
-#     docker compose up --detach           # the web console is at http://127.0.0.1:7878
-#     NODES=5 docker compose up --detach
+#     docker compose up --detach   # the web console is at http://127.0.0.1:7878
+#     echo NODES=5 >> .env         # the next `up` grows the cluster
+#
+# The console links to the members' URLs, so each URL must work from both sides. Browsers resolve
+# `nodeN.localhost` to the published loopback port, and Docker resolves it to the container.
 name: raftwerk
 
 x-settings: &settings
   RAFTWERK_DATA: /data
-  RAFTWERK_LISTEN: 0.0.0.0:7878
-  # The alias `node` resolves to all running nodes.
-  RAFTWERK_JOIN: node:7878
+  # Clients in other containers use port 7878 of any node. The alias `node` resolves to all of them.
+  RAFTWERK_ETCD_LISTEN: 0.0.0.0:7878
+  RAFTWERK_ALLOWED_HOSTS: node,node1,node2,node3,node4,node5
   # The cluster never shrinks below this size, so a stopped node stays a member.
   RAFTWERK_EXPECT: ${NODES:-3}
   RAFTWERK_AUTOPILOT_STABLE_MS: 2s
@@ -19,14 +22,13 @@ x-node: &node
   # Use the local build, not an unrelated registry image with the same name.
   pull_policy: never
   command: [node]
-  networks: { default: { aliases: [node] } }
+  extends: { file: deploy/compose/sizes.yaml, service: "size-${NODES:-3}" }
   restart: unless-stopped
   stop_grace_period: 30s
 
-# A profile would hide these nodes from `stop` and `down`, so they are scaled to zero instead.
 x-extra-node: &extra-node
   <<: *node
-  extends: { file: deploy/compose/sizes.yaml, service: "size-${NODES:-3}" }
+  extends: { file: deploy/compose/sizes.yaml, service: "extra-${NODES:-unset}" }
 
 # Ports are published on loopback only. The cluster keeps preemptible nodes a minority of every
 # Raft group, so nodes 4 and 5 can be removed at any time.
@@ -34,28 +36,60 @@ services:
   node1:
     <<: *node
     build: .
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node1:7878" }
-    ports: ["127.0.0.1:7901:7878", "127.0.0.1:7878:7878"]
+    environment:
+      <<: *settings
+      RAFTWERK_NAME: node1
+      RAFTWERK_LISTEN: 0.0.0.0:7901
+      RAFTWERK_ADVERTISE: node1.localhost:7901
+      RAFTWERK_ETCD_ADVERTISE: http://node1.localhost:7901
+    networks: { default: { aliases: [node, node1.localhost] } }
+    ports: ["127.0.0.1:7901:7901", "127.0.0.1:7878:7901"]
     volumes: ["node1:/data"]
   node2:
     <<: *node
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node2:7878" }
-    ports: ["127.0.0.1:7902:7878"]
+    environment:
+      <<: *settings
+      RAFTWERK_NAME: node2
+      RAFTWERK_LISTEN: 0.0.0.0:7902
+      RAFTWERK_ADVERTISE: node2.localhost:7902
+      RAFTWERK_ETCD_ADVERTISE: http://node2.localhost:7902
+    networks: { default: { aliases: [node, node2.localhost] } }
+    ports: ["127.0.0.1:7902:7902"]
     volumes: ["node2:/data"]
   node3:
     <<: *node
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node3:7878" }
-    ports: ["127.0.0.1:7903:7878"]
+    environment:
+      <<: *settings
+      RAFTWERK_NAME: node3
+      RAFTWERK_LISTEN: 0.0.0.0:7903
+      RAFTWERK_ADVERTISE: node3.localhost:7903
+      RAFTWERK_ETCD_ADVERTISE: http://node3.localhost:7903
+    networks: { default: { aliases: [node, node3.localhost] } }
+    ports: ["127.0.0.1:7903:7903"]
     volumes: ["node3:/data"]
   node4:
     <<: *extra-node
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node4:7878", RAFTWERK_PREEMPTIBLE: "true" }
-    ports: ["127.0.0.1:7904:7878"]
+    environment:
+      <<: *settings
+      RAFTWERK_NAME: node4
+      RAFTWERK_LISTEN: 0.0.0.0:7904
+      RAFTWERK_ADVERTISE: node4.localhost:7904
+      RAFTWERK_ETCD_ADVERTISE: http://node4.localhost:7904
+      RAFTWERK_PREEMPTIBLE: "true"
+    networks: { default: { aliases: [node, node4.localhost] } }
+    ports: ["127.0.0.1:7904:7904"]
     volumes: ["node4:/data"]
   node5:
     <<: *extra-node
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node5:7878", RAFTWERK_PREEMPTIBLE: "true" }
-    ports: ["127.0.0.1:7905:7878"]
+    environment:
+      <<: *settings
+      RAFTWERK_NAME: node5
+      RAFTWERK_LISTEN: 0.0.0.0:7905
+      RAFTWERK_ADVERTISE: node5.localhost:7905
+      RAFTWERK_ETCD_ADVERTISE: http://node5.localhost:7905
+      RAFTWERK_PREEMPTIBLE: "true"
+    networks: { default: { aliases: [node, node5.localhost] } }
+    ports: ["127.0.0.1:7905:7905"]
     volumes: ["node5:/data"]
 
 volumes:

@@ -54,6 +54,20 @@ def test_scaling(options: argparse.Namespace) -> None:
         settle(project, load, 3)
 
 
+def test_plain_up(options: argparse.Namespace) -> None:
+    """A new cluster's IDs and URLs match its services, and `up` without NODES keeps its size."""
+    with Project(".", options.image) as project, Load(project) as load:
+        up(project, 5)
+        settle(project, load, 5)
+        project.compose("up --detach", NODES="")
+        settle(project, load, 5)
+        expected = {node: f"http://node{node}.localhost:790{node}" for node in range(1, 6)}
+        for node in expected:
+            members = project.get(node, "/v1/cluster")["members"]
+            assert {member["id"]: member["url"] for member in members} == expected, members
+        project.compose("exec -T node1 /raftwerk put city Basel --endpoint node2:7878")
+
+
 def test_stale_size(options: argparse.Namespace) -> None:
     """Shrinking keeps the quorum even if the leader of five nodes has run with `--expect 3`."""
     with Project(".", options.image) as project, Load(project) as load:
@@ -283,6 +297,7 @@ def ranges(project: Project, node: int = 1) -> list:
 
 TESTS = {
     "scaling": test_scaling,
+    "plain-up": test_plain_up,
     "stale-size": test_stale_size,
     "sharded-scaling": test_sharded_scaling,
     "join-in-outage": test_join_in_outage,

@@ -29,6 +29,7 @@ services:
     build: ../../..
     environment:
       <<: *settings
+      RAFTWERK_NAME: node1
       RAFTWERK_LISTEN: 0.0.0.0:7901
       RAFTWERK_ADVERTISE: node1.localhost:7901
       RAFTWERK_ENDPOINT: 127.0.0.1:7901
@@ -39,6 +40,7 @@ services:
     <<: *node
     environment:
       <<: *settings
+      RAFTWERK_NAME: node2
       RAFTWERK_LISTEN: 0.0.0.0:7902
       RAFTWERK_ADVERTISE: node2.localhost:7902
       RAFTWERK_ENDPOINT: 127.0.0.1:7902
@@ -49,6 +51,7 @@ services:
     <<: *node
     environment:
       <<: *settings
+      RAFTWERK_NAME: node3
       RAFTWERK_LISTEN: 0.0.0.0:7903
       RAFTWERK_ADVERTISE: node3.localhost:7903
       RAFTWERK_ENDPOINT: 127.0.0.1:7903
@@ -59,6 +62,7 @@ services:
     <<: *node
     environment:
       <<: *settings
+      RAFTWERK_NAME: node4
       RAFTWERK_LISTEN: 0.0.0.0:7904
       RAFTWERK_ADVERTISE: node4.localhost:7904
       RAFTWERK_ENDPOINT: 127.0.0.1:7904
@@ -69,6 +73,7 @@ services:
     <<: *node
     environment:
       <<: *settings
+      RAFTWERK_NAME: node5
       RAFTWERK_LISTEN: 0.0.0.0:7905
       RAFTWERK_ADVERTISE: node5.localhost:7905
       RAFTWERK_ENDPOINT: 127.0.0.1:7905

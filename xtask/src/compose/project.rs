@@ -42,7 +42,8 @@ impl<'a> Project<'a> {
     fn docker(&self, line: &str) -> Command {
         let mut docker = self.0.command("docker");
         docker.args(line.split(' ')).stdin(Stdio::null());
-        docker.env("RAFTWERK_IMAGE", NAME).env_remove("NODES");
+        // Without NODES, `logs` and `down` would skip nodes 4 and 5.
+        docker.env("RAFTWERK_IMAGE", NAME).env("NODES", "5");
         docker
     }
 
@@ -117,7 +118,8 @@ impl<'a> Project<'a> {
         for service in output(&mut self.compose("ps --services"))?.lines() {
             let container = format!("{NAME}-{service}-1");
             // Other nodes may know this one by its IP address, but it lists itself by name.
-            let url = format!("http://{service}:7878");
+            let number = service.trim_start_matches("node");
+            let url = format!("http://{service}.localhost:790{number}");
             let list = self.exec_in(&container, "member list --json")?;
             let list: Value = serde_json::from_str(&list)?;
             let mut members = list["members"].as_array().into_iter().flatten();
