@@ -31,16 +31,21 @@ pub fn check(workspace: &Workspace) -> Result<Outcome> {
     run(workspace, None).map(|()| Outcome::Passed)
 }
 
-/// The `compose-sequences` test step, which runs `tests/containers` and is skipped without Docker.
+/// The `compose-sequences` test step, which runs `tests/containers` and the container guides. It is
+/// skipped without Docker.
 pub fn check_sequences(workspace: &Workspace) -> Result<Outcome> {
     const IMAGE: &str = "raftwerk-sequences";
     if let Err(err) = project::find_docker(workspace) {
         return Ok(Outcome::Skipped(err.to_string()));
     }
-    image::build(workspace, &image::static_binary(workspace)?, IMAGE)?;
+    let binary = image::static_binary(workspace)?;
+    image::build(workspace, &binary, IMAGE)?;
     let mut python = workspace.command("python3");
     python.args(["-B", "tests/containers/run.py", "--image", IMAGE]);
     run_checked(&mut python)?;
+    let mut guides = workspace.command("python3");
+    guides.args(["-B", "tests/guides/containers.py", IMAGE]);
+    run_checked(guides.arg(binary))?;
     Ok(Outcome::Passed)
 }
 

@@ -127,6 +127,7 @@ pub const GIT: Need = program("git", &["git"]);
 pub const GO: Need = program("go", &["golang-go"]);
 /// `ip` and `ss`.
 pub const IPROUTE: Need = program("ip", &["iproute2"]);
+pub const JQ: Need = program("jq", &["jq"]);
 pub const MUSL: Need = program("musl-gcc", &["musl-tools"]);
 /// Debian ships the standard imports, such as `descriptor.proto`, separately from the compiler.
 pub const PROTOC: Need = program("protoc", &["protobuf-compiler", "libprotobuf-dev"]);

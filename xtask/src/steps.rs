@@ -9,6 +9,7 @@ mod core_crate;
 mod cross_check;
 mod etcd;
 mod examples;
+mod guides;
 mod mutants;
 mod proto;
 mod python;
@@ -163,8 +164,10 @@ pub const STEPS: &[Step] = &[
         .running(&[BROWSER]).building(browser::build).timing_sensitive(),
     step("core-package", When::Default, "the core can be published, and its rustdoc has no warnings", core_crate::package),
     step("python", When::Default, "ruff and mypy", python::run).needing(&[&[setup::UNIX, Need::Python("lint")]]),
-    step("processes", When::Default, "the CLI, real nodes with curl and etcdctl, the tutorials, released data and resource limits",
+    step("processes", When::Default, "the CLI, real nodes with curl and etcdctl, released data and resource limits",
         |workspace| run_suites(workspace, &[PROCESSES, LIMITS])).running(&[PROCESSES, LIMITS]).timing_sensitive(),
+    step("guides", When::Default, "the commands of the manual's guides, in order", guides::run)
+        .needing(&[guides::NEEDS]).building(build_server).timing_sensitive(),
     step("network", When::Default, "DNS and discovery, in network namespaces",
         |workspace| passed(NETWORK.run(workspace, &[]))).running(&[NETWORK]).timing_sensitive(),
     step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[]))
@@ -322,6 +325,7 @@ pub const STEPS: &[Step] = &[
         "random Docker Compose commands lose no write, and the secure and poll variants work",
         compose::check_sequences,
     )
+    .needing(&[&[setup::CURL, setup::ETCDCTL, setup::JQ, setup::OPENSSL]])
     .needing(&[&[setup::MUSL, setup::PYTHON3, setup::NODEJS]])
     .timing_sensitive(),
     step(

@@ -1,0 +1,55 @@
+"""Runs the shell blocks of each guide in order.
+
+    python3 tests/guides/run.py target/debug/raftwerk
+    python3 tests/guides/run.py target/debug/raftwerk backup security
+
+Each guide gets its own network and PID namespaces, so it uses the addresses that it prints, and
+its processes end with it.
+"""
+
+import argparse
+import sys
+import tempfile
+from pathlib import Path
+
+from guides import GUIDES, NOT_RUN_HERE
+from script import ROOT, Guide, blocks
+
+# The manual's example hosts become loopback addresses.
+NETWORK = 'ip link set lo up && ip address add 10.0.0.0/24 dev lo && exec "$@"'
+UNSHARE = ("unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child")
+
+
+def check_coverage() -> None:
+    known = {guide.page for guide in GUIDES} | set(NOT_RUN_HERE)
+    for path in ROOT.glob("docs/**/*.md"):
+        page = str(path.relative_to(ROOT))
+        assert page in known or not blocks(page), f"add {page} to tests/guides/guides.py"
+
+
+def passes(guide: Guide, binary: Path) -> bool:
+    with tempfile.TemporaryDirectory() as name:
+        try:
+            guide.run(Path(name), binary, (*UNSHARE, "sh", "-c", NETWORK, "sh"))
+        except AssertionError as error:
+            print(f"FAILED {guide.page}: {error}", flush=True)
+            return False
+    print(f"passed {guide.page}", flush=True)
+    return True
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Runs the commands of the manual's guides.")
+    parser.add_argument("binary", type=Path)
+    parser.add_argument("pages", nargs="*", help="file names without .md (default: all)")
+    options = parser.parse_args()
+    guides = {Path(guide.page).stem: guide for guide in GUIDES}
+    if unknown := set(options.pages) - set(guides):
+        parser.error(f"there is no guide {min(unknown)}")
+    check_coverage()
+    results = [passes(guides[name], options.binary) for name in options.pages or guides]
+    sys.exit(0 if all(results) else 1)
+
+
+if __name__ == "__main__":
+    main()
