@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// Version 0.4.0.
-const BASELINE: &str = "d27f1209ddfda21408ae4d514499547f852a16af";
+/// Version 0.5.0.
+const BASELINE: &str = "23563b8ae0085de46fbe6ddb19e5a797d5cdc2c9";
 
 /// Checks that the package has no mutation testing machinery, can be published, and has clean rustdoc.
 pub fn package(workspace: &Workspace) -> Result<Outcome> {
@@ -58,7 +58,7 @@ pub fn semver(workspace: &Workspace) -> Result<Outcome> {
     let broken = Vec::from_iter(released.difference(&current));
     ensure!(
         broken.is_empty(),
-        "removed or changed since 0.4.0: {broken:#?}"
+        "removed or changed since 0.5.0: {broken:#?}"
     );
     println!("all {} released API items are unchanged", released.len());
     Ok(Outcome::Passed)

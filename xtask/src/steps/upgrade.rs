@@ -11,7 +11,12 @@ use std::process::Stdio;
 const INTERMEDIATE: &str = "d4c2f89dd7bca64c62f29473169902489c6e8aa5";
 
 /// The released commits, newest first, and the tests for each.
-const RELEASED: [(&str, &[&str]); 4] = [
+const RELEASED: [(&str, &[&str]); 5] = [
+    // Version 0.5.0.
+    (
+        "23563b8ae0085de46fbe6ddb19e5a797d5cdc2c9",
+        &["upgrade::with_", "ranges::released::"],
+    ),
     // Version 0.4.0.
     (
         "d27f1209ddfda21408ae4d514499547f852a16af",

@@ -98,7 +98,7 @@ pub const COMMANDS: [&str; 22] = [
 
 /// What each release after the first added. Releases before 0.4.0 are named by their commit.
 /// A line is `$ COMMAND` or `METHOD PATH [BODY]`.
-pub const ADDITIONS: [(&str, &str); 3] = [
+pub const ADDITIONS: [(&str, &str); 4] = [
     (
         "e3c4c09",
         r#"
@@ -173,6 +173,10 @@ pub const ADDITIONS: [(&str, &str); 3] = [
         $ alarm list --json
         $ compact --json
         $ range add yard --prefix y --dry-run --json",
+    ),
+    (
+        "0.5.0",
+        "$ restore main.backup --below public/ --allow-public --json",
     ),
 ];
 
