@@ -28,6 +28,7 @@
 
 pub mod bolt;
 mod chunks;
+mod copy_progress;
 mod partial;
 mod revisions;
 mod source;
@@ -36,6 +37,7 @@ mod tests;
 mod write;
 
 pub use chunks::import_chunks;
+pub use copy_progress::CopyProgress;
 pub use partial::{PartialBackup, SaveError};
 pub use revisions::{LOST_REVISIONS, RevisionClock};
 pub use source::{ApplyLogError, BackupSource, keep_owned_keys, min_revision};
@@ -156,6 +158,10 @@ pub struct BackupHeader {
     /// may have migrated into the group later.
     #[serde(rename = "holds", skip_serializing_if = "Option::is_none")]
     pub complete_intervals: Option<Vec<(String, String)>>,
+    /// For the target of an unfinished key migration: how far the copy had got. Releases up to 0.5.0
+    /// do not record it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copy_progress: Option<CopyProgress>,
     /// The ranges whose stores follow.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ranges: Vec<SavedRange>,

@@ -1,6 +1,6 @@
 //! Turns a replica's state into the store and header of a backup. The server and the simulator share it.
 
-use super::BackupHeader;
+use super::{BackupHeader, CopyProgress};
 use raftwerk_kv::Store;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_wire::ranges::RangeMap;
@@ -96,6 +96,12 @@ impl BackupSource {
             // The group is `main`, which has no bounds.
             (Kind::Ordinary, None) => None,
         };
+        let copy_progress = map
+            .incoming_migration(group)
+            .filter(|migration| migration.id > self.store.last_finished_migration_id())
+            // A switch that `raftwerk recover` has inferred has neither a revision nor a key count.
+            .filter(|migration| migration.revision > 0)
+            .map(|migration| CopyProgress::of(&self.store, migration));
         // If the store is in the middle of a migration, the migrating keys are normally saved only
         // if the map assigns them to this group. A migration's source is saved in order to supply
         // those keys, so it always keeps them.
@@ -106,6 +112,7 @@ impl BackupSource {
         let has_ranges = map.groups().next().is_some();
         let header = BackupHeader {
             complete_intervals: has_ranges.then(|| Vec::from_iter(complete_bounds)),
+            copy_progress,
             omitted_entries: self.unapplied.count(),
             last_term: last.map(|last| last.term.0),
             last_index: last.map(|last| last.index.0),

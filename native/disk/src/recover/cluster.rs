@@ -6,8 +6,9 @@
 
 use super::leases::LeaseCopies;
 use super::plan::{Planner, Role, complete_keys};
+use crate::backup::CopyProgress;
 use crate::wal::MAIN;
-use raftwerk_kv::{ChunkCursor, KeyValue, Keys, Payload, Store, StoreError};
+use raftwerk_kv::{KeyValue, Keys, Store, StoreError};
 use raftwerk_wire::ranges::{MigrationEvent, MigrationPhase, RangeMap};
 use std::collections::BTreeMap;
 
@@ -103,8 +104,9 @@ fn rebuild(
         .filter(|migration| migration.id > last_finished_id);
     let mut has_staged_all_keys = false;
     if let Some(migration) = incoming {
-        has_staged_all_keys =
-            staged_key_count(&own_store, migration.id).unwrap_or(0) >= migration.keys;
+        let progress = CopyProgress::of(&own_store, migration);
+        has_staged_all_keys = progress.is_complete;
+        planner.set_copy_progress(&progress);
         if let Some((role, source)) = donor {
             planner.add(*role, migration.intervals(), source);
         }
@@ -119,8 +121,6 @@ fn rebuild(
     if has_staged_all_keys && let Some(migration) = incoming {
         complete_intervals.extend(migration.intervals());
     }
-    // Read this before `clear_migrations`, after which copied keys look like any others.
-    let last_copied_key = incoming.and_then(|migration| last_staged_key(&own_store, migration.id));
     if !keeps_outgoing_keys {
         // End the store's migration. Its staged keys are kept only if the map assigns them here.
         own_store.clear_migrations(|key| map.group_of(key) == group);
@@ -134,20 +134,11 @@ fn rebuild(
     if let Some(migration) = incoming {
         // Replace the migrating intervals with the recovered keys.
         let mut items = Vec::<KeyValue>::new();
-        if let Some((Role::Partial, source)) = donor
-            && !has_staged_all_keys
-        {
-            // The target has only some of the migrating keys, and the source's values may be
-            // outdated, so take from the source only the keys that were not copied yet. `plan`
-            // would have to guess where the copy stopped, whereas `last_copied_key` is exact.
-            items = complete_copy(&own_store, source, last_copied_key.as_ref());
-        } else {
-            let scanned = plan.scan(&mut |item| {
-                items.push(item.clone());
-                Ok(())
-            });
-            scanned.expect("the stores are in memory");
-        }
+        let scanned = plan.scan(&mut |item| {
+            items.push(item.clone());
+            Ok(())
+        });
+        scanned.expect("the stores are in memory");
         let migrating_intervals = migration.intervals();
         items.retain(|item| {
             migrating_intervals
@@ -165,29 +156,6 @@ fn rebuild(
         store.recover_migrations(map.migration_count, range.fenced_keys());
     }
     plan.missing
-}
-
-/// Completes an interrupted migration from a lagging `source`. Returns all keys of `target`, and
-/// the source's keys after `last_copied_key`. If both stores have a key, the target's value is
-/// kept.
-///
-/// A migration copies in ascending order. Suppose the source has `n`, `o` and `p`, and only `o` was
-/// copied. Then `n` must have been deleted before the migration, so the result is `o` and `p`.
-fn complete_copy(
-    target: &Store,
-    source: &Store,
-    last_copied_key: Option<&Payload>,
-) -> Vec<KeyValue> {
-    let mut items = BTreeMap::new();
-    for item in source.range(b"", None, usize::MAX).items {
-        if last_copied_key.is_none_or(|last| item.key > *last) {
-            items.insert(item.key.clone(), item);
-        }
-    }
-    for item in target.range(b"", None, usize::MAX).items {
-        items.insert(item.key.clone(), item);
-    }
-    items.into_values().collect()
 }
 
 /// Handles a surviving range map that is older than the surviving stores. If the map says that a
@@ -271,26 +239,4 @@ fn record(map: &mut RangeMap, event: MigrationEvent) {
     if let Some(decision) = map.migration_decision(event) {
         map.apply(&decision);
     }
-}
-
-/// The number of keys that a store has staged for a migration, or `None` if it is not in that
-/// migration.
-fn staged_key_count(store: &Store, id: u64) -> Option<u64> {
-    // Every chunk reports the total number of keys, so the smallest one will do.
-    let max_bytes = 0;
-    store
-        .migration_chunk(id, Default::default(), max_bytes)
-        .map(|chunk| chunk.keys)
-}
-
-/// The highest key that a store has staged for a migration, if any.
-fn last_staged_key(store: &Store, id: u64) -> Option<Payload> {
-    let cursor = ChunkCursor {
-        keys: staged_key_count(store, id)?.checked_sub(1)?,
-        lease: None,
-    };
-    // A chunk has at least one key, whatever its size limit.
-    let max_bytes = 0;
-    let mut chunk = store.migration_chunk(id, cursor, max_bytes)?;
-    chunk.items.pop().map(|item| item.key)
 }

@@ -4,9 +4,10 @@
 //! out. Keys that have since migrated in come from the store that held them, a *donor*.
 
 use super::leases::{LeaseCopies, NewLeases};
-use crate::backup::{BackupError, BackupHeader};
+use crate::backup::{BackupError, BackupHeader, CopyProgress};
 use raftwerk_kv::{KeyValue, Keys, Lease, Payload, Store};
 use raftwerk_wire::ranges::{DNS_PREFIX, KeyMigration, KeyRange, RangeMap, range_keys, subtract};
+use std::collections::VecDeque;
 use std::io;
 
 /// Receives keys in ascending order.
@@ -52,6 +53,8 @@ pub struct Planner<'a, S> {
     sources: Vec<Source<'a, S>>,
     /// The key intervals for which no other group's store (a donor) is needed.
     complete_intervals: Vec<Keys>,
+    /// How far the incoming migration is known to have copied keys into the group's own store.
+    copy_progress: CopyProgress,
 }
 
 /// How a saved store relates to the recovered group. If several stores have a key interval, the
@@ -82,7 +85,7 @@ struct Source<'a, S> {
 pub struct Plan<'a, S> {
     planner: &'a Planner<'a, S>,
     /// Each key interval with the store that supplies it, in ascending order. If an interval is
-    /// listed twice, the second store supplies only the keys after the first store's last one.
+    /// listed twice, the own store comes first, and a partial donor completes it.
     assignments: Vec<(Keys, &'a Source<'a, S>)>,
     /// The intervals in which keys may be missing or outdated, and deleted keys may reappear.
     pub missing: Vec<Keys>,
@@ -97,6 +100,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             group,
             sources: Vec::new(),
             complete_intervals: Vec::new(),
+            copy_progress: CopyProgress::default(),
         }
     }
 
@@ -131,6 +135,15 @@ impl<'a, S: SavedStore> Planner<'a, S> {
         );
     }
 
+    /// Records how far a migration had copied keys into the own store. Any migration but the
+    /// incoming one is ignored.
+    pub fn set_copy_progress(&mut self, progress: &CopyProgress) {
+        let incoming = self.map.incoming_migration(self.group);
+        if incoming.is_some_and(|migration| migration.id == progress.migration) {
+            self.copy_progress.clone_from(progress);
+        }
+    }
+
     /// Adds a backup of one group or of a whole cluster. `store` is the backup's first store, and
     /// `ranges` has one more store for each entry of `header.ranges`.
     pub fn add_backup(&mut self, header: &BackupHeader, store: &'a S, ranges: &'a [S]) {
@@ -156,6 +169,11 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             }
             None => subtract(&[Keys::all()], &range_intervals.concat()),
         };
+        if let Some(progress) = &header.copy_progress
+            && header.range == own_name
+        {
+            self.set_copy_progress(progress);
+        }
         self.add(role_of(&header.range), first_store_intervals, store);
         for ((range, intervals), store) in header.ranges.iter().zip(range_intervals).zip(ranges) {
             self.add(role_of(&range.name), intervals, store);
@@ -241,16 +259,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             from_own_store = subtract(&from_own_store, &from_donor);
             for interval in from_donor {
                 // A partial donor, such as the source of an unfinished migration, may be outdated.
-                // A migration copies keys in ascending order. So the interval is assigned twice:
-                // the own store supplies the keys that it has, and the donor only the keys after
-                // those. If the own store has `c`, and the donor `b`, `c` and `d`, only `d` is
-                // added.
-                //
-                // A backup does not record where the copy stopped, so `c` is a guess. If the own
-                // store had `c` before the migration, `b` may not have been copied yet, and is
-                // lost. If the copy had already reached a later interval, it skipped `d` because
-                // `d` was deleted, and `d` now reappears. Guessing from the own store's keys in all
-                // intervals would prevent the second error, but make the first one lose more keys.
+                // So the interval is assigned to both stores, and `Plan::scan_both` merges them.
                 if donor.role == Role::Partial {
                     assignments.extend(self.own_source().map(|source| (interval.clone(), source)));
                     missing.push(interval.clone());
@@ -291,19 +300,52 @@ impl<S: SavedStore> Plan<'_, S> {
     /// # Errors
     /// Reading or the visitor fails.
     pub fn scan(&self, visit: Visitor) -> Result<(), BackupError> {
-        // An interval may be listed for two stores. Skipping the keys up to the last visited one
-        // makes the second store continue where the first one ended.
-        let mut last_visited_key = Payload::default();
-        for (keys, source) in &self.assignments {
-            source.store.scan(&mut |item| {
-                if item.key > last_visited_key && keys.contains(&item.key) {
-                    last_visited_key = item.key.clone();
-                    visit(item)?;
-                }
-                Ok(())
-            })?;
+        for stores in self
+            .assignments
+            .chunk_by(|first, second| first.0 == second.0)
+        {
+            match stores {
+                [(keys, source)] => source.scan(keys, visit)?,
+                [(keys, own), (_, donor)] => self.scan_both(keys, own, donor, visit)?,
+                _ => unreachable!("an interval has at most one donor"),
+            }
         }
         Ok(())
+    }
+
+    /// Visits the own store's keys in an interval, and those of a lagging `donor` that the migration
+    /// had not reached. If both stores have a key, the own store's value is kept.
+    ///
+    /// Suppose the donor has `n`, `o` and `p`, and only `o` was copied. Then `n` must have been deleted
+    /// before the migration, so the result is `o` and `p`. If the backup does not record what was
+    /// copied, `n` is kept too, because it may be the only copy.
+    fn scan_both(
+        &self,
+        keys: &Keys,
+        own: &Source<S>,
+        donor: &Source<S>,
+        visit: Visitor,
+    ) -> Result<(), BackupError> {
+        let progress = &self.planner.copy_progress;
+        // Stores are scanned one at a time, so the own keys that may interleave wait in memory.
+        let mut waiting = VecDeque::new();
+        own.scan(keys, &mut |item| {
+            if progress.covers(&item.key) {
+                return visit(item);
+            }
+            waiting.push_back(item.clone());
+            Ok(())
+        })?;
+        donor.scan(keys, &mut |item| {
+            let lower = waiting.partition_point(|own| own.key < item.key);
+            waiting.drain(..lower).try_for_each(|own| visit(&own))?;
+            let is_in_both = waiting.front().is_some_and(|own| own.key == item.key);
+            if is_in_both || progress.covers(&item.key) {
+                return Ok(());
+            }
+            visit(item)
+        })?;
+        Ok(waiting.iter().try_for_each(visit)?)
     }
 
     /// The leases of the new store in ascending order, linked with their copies in other groups.
@@ -341,7 +383,17 @@ impl<S: SavedStore> Plan<'_, S> {
     }
 }
 
-impl<S> Source<'_, S> {
+impl<S: SavedStore> Source<'_, S> {
+    /// Visits the store's keys in one interval.
+    fn scan(&self, keys: &Keys, visit: Visitor) -> Result<(), BackupError> {
+        self.store.scan(&mut |item| {
+            if keys.contains(&item.key) {
+                visit(item)?;
+            }
+            Ok(())
+        })
+    }
+
     /// Returns a key that identifies the group in which this store's leases are renewed today, or
     /// `None` if there is no such key.
     ///

@@ -241,8 +241,7 @@ fn each_key_comes_from_its_previous_owner() {
         // Only here was `r` within the saved bounds. It has since moved to another group, so it is
         // dropped. No store covers `b..g`, so keys may be missing there.
         ("g", "x", 0, "a0c0h0", false),
-        // A migration copies keys in ascending order, so the own store's `c` counts as the last key
-        // copied into `b..g`. The partial donor adds only the keys after it.
+        // The partial donor adds only the keys in `b..g` that the own store lacks.
         ("g", "m", 1, "a0c0d1h0r0", false),
         // The complete donor supplies all of `b..g`, so `c` is dropped.
         ("g", "m", 2, "a0d2h0r0", true),
@@ -454,6 +453,10 @@ fn lagging_source_does_not_restore_deleted_keys() {
         record(&mut map, MigrationEvent::Switch { keys, revision });
         let mut source = source.clone();
         let mut target = store_after(&target_log);
+        assert_eq!(
+            range_recovery_keys(&map, source.clone(), target.clone()).concat(),
+            expected.replace(char::is_numeric, "")
+        );
         reconcile_stores(&mut map, [(SOURCE, &mut source), (TARGET, &mut target)]);
         let items = target.range(b"", None, usize::MAX).items;
         let found = Vec::from_iter(items.iter().flat_map(|item| [item.key[0], item.value[0]]));
@@ -464,6 +467,16 @@ fn lagging_source_does_not_restore_deleted_keys() {
 /// Saves the target and an unsealed source as `range recover` does, and returns the keys that it
 /// would restore to the target.
 fn range_recovery_keys(map: &RangeMap, source: Store, target: Store) -> Vec<String> {
+    range_recovery_keys_with(map, source, target, |_| {})
+}
+
+/// Like [`range_recovery_keys`], with a change to the header of the saved target.
+fn range_recovery_keys_with(
+    map: &RangeMap,
+    source: Store,
+    target: Store,
+    change_header: fn(&mut BackupHeader),
+) -> Vec<String> {
     let migration = map.incoming_migration(TARGET).unwrap();
     let header = |group| BackupHeader {
         range: map.name_of(group).to_string(),
@@ -471,6 +484,9 @@ fn range_recovery_keys(map: &RangeMap, source: Store, target: Store) -> Vec<Stri
     };
     let target = BackupSource::new(target, Unapplied::default());
     let (target_header, target) = target.finish(map, TARGET, header(TARGET));
+    let json = serde_json::to_vec(&target_header).unwrap();
+    let mut target_header = serde_json::from_slice(&json).unwrap();
+    change_header(&mut target_header);
     let mut source = BackupSource::new(source, Unapplied::default());
     source.include_migration(migration.id);
     let (source_header, source) = source.finish(map, SOURCE, header(SOURCE));
@@ -478,6 +494,8 @@ fn range_recovery_keys(map: &RangeMap, source: Store, target: Store) -> Vec<Stri
     let mut planner = Planner::new(map, TARGET);
     planner.add_backup(&target_header, &target, &[]);
     planner.add_migration_source(migration, &source_header, &source);
+    // The source may be outdated, so the operator must consent.
+    assert_eq!(planner.plan().missing, migration.intervals());
     let mut keys = Vec::new();
     let scanned = planner.plan().scan(&mut |item| {
         keys.push(String::from_utf8(item.key.to_vec()).unwrap());
@@ -489,7 +507,6 @@ fn range_recovery_keys(map: &RangeMap, source: Store, target: Store) -> Vec<Stri
 
 /// The target never started the migration, so its key `z` says nothing about the source's `n`.
 #[test]
-#[ignore = "known bug: a saved replica does not record whether its keys were copied"]
 fn range_recovery_keeps_source_keys_below_old_key() {
     let map = split_map(Some(MigrationPhase::Switched));
     let source = store_after(&[Command::put("n", "v")]);
@@ -500,7 +517,6 @@ fn range_recovery_keeps_source_keys_below_old_key() {
 /// `/skydns/` divides the migrating keys into two intervals. The copy has reached `n` in the second
 /// one, so `/c`, which only the lagging source has, was deleted before the migration.
 #[test]
-#[ignore = "known bug: a saved replica does not record the last copied key"]
 fn range_recovery_omits_deleted_keys_before_dns_prefix() {
     let mut map = split_map_at("/", "/a", Some(MigrationPhase::Copying));
     let keys = 3;
@@ -517,4 +533,29 @@ fn range_recovery_omits_deleted_keys_before_dns_prefix() {
         step(MigrationStep::Add { leases, items }),
     ]);
     assert_eq!(range_recovery_keys(&map, source, target), ["/b", "n", "o"]);
+}
+
+/// The migration has copied its only key, `o`. The lagging source still has two deleted keys.
+#[test]
+fn range_recovery_omits_keys_only_if_the_backup_proves_their_deletion() {
+    let map = split_map(Some(MigrationPhase::Switched));
+    let source = store_after(&["n", "o", "p"].map(|key| Command::put(key, "0")));
+    let step = |step| Command::Migration { id: 1, step };
+    let target = store_after(&[
+        step(MigrationStep::Receive {
+            parts: range_keys("m", ""),
+        }),
+        step(MigrationStep::Add {
+            leases: Vec::new(),
+            items: source.range(b"o", None, 1).items,
+        }),
+    ]);
+    let keys = |change: fn(&mut BackupHeader)| {
+        range_recovery_keys_with(&map, source.clone(), target.clone(), change)
+    };
+    assert_eq!(keys(|_| {}), ["o"]);
+    let from_older_release = keys(|header| header.copy_progress = None);
+    assert_eq!(from_older_release, ["n", "o", "p"]);
+    let from_other_migration = keys(|header| header.copy_progress.as_mut().unwrap().migration += 1);
+    assert_eq!(from_other_migration, ["n", "o", "p"]);
 }
