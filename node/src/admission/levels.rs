@@ -33,7 +33,8 @@
 use super::HandshakeError;
 use raftwerk_core::{Entry, EntryBody, Members, Payload};
 use raftwerk_kv::{
-    IMPORT_VERSION, LEASE_LOG_VERSION, MIGRATED_VERSION, REQUEST_VERSION, Request, Store,
+    Command, IMPORT_VERSION, LEASE_LOG_VERSION, MIGRATED_VERSION, MigrationStep, REQUEST_VERSION,
+    Request, Store, TRANSACTION_VERSION,
 };
 use std::collections::BTreeMap;
 
@@ -148,6 +149,22 @@ impl Levels {
         is_supported
     }
 
+    /// A member whose level is unknown, if nothing else keeps this node from using `level`.
+    fn unknown_blocker(&self, level: u8, members: &Members) -> Option<u64> {
+        if level <= self.required_level || level > self.local_level {
+            return None;
+        }
+        let mut unknown = None;
+        for node in members.all() {
+            match self.of(node.0) {
+                Some(known) if known < level => return None,
+                Some(_) => {}
+                None => unknown = Some(node.0),
+            }
+        }
+        unknown
+    }
+
     /// Checks that all members can read a request, and returns the request to propose.
     ///
     /// A store enables the features of a format when it first applies a request in that format. So
@@ -161,12 +178,21 @@ impl Levels {
     /// # Errors
     ///
     /// Returns the ID of the member with the lowest level, if that member cannot read the request.
+    /// Below format 8, a key migration discards the history of all keys. So it cannot start if only
+    /// a member of unknown level rules out that format, and the error is that member's ID.
     pub fn negotiate_format(
         &mut self,
         request: Payload,
         members: &Members,
         store_format: u8,
     ) -> Result<Payload, u64> {
+        // Below `TRANSACTION_VERSION`, the store has no past versions to lose.
+        if (TRANSACTION_VERSION..MIGRATED_VERSION).contains(&store_format)
+            && starts_migration(&request)
+            && let Some(member) = self.unknown_blocker(MIGRATED_VERSION, members)
+        {
+            return Err(member);
+        }
         for format in [MIGRATED_VERSION, LEASE_LOG_VERSION, IMPORT_VERSION] {
             let request_may_enable = format < LEASE_LOG_VERSION
                 || Request::is_migration(&request)
@@ -191,6 +217,19 @@ impl Levels {
     }
 }
 
+/// Whether a request is a store's first step of a key migration. Later steps must not be rejected,
+/// or its keys would stay unavailable. Steps with ID 0 have no effect.
+fn starts_migration(request: &[u8]) -> bool {
+    Request::is_migration(request)
+        && matches!(
+            Request::decode(request).map(|request| request.command),
+            Ok(Command::Migration {
+                id: 1..,
+                step: MigrationStep::Seal { .. } | MigrationStep::Receive { .. },
+            })
+        )
+}
+
 /// The highest level of these entries.
 #[must_use]
 pub fn level_of(entries: &[Entry]) -> u8 {
@@ -205,7 +244,7 @@ pub fn level_of(entries: &[Entry]) -> u8 {
 mod tests {
     use super::*;
     use raftwerk_core::NodeId;
-    use raftwerk_kv::{Command, Detail, Transaction};
+    use raftwerk_kv::{Detail, Keys, Transaction};
 
     /// The ID of the only other node.
     const PEER: u64 = 2;
@@ -322,6 +361,37 @@ mod tests {
                 proposed_format(&mut levels, request, &[1, PEER], STORE_FORMAT),
                 Ok(expected)
             );
+        }
+    }
+
+    /// Node 3 has never connected.
+    #[test]
+    fn migration_does_not_discard_history_for_an_unknown_member() {
+        let step = |step| Command::Migration { id: 1, step };
+        let receive = step(MigrationStep::Receive {
+            parts: vec![Keys::prefix(b"m")],
+        });
+        let seal = step(MigrationStep::Seal {
+            parts: vec![Keys::prefix(b"m")],
+            retires_source: false,
+            source_anchor: b"a"[..].into(),
+        });
+        let abort = step(MigrationStep::Activate { revision: 2 });
+        for (log_level, peer_level, command, store_format, expected) in [
+            (6, 8, &seal, 6, Err(3)),
+            (7, 8, &receive, 7, Err(3)),
+            (6, 8, &receive, 0, Ok(6)),
+            (6, 8, &abort, 6, Ok(6)),
+            (6, 8, &Command::void(), 6, Ok(6)),
+            (6, 7, &seal, 6, Ok(6)),
+            (8, 8, &seal, 6, Ok(8)),
+        ] {
+            let mut levels = levels_at(8);
+            levels.require(log_level);
+            levels.record_peer(PEER, peer_level);
+            let request = Request::from(command.clone()).encode();
+            let format = proposed_format(&mut levels, request, &[1, PEER, 3], store_format);
+            assert_eq!(format, expected, "{command:?}");
         }
     }
 

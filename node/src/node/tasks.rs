@@ -447,6 +447,7 @@ fn migration_step_outcome(result: Result<Reply, RequestError<Box<AttemptError>>>
         Err(err) if is_rejected_as(&err, ErrorKind::Restoring) => {
             TaskOutcome::Applied(CommandResult::Rejected(StoreError::Importing))
         }
+        Err(err) if is_rejected_as(&err, ErrorKind::TooOld) => TaskOutcome::Unsupported,
         // The store has not finished the previous migration, which is temporary. Report a failed
         // task, which is retried, instead of the rejection, which would abort this migration.
         Ok(Some(CommandResult::Rejected(StoreError::Sealed | StoreError::Moved))) => {
