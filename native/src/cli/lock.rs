@@ -5,6 +5,7 @@
 //! `wrapper` explains how.
 
 mod descendants;
+mod group;
 mod inherited;
 mod job;
 mod queue;

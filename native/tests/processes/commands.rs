@@ -7,7 +7,6 @@ mod gateway;
 mod health;
 mod lease;
 mod lock;
-mod orphans;
 mod outcomes;
 mod proxied;
 mod reference;

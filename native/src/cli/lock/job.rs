@@ -3,9 +3,10 @@
 //! With a controlling terminal, it stays in the wrapper's process group, so that prompts, Ctrl-C and Ctrl-Z
 //! work as usual. Otherwise it gets its own group, so that a signal to the wrapper's group arrives only once.
 //!
-//! A job consists of the command and its descendants. Those that start their own session are daemons:
+//! A job consists of the command and its descendants. Descendants that start their own session are daemons:
 //! the job neither waits for them nor forwards signals to them, but [`Job::kill`] includes them.
 
+use super::group::GroupLeader;
 use super::signals::{self, Received, Signals, Source};
 use super::{descendants, inherited};
 use crate::cli::output::Failure;
@@ -14,7 +15,6 @@ use rustix::io::Errno;
 use rustix::process::{self, Pid, Signal, WaitOptions, WaitStatus};
 use std::ffi::{OsStr, OsString};
 use std::io;
-use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
 use tokio::signal::unix::{self, SignalKind};
@@ -27,12 +27,12 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A running command.
 pub struct Job {
     child: Pid,
-    /// The process group with the child's ID. It may not exist yet: on a terminal, it exists only if
-    /// the child creates it, as the `timeout` program does. `None` once the group is empty and the
-    /// child has been reaped, because the ID can then be reused.
-    group: Option<Pid>,
-    /// The session that the child started in. A descendant that leaves it is a daemon, and is no
-    /// longer part of the job.
+    /// The job's own process groups: the one that it starts in if there is no terminal, and the one
+    /// with the child's ID, which exists only if the child creates it, as `timeout` and `setsid` do.
+    groups: Vec<Pid>,
+    /// Present while a command without a terminal runs.
+    leader: Option<GroupLeader>,
+    /// The session that the child started in.
     session: Option<Pid>,
     /// The child's exit status, once it has been reaped.
     exit_status: Option<u8>,
@@ -41,10 +41,10 @@ pub struct Job {
     /// Whether this process has suspended its own parent (the wrapper, which the shell waits for),
     /// to show the shell that the child has stopped.
     is_suspended: bool,
-    /// Closing these sockets makes the kernel kill the child's process group, even if this process
+    /// Closing these sockets makes the kernel kill the job's process groups, even if this process
     /// dies of SIGKILL.
     #[cfg(target_os = "linux")]
-    _tether: Option<[std::os::unix::net::UnixStream; 2]>,
+    _tethers: Vec<[std::os::unix::net::UnixStream; 2]>,
 }
 
 impl Job {
@@ -74,13 +74,8 @@ impl Job {
         // This process renews the lease. It must leave the process group of its parent (the
         // wrapper), so that a signal to that group, such as Ctrl-Z, does not stop the renewals.
         // Without a terminal, it leaves before the job starts, and the job gets its own group.
-        if !has_terminal {
-            command.process_group(0);
-            process::setpgid(None, None)?;
-            signals::report_holder_signals();
-        }
-        let child = Pid::from_child(&command.spawn()?);
-        if has_terminal {
+        let (child, leader) = if has_terminal {
+            let child = Pid::from_child(&command.spawn()?);
             // The shell gives the terminal to the process group of this process's parent (the
             // wrapper). The job must inherit that group, so this process leaves it only after the
             // spawn.
@@ -90,11 +85,16 @@ impl Job {
             // processes has a parent in another group of the same session.
             process::setsid().expect("a forked process leads no group");
             signals::report_holder_signals();
-        }
+            (child, None)
+        } else {
+            process::setpgid(None, None)?;
+            signals::report_holder_signals();
+            let leader = GroupLeader::start(&mut command)?;
+            (Pid::from_child(&command.spawn()?), Some(leader))
+        };
+        let groups = Vec::from_iter(leader.iter().map(|leader| leader.id).chain([child]));
         Ok(Job {
             child,
-            // On a terminal this group does not exist yet, but the command may create it.
-            group: Some(child),
             session,
             exit_status: None,
             sigchld,
@@ -103,7 +103,13 @@ impl Job {
             // This makes the kernel kill the job if this process dies. If that cannot be set up,
             // the parent process (the wrapper) still kills the job.
             #[cfg(target_os = "linux")]
-            _tether: super::tether::tie_group(child).ok(),
+            _tethers: groups
+                .iter()
+                .copied()
+                .flat_map(super::tether::tie_group)
+                .collect(),
+            groups,
+            leader,
         })
     }
 
@@ -129,7 +135,7 @@ impl Job {
         // process group. The job's processes in that group already have the signal. It remains to
         // signal the command's own process group, if the command has one.
         if source == Source::WrapperGroup || signal == Signal::CONT {
-            self.signal_group(signal);
+            self.signal_groups(signal);
             return;
         }
         self.signal(signal);
@@ -142,13 +148,17 @@ impl Job {
 
     /// Sends a signal to all processes of the job.
     pub fn signal(&self, signal: Signal) {
-        let signaled_group = self.signal_group(signal);
-        // Only processes outside that group are signaled one by one, so none gets the signal twice.
+        let signaled_groups = self.signal_groups(signal);
+        // Only processes outside those groups are signaled one by one, so none gets the signal twice.
         let mut others = self.processes();
-        others.retain(|process| signaled_group.is_none() || process.group != signaled_group);
+        others.retain(|process| {
+            process
+                .group
+                .is_none_or(|group| !signaled_groups.contains(&group))
+        });
         let mut ids = Vec::from_iter(others.iter().map(|process| process.id));
         // The process list can lack the running child, for example on a system without `/proc`.
-        if self.exit_status.is_none() && signaled_group.is_none() && !ids.contains(&self.child) {
+        if self.exit_status.is_none() && signaled_groups.is_empty() && !ids.contains(&self.child) {
             ids.push(self.child);
         }
         for id in ids {
@@ -156,11 +166,11 @@ impl Job {
         }
     }
 
-    /// Signals the process group that the child leads. Returns the group's ID, or `None` if no such
-    /// group could be signaled.
-    fn signal_group(&self, signal: Signal) -> Option<Pid> {
-        self.group
-            .filter(|group| process::kill_process_group(*group, signal).is_ok())
+    /// Signals the job's own process groups, and returns those that it reached.
+    fn signal_groups(&self, signal: Signal) -> Vec<Pid> {
+        let mut groups = self.groups.clone();
+        groups.retain(|group| process::kill_process_group(*group, signal).is_ok());
+        groups
     }
 
     /// Kills all descendants, including daemons that have started their own session, and returns
@@ -203,6 +213,10 @@ impl Job {
     fn poll(&mut self) -> Option<u8> {
         let options = WaitOptions::NOHANG | WaitOptions::UNTRACED | WaitOptions::CONTINUED;
         while let Ok(Some((pid, status))) = process::wait(options) {
+            // A stopped helper would never exit, and the command may be resumed without its group.
+            if status.stopped() && self.leader.as_ref().is_some_and(|leader| leader.id == pid) {
+                let _ = process::kill_process(pid, Signal::CONT);
+            }
             if pid != self.child || self.exit_status.is_some() {
                 continue;
             }
@@ -215,10 +229,11 @@ impl Job {
             }
         }
         let status = self.exit_status?;
-        // Forget an empty process group, because its ID may be reused.
-        self.group
-            .take_if(|group| process::test_kill_process_group(*group) == Err(Errno::SRCH));
-        (self.group.is_none() && !self.has_processes()).then_some(status)
+        self.leader = None;
+        // Forget empty process groups, because their IDs may be reused.
+        self.groups
+            .retain(|group| process::test_kill_process_group(*group) != Err(Errno::SRCH));
+        (self.groups.is_empty() && !self.has_processes()).then_some(status)
     }
 
     /// Suspends this process's parent (the wrapper) when the user's command stops, and resumes the
@@ -242,10 +257,11 @@ impl Job {
         (0..2).any(|_| !self.processes().is_empty())
     }
 
-    /// The job's live processes: all descendants that have not started their own session.
+    /// The job's live processes: all descendants in the original session, or in one that the
+    /// command itself has started.
     fn processes(&self) -> Vec<descendants::Process> {
         let mut processes = descendants::all();
-        processes.retain(|process| process.session == self.session);
+        processes.retain(|process| [self.session, Some(self.child)].contains(&process.session));
         processes
     }
 }

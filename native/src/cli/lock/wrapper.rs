@@ -6,6 +6,7 @@
 //! └─ wrapper      forwards signals, and exits with the holder's status
 //!    ├─ witness   on a terminal, notices signals to the whole process group
 //!    └─ holder    renews the lease; leaves the wrapper's process group when the job starts
+//!       ├─ leader without a terminal, leads the job's process group
 //!       └─ job
 //! ```
 //!

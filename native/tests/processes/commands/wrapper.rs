@@ -356,6 +356,24 @@ fn processes_in_other_groups_belong_to_the_job() {
 }
 
 #[test]
+fn a_command_that_starts_a_session_is_still_the_job() {
+    let cluster = started(1);
+    // `timeout` moves to another process group of the new session.
+    let script = "trap 'exit 7' TERM; timeout 600 sh -c 'echo started; exec sleep 600' & wait";
+    for args in WRAPPERS {
+        for has_terminal in [false, true] {
+            let mut command = command(&cluster, &[1], &Vec::from_iter(args.split(' ')));
+            command.args(["--", "setsid", "sh", "-c", script]);
+            let (wrapper, _keyboard) = start(command, has_terminal);
+            assert_eq!(wrapper.line(), "started");
+            assert_ne!(stdout_of(&cluster, &["lease", "list"]), "");
+            wrapper.signal(Signal::TERM);
+            assert_eq!(wrapper.wait_for_exit(), Some(7));
+        }
+    }
+}
+
+#[test]
 fn a_job_inherits_ignored_signals_and_descriptors() {
     let cluster = started(1);
     let probes = [
