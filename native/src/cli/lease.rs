@@ -38,7 +38,7 @@ pub enum LeaseCommand {
         #[command(flatten)]
         client_flags: ClientFlags,
     },
-    /// Renew a lease until interrupted. Exits with status 1 if the lease expires or is revoked.
+    /// Renew a lease until interrupted. Exits with status 1 if the lease ends or a renewal is rejected.
     Keep {
         /// Renew once and exit.
         #[arg(long)]

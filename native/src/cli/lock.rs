@@ -29,14 +29,13 @@ use clap::Args;
 use raftwerk_server::options::units;
 use raftwerk_wire::client::Item;
 use raftwerk_wire::problem::ErrorKind;
-use rustix::process::Signal;
 use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 pub const HELP: &str = "\
 Examples:
@@ -222,14 +221,11 @@ async fn hold(
         status = job.run(signals) => return Ok(status),
     };
     // The lock is lost or about to be. Stop the job before the lease can expire.
-    job.signal(Signal::TERM);
     let grace = keeper
         .time_until(KILL_AT_PERCENT)
         .unwrap_or_default()
         .min(GRACE);
-    let _ = timeout(grace, job.run(signals)).await;
-    // Descendants that cannot be signaled must not hide the loss.
-    let _ = timeout(GRACE, job.kill()).await;
+    job.terminate(grace, signals).await;
     Err(failure)
 }
 
@@ -242,9 +238,13 @@ async fn wait_for_loss(queue: &Queue, own_key: &Item, keeper: &LeaseKeeper) -> F
         }
     };
     let message = tokio::select! {
-        () = keeper.wait_until_elapsed(TERM_AT_PERCENT) => "its lease could not be renewed in time",
-        _ = keeper.keep_alive() => "its lease expired or was revoked",
-        () = deleted => "it was deleted",
+        () = keeper.wait_until_elapsed(TERM_AT_PERCENT) => "its lease could not be renewed in time".to_string(),
+        failure = keeper.keep_alive() => if failure.is_access_denied() {
+            failure.detail
+        } else {
+            "its lease expired or was revoked".to_string()
+        },
+        () = deleted => "it was deleted".to_string(),
     };
     let detail = format!("lost {}: {message}", escape_bytes(own_key.key.as_bytes()));
     Failure {

@@ -48,6 +48,14 @@ impl Output {
 }
 
 impl Failure {
+    /// Whether a server rejected the credentials, or the user lacks a permission.
+    pub fn is_access_denied(&self) -> bool {
+        matches!(
+            self.server_error,
+            Some(ErrorKind::Unauthenticated | ErrorKind::Denied)
+        )
+    }
+
     /// Creates a failure that definitely had no effect.
     pub fn new(kind: &str, detail: impl Into<String>) -> Failure {
         let kind = kind.to_string();

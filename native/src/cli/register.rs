@@ -19,7 +19,6 @@ use raftwerk_peers::seeds;
 use raftwerk_server::options::units;
 use serde_json::json;
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::ffi::OsString;
 use std::net::IpAddr;
 use std::process::ExitCode;
@@ -33,11 +32,15 @@ Nodes started with --dns resolve the name to the addresses and ports of all regi
   dig @127.0.0.1 -p 8600 web.raftwerk.internal SRV
 
 Without COMMAND, the record's key is printed and kept until Ctrl-C or SIGTERM. If the lease expires
-during an outage, COMMAND keeps running and the record is recreated. The exit status is COMMAND's, or
-1 if it did not start. See `raftwerk help lock` for terminals and signals.";
+during an outage, COMMAND keeps running and the record is recreated. If the cluster rejects the user,
+COMMAND receives SIGTERM, then SIGKILL after 10 seconds. The exit status is COMMAND's, 1 if it did not
+start, or 2 if it was stopped in this way. See `raftwerk help lock` for terminals and signals.";
 
 /// The delay before recreating a lost record.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The delay from SIGTERM to SIGKILL, once the service can no longer be registered.
+const GRACE: Duration = Duration::from_secs(10);
 
 /// A DNS name has at most 253 characters, and this instance's label is prepended.
 const MAX_NAME_BYTES: usize = 230;
@@ -132,10 +135,10 @@ async fn register(
         failure = signals.interruption() => Err(failure),
     };
     let status = match published {
-        Ok(keeper) => tokio::select! {
-            status = run_service(flags, &registration.key, signals) => status,
-            never = registration.keep_registered(keeper) => match never {},
-        },
+        Ok(keeper) => {
+            let rejection = registration.keep_registered(keeper);
+            run_service(flags, &registration.key, rejection, signals).await
+        }
         Err(failure) => Err(failure),
     };
     if let Some(keeper) = registration.lease.take() {
@@ -145,9 +148,11 @@ async fn register(
 }
 
 /// Runs the user's command. Without a command, prints the record's key and waits for a signal.
+/// Either ends early if `rejection` completes.
 async fn run_service(
     flags: &RegisterFlags,
     key: &str,
+    rejection: impl Future<Output = Failure>,
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
     terminal::prevent_suspension();
@@ -156,11 +161,26 @@ async fn run_service(
             &Output::line(json!({ "key": key }), key.to_string()),
             flags.client_flags.json,
         )?;
-        signals.interruption().await;
-        return Ok(0);
+        return tokio::select! {
+            failure = rejection => Err(failure),
+            _ = signals.interruption() => Ok(0),
+        };
     };
     let mut job = Job::start(program, arguments, Vec::new())?;
-    Ok(job.run(signals).await)
+    let failure = tokio::select! {
+        failure = rejection => failure,
+        status = job.run(signals) => return Ok(status),
+    };
+    job.terminate(GRACE, signals).await;
+    Err(Failure {
+        // The command may have done part of its work.
+        outcome_unknown: true,
+        detail: format!(
+            "stopped the command, because {key} cannot stay registered: {}",
+            failure.detail
+        ),
+        ..failure
+    })
 }
 
 /// This process's DNS record.
@@ -227,13 +247,17 @@ impl<'a> Registration<'a> {
         Ok(keeper)
     }
 
-    /// Renews the lease forever, and publishes the record again whenever the lease is lost.
-    async fn keep_registered(&self, mut keeper: Rc<LeaseKeeper>) -> Infallible {
+    /// Renews the lease, and publishes the record again whenever the lease is lost. Returns only if
+    /// the user is rejected.
+    async fn keep_registered(&self, mut keeper: Rc<LeaseKeeper>) -> Failure {
         loop {
             let mut failure = keeper.keep_alive().await;
             // Each kind of error is printed only once in a row.
             let mut last_printed_kind = String::new();
             keeper = loop {
+                if failure.is_access_denied() {
+                    return failure;
+                }
                 if failure.kind != last_printed_kind {
                     print_stderr(&format!(
                         "raftwerk: registering {} again: {}",

@@ -6,7 +6,7 @@
 use super::{grant, path};
 use crate::cli::endpoints::{Endpoints, RETRY_DELAY, parse_json, percent_encode};
 use crate::cli::older_versions;
-use crate::cli::output::{Failure, print_stderr};
+use crate::cli::output::{Failure, print_stderr, warn};
 use hyper::body::Bytes;
 use hyper::http::{HeaderValue, Method, header};
 use raftwerk_channels::clock;
@@ -165,24 +165,42 @@ impl LeaseKeeper {
         Ok(lease)
     }
 
-    /// Renews the lease until it is gone. Other errors are retried, because a lease does not expire
-    /// while there is no leader.
+    /// Renews the lease until it is gone, or its user is rejected. Other errors are retried, because
+    /// a lease does not expire while there is no leader.
     pub async fn keep_alive(&self) -> Failure {
         let renewal_timeout = self
             .percent_of_ttl(RENEW_AT_PERCENT)
             .max(MIN_RENEWAL_TIMEOUT);
+        let id = self.lease.lease;
+        let mut has_warned = false;
         loop {
             self.wait_until_elapsed(RENEW_AT_PERCENT).await;
-            match timeout(renewal_timeout, self.renew()).await {
-                Ok(Ok(_)) => {}
+            let cause = match timeout(renewal_timeout, self.renew()).await {
+                Ok(Ok(_)) => {
+                    has_warned = false;
+                    continue;
+                }
                 Ok(Err(failure)) if is_gone(&failure) => return failure,
-                // The renewal failed or timed out. The lease's key may have migrated away from an
-                // unavailable range, so look up its range again before the retry.
-                _ => drop(tokio::join!(
-                    timeout(MIN_RENEWAL_TIMEOUT / 2, self.refresh_range()),
-                    sleep(RETRY_DELAY)
-                )),
+                Ok(Err(failure)) if failure.is_access_denied() => {
+                    let detail =
+                        format!("the renewal of lease {id} was rejected: {}", failure.detail);
+                    return Failure { detail, ..failure };
+                }
+                Ok(Err(failure)) => failure.detail,
+                Err(_) => "the renewal timed out".to_string(),
+            };
+            if !has_warned && self.time_until(100).is_none() {
+                has_warned = true;
+                warn(&format!(
+                    "lease {id} may have expired; still trying to renew it: {cause}"
+                ));
             }
+            // The lease's key may have migrated away from an unavailable range, so look up its range
+            // again before the retry.
+            drop(tokio::join!(
+                timeout(MIN_RENEWAL_TIMEOUT / 2, self.refresh_range()),
+                sleep(RETRY_DELAY)
+            ));
         }
     }
 

@@ -24,6 +24,9 @@ use tokio::time::timeout;
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// How long to wait for processes that cannot be killed, before the error is reported anyway.
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// A running command.
 pub struct Job {
     child: Pid,
@@ -128,6 +131,13 @@ impl Job {
         }
     }
 
+    /// Sends SIGTERM, and kills what remains after `grace`.
+    pub async fn terminate(&mut self, grace: Duration, signals: &mut Signals) {
+        self.signal(Signal::TERM);
+        let _ = timeout(grace, self.run(signals)).await;
+        let _ = timeout(KILL_TIMEOUT, self.kill()).await;
+    }
+
     /// Passes a signal on to those processes of the job that have not yet received it.
     fn forward(&self, received: Received) {
         let Received { signal, source } = received;
@@ -147,7 +157,7 @@ impl Job {
     }
 
     /// Sends a signal to all processes of the job.
-    pub fn signal(&self, signal: Signal) {
+    fn signal(&self, signal: Signal) {
         let signaled_groups = self.signal_groups(signal);
         // Only processes outside those groups are signaled one by one, so none gets the signal twice.
         let mut others = self.processes();
@@ -176,7 +186,7 @@ impl Job {
     /// Kills all descendants, including daemons that have started their own session, and returns
     /// the command's exit status. The kill is repeated, because a process may fork in the meantime.
     /// A process that belongs to another user cannot be killed, so this waits for it to exit.
-    pub async fn kill(&mut self) -> u8 {
+    async fn kill(&mut self) -> u8 {
         let mut interval = MIN_POLL_INTERVAL;
         loop {
             self.signal(Signal::KILL);

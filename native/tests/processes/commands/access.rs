@@ -80,6 +80,39 @@ fn a_lock_and_its_waiter_survive_a_password_change_and_migrations() {
 }
 
 #[test]
+fn a_rejected_keep_alive_reports_the_error_and_exits() {
+    let cluster = cluster_with_auth();
+    for (user, change) in [("ada", "delete-user ada"), ("bob", "revoke bob root")] {
+        as_root(&cluster, &format!("access add-user {user} pw"));
+        as_root(&cluster, &format!("access grant {user} root"));
+        let lease = as_root(&cluster, "lease grant 20").trim().to_string();
+        as_root(&cluster, &format!("put k v --lease {lease}"));
+        let job = ["--", "sh", "-c", "echo started; exec sleep 600"];
+        let commands = [
+            (format!("lease keep {lease}"), &job[..0], 1),
+            (format!("register {user} --port 80 --ttl 20"), &[], 1),
+            (format!("register {user} --port 80 --ttl 20"), &job, 2),
+            (format!("lock {user} --ttl 20"), &job, 2),
+        ];
+        let running = commands.map(|(line, job, status)| {
+            let log = tempfile::NamedTempFile::new().unwrap();
+            let line = format!("{line} --user {user}:pw --timeout 60");
+            let mut command = command(&cluster, &[1], &Vec::from_iter(line.split(' ')));
+            command.args(job).stderr(log.reopen().unwrap());
+            let process = Running::start(command);
+            process.line();
+            (line, process, log, status)
+        });
+        as_root(&cluster, &format!("access {change}"));
+        for (line, process, log, status) in running {
+            assert_eq!(process.wait_for_exit(), Some(status), "{line}");
+            let log = std::fs::read_to_string(log).unwrap();
+            assert!(log.contains("was rejected"), "{line}: {log}");
+        }
+    }
+}
+
+#[test]
 fn an_election_observer_survives_a_password_change() {
     let cluster = cluster_with_auth();
     for change in ["add-user ada old", "grant ada root"] {
