@@ -120,8 +120,9 @@ jobs:
           pattern: release-*
           merge-multiple: true
       - run: sha256sum -- *.tar.gz *.deb >SHA256SUMS
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes ./*.tar.gz ./*.deb SHA256SUMS
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes --prerelease="$PRERELEASE" ./*.tar.gz ./*.deb SHA256SUMS
         env:
+          PRERELEASE: ${{ contains(github.ref_name, '-') }}
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
 
@@ -129,6 +130,8 @@ jobs:
   # to the github-pages environment.
   pages:
     needs: publish
+    # A pre-release leaves the website alone.
+    if: ${{ !contains(github.ref_name, '-') }}
     runs-on: ubuntu-latest
     permissions:
       pages: write
