@@ -34,7 +34,7 @@ element("prompt").href = `${location.search || "?"}&prompt${location.hash}`;
 if (document.body.dataset.state === "sign-out") {
   // Browsers have no API to clear cached credentials, but invalid ones replace them.
   await authenticate("(signed out)", "none");
-  const response = await fetch("./", { headers: { accept: "text/html" }, cache: "no-store" }).catch(() => null);
-  if ([401, 403].includes(response?.status)) location.replace("./");
+  const response = await fetch("./?mode=live", { headers: { accept: "text/html" }, cache: "no-store" }).catch(() => null);
+  if ([401, 403].includes(response?.status)) location.replace("./?mode=live");
   else element("message").textContent = "You may still be signed in, for example with a client certificate. Close the browser to sign out.";
 }

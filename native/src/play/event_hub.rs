@@ -8,8 +8,9 @@
 use super::fleet::Fleet;
 use axum::body::Body;
 use axum::extract::ws::Utf8Bytes;
-use axum::extract::{RawQuery, State};
+use axum::extract::{Extension, RawQuery, State};
 use axum::http::Response;
+use raftwerk_api::auth::supervisor_gate::SupervisorGate;
 use raftwerk_api::console::history::{encode, parse_window, respond};
 use raftwerk_api::console::subscriber::Class;
 use raftwerk_channels::clock;
@@ -17,6 +18,7 @@ use raftwerk_channels::history::{EventHistory, Timestamp, sort_by_time};
 use raftwerk_channels::leadership::{Leadership, LeadershipReceiver};
 use raftwerk_core::trace::Role;
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::Caller;
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::recording::Window;
@@ -35,6 +37,8 @@ pub type Item = ((Class, u64), Utf8Bytes);
 
 /// Collects the event streams of all nodes and broadcasts them.
 pub struct EventHub {
+    /// Decides who may see the events.
+    pub gate: Arc<SupervisorGate>,
     fleet: Arc<Fleet>,
     records: Mutex<BTreeMap<u64, NodeRecord>>,
     /// The history of process state changes.
@@ -78,6 +82,7 @@ impl EventHub {
     pub fn new(fleet: Arc<Fleet>) -> Arc<EventHub> {
         let (subscribers, _) = broadcast::channel(MAX_BACKLOG);
         Arc::new(EventHub {
+            gate: Arc::default(),
             fleet,
             records: Mutex::default(),
             history: Mutex::default(),
@@ -282,11 +287,13 @@ impl EventHub {
 /// `GET /v1/past`: the recent events of all nodes, as a recording that the web UI can replay.
 pub async fn past(
     State(hub): State<Arc<EventHub>>,
+    Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
 ) -> Result<Response<Body>, ApiError> {
     let window = parse_window(query.as_deref().unwrap_or_default())?;
     let end = Timestamp::now();
     let (cluster, items) = hub.recent_history(end.clock, window);
+    hub.gate.check_root(&caller)?;
     let text = spawn_blocking(move || encode(cluster, end, window, sort_by_time(items))).await;
     let text =
         text.map_err(|_| ApiError::new(ErrorKind::Stopping, "the supervisor is stopping"))?;

@@ -7,12 +7,14 @@
 //! [`SupervisorEvent`]: raftwerk_wire::observe::SupervisorEvent
 
 use super::event_hub::EventHub;
-use axum::extract::State;
 use axum::extract::ws::WebSocket;
+use axum::extract::{Extension, State};
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use raftwerk_api::console::subscriber::{CloseReason, Subscriber, close_reason};
-use raftwerk_api::http::websocket::{self, TRY_AGAIN, Upgrade, close_socket};
+use raftwerk_api::http::websocket::{self, GOING_AWAY, TRY_AGAIN, Upgrade, close_socket};
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::Caller;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, broadcast::error::RecvError};
@@ -45,6 +47,8 @@ impl ObserveState {
 pub async fn observe(
     State(state): State<ObserveState>,
     axum::extract::RawQuery(query): axum::extract::RawQuery,
+    Extension(caller): Extension<Caller>,
+    headers: HeaderMap,
     upgrade: Upgrade,
 ) -> Response {
     let upgrade = match websocket::open(upgrade) {
@@ -63,18 +67,39 @@ pub async fn observe(
         .max_frame_size(MAX_INCOMING_BYTES);
     upgrade.on_upgrade(async move |mut socket| {
         // A query with `range=` asks for one range's events instead of the whole cluster's.
-        let close = match query.filter(|query| query.contains("range=")) {
-            None => serve(&state.hub, &mut socket).await.err().flatten(),
-            Some(query) => serve_range(&state.hub, &query, &mut socket).await,
+        let stream = async {
+            match query.filter(|query| query.contains("range=")) {
+                None => serve(&state.hub, &caller, &mut socket)
+                    .await
+                    .err()
+                    .flatten(),
+                Some(query) => serve_range(&state.hub, &query, &headers, &mut socket).await,
+            }
+        };
+        let close = tokio::select! {
+            biased;
+            () = state.hub.gate.no_longer_root(&caller) => not_root(),
+            close = stream => close,
         };
         close_socket(&mut socket, close).await;
         drop(permit);
     })
 }
 
+fn not_root() -> CloseReason {
+    close_reason(GOING_AWAY, "the root role is required")
+}
+
 /// Relays the event stream of a range's replica.
-async fn serve_range(hub: &EventHub, query: &str, socket: &mut WebSocket) -> CloseReason {
-    let Some(mut upstream) = super::relay::dial_range(hub, query).await else {
+async fn serve_range(
+    hub: &EventHub,
+    query: &str,
+    request: &HeaderMap,
+    socket: &mut WebSocket,
+) -> CloseReason {
+    let login = request.get(header::AUTHORIZATION).cloned();
+    let credentials = HeaderMap::from_iter(login.map(|login| (header::AUTHORIZATION, login)));
+    let Some(mut upstream) = super::relay::dial_range(hub, query, credentials).await else {
         return close_reason(TRY_AGAIN, "that replica cannot be reached");
     };
     raftwerk_api::console::relay::relay_messages(&mut upstream, socket).await
@@ -82,9 +107,11 @@ async fn serve_range(hub: &EventHub, query: &str, socket: &mut WebSocket) -> Clo
 
 /// Sends the cluster's events until the stream ends. The reason for closing the socket is returned
 /// as an error, so that `?` can end the stream.
-async fn serve(hub: &EventHub, socket: &mut WebSocket) -> Result<(), CloseReason> {
+async fn serve(hub: &EventHub, caller: &Caller, socket: &mut WebSocket) -> Result<(), CloseReason> {
     let mut subscriber = Subscriber::new(socket);
     let (backlog, mut receiver) = hub.subscribe();
+    let check_root = || hub.gate.check_root(caller).map_err(|_| not_root());
+    check_root()?;
     // Send the current state first. `text` is an event's JSON. `label` holds its importance and its
     // timestamp, by which `feed` selects events for a client that has asked for batches.
     for (label, text) in backlog {
@@ -96,7 +123,10 @@ async fn serve(hub: &EventHub, socket: &mut WebSocket) -> Result<(), CloseReason
             // Without `unconstrained`, Tokio would make this task yield after every 128 items. When
             // hundreds of other tasks are busy, it would then fall behind the broadcast channel.
             item = unconstrained(receiver.recv()) => match item {
-                Ok((label, text)) => subscriber.feed(|| label, || text).await?,
+                Ok((label, text)) => {
+                    check_root()?;
+                    subscriber.feed(|| label, || text).await?;
+                }
                 Err(RecvError::Lagged(missed)) => {
                     let message = format!("too slow: {missed} items missed; connect again");
                     return Err(Some((TRY_AGAIN, message.into())));

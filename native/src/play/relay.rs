@@ -48,7 +48,9 @@ async fn relay_node(hub: &EventHub, node: u64) {
         wait_until_up(hub.fleet(), node, &mut changes).await;
         // Ask the node to resume after the last report that was received.
         let query = Position(hub.position(node)).query().unwrap_or_default();
-        if let Some(stream) = dial(hub, node, &query).await {
+        let mut credentials = HeaderMap::new();
+        raftwerk_api::auth::login::supervisor::sign(&mut credentials);
+        if let Some(stream) = dial(hub, node, &query, credentials).await {
             hub.set_connected(node, true);
             let has_received = publish_reports(hub, node, stream).await;
             hub.set_connected(node, false);
@@ -70,16 +72,16 @@ async fn wait_until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u
 }
 
 /// Opens a range's event stream through any running node, which proxies it if it has no replica.
-pub async fn dial_range(hub: &EventHub, query: &str) -> Option<Upstream> {
+/// It is relayed unchanged, so `credentials` must be the client's: the supervisor's own streams
+/// carry secrets.
+pub async fn dial_range(hub: &EventHub, query: &str, credentials: HeaderMap) -> Option<Upstream> {
     let fleet = hub.fleet();
     let node = fleet.ids().into_iter().find(|&node| fleet.is_up(node))?;
-    dial(hub, node, query).await
+    dial(hub, node, query, credentials).await
 }
 
-async fn dial(hub: &EventHub, node: u64, query: &str) -> Option<Upstream> {
+async fn dial(hub: &EventHub, node: u64, query: &str, credentials: HeaderMap) -> Option<Upstream> {
     let url = PeerUrl::parse(&hub.fleet().url(node)?).ok()?;
-    let mut credentials = HeaderMap::new();
-    raftwerk_api::auth::login::supervisor::sign(&mut credentials);
     subscribe(&Client::default(), &url, query, credentials)
         .await
         .ok()
@@ -100,8 +102,11 @@ async fn publish_reports(hub: &EventHub, node: u64, mut stream: Upstream) -> boo
                 received = true;
                 hub.relay(report);
             }
-            // Another program took the port, or this is a node of another version.
-            _ => break,
+            _ => match serde_json::from_str(&text) {
+                Ok(access) => hub.gate.on_report(access),
+                // Another program took the port, or this is a node of another version.
+                Err(_) => break,
+            },
         }
     }
     received

@@ -13,6 +13,7 @@ use axum::http::Uri;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get, post};
+use raftwerk_api::auth::supervisor_gate::authenticate;
 use raftwerk_api::console::poll;
 use raftwerk_api::http::validation;
 use raftwerk_api::wrong_method;
@@ -30,6 +31,8 @@ const MAX_CONCURRENT_REQUESTS: usize = 256;
 /// Every route of the supervisor.
 pub fn routes(hub: &Arc<EventHub>, client: &Client) -> Router {
     let handler = FaultHandler::new(Arc::clone(hub.fleet()), client.clone());
+    let login = from_fn_with_state(Arc::clone(&hub.gate), authenticate);
+    // Faults need no login, because they reveal no keys.
     let faults = Router::new()
         .route("/v1/chaos", post(chaos))
         .with_state(handler);
@@ -51,9 +54,9 @@ pub fn routes(hub: &Arc<EventHub>, client: &Client) -> Router {
         .route("/v1/browse", any(forward))
         .route("/v1/versions", any(forward))
         .route("/v1/openapi.json", any(forward))
-        .route("/v1/ranges", get(forward_as_supervisor).post(forward))
+        .route("/v1/ranges", get(forward).post(forward))
         .route("/v1/ranges/plan", any(forward))
-        .route("/v1/figures", get(forward_as_supervisor))
+        .route("/v1/figures", get(forward))
         .route("/readyz", get(forward))
         .route("/v1/restore", any(forward))
         .route("/v1/compact", any(forward))
@@ -64,7 +67,7 @@ pub fn routes(hub: &Arc<EventHub>, client: &Client) -> Router {
     }
     let routes = Router::new()
         .merge(faults)
-        .merge(stream)
+        .merge(stream.route_layer(login.clone()))
         .merge(proxied.with_state(forwarder))
         .route("/v1/{*rest}", any(not_found))
         .route("/healthz", get(async || "ok\n"))
@@ -73,11 +76,11 @@ pub fn routes(hub: &Arc<EventHub>, client: &Client) -> Router {
                 .route("/metrics", get(metrics))
                 .with_state(Arc::clone(hub)),
         )
-        .merge(ui::routes(ui::PLAY));
+        .merge(ui::routes(ui::PLAY).layer(login));
     guarded(routes, Ipv4Addr::LOCALHOST.into())
 }
 
-/// The routes on the `--share` address. The supervisor does not authenticate clients, so it serves
+/// The routes on the `--share` address. Faults need no login, so here the supervisor serves
 /// only the static files of the demo voting app (`/poll`) itself, and forwards that app's API calls.
 pub fn shared_routes(hub: &Arc<EventHub>, client: &Client, address: IpAddr) -> Router {
     let hub = Arc::clone(hub);
@@ -147,13 +150,6 @@ async fn admit(
         Ok(request) => next.run(request).await,
         Err(error) => error.into_response(),
     }
-}
-
-/// Forwards a request with the supervisor's credentials, so that the web UI can show ranges and
-/// metrics without a login.
-async fn forward_as_supervisor(to: State<Forwarder>, mut request: Request) -> Response {
-    raftwerk_api::auth::login::supervisor::sign(request.headers_mut());
-    forward(to, request).await
 }
 
 /// The supervisor has no metrics; each node has its own.

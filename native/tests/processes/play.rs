@@ -5,6 +5,10 @@
 mod errors;
 mod faults;
 mod http;
+mod permissions;
+#[path = "../cluster/users/routes.rs"]
+#[expect(dead_code, reason = "the supervisor serves no etcd methods")]
+mod routes;
 mod supervisor;
 mod waits;
 mod watch;

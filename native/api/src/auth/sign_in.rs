@@ -4,7 +4,7 @@
 //! server-side sessions, and signing in works without a quorum.
 
 use axum::body::Body;
-use axum::http::{Method, Request, StatusCode, header};
+use axum::http::{HeaderValue, Method, Request, StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use raftwerk_net::problem::ApiError;
@@ -13,6 +13,9 @@ use ring::digest::{SHA256, digest};
 
 const PAGE: &str = include_str!("../../sign_in/index.html");
 const SCRIPT: &str = include_str!("../../sign_in/form.js");
+
+/// Makes a browser ask for a password.
+const BASIC: &str = r#"Basic realm="Raftwerk", charset="UTF-8""#;
 
 /// A browser's navigation to the console.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,6 +46,53 @@ impl Visit {
     }
 }
 
+/// How errors are presented to the sender of a request.
+#[derive(Clone, Copy)]
+pub struct ErrorStyle {
+    /// A browser is navigating to the console, and needs HTML.
+    is_visit: bool,
+    allows_dialog: bool,
+}
+
+impl ErrorStyle {
+    pub fn of(request: &Request<Body>) -> ErrorStyle {
+        let visit = Visit::of(request);
+        // A script that sends a token must not trigger the browser's password dialog. Neither must
+        // the console or its own requests, because the dialog would hide the sign-in form.
+        let authorization = request.headers().get(header::AUTHORIZATION);
+        let has_token = authorization.is_some_and(|value| value.as_bytes().starts_with(b"Bearer"));
+        let is_script = request.headers().contains_key("x-requested-with");
+        ErrorStyle {
+            is_visit: visit.is_some(),
+            allows_dialog: !(has_token || is_script || visit == Some(Visit::Console)),
+        }
+    }
+
+    pub fn render(self, error: ApiError) -> Response {
+        if self.is_visit {
+            error_page(&error)
+        } else {
+            error.into_response()
+        }
+    }
+
+    /// Completes a 401. A `Basic` challenge opens a browser's password dialog, and `Bearer` does not.
+    pub fn add_challenge(self, response: &mut Response) {
+        if response.status() == StatusCode::UNAUTHORIZED {
+            let scheme =
+                HeaderValue::from_static(if self.allows_dialog { BASIC } else { "Bearer" });
+            response
+                .headers_mut()
+                .insert(header::WWW_AUTHENTICATE, scheme);
+        }
+    }
+}
+
+/// Whether a request selects the console or signs in to it, where `/` alone opens the tutorial.
+pub fn selects_console(request: &Request<Body>) -> bool {
+    is_console(request) && (has_flag(request, "mode=live") || has_flag(request, "prompt"))
+}
+
 fn is_console(request: &Request<Body>) -> bool {
     matches!(request.uri().path(), "/" | "/index.html") && request.method() == Method::GET
 }
@@ -65,7 +115,7 @@ pub fn wants_challenge(request: &Request<Body>) -> bool {
 }
 
 /// Renders an error as a page with the same status.
-pub fn error_page(error: &ApiError) -> Response {
+fn error_page(error: &ApiError) -> Response {
     let problem = error.problem();
     let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let page = match status {

@@ -10,6 +10,7 @@
 use super::relay::{Position, relay};
 use super::subscriber::{Class, CloseReason, Subscriber, close_reason};
 use crate::HttpResult;
+use crate::auth::supervisor_gate::AccessReporter;
 use crate::console::{Console, credentials};
 use crate::http::query::QueryParams;
 use crate::http::websocket::{self, GOING_AWAY, TOO_SLOW, TRY_AGAIN, Upgrade, close_socket};
@@ -18,6 +19,7 @@ use crate::service::group::GroupHandle;
 use crate::service::groups::GroupRouter;
 use axum::extract::{Extension, RawQuery, State};
 use axum::http::HeaderMap;
+use raftwerk_channels::clock;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::observe::{ItemsAfter, Observer};
 use raftwerk_net::problem::ApiError;
@@ -78,7 +80,7 @@ pub async fn observe(
     let after = resume_at.and_then(|(boot, after)| (boot == this_boot).then_some(after));
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let result = tokio::select! {
-            result = stream(&group, &console, Subscriber::new(&mut socket), after) => result,
+            result = stream(&group, &console, &caller, Subscriber::new(&mut socket), after) => result,
             () = group.node.no_longer_root(&caller) => Err(close_reason(GOING_AWAY, "the root role is required")),
             () = group.closed() => Err(close_reason(GOING_AWAY, "the node is stopping")),
         };
@@ -92,6 +94,7 @@ pub async fn observe(
 async fn stream(
     group: &GroupHandle,
     console: &Console,
+    caller: &Caller,
     mut subscriber: Subscriber<'_>,
     after: Option<u64>,
 ) -> Result<(), CloseReason> {
@@ -99,20 +102,22 @@ async fn stream(
     let Some(mut subscription) = observer.subscribe() else {
         return Err(close_reason(TRY_AGAIN, "too many subscribers"));
     };
+    let mut settings_changes = group.node.local_settings.subscribe();
+    let access = &mut AccessReporter::new(&group.node.local_settings, caller);
     // Fix the position before taking the view, so that anything the view misses follows as an item.
     let mut position = after.unwrap_or_else(|| observer.newest());
     for kind in opening_reports(group, console).await {
-        feed(&mut subscriber, &observer.unnumbered_report(kind)).await?;
+        feed(&mut subscriber, access, &observer.unnumbered_report(kind)).await?;
     }
     // Tell a resuming subscriber about the items that are no longer retained.
     if let ItemsAfter::Gap { from, to: last } = observer.after(position) {
         let gap = ReportKind::Gap { from, to: last };
-        feed(&mut subscriber, &observer.unnumbered_report(gap)).await?;
+        feed(&mut subscriber, access, &observer.unnumbered_report(gap)).await?;
         position = last;
     }
     subscription.view.mark_unchanged();
     loop {
-        position = send_after(&mut subscriber, observer, position).await?;
+        position = send_after(&mut subscriber, access, observer, position).await?;
         tokio::select! {
             // There is a new item, which the next iteration sends.
             changed = subscription.head.changed() => changed.map_err(|_| NO_CLOSE_REASON)?,
@@ -120,9 +125,10 @@ async fn stream(
                 changed.map_err(|_| NO_CLOSE_REASON)?;
                 let view = subscription.view.borrow_and_update().clone();
                 if let Some(view) = view {
-                    feed(&mut subscriber, &view).await?;
+                    feed(&mut subscriber, access, &view).await?;
                 }
             }
+            Ok(()) = settings_changes.changed() => feed_access(&mut subscriber, access).await?,
             received = subscriber.listen() => received?,
         }
     }
@@ -187,6 +193,7 @@ pub(crate) async fn opening_reports(group: &GroupHandle, console: &Console) -> V
 /// Sends all items after number `position`, and returns the last number sent.
 async fn send_after(
     subscriber: &mut Subscriber<'_>,
+    access: &mut AccessReporter<'_>,
     observer: &Observer,
     mut position: u64,
 ) -> Result<u64, CloseReason> {
@@ -196,7 +203,7 @@ async fn send_after(
             return Err(close_reason(TOO_SLOW, message));
         };
         for item in &items {
-            feed(subscriber, item).await?;
+            feed(subscriber, access, item).await?;
         }
         subscriber.flush().await?;
         match items.last() {
@@ -206,9 +213,28 @@ async fn send_after(
     }
 }
 
-async fn feed(subscriber: &mut Subscriber<'_>, report: &Report) -> Result<(), CloseReason> {
+async fn feed(
+    subscriber: &mut Subscriber<'_>,
+    access: &mut AccessReporter<'_>,
+    report: &Report,
+) -> Result<(), CloseReason> {
+    // The supervisor must learn who may see a report before it receives the report.
+    feed_access(subscriber, access).await?;
     let text = || serde_json::to_string(report).unwrap_or_default().into();
     subscriber
         .feed(|| (Class::of(report), report.clock), text)
+        .await
+}
+
+/// Sends changed users and roles, if the subscriber is the supervisor.
+async fn feed_access(
+    subscriber: &mut Subscriber<'_>,
+    access: &mut AccessReporter<'_>,
+) -> Result<(), CloseReason> {
+    let Some(text) = access.poll() else {
+        return Ok(());
+    };
+    subscriber
+        .feed(|| (Class::Essential, clock::now().0), || text.into())
         .await
 }

@@ -5,7 +5,7 @@ use super::{cors, node_selection, validation};
 use crate::auth::checks;
 use crate::auth::checks::Users;
 use crate::auth::login::supervisor;
-use crate::auth::sign_in::{self, Visit};
+use crate::auth::sign_in::{self, ErrorStyle, Visit};
 use crate::console::stats;
 use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_PER_CONNECTION};
 use crate::service::group::GroupHandle;
@@ -15,7 +15,6 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use axum::middleware::Next;
-use axum::response::IntoResponse;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_net::budget::{response, share};
 use raftwerk_net::guard::Guard;
@@ -30,9 +29,6 @@ use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
-
-/// Makes a browser ask for a password.
-const BASIC: &str = r#"Basic realm="Raftwerk", charset="UTF-8""#;
 
 /// Routes whose responses carry the cluster ID. Their clients reconnect, and must notice a replaced
 /// cluster.
@@ -72,16 +68,8 @@ pub async fn handle(
     // Only client requests are timed for the console's charts.
     let started = stats::is_client_request(&state.node, &request).then(Instant::now);
     let cors_origin = cors::take_member_origin(&state.node, &mut request);
-    // A script that sends a token must not trigger the browser's password dialog.
-    let authorization = request.headers().get(header::AUTHORIZATION);
-    let has_token =
-        authorization.is_some_and(|authorization| authorization.as_bytes().starts_with(b"Bearer"));
-    // The console's own requests must not trigger that dialog either, because it has a sign-in
-    // form.
-    let is_script = request.headers().contains_key("x-requested-with");
+    let error_style = ErrorStyle::of(&request);
     let host_check = state.guard.check(request.method(), request.headers());
-    // `Some` if a browser is navigating to the console. Errors are then rendered as HTML.
-    let visit = Visit::of(&request);
     let wants_challenge = host_check.is_ok() && sign_in::wants_challenge(&request);
     let result = match host_check.and_then(|()| check_cluster(&state.node, &request)) {
         Err(error) => Err(error),
@@ -89,26 +77,15 @@ pub async fn handle(
         Ok(()) if cors_origin.is_some() && request.method() == Method::OPTIONS => {
             Ok(Response::default())
         }
-        Ok(()) if visit == Some(Visit::SignOut) => Ok(sign_in::sign_out_page()),
+        Ok(()) if Visit::of(&request) == Some(Visit::SignOut) => Ok(sign_in::sign_out_page()),
         Ok(()) => route(&state, request, next).await,
     };
-    let mut response = result.unwrap_or_else(|error| match visit {
-        Some(_) => sign_in::error_page(&error),
-        None => error.into_response(),
-    });
+    let mut response = result.unwrap_or_else(|error| error_style.render(error));
     // The user wants to sign in with another password, which a browser sends only after a 401.
     if wants_challenge && response.status() == StatusCode::FORBIDDEN {
         *response.status_mut() = StatusCode::UNAUTHORIZED;
     }
-    if response.status() == StatusCode::UNAUTHORIZED {
-        // A `Basic` challenge makes a browser open its password dialog, and `Bearer` does not. For
-        // a visit to the console, the dialog would hide the sign-in form.
-        let no_dialog = has_token || is_script || visit == Some(Visit::Console);
-        let scheme = HeaderValue::from_static(if no_dialog { "Bearer" } else { BASIC });
-        response
-            .headers_mut()
-            .insert(header::WWW_AUTHENTICATE, scheme);
-    }
+    error_style.add_challenge(&mut response);
     let headers = response.headers_mut();
     if let Some(origin) = cors_origin {
         cors::allow(origin, headers);

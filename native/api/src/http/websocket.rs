@@ -8,7 +8,7 @@ use raftwerk_wire::problem::ErrorKind;
 use tokio::time::timeout;
 
 /// Close code: the server is stopping.
-pub(crate) const GOING_AWAY: u16 = 1_001;
+pub const GOING_AWAY: u16 = 1_001;
 /// Close code: try again later.
 pub const TRY_AGAIN: u16 = 1_013;
 /// Close code: the client is reading too slowly.

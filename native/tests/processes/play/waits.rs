@@ -92,8 +92,8 @@ async fn a_denied_retry_leaves_the_outcome_unknown() {
     let play = Supervisor::start(temp_dir.path(), 3);
     play.cli_ok(&["access", "add-user", "root", "secret"]);
     play.cli_ok(&["access", "grant", "root", "root"]);
-    play.cli_ok(&["access", "enable"]);
     let mut processes = play.processes().await;
+    play.cli_ok(&["access", "enable"]);
     let (leader, _) = play.wait_for_leader_from_term(1).await;
     // Put the leader at index 0, and the followers at 1 and 2.
     processes.sort_by_key(|process| process.node != leader);
