@@ -1,8 +1,9 @@
-//! etcd's JSON gateway over HTTP/2.
+//! etcd's JSON gateway.
 
 use crate::common::{Cluster, TIMEOUT};
 use hyper::Request;
 use raftwerk_net::limits::HTTP2_REQUESTS_OF_CONNECTION;
+use serde_json::{Deserializer, Value, json};
 use tokio::time::timeout;
 
 /// Open watch streams do not count against a connection's limit on concurrent requests.
@@ -47,4 +48,26 @@ async fn one_connection_carries_many_watches() {
         .lines()
         .find(|line| line.starts_with("grpc_server_started_total"));
     assert!(started.unwrap().ends_with(&format!(" {}", open.len())));
+}
+
+#[tokio::test]
+async fn maintenance_responses_have_the_fields_of_etcd_3_6() {
+    let cluster = Cluster::start(1, &["--quota-bytes=50000000"]);
+    cluster.leader_of(&[1]).await;
+    for line in ["put a 1", "put a 2"] {
+        cluster.run(1, line).unwrap();
+    }
+    for (method, request, field, expected) in [
+        ("status", "{}", "/dbSizeQuota", json!("50000000")),
+        ("status", "{}", "/downgradeInfo", json!({})),
+        ("hashkv", "{}", "/hash_revision", json!("3")),
+        ("hashkv", r#"{"revision":2}"#, "/hash_revision", json!("2")),
+        ("snapshot", "{}", "/result/version", json!("3.5.0")),
+    ] {
+        let path = format!("/v3/maintenance/{method}");
+        let response = cluster.client(1).post(&path, request).await;
+        let mut messages = Deserializer::from_slice(&response.body).into_iter::<Value>();
+        let first = messages.next().unwrap().unwrap();
+        assert_eq!(first.pointer(field), Some(&expected), "{first}");
+    }
 }

@@ -4,7 +4,7 @@
 use super::errors::{COMPACTED, NO_LEADER, TIMED_OUT};
 use super::pb::alarm_request::AlarmAction;
 use super::pb::{self};
-use super::snapshot::{CHECKSUM_BYTES, Snapshot};
+use super::snapshot::{CHECKSUM_BYTES, STORAGE_VERSION, Snapshot};
 use super::{EtcdCall, responses};
 use crate::etcd::errors::rejected;
 use crate::http::backup;
@@ -66,6 +66,15 @@ pub async fn status(call: EtcdCall, _: pb::StatusRequest) -> Result<pb::StatusRe
         raft_applied_index: status.applied,
         errors: no_leader.into_iter().chain(alarms).collect(),
         is_learner: call.reports_as_learner(),
+        // The data directory is in none of etcd's storage formats.
+        storage_version: String::new(),
+        db_size_quota: call
+            .group
+            .node
+            .quota_bytes
+            .map_or(0, |bytes| bytes.try_into().unwrap_or(i64::MAX)),
+        // `Downgrade` is not supported, so none is ever in progress.
+        downgrade_info: Some(pb::DowngradeInfo::default()),
     })
 }
 
@@ -174,6 +183,7 @@ pub async fn hash_kv(
                 }),
             // etcd reports -1 if nothing has been compacted.
             compact_revision: compacted.map_or(-1, u64::cast_signed),
+            hash_revision: revision.cast_signed(),
         })
     })
     .await?
@@ -245,6 +255,7 @@ pub fn snapshot(
                     header: None,
                     remaining_bytes,
                     blob,
+                    version: STORAGE_VERSION.into(),
                 };
                 Ok::<_, Status>(Some((response, (chunks, left))))
             },

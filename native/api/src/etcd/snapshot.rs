@@ -25,6 +25,9 @@ use super::proto::authpb::{Permission, UserAddOptions};
 use bytes::Bytes;
 use prost::Message;
 
+/// The etcd storage version of an exported file.
+pub(super) const STORAGE_VERSION: &str = "3.5.0";
+
 /// The names of the buckets (tables) in the file.
 const KEYS: &str = "key";
 const META: &str = "meta";
