@@ -111,9 +111,11 @@ fn add_manuals(workspace: &Workspace, binary: &Path, share: &Path) -> Result<()>
 }
 
 fn control(arch: &str) -> String {
+    // Debian sorts `0.6.0~rc.1` before `0.6.0`, but `0.6.0-rc.1` after it.
+    let version = VERSION.replace('-', "~");
     format!(
         "Package: raftwerk
-Version: {VERSION}
+Version: {version}
 Architecture: {arch}
 Maintainer: The Raftwerk authors
 Depends: systemd | systemd-sysusers
