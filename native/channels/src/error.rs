@@ -15,7 +15,7 @@ pub enum NodeError {
     Newer(NewerVersionError),
     /// The node cannot listen on its address.
     Listen(String),
-    /// The disk failed while the node was running. Everything it acknowledged is safe.
+    /// The disk failed while the node was running.
     Disk(String),
     /// The node stopped itself for another reason, such as a violated invariant or a corrupt log
     /// entry.
@@ -51,8 +51,8 @@ impl NodeError {
     #[must_use]
     pub fn disk(detail: &str) -> NodeError {
         NodeError::Disk(format!(
-            "the disk failed and the node has stopped. All acknowledged writes are safe. Check \
-             the disk, then restart the node. Cause: {detail}"
+            "the disk failed and the node has stopped. Keep its data directory. Check the disk, \
+             then restart the node, which verifies its files. Cause: {detail}"
         ))
     }
 }

@@ -7,10 +7,13 @@
 use crate::watches::Watches;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Raft, WriteSeq};
+use raftwerk_disk::flusher::FileChecker;
+use raftwerk_disk::monitor::FileStatus;
+use raftwerk_disk::wal::DirFiles;
 use raftwerk_kv::Store;
 use raftwerk_net::open_files::SocketLimits;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 /// A replica's published progress.
 #[derive(Debug, Default)]
@@ -31,6 +34,11 @@ pub struct Progress {
     learner: AtomicBool,
     suspect: AtomicBool,
     disk_full: AtomicBool,
+    /// Set only for `main`, on behalf of the whole node.
+    files: Mutex<FileStatus>,
+    /// Spares each write the lock on `files`.
+    has_lost_files: AtomicBool,
+    file_checker: OnceLock<FileChecker<DirFiles>>,
     watches: OnceLock<Watches>,
 }
 
@@ -62,6 +70,41 @@ impl Progress {
     /// Publishes whether the disk is full.
     pub fn set_disk_full(&self, full: bool) {
         self.disk_full.store(full, Relaxed);
+    }
+
+    /// Publishes the state of the node's files.
+    pub fn set_files(&self, status: FileStatus) {
+        self.has_lost_files.store(status.lost.is_some(), Relaxed);
+        *self.files.lock().unwrap_or_else(PoisonError::into_inner) = status;
+    }
+
+    /// Connects [`Progress::refresh_files`] to the WAL thread.
+    pub fn set_file_checker(&self, checker: FileChecker<DirFiles>) {
+        let _ = self.file_checker.set(checker);
+    }
+
+    /// Brings [`Progress::files`] up to date, unless the WAL thread has stopped.
+    pub async fn refresh_files(&self) {
+        if let Some(checker) = self.file_checker.get() {
+            let (done, checked) = tokio::sync::oneshot::channel();
+            checker.check(move || _ = done.send(()));
+            let _ = checked.await;
+        }
+    }
+
+    /// The state of the node's files.
+    pub fn files(&self) -> FileStatus {
+        self.files
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// Describes the missing files that the node cannot rewrite, if any.
+    pub fn lost_files(&self) -> Option<String> {
+        self.has_lost_files
+            .load(Relaxed)
+            .then(|| self.files().lost)?
     }
 
     /// Publishes that a write was queued for the WAL.

@@ -45,16 +45,14 @@ pub enum BootError {
     IncompatibleSnapshot(String),
     /// No readable snapshot reaches the start of the log, and there is no other voter.
     #[error(
-    "{}. {NO_OTHER_VOTER}. Nothing was changed on disk. Restore the data directory from an \
-     intact copy",
+    "{}. {NO_OTHER_VOTER}. Nothing was changed on disk",
     describe_lost_snapshots(.0)
 )]
     SnapshotLost(Vec<CorruptSnapshot>),
     /// A command in the log is corrupt, and there is no other voter.
     #[error(
         "entry {0} failed its checksum: it was damaged in this host's memory or on the way to \
-     the disk. {NO_OTHER_VOTER}. The log was not changed. Run a memory test, then restore \
-     the data directory from an intact copy"
+     the disk. {NO_OTHER_VOTER}. The log was not changed. Run a memory test"
     )]
     CorruptEntry(LogId),
 }

@@ -4,14 +4,17 @@
 //! reports the highest sequence number to each group. The next batch accumulates during the fsync.
 //! After an error it notifies every group and exits, because a retried fsync can falsely succeed.
 //! The queue is bounded by each core's `Limits::writes_in_flight`.
+//!
+//! Between batches it runs the [`FileMonitor`], and withholds acknowledgments while files are lost.
 
-use crate::limits::{RESERVE_PAUSE, SNAPSHOT_REMINDER};
+use crate::limits::{FILE_CHECK_INTERVAL, RESERVE_PAUSE, SNAPSHOT_REMINDER};
+use crate::monitor::FileMonitor;
 use crate::wal::{Files, Wal, WalError, retry_on_emfile};
-use raftwerk_core::{Write, WriteSeq};
+use raftwerk_core::{LogId, Write, WriteSeq};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -24,6 +27,8 @@ pub enum DiskReport {
     LowSpace(bool),
     /// This group's entries pin too many old segments, so it should take a snapshot.
     SnapshotNeeded,
+    /// This group must take a snapshot, even if it has applied nothing since the last one.
+    SnapshotMissing,
     /// A write failed. It is unknown which of the pending writes are durable.
     Failed {
         /// The highest sequence number that was attempted.
@@ -39,6 +44,8 @@ pub trait LogQueue: Send {
     fn write(&self, write: Write);
     /// Records that the group has recovered all the entries that it lost to corruption.
     fn clear_suspicion(&self);
+    /// Reports the last entry of the group's new snapshot, or why it could not be written.
+    fn on_snapshot(&self, result: Result<LogId, String>);
 }
 
 /// Work for the WAL thread, which runs jobs in order. Each `u32` is a group ID.
@@ -47,6 +54,10 @@ enum Job<F: Files> {
     Register(u32, GroupHooks),
     Unregister(u32),
     Call(Call<F>),
+    Monitor(Box<FileMonitor>),
+    Snapshot(u32, Result<LogId, String>),
+    /// Checks the files now, and then calls the function.
+    CheckFiles(Box<dyn FnOnce() + Send>),
 }
 
 /// An operation on the WAL other than a write. An error stops the thread.
@@ -78,6 +89,8 @@ struct GroupHooks {
     report: Box<dyn Fn(DiskReport) + Send>,
     /// The last of its writes that the thread has dequeued.
     last_seq: WriteSeq,
+    /// Whether that write is synced, but unacknowledged because files are lost.
+    is_withheld: bool,
 }
 
 /// A handle to the WAL thread. Once this and all queues are dropped, the thread drains its jobs and
@@ -87,6 +100,19 @@ pub struct Flusher<F: Files>(Arc<Thread<F>>);
 struct Thread<F: Files> {
     jobs: Option<Sender<Job<F>>>,
     handle: Option<JoinHandle<()>>,
+}
+
+/// Requests checks of the files, without keeping the WAL thread alive.
+#[derive(Debug)]
+pub struct FileChecker<F: Files>(Weak<Thread<F>>);
+
+impl<F: Files> FileChecker<F> {
+    /// Calls `done` once a new result is published, or drops it if the thread has stopped.
+    pub fn check(&self, done: impl FnOnce() + Send + 'static) {
+        if let Some(thread) = self.0.upgrade() {
+            thread.send(Job::CheckFiles(Box::new(done)));
+        }
+    }
 }
 
 /// One group's queue to the WAL thread.
@@ -115,6 +141,8 @@ impl<F: Files> Flusher<F> {
             asked_for_snapshot: None,
             last_reminder: Instant::now(),
             groups: BTreeMap::new(),
+            monitor: None,
+            last_file_check: Instant::now(),
             on_sync: Box::new(on_sync),
         };
         let handle = std::thread::Builder::new()
@@ -124,6 +152,12 @@ impl<F: Files> Flusher<F> {
             jobs: Some(jobs),
             handle: Some(handle.expect("cannot start the WAL thread")),
         }))
+    }
+
+    /// Starts checking the files periodically. Call it before [`Flusher::queue`].
+    pub fn monitor(&self, monitor: FileMonitor) -> FileChecker<F> {
+        self.0.send(Job::Monitor(monitor.into()));
+        FileChecker(Arc::downgrade(&self.0))
     }
 
     /// Creates the queue for a group, which must have a replica in the WAL and no other queue.
@@ -138,6 +172,7 @@ impl<F: Files> Flusher<F> {
             after_sync: Box::new(after_sync),
             report: Box::new(report),
             last_seq: WriteSeq(0),
+            is_withheld: false,
         };
         self.0.send(Job::Register(group, hooks));
         GroupQueue {
@@ -188,6 +223,10 @@ impl<F: Files> LogQueue for GroupQueue<F> {
         self.thread.send(Job::Write(self.group, write));
     }
 
+    fn on_snapshot(&self, result: Result<LogId, String>) {
+        self.thread.send(Job::Snapshot(self.group, result));
+    }
+
     fn clear_suspicion(&self) {
         let group = self.group;
         self.thread.send(Job::Call(Box::new(move |wal| {
@@ -216,6 +255,8 @@ struct Worker<F: Files> {
     /// When `asked_for_snapshot` was last cleared, so that the request is repeated.
     last_reminder: Instant,
     groups: BTreeMap<u32, GroupHooks>,
+    monitor: Option<Box<FileMonitor>>,
+    last_file_check: Instant,
     on_sync: Box<dyn Fn(Duration, usize) + Send>,
 }
 
@@ -247,12 +288,27 @@ impl<F: Files> Worker<F> {
             match job {
                 Job::Write(group, write) => batch.push((group, write)),
                 Job::Call(call) => return self.write(&batch).and_then(|()| call(&mut self.wal)),
+                Job::Monitor(monitor) => self.monitor = Some(monitor),
+                Job::Snapshot(group, result) => {
+                    if let Some(monitor) = &mut self.monitor {
+                        monitor.on_snapshot(group, result);
+                    }
+                }
+                Job::CheckFiles(done) => {
+                    self.write(&batch)?;
+                    self.check_files();
+                    done();
+                    return Ok(());
+                }
                 Job::Register(group, hooks) => {
                     self.write(&batch)?;
                     if self.is_low_on_space {
                         (hooks.report)(DiskReport::LowSpace(true));
                     }
                     self.groups.insert(group, hooks);
+                    if let Some(monitor) = &mut self.monitor {
+                        monitor.add_group(group);
+                    }
                     // The group has loaded its log by now, so the WAL can free its older entries.
                     self.wal.evict(group);
                     return Ok(());
@@ -260,6 +316,9 @@ impl<F: Files> Worker<F> {
                 Job::Unregister(group) => {
                     self.write(&batch)?;
                     self.groups.remove(&group);
+                    if let Some(monitor) = &mut self.monitor {
+                        monitor.remove_group(group);
+                    }
                     return Ok(());
                 }
             }
@@ -294,8 +353,22 @@ impl<F: Files> Worker<F> {
                 })
             });
             completed?;
+            // The group cannot report this snapshot while the acknowledgment is withheld.
+            if let (Some(monitor), Some(meta)) = (&mut self.monitor, &write.install) {
+                monitor.on_snapshot(*group, Ok(meta.last));
+            }
         }
         (self.on_sync)(started.elapsed(), batch.len());
+        if self
+            .monitor
+            .as_ref()
+            .is_some_and(|monitor| monitor.blocks_writes())
+        {
+            for (group, hooks) in &mut self.groups {
+                hooks.is_withheld |= batch.iter().any(|(written, _)| written == group);
+            }
+            return Ok(());
+        }
         for (group, write) in batch {
             let GroupHooks {
                 report, last_seq, ..
@@ -310,24 +383,41 @@ impl<F: Files> Worker<F> {
         Ok(())
     }
 
-    /// Waits for the next job, periodically trying to restore the reserve while space is low.
-    /// Returns `None` once all senders are dropped.
+    /// Waits for the next job. Periodically checks the files, and tries to restore the reserve while
+    /// space is low. Returns `None` once all senders are dropped.
     fn wait(&mut self, receiver: &Receiver<Job<F>>) -> Option<Job<F>> {
         self.report_space();
         self.ask_for_snapshot();
-        while self.is_low_on_space {
-            if self.last_reserve_attempt.elapsed() >= RESERVE_PAUSE {
+        loop {
+            if self.last_file_check.elapsed() >= FILE_CHECK_INTERVAL {
+                self.check_files();
+            }
+            if self.is_low_on_space && self.last_reserve_attempt.elapsed() >= RESERVE_PAUSE {
                 self.wal.ensure_reserve(self.reserve_bytes);
                 self.last_reserve_attempt = Instant::now();
                 self.report_space();
             }
-            match receiver.recv_timeout(RESERVE_PAUSE) {
+            match receiver.recv_timeout(FILE_CHECK_INTERVAL.min(RESERVE_PAUSE)) {
                 Ok(job) => return Some(job),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return None,
             }
         }
-        receiver.recv().ok()
+    }
+
+    /// Runs the monitor, and sends the withheld acknowledgments once the files are complete again.
+    fn check_files(&mut self) {
+        if let Some(monitor) = &mut self.monitor {
+            for group in monitor.check(&mut self.wal, self.reserve_bytes) {
+                (self.groups[&group].report)(DiskReport::SnapshotMissing);
+            }
+            for hooks in self.groups.values_mut() {
+                if !monitor.blocks_writes() && std::mem::take(&mut hooks.is_withheld) {
+                    (hooks.report)(DiskReport::Synced(hooks.last_seq));
+                }
+            }
+        }
+        self.last_file_check = Instant::now();
     }
 
     /// Requests a snapshot from a group whose entries keep old segments from being deleted. The

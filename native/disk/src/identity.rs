@@ -292,7 +292,7 @@ impl DataDir {
             DataError::Unusable(format!(
                 "{} cannot be used: {err}. {}",
                 path.display(),
-                advice(name)
+                advice(&self.path, name)
             ))
         };
         read_json(&path).map_err(unusable)
@@ -326,14 +326,13 @@ pub fn group_cluster_id(cluster: ClusterId, group: u32) -> ClusterId {
 }
 
 /// What the user can do about a corrupt file.
-fn advice(name: &str) -> &'static str {
+#[must_use]
+pub fn advice(dir: &Path, name: &str) -> String {
     match name {
         "addresses.json" | "levels.json" | "members.json" | "peers.json" | "used.json" => {
-            "Delete it; the node will rebuild it"
+            "Move this file aside; the node will rebuild it".to_string()
         }
-        _ => {
-            "Remove this node from the cluster, and start a new one with an ID that was never used"
-        }
+        _ => crate::evidence::advice(dir),
     }
 }
 

@@ -8,11 +8,12 @@ mod ranges;
 
 pub use ranges::{Replica, SharedWal};
 
+use crate::evidence::Evidence;
 use crate::identity::{Addresses, DirLock, Identity, check_layout, read_json};
 use crate::older_versions::{self, suspect_file::SUSPECT_FILE};
 use crate::snapshots::boot;
 use crate::snapshots::directory::SnapshotDir;
-use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
+use crate::wal::inspect::{Ending, LogContent, ReadOnly};
 use crate::wal::{Files, State, TornTail, WalError};
 use raftwerk_core::{ClusterId, EntryBody, Index, Membership, NodeId, SnapshotMeta};
 use raftwerk_wire::entries;
@@ -91,6 +92,9 @@ pub struct Inspection {
     pub newer: Option<String>,
     /// All corruption that was found.
     pub damage: Vec<CorruptionReport>,
+    /// What to do if the damage keeps the node from starting.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
     /// The names of corrupt files that earlier repairs have saved.
     pub kept: Vec<String>,
     /// The requested log entries.
@@ -171,7 +175,8 @@ pub fn inspect(
     report.in_use = matches!(lock, Lock::InUse);
     report.read_small_files(path);
     let recorded: Option<Membership> = report.read_or_report(path, "members.json");
-    let log = report.read_log(path)?;
+    let evidence = Evidence::read(path);
+    let log = report.read_log(path, &evidence)?;
     report.summarize_log(&log);
     report.check_identity_matches_log(path, &log);
     let snapshot = report.verify_snapshots(path, &log)?;
@@ -181,6 +186,9 @@ pub fn inspect(
     let after_snapshot = after_snapshot.filter(|entry| entry.id.index > covered);
     report.newer = entries::first_from_newer_version(after_snapshot).map(|newer| newer.to_string());
     report.members = newest_membership(log.main(), snapshot.as_ref(), recorded.as_ref());
+    if !report.damage.is_empty() || log.groups.values().any(|log| log.suspicion.is_some()) {
+        report.advice = Some(evidence.advice(log.main()));
+    }
     if let Some(requested) = requested {
         report.show_entries(&log, &requested);
     }
@@ -286,7 +294,7 @@ impl Inspection {
     }
 
     /// Reads the log, and lists the ranges in it.
-    fn read_log(&mut self, path: &Path) -> Result<LogContent, InspectError> {
+    fn read_log(&mut self, path: &Path, evidence: &Evidence) -> Result<LogContent, InspectError> {
         let failed = |dir: &str, error: WalError| InspectError::Wal(path.join(dir), error);
         // Version 0.1.0 keeps ranges in a separate WAL, the nested log, which may also hold `main`.
         if older_versions::ranges::needs_conversion(path) {
@@ -294,7 +302,7 @@ impl Inspection {
             let nested =
                 older_versions::ranges::inspect(path).map_err(|error| failed(dir, error))?;
             let is_old_range_log = true;
-            self.check_ending(dir, &nested.log.end, is_old_range_log);
+            self.check_ending(dir, &nested.log, is_old_range_log);
             if let Some(reason) = nested.lost {
                 self.report_corruption(dir, format!("{reason}: the node refuses to start"));
             }
@@ -303,9 +311,15 @@ impl Inspection {
                 return Ok(nested.log);
             }
         }
-        let log = inspect_log(&ReadOnly(path.join("log"))).map_err(|error| failed("log", error))?;
+        let log = evidence.read_log().map_err(|error| failed("log", error))?;
         let is_old_range_log = false;
-        self.check_ending("log", &log.end, is_old_range_log);
+        self.check_ending("log", &log, is_old_range_log);
+        // A running node may have taken a snapshot since the log was read.
+        if !self.in_use {
+            for loss in evidence.missing_tails(&log.groups).into_values() {
+                self.report_corruption("log", format!("{loss}. The node refuses to start"));
+            }
+        }
         let has_ranges = log.groups.len() > 1;
         if has_ranges {
             let holds_main = true;
@@ -315,8 +329,8 @@ impl Inspection {
     }
 
     /// Reports a torn write or corruption at the end of the WAL in `dir`.
-    fn check_ending(&mut self, dir: &str, end: &Ending, is_old_range_log: bool) {
-        match end {
+    fn check_ending(&mut self, dir: &str, log: &LogContent, is_old_range_log: bool) {
+        match &log.end {
             Ending::Clean => {}
             Ending::Torn(TornTail {
                 file,
@@ -325,8 +339,8 @@ impl Inspection {
             }) => self.report_corruption(
                 format!("{dir}/{file}, byte {offset}"),
                 format!(
-                    "torn write: {bytes} bytes that were never acknowledged. The next start \
-                     truncates them"
+                    "torn write: {bytes} bytes that the log does not show as acknowledged. A \
+                     successful start truncates them"
                 ),
             ),
             Ending::Corruption {
@@ -338,9 +352,11 @@ impl Inspection {
             } => {
                 let outcome = if is_old_range_log {
                     "It may have contained a vote for any group: the node refuses to start"
+                } else if log.is_corruption_harmless() {
+                    "No group needs it, so the next start skips it"
                 } else if *repairable {
                     "The next start truncates the log at this record and marks each affected \
-                     group as suspect"
+                     group as suspect; if such a group has no other voter, the node refuses to start"
                 } else {
                     "No later record contains the term and vote: the node refuses to start"
                 };

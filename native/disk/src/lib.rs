@@ -9,6 +9,8 @@
 //! | `flusher`        | The thread that writes the WAL                                |
 //! | `snapshots`      | Snapshot files, and the thread that writes them               |
 //! | `boot`           | Loads a group's initial state from its log and snapshots      |
+//! | `evidence`       | Detects lost data in a stopped node's directory               |
+//! | `monitor`        | Notices and rewrites a running node's missing files           |
 //! | `inspect`        | Read-only inspection of a directory                           |
 //! | `recover`        | Creates a new cluster from the last surviving directory       |
 //! | `backup`         | The backup file format                                        |
@@ -17,11 +19,13 @@
 #[cfg(not(feature = "mutants"))]
 pub mod backup;
 pub mod boot;
+pub mod evidence;
 pub mod flusher;
 #[cfg(not(feature = "mutants"))]
 pub mod identity;
 pub mod inspect;
 pub mod limits;
+pub mod monitor;
 pub mod older_versions;
 mod progress;
 #[cfg(not(feature = "mutants"))]

@@ -61,3 +61,15 @@ pub const SNAPSHOT_CHUNKS_WAITING: usize = 8;
 /// How often a group that pins old segments is asked for a snapshot again, in case the last one
 /// failed.
 pub const SNAPSHOT_REMINDER: Duration = Duration::from_secs(60);
+
+/// How often a running node checks that its files exist.
+pub const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often a snapshot that keeps failing is tried again.
+pub const SNAPSHOT_RETRY: Duration = Duration::from_secs(10);
+
+/// How long a node warns after it has rewritten a missing file.
+pub const REWRITE_WARNING: Duration = Duration::from_secs(2 * 3_600);
+
+/// How long a stopping node waits for its missing files to be rewritten.
+pub const REWRITE_TIMEOUT: Duration = Duration::from_secs(60);

@@ -23,11 +23,12 @@ pub mod switch;
 mod tests;
 
 use crate::backup::RevisionClock;
+use crate::evidence::{Evidence, LOG_DELETED};
 use crate::identity::{Addresses, DataDir, FORMAT, Identity, generate_id};
 use crate::identity::{DataError, RandomError};
 use crate::older_versions;
-use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
-use crate::wal::{DirFiles, MAIN, Sizes, Wal, WalError};
+use crate::wal::inspect::{Ending, LogContent, ReadOnly, owner_of};
+use crate::wal::{DirFiles, MAIN, Sizes, State, Wal, WalError};
 use raftwerk_core::{ClusterId, Index, LogId, Members, NodeId};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
@@ -72,7 +73,8 @@ pub enum RecoverError {
     #[error("entry {0} was written by a newer version of raftwerk: use that version")]
     NewerEntry(LogId),
     /// The directory has no usable entries or snapshots, for this reason.
-    #[error("{} contains no readable data: {}", .0.display(), .1)]
+    #[error("{} contains no readable data: {}. Nothing was changed. Use another node's directory, or \
+         move this one aside and restore a backup to a new cluster", .0.display(), .1)]
     NoData(PathBuf, String),
     /// An additional directory belongs to another cluster.
     #[error("{} belongs to another cluster", .0.display())]
@@ -125,6 +127,8 @@ pub struct Survivor {
     pub last_write_age: Option<Duration>,
     /// A description of corruption in the WAL, which may affect every group.
     corruption: Option<String>,
+    /// The losses of range replicas that have no readable data left, by group ID.
+    unreadable_replicas: BTreeMap<u32, Vec<String>>,
 }
 
 impl Survivor {
@@ -133,21 +137,35 @@ impl Survivor {
     /// # Errors
     /// It contains nothing from which a cluster could be made.
     pub fn read(path: &Path) -> Result<Survivor, RecoverError> {
-        if !path.join("identity.json").exists() {
+        let owner = owner_of(&ReadOnly(path.join("log")));
+        if !path.join("identity.json").exists() && owner.is_none() {
             return Err(RecoverError::NotADataDirectory(path.into()));
         }
         let dir = DataDir::lock(path)?;
-        let identity = dir
-            .identity()?
-            .ok_or_else(|| RecoverError::NotADataDirectory(path.into()))?;
+        let identity = match (dir.identity(), owner) {
+            (Ok(Some(identity)), _) => identity,
+            // The WAL names its owner too, and the new cluster needs nothing else from the file.
+            (Ok(None) | Err(DataError::Unusable(_)), Some(owner)) => Identity {
+                format: FORMAT,
+                cluster: owner.cluster.to_string(),
+                node: owner.node.0,
+                disk: String::new(),
+                initial_members: Vec::new(),
+            },
+            (Ok(None), None) => return Err(RecoverError::NotADataDirectory(path.into())),
+            (Err(err), _) => return Err(err.into()),
+        };
         if older_versions::ranges::needs_conversion(path) {
             return Err(RecoverError::NeedsConversion(path.into()));
         }
-        let log = inspect_log(&ReadOnly(path.join("log")))?;
+        let evidence = Evidence::read(path);
+        let log = evidence.read_log()?;
+        let mut missing_tails = evidence.missing_tails(&log.groups);
         let cluster = identity
             .cluster_id()
             .ok_or(RecoverError::InvalidClusterId)?;
-        let main = GroupState::read(path, cluster, MAIN, log.main())?;
+        let mut main = GroupState::read(path, cluster, MAIN, log.main())?;
+        main.lost.extend(missing_tails.remove(&MAIN));
         let corruption = describe_corruption(&log);
         if main.last.index == Index(0) {
             let lost = Vec::from_iter(corruption.into_iter().chain(main.lost));
@@ -159,9 +177,23 @@ impl Survivor {
             return Err(RecoverError::NoData(path.into(), reason));
         }
         let mut replicas = BTreeMap::new();
-        for (group, state) in &log.groups {
-            if *group != MAIN && !state.replica.destroyed {
-                replicas.insert(*group, GroupState::read(path, cluster, *group, state)?);
+        let mut unreadable_replicas = BTreeMap::new();
+        for range in Settings::of(&main.store).ranges.groups() {
+            let group = range.group;
+            // If the WAL has lost a replica, its snapshot may remain.
+            let mut without_log = State::default();
+            let placed = range.replica_on(identity.node);
+            without_log.replica.id = placed.map_or(0, |replica| replica.id);
+            let state = log.groups.get(&group).unwrap_or(&without_log);
+            if state.replica.destroyed {
+                continue;
+            }
+            let mut replica = GroupState::read(path, cluster, group, state)?;
+            replica.lost.extend(missing_tails.remove(&group));
+            if replica.last.index == Index(0) {
+                unreadable_replicas.insert(group, replica.lost);
+            } else {
+                replicas.insert(group, replica);
             }
         }
         let recorded_membership = dir.members().unwrap_or_default();
@@ -184,6 +216,7 @@ impl Survivor {
             removed: dir.removed().unwrap_or_default(),
             last_write_age: last_write_age(&path.join("log"), &log),
             corruption,
+            unreadable_replicas,
             _dir: dir,
         };
         survivor.adopt_newer_replicas(replicas);
@@ -223,11 +256,10 @@ impl Survivor {
             };
             // A range recovery abandons all replicas with IDs up to `last_lost_replica`.
             let is_abandoned = state.replica <= range.last_lost_replica;
-            let is_empty = state.last.index == Index(0);
             let current_rank = self.replicas.get(&range.group).map(GroupState::rank);
             let is_newer = current_rank.is_none_or(|current| state.rank() > current);
             // A store that is still importing a backup has only some of its keys.
-            if is_newer && !is_abandoned && !is_empty && !state.store.is_importing() {
+            if is_newer && !is_abandoned && !state.store.is_importing() {
                 self.replicas.insert(range.group, state);
             }
         }
@@ -239,7 +271,12 @@ impl Survivor {
         let mut lost = Vec::from_iter(self.corruption.iter().chain(&self.main.lost).cloned());
         for range in &self.ranges {
             let state = self.replicas.get(&range.group);
-            let range_losses = state.iter().flat_map(|state| &state.lost);
+            let unreadable = self.unreadable_replicas.get(&range.group);
+            let range_losses = state
+                .map(|state| &state.lost)
+                .or(unreadable)
+                .into_iter()
+                .flatten();
             lost.extend(range_losses.map(|loss| format!("range {}: {loss}", range.name)));
         }
         // `map` and `stores` return copies, so this is a dry run.
@@ -349,11 +386,14 @@ impl Survivor {
     }
 }
 
-/// Describes the corruption in a WAL, if there is any.
+/// Describes the damage to a WAL, if it may have cost entries.
 fn describe_corruption(log: &LogContent) -> Option<String> {
     let Ending::Corruption { file, offset, .. } = &log.end else {
-        return None;
+        return (*log.main() == State::default()).then(|| LOG_DELETED.to_string());
     };
+    if log.is_corruption_harmless() {
+        return None;
+    }
     Some(format!(
         "the log is damaged in {file} at byte {offset}: entries after {} cannot be read",
         log.main().last_index()

@@ -39,6 +39,9 @@
 //!               no:  a vote may be lost. Fail, and change nothing.
 //! ```
 //!
+//! [`Wal::open_checked`] also knows the snapshots. It keeps a group's later entries if the group
+//! does not need the lost records (`salvage`).
+//!
 //! A *suspect* group may have lost entries that it acknowledged. The Raft core restricts its part
 //! in elections until it has recovered them, and the caller then calls [`Wal::clear_suspicion`].
 //!
@@ -92,20 +95,23 @@ mod removal;
 mod replicas;
 mod reserve;
 mod rewrite;
+mod salvage;
 mod scan;
 mod segment;
 mod state;
 #[cfg(test)]
 mod tests;
+mod verify;
 mod watermark;
 
-pub(crate) use files::open_or_create;
 pub use files::{DirFiles, Files, LogFile, is_out_of_descriptors, retry_on_emfile};
+pub(crate) use files::{is_same_file, open_or_create};
 pub use read::TornTail;
 pub use removal::open_shared;
 pub use replicas::Repair;
 pub use reserve::{RESERVE, free_reserve};
 pub(crate) use rewrite::rewrite;
+pub use salvage::Coverage;
 pub use segment::{segment_name, segment_number};
 pub(crate) use state::end_after;
 pub use state::{Groups, MAIN, State};
@@ -122,6 +128,7 @@ use raftwerk_wire::newer::NewerVersionError;
 use raftwerk_wire::record::{Change, FileIdentity};
 use std::fmt;
 use std::io;
+use verify::Tail;
 
 /// Size parameters of segment files.
 #[derive(Clone, Copy, Debug)]
@@ -173,6 +180,8 @@ pub enum WalError {
         /// What is wrong with the record, as a predicate such as "is missing".
         reason: &'static str,
     },
+    /// The caller of [`Wal::open_checked`] found this loss of data. Nothing was changed.
+    Lost(String),
     /// A newer version wrote the WAL. Nothing was changed.
     Newer(NewerVersionError),
     /// The log belongs to another node or cluster.
@@ -215,10 +224,9 @@ impl fmt::Display for WalError {
                 f,
                 "the log is damaged: record {record} in {file} at byte {offset} {reason}, although \
                  it was acknowledged. No later record contains this node's term and vote, so it \
-                 could vote twice, and refuses to start. Nothing was changed on disk. Restore \
-                 this data directory from an intact and current copy; or remove the node from the \
-                 cluster, empty its data directory and let it rejoin with a new ID"
+                 could vote twice, and refuses to start. Nothing was changed on disk"
             ),
+            WalError::Lost(loss) => write!(f, "{loss}. Nothing was changed on disk"),
             WalError::Newer(newer) => newer.fmt(f),
             WalError::Foreign { found } => write!(
                 f,
@@ -230,15 +238,13 @@ impl fmt::Display for WalError {
                 f,
                 "the file {SUSPECT_FILE} does not belong to this log: it contains the vote in term {}, \
                  but the log is already in term {}. This node could vote twice, and refuses to \
-                 start. Restore this data directory from an intact and current copy; or remove \
-                 the node from the cluster, empty its data directory and let it rejoin with a new \
-                 ID",
+                 start",
                 term.0, log.0
             ),
             WalError::Unconvertible(reason) => write!(
                 f,
                 "cannot convert the range log of an older version: {reason}. If other nodes have the \
-                 data, replace this node with a new one that has an empty --data. Otherwise keep \
+                 data, move this directory aside and replace the node. Otherwise keep \
                  this directory and restore a backup to a new cluster"
             ),
             WalError::Closed => f.write_str("the log was closed after an earlier error"),
@@ -249,6 +255,13 @@ impl fmt::Display for WalError {
 impl std::error::Error for WalError {}
 
 impl WalError {
+    /// Whether a file or directory is gone. That must not stop the node, which may have the only
+    /// copy of the data in memory. [`Wal::missing_file`] reports it.
+    fn is_missing(&self) -> bool {
+        use io::ErrorKind::{NotADirectory, NotFound};
+        matches!(self, WalError::Io { source, .. } if matches!(source.kind(), NotFound | NotADirectory))
+    }
+
     /// Whether the process has run out of file descriptors.
     fn is_out_of_descriptors(&self) -> bool {
         matches!(self, WalError::Io { source, .. } if is_out_of_descriptors(source))
@@ -300,6 +313,10 @@ pub struct Wal<F: Files> {
     should_roll: bool,
     /// Whether the disk is so full that the [`RESERVE`] file was deleted, or could not be created.
     is_low_on_space: bool,
+    /// The end of the last batch, now and at the previous [`Wal::missing_file`].
+    tail: Tail,
+    verified_tail: Tail,
+    is_detached: bool,
     closed: bool,
 }
 
@@ -396,7 +413,8 @@ impl<F: Files> Wal<F> {
         // A segment in an older format cannot take new records.
         let has_old_format = self.encoder.format != self.owner.format;
         let is_full = self.offset >= self.sizes.segment;
-        if has_records && (has_old_format || self.should_roll || is_full) {
+        let is_roll_due = (self.should_roll || is_full) && !self.is_detached;
+        if has_records && (has_old_format || is_roll_due) {
             let is_required = has_old_format;
             self.start_segment(is_required)?;
         }
@@ -408,7 +426,13 @@ impl<F: Files> Wal<F> {
         // Deleting the oldest segment first keeps the remaining ones a valid log after a crash.
         while let Some(name) = self.encoder.content.obsolete_segment() {
             let what = format!("removing the log file {name}");
-            self.files.remove(name).map_err(io_error(what))?;
+            if self.is_detached {
+                break;
+            }
+            match self.files.remove(name).map_err(io_error(what)) {
+                Err(error) if error.is_missing() => break,
+                removed => removed?,
+            }
             sync_dir(&self.files)?;
             self.encoder.content.drop_oldest();
         }
@@ -476,6 +500,7 @@ impl<F: Files> Wal<F> {
             "syncing the log file {}",
             self.name
         )))?;
+        self.tail = Tail::of(self.offset, &self.encoder.buffer);
         self.offset = end;
         self.length = self.length.max(file_end);
         self.encoder.content.set_length(end);
@@ -506,6 +531,7 @@ impl<F: Files> Wal<F> {
         let created = loop {
             match self.with_reserve(|wal| segment::create_file(&wal.files, wal.encoder.next_record))
             {
+                Err(error) if error.is_missing() && !is_required => return Ok(()),
                 Err(error) if error.is_out_of_descriptors() && !is_required => return Ok(()),
                 Err(error) if error.is_out_of_descriptors() => {
                     std::thread::sleep(files::DESCRIPTOR_RETRY_DELAY)
@@ -517,6 +543,7 @@ impl<F: Files> Wal<F> {
         (self.name, self.file) = created;
         self.offset = 0;
         self.length = 0;
+        self.verified_tail = Tail::default();
         self.should_roll = false;
         self.encoder.continue_in(&self.name, self.owner);
         Ok(())

@@ -14,6 +14,7 @@ use crate::{Links, lock};
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Lane, NodeId, SnapshotMeta, Streamed};
+use raftwerk_disk::limits::FILE_CHECK_INTERVAL;
 use raftwerk_disk::wal::open_shared;
 use raftwerk_wire::frame::{Chunk, ChunkAck};
 use raftwerk_wire::snapshot::{
@@ -87,8 +88,8 @@ struct SnapshotFile {
 /// Why a transfer failed.
 #[derive(Debug, thiserror::Error)]
 enum TransferError {
-    #[error("a newer snapshot has replaced it")]
-    Replaced,
+    #[error("its file no longer exists; a newer snapshot will be sent")]
+    Missing,
     /// The local file failed verification, so the node needs a new snapshot.
     #[error("it cannot be read: {0}")]
     Corrupt(String),
@@ -213,6 +214,10 @@ impl SnapshotTransfers {
             Err(err) => {
                 warn!(parent: &self.span, "failed to send node {to} the snapshot{range_suffix} up to \
                                            {last}: {err}");
+                if matches!(err, TransferError::Missing) {
+                    // The core retries at once, but only the next check replaces a deleted file.
+                    tokio::time::sleep(FILE_CHECK_INTERVAL).await;
+                }
                 Streamed::Failed
             }
         };
@@ -314,7 +319,7 @@ impl SnapshotFile {
         let failed = |error: io::Error| corrupt(&error);
         let mut file = open_first_existing(paths)
             .map_err(failed)?
-            .ok_or(TransferError::Replaced)?;
+            .ok_or(TransferError::Missing)?;
         let mut head = Vec::new();
         // The extra bytes cover the magic number, length and checksum that precede the header.
         let max_head_bytes = MAX_HEADER_BYTES as u64 + 64;

@@ -14,14 +14,15 @@ pub use group::{Booted, GroupDisk, Writers};
 
 use crate::options::{NodeOptions, ValidOptions};
 use bootstrap::bootstrap_wal;
-use messages::bootstrap_message;
+use messages::{REPAIRED, bootstrap_message, loss_error};
 use raftwerk_channels::error::NodeError;
-use raftwerk_core::NodeId;
+use raftwerk_core::{Condition, NodeId};
 use raftwerk_disk::boot::OtherNodes;
+use raftwerk_disk::evidence::{Evidence, LOG_DELETED};
 use raftwerk_disk::identity::{self, DataDir, Identity, snapshot_dir_name};
 use raftwerk_disk::older_versions;
 use raftwerk_disk::recover::switch;
-use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, State, TornTail, Wal, WalError, free_reserve};
+use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, TornTail, Wal, WalError, free_reserve};
 use raftwerk_node::admission::StartState;
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use raftwerk_wire::peer_url::PeerUrl;
@@ -78,7 +79,12 @@ impl Disk {
         if stored.is_some() {
             info!("reading the WAL in {}", dir.log_path().display());
         }
-        let (mut identity, mut wal, torn) = open_log(options, stored, expected, &dir)?;
+        let OpenedLog {
+            mut identity,
+            mut wal,
+            torn,
+            was_corrupt,
+        } = open_log(options, stored, expected, &dir)?;
         // If the log is corrupt, the repair must know whether another node could restore the lost
         // entries.
         let others = OtherNodes {
@@ -98,7 +104,11 @@ impl Disk {
             warn!("cannot record the log format in identity.json: {error}");
         }
         // A failed load is reported only now, so that the layout is recorded in that case too.
-        let main = main?;
+        let mut main = main?;
+        if was_corrupt && main.loaded.durable.condition == Condition::Clean {
+            warn!("log: {REPAIRED}");
+            main.log_health = REPAIRED.to_string();
+        }
         let mut start = StartState::of(options.id, &identity.initial_members, &main.loaded.durable);
         // `is_new` means that the node has never stored a term or a vote. If it was set up as an
         // initial member, its log already holds the initial membership, so it cannot join instead.
@@ -107,7 +117,7 @@ impl Disk {
             && identity.initial_members.contains(&options.id)
         {
             return Err(NodeError::Data(format!(
-                "{} was initialized with --initial-cluster and contains no data: delete it, then \
+                "{} was initialized with --initial-cluster and contains no data: move it aside, then \
                  restart the node with --join",
                 options.data.display()
             )));
@@ -207,7 +217,15 @@ fn data_error(path: &Path, error: &dyn Display) -> NodeError {
     NodeError::Data(format!("{}: {error}", path.display()))
 }
 
-/// Opens the WAL, and returns it with the node's identity and any torn tail that was truncated.
+struct OpenedLog {
+    identity: Identity,
+    wal: Wal<DirFiles>,
+    /// The torn tail that was truncated.
+    torn: Option<TornTail>,
+    was_corrupt: bool,
+}
+
+/// Opens the WAL. If it has lost data that no other voter can restore, fails without changing it.
 /// `stored` is the content of `identity.json`. A new directory has none, and is initialized with
 /// `expected`, the identity that the options describe.
 fn open_log(
@@ -215,46 +233,65 @@ fn open_log(
     stored: Option<Identity>,
     expected: Identity,
     dir: &DataDir,
-) -> Result<(Identity, Wal<DirFiles>, Option<TornTail>), NodeError> {
+) -> Result<OpenedLog, NodeError> {
     let path = dir.log_path();
+    // An empty directory would be in the way of someone who puts the real one back.
+    if stored.is_some() && !path.is_dir() && !older_versions::ranges::needs_conversion(dir.path()) {
+        return Err(loss_error(dir.path(), &LOG_DELETED));
+    }
     let files = DirFiles::new(&path).map_err(|error| data_error(&path, &error))?;
     let file_identity = FileIdentity {
         format: FORMAT,
         cluster: options.cluster,
         node: NodeId(options.id),
     };
-    let open = || -> Result<_, WalError> {
+    let mut was_corrupt = false;
+    let mut open = || -> Result<_, WalError> {
         if stored.is_some() && older_versions::ranges::convert(&options.data, file_identity)? {
             info!("converted the range log; older versions can no longer open this directory");
         }
-        Wal::open(files.clone(), file_identity, Sizes::default())
+        let evidence = Evidence::read(dir.path());
+        let covered = |group| evidence.covered(group);
+        Wal::open_checked(
+            files.clone(),
+            file_identity,
+            Sizes::default(),
+            Some(&covered),
+            |logs, is_corrupt| {
+                was_corrupt |= is_corrupt;
+                stored
+                    .as_ref()
+                    .and_then(|_| evidence.fatal_loss(logs, is_corrupt))
+            },
+        )
     };
     let opened = match open() {
         // If the disk is full, release the space that the node reserved for that case, and retry.
         Err(error) if error.is_full() && free_reserve(&files) => open(),
         opened => opened,
     };
-    let (mut wal, torn) = opened.map_err(|error| data_error(&path, &error))?;
-    let is_log_empty = *wal.group(MAIN) == State::default();
+    let (mut wal, torn) = opened.map_err(|error| match error {
+        WalError::Lost(_)
+        | WalError::Unrecoverable { .. }
+        | WalError::ForeignSuspectFile { .. } => loss_error(dir.path(), &error),
+        _ => data_error(&path, &error),
+    })?;
     let identity = match stored {
-        Some(_) if is_log_empty => {
-            return Err(data_error(
-                &path,
-                &"the log is empty, although this node has run before: its files were deleted. \
-                  Remove the node from the cluster, and start a new one with an ID that was never \
-                  used",
-            ));
-        }
         Some(identity) => identity,
         None => {
-            bootstrap_wal(options, &expected, &mut wal).map_err(|err| data_error(&path, &err))?;
+            bootstrap_wal(options, &expected, &mut wal)?;
             // Write the identity after the log. An identity without a log then always means that
             // the log was deleted, and never that the first start was interrupted.
             dir.write_identity(&expected)?;
             expected
         }
     };
-    Ok((identity, wal, torn))
+    Ok(OpenedLog {
+        identity,
+        wal,
+        torn,
+        was_corrupt,
+    })
 }
 
 /// URLs by node id.

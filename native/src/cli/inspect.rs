@@ -209,9 +209,10 @@ fn format_report(report: &Inspection) -> String {
     for item in &report.damage {
         lines.push(format!("DAMAGE {}: {}", item.place, item.what));
     }
-    if report.damage.is_empty() {
-        lines.push("no damage found".to_string());
-    }
+    lines.push(match &report.advice {
+        Some(advice) => format!("if the node refuses to start: {advice}"),
+        None => "no damage found".to_string(),
+    });
     lines.extend(
         report
             .kept

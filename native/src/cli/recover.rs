@@ -79,9 +79,17 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
     }
     print_stderr(&report(&survivor));
     if !survivor.losses().is_empty() && !flags.accept_loss {
-        let message = "this directory has lost data that the cluster had acknowledged. Nothing was \
-                   changed. Use an intact directory of another node; or add --accept-loss to \
-                   continue with the remaining data";
+        let is_alone = survivor.members.all().len() <= 1;
+        let copy = if is_alone {
+            "a newer backup"
+        } else {
+            "an intact directory of another node"
+        };
+        let message = format!(
+            "this directory has lost data that the cluster may have acknowledged. Nothing was \
+             changed. Use {copy} if you have one; or add --accept-loss to continue with the \
+             remaining data"
+        );
         return Err(Failure::new("damaged", message));
     }
     warn(LOST_LOCKS);
@@ -170,7 +178,9 @@ fn report(survivor: &Survivor) -> String {
         // Writing to a string does not fail.
         let _ = writeln!(text, "- {line}");
     };
-    if let Some(age) = survivor.last_write_age {
+    let losses = survivor.losses();
+    // After a loss, earlier writes are missing too.
+    if let Some(age) = survivor.last_write_age.filter(|_| losses.is_empty()) {
         add_line(format!(
             "Its log was last written {} ago. Everything that the cluster acknowledged after that \
              is missing.",
@@ -231,7 +241,7 @@ fn report(survivor: &Survivor) -> String {
             ),
         });
     }
-    for lost in survivor.losses() {
+    for lost in losses {
         add_line(format!("LOST: {lost}."));
     }
     text

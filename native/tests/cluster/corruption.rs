@@ -192,11 +192,7 @@ async fn sole_voter_cannot_recover_from_a_learner() {
 }
 
 /// Parts of the startup error of a sole voter that has lost its snapshot or a command.
-const LOST_SNAPSHOT: &[&str] = &[
-    "cannot be used",
-    "no other voter",
-    "Restore the data directory",
-];
+const LOST_SNAPSHOT: &[&str] = &["cannot be used", "no other voter", "raftwerk recover"];
 const LOST_COMMAND: &[&str] = &["failed its checksum"];
 
 /// Asserts that node 1 repeatedly fails to start and leaves its data directory unchanged.

@@ -232,8 +232,15 @@ async fn data_directory_is_validated_at_startup() {
     cluster.stop(1).await;
 
     let mut bytes = std::fs::read(&log).expect("the log");
-    // Corruption in the first record is fatal for a sole voter, which keeps a copy of the file.
-    bytes[HEADER_BYTES] ^= 1;
+    // The third record has the first entry. Losing it is fatal for a sole voter.
+    let after = |offset| {
+        offset
+            + Header::read(&bytes[offset..])
+                .expect("a record")
+                .record_bytes()
+    };
+    let third = after(after(0));
+    bytes[third + HEADER_BYTES] ^= 1;
     std::fs::write(&log, &bytes).expect("the path should be writable");
     for _ in 0..2 {
         let message = cluster
@@ -241,19 +248,18 @@ async fn data_directory_is_validated_at_startup() {
             .expect_err("the log is corrupt")
             .to_string();
         assert!(
-            message.contains("no other voter") && message.contains("damaged-"),
+            message.contains("no other voter") && message.contains("raftwerk recover"),
             "{message}"
         );
     }
-    let kept = log.with_file_name("damaged-1-log-0000000000000001.rwl");
-    assert_eq!(std::fs::read(&kept).expect("a copy"), bytes);
+    assert_eq!(std::fs::read(&log).expect("the log"), bytes);
 
     std::fs::remove_dir_all(cluster.path.join("node-1/log")).expect("the path should exist");
     let message = cluster.try_start(1).expect_err("no log").to_string();
     assert!(message.contains("log"), "{message}");
 }
 
-/// Flips a bit in the body of a record in the middle of a node's log.
+/// Flips a bit in the body of a record with entries in the middle of a node's log.
 fn corrupt_wal_record(cluster: &Cluster, id: u64) {
     let path = cluster
         .path
@@ -262,7 +268,12 @@ fn corrupt_wal_record(cluster: &Cluster, id: u64) {
     let mut offset = 0;
     let mut bodies = Vec::new();
     while let Some(header) = Header::read(&bytes[offset..]) {
-        bodies.push(offset + HEADER_BYTES);
+        let record = header
+            .body(&bytes[offset..])
+            .and_then(raftwerk_wire::record::read_body);
+        if matches!(record, Some(raftwerk_wire::record::Record::Change { .. })) {
+            bodies.push(offset + HEADER_BYTES);
+        }
         offset += header.record_bytes();
     }
     assert!(bodies.len() > 10, "{}", bodies.len());

@@ -110,15 +110,19 @@ async fn corruption_is_reported_with_its_location() {
     let has = |start: &str| all.iter().any(|place| place.starts_with(start));
     assert!(has("snapshots/") && has("log, entry "), "{all:?}");
 
-    // Corrupt the second record. Later records still supply the term and vote.
+    // Corrupt the third record, which has entry 1. Later records still supply the term and vote.
     let name = "log-0000000000000001.rwl";
     let path = cluster.data(1).join("log").join(name);
     let mut bytes = std::fs::read(&path).expect("the log");
     let second = Header::read(&bytes).expect("a record").record_bytes();
-    bytes[second + HEADER_BYTES] ^= 1;
+    let third = second
+        + Header::read(&bytes[second..])
+            .expect("a record")
+            .record_bytes();
+    bytes[third + HEADER_BYTES] ^= 1;
     std::fs::write(&path, &bytes).expect("the path should be writable");
     let corrupted = inspect_unchanged(&cluster, 1, WITHOUT_ENTRIES);
-    let place = format!("log/{name}, byte {second}");
+    let place = format!("log/{name}, byte {third}");
     let report = corrupted.damage.iter().find(|entry| entry.place == place);
     let description = &report.unwrap_or_else(|| panic!("{corrupted:?}")).what;
     assert!(description.contains("as suspect"), "{description}");

@@ -1,6 +1,7 @@
 //! Tests backup, restore and recovery from a surviving data directory.
 
 mod backup;
+mod damage;
 mod full_restore;
 mod recover;
 

@@ -1,6 +1,7 @@
 //! Detects this node's health problems, and reports them to the log, metrics and the readiness probe.
 
 mod disk_probe;
+mod files;
 mod lag;
 mod settling;
 mod startup;
@@ -40,8 +41,8 @@ const NOT_READY: &str = "not_ready";
 
 /// These are logged immediately, and in more detail, by the code that detects them.
 #[rustfmt::skip]
-const LOGGED_AT_SOURCE: [&str; 12] = [
-    "backup_failing", "certificate_expiring", CERTIFICATE_REJECTED, "data_directory_missing", "disk_full",
+const LOGGED_AT_SOURCE: [&str; 11] = [
+    "backup_failing", "certificate_expiring", CERTIFICATE_REJECTED, "disk_full",
     "log_damaged", "memory_full", "no_leader", "not_participating", PEER_CONFLICT, PEER_UNREACHABLE,
     "range_no_leader",
 ];
@@ -93,6 +94,7 @@ pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
     problems.extend(voter_problems(&main.node, &status));
     problems.extend(main.node.settings().ranges.zone_problem(&status.members));
     problems.extend(lifecycle_problem(&main.node));
+    files::report(&main.node, &mut status, &mut problems);
     problems.sort();
     problems.dedup();
     status.problems = problems;
@@ -294,6 +296,7 @@ pub async fn check_ready(main: &GroupHandle) -> Result<(), ApiError> {
 pub fn hardware_problem(node: &LocalNode) -> Option<HealthProblem> {
     let mut findings = node.findings().into_iter();
     comparison::local_problem(node)
+        .or_else(|| files::lost_files(node))
         .or_else(|| findings.find(|problem| problem.kind == DISK_STALLED))
 }
 

@@ -4,19 +4,18 @@
 //! tell. With this file, a node can re-apply up to where it was (`Raft::recall`), and so serve
 //! stale reads even if it is the last node left.
 //!
-//! The file is only a hint, and is written lazily by its own thread. It lags by milliseconds after
+//! The file may be missing, and is written lazily by its own thread. It lags by milliseconds after
 //! SIGKILL, and by up to half a minute after a power failure. Applied entries stay committed, so an
-//! old record is still correct.
+//! old record is still correct. It also reveals a WAL that has lost its end (see `evidence`).
 
 use crate::Progress;
-use crate::wal::{Files, LogFile, MAIN, open_or_create};
-use raftwerk_core::LogId;
+use crate::wal::{Files, LogFile, MAIN, is_same_file, open_or_create};
+use raftwerk_core::{Index, LogId};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -68,6 +67,43 @@ pub fn read(path: &Path) -> Applied {
     decode(&std::fs::read(path).unwrap_or_default())
 }
 
+/// How far one replica has applied its log. A range's [`Applied`] record does not say that, because
+/// it outlives the replica that wrote it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ReplicaProgress {
+    /// The replica's ID, or 0 in `main`.
+    pub replica: u64,
+    pub index: Index,
+}
+
+/// Encodes a range's second record, which older versions skip.
+fn encode_progress(group: u32, ReplicaProgress { replica, index }: ReplicaProgress) -> String {
+    format!(
+        "group {group:>10} replica {replica:>20} index {:>20}\n",
+        index.0
+    )
+    .repeat(2)
+}
+
+/// Reads each group's progress from the file, which may be missing.
+pub(crate) fn read_progress(path: &Path) -> BTreeMap<u32, ReplicaProgress> {
+    let bytes = std::fs::read(path).unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes);
+    let lines = Vec::from_iter(text.split_inclusive('\n'));
+    let record = |pair: &[&str]| {
+        let mut numbers = pair[0].split_whitespace().skip(1).step_by(2);
+        let group = numbers.next()?.parse().ok()?;
+        let progress = ReplicaProgress {
+            replica: numbers.next()?.parse().ok()?,
+            index: Index(numbers.next()?.parse().ok()?),
+        };
+        (pair.concat() == encode_progress(group, progress)).then_some((group, progress))
+    };
+    let main = decode(&bytes).remove(&MAIN);
+    let main = main.map(|LogId { index, .. }| (MAIN, ReplicaProgress { replica: 0, index }));
+    lines.windows(2).filter_map(record).chain(main).collect()
+}
+
 /// Adds records to the file in a data directory that no node is using.
 pub(crate) fn add<F: Files>(data: &F, additional: &Applied) -> io::Result<()> {
     let mut file = open_or_create(data, APPLIED)?;
@@ -109,6 +145,7 @@ impl AppliedRecords {
 struct Task {
     /// Records to write.
     applied: Applied,
+    progress: BTreeMap<u32, ReplicaProgress>,
     /// Whether to exit after writing them.
     is_closed: bool,
 }
@@ -120,8 +157,6 @@ struct Mailbox {
     changed: Condvar,
     /// Separate from `changed`, so that new records do not wake the thread during its pause.
     closed: Condvar,
-    /// Set if the file was deleted or renamed.
-    is_missing: AtomicBool,
 }
 
 impl Mailbox {
@@ -138,6 +173,7 @@ impl Mailbox {
         let mut task = task.unwrap_or_else(PoisonError::into_inner);
         Task {
             applied: std::mem::take(&mut task.applied),
+            progress: std::mem::take(&mut task.progress),
             is_closed: task.is_closed,
         }
     }
@@ -199,6 +235,7 @@ impl AppliedRecorder {
             group,
             recorder: Arc::clone(self),
             replay: None,
+            replica: 0,
         }
     }
 }
@@ -217,6 +254,8 @@ pub struct AppliedTracker {
     /// Whether the state machine can catch up to its state before the restart.
     pub can_catch_up: bool,
     group: u32,
+    /// The ID of a range's replica.
+    replica: u64,
     recorder: Arc<AppliedRecorder>,
     /// During log replay: the index at which replay ends, and the progress callback.
     replay: Option<(u64, Progress)>,
@@ -235,11 +274,10 @@ impl AppliedTracker {
         AppliedTracker { replay, ..self }
     }
 
-    /// Whether the data directory was deleted or renamed while in use. Only `main` reports this, on
-    /// behalf of the whole node.
+    /// Names the replica whose progress this is.
     #[must_use]
-    pub fn is_data_dir_missing(&self) -> bool {
-        self.group == MAIN && self.recorder.mailbox.is_missing.load(Relaxed)
+    pub fn of_replica(self, replica: u64) -> AppliedTracker {
+        AppliedTracker { replica, ..self }
     }
 
     /// Records that the state machine has applied all entries up to this one.
@@ -253,6 +291,13 @@ impl AppliedTracker {
         // If a record is already pending, the thread has been notified.
         let is_notified = !task.applied.is_empty();
         task.applied.insert(self.group, applied);
+        if self.group != MAIN {
+            let progress = ReplicaProgress {
+                replica: self.replica,
+                index: applied.index,
+            };
+            task.progress.insert(self.group, progress);
+        }
         drop(task);
         if !is_notified {
             mailbox.changed.notify_one();
@@ -277,21 +322,31 @@ fn write(file: &mut Option<File>, path: &Path, text: &str) -> io::Result<()> {
 /// detects a failing disk.
 fn run_writer(path: &Path, mailbox: &Mailbox, initial: &Applied) {
     let mut records = AppliedRecords::new(initial);
+    let encoded = |(group, progress)| (group, encode_progress(group, progress));
+    let mut ranges = BTreeMap::from_iter(read_progress(path).into_iter().map(encoded));
+    ranges.remove(&MAIN);
     let mut file = None;
     let mut last_sync = Instant::now();
     loop {
-        let Task { applied, is_closed } = mailbox.take();
-        if !applied.is_empty() {
-            let _ = write(&mut file, path, &records.update(&applied));
+        let Task {
+            applied,
+            progress,
+            is_closed,
+        } = mailbox.take();
+        let is_sync_due = last_sync.elapsed() >= SYNC_INTERVAL;
+        // Writes to a deleted file still succeed, so check that the file still has its name.
+        let deleted = file.take_if(|file| (is_sync_due || is_closed) && !is_same_file(file, path));
+        if !applied.is_empty() || deleted.is_some() {
+            ranges.extend(progress.into_iter().map(encoded));
+            let mut text = records.update(&applied);
+            text.extend(ranges.values().map(String::as_str));
+            let _ = write(&mut file, path, &text);
         }
         if is_closed {
             return;
         }
-        if last_sync.elapsed() >= SYNC_INTERVAL {
+        if is_sync_due {
             let _ = file.as_ref().map(File::sync_data);
-            // Writes to a deleted file still succeed, so check that the file still has its name.
-            let exists = path.try_exists().unwrap_or(true);
-            mailbox.is_missing.store(file.is_some() && !exists, Relaxed);
             last_sync = Instant::now();
         }
         mailbox.pause();
@@ -320,11 +375,17 @@ mod tests {
             assert_eq!(read(&path), expected);
         }
         let original = std::fs::read(&path).unwrap();
+        let progress = read_progress(&path);
+        assert_eq!(progress[&range].index, Index(5));
         for offset in 0..original.len() {
             let mut corrupt = original.clone();
             corrupt[offset] ^= 1;
-            for found in [decode(&corrupt), decode(&original[..offset])] {
-                assert!(found.len() < expected.len(), "byte {offset}");
+            for bytes in [&corrupt, &original[..offset]] {
+                std::fs::write(&path, bytes).unwrap();
+                let found = read(&path);
+                let left = read_progress(&path);
+                assert!(found != expected || left != progress, "byte {offset}");
+                assert!(left.iter().all(|(group, entry)| progress[group] == *entry));
                 assert!(found.iter().all(|(group, entry)| expected[group] == *entry));
             }
         }

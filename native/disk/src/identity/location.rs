@@ -35,6 +35,16 @@ pub enum LocationError {
         /// What is there, as a predicate such as "is an etcd data directory".
         conflict: String,
     },
+    /// The directory has a node's files, but no identity.
+    #[error("{} {conflict}. Nothing was changed. {advice}", .path.display())]
+    NoIdentity {
+        /// The rejected path.
+        path: PathBuf,
+        /// What is there.
+        conflict: String,
+        /// What to do.
+        advice: String,
+    },
     /// The path contains `~` or a variable that no shell has expanded.
     #[error(
     "the path {} contains {component:?}, which looks like an unexpanded shell expression. \
@@ -48,6 +58,8 @@ pub enum LocationError {
         component: std::ffi::OsString,
     },
 }
+
+const NO_IDENTITY: &str = "identity.json is missing";
 
 /// Files that a node writes only after `identity.json`.
 #[rustfmt::skip]
@@ -95,6 +107,13 @@ pub fn check(path: &Path, owner: Owner, flag_files: &[&PathBuf]) -> Result<(), L
         .or_else(|| unexpected_content(path, owner, &flag_files));
     match conflict {
         None => Ok(()),
+        Some(conflict) if owner == Owner::Node && conflict.ends_with(NO_IDENTITY) => {
+            Err(LocationError::NoIdentity {
+                path: path.to_path_buf(),
+                conflict,
+                advice: crate::evidence::advice(path),
+            })
+        }
         Some(conflict) => Err(LocationError::Occupied {
             path: path.to_path_buf(),
             conflict,
@@ -190,10 +209,7 @@ fn unexpected_content(path: &Path, owner: Owner, flag_files: &[PathBuf]) -> Opti
         let names = entries.iter().map(DirEntry::file_name);
         let mut node_files = names.filter(|name| AFTER_IDENTITY.iter().any(|known| name == known));
         Some(match node_files.next() {
-            Some(name) => format!(
-                "contains a node's {}, but identity.json is missing",
-                name.display()
-            ),
+            Some(name) => format!("contains a node's {}, but {NO_IDENTITY}", name.display()),
             None => {
                 let name = entries.first()?.file_name();
                 format!(

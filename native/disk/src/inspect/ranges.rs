@@ -139,6 +139,10 @@ impl Inspection {
                 format!("no snapshot matches the log. {LOST_SNAPSHOT_OUTCOME}"),
             );
         }
+        if let Some(id) = raftwerk_wire::entries::first_corrupt(&state.entries) {
+            let place = format!("log, entry {id} of group {group}");
+            self.report_corruption(place, "its command is damaged: checksum mismatch");
+        }
         Ok(Replica {
             group,
             range: None,

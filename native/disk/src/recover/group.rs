@@ -3,7 +3,7 @@
 use super::RecoverError;
 use crate::identity::{group_cluster_id, snapshot_dir_name};
 use crate::snapshots::boot;
-use crate::snapshots::directory::SnapshotDir;
+use crate::snapshots::directory::{SnapshotDir, SnapshotError};
 use crate::wal::inspect::ReadOnly;
 use crate::wal::{DirFiles, MAIN, State};
 use raftwerk_core::{
@@ -160,6 +160,9 @@ fn load_newest_snapshot(
     for (name, last) in dir.candidates(log.installed).map_err(failed)? {
         match boot::load(dir, &name, last).map_err(failed)? {
             Ok((meta, store)) => return Ok((Some(meta), store)),
+            // The log still has all the entries of this snapshot.
+            Err(SnapshotError::Corrupt(_))
+                if log.base == Index(0) && log.last_index() >= last.index => {}
             Err(err) => lost.push(format!("the snapshot {name} cannot be used: {err}")),
         }
     }

@@ -10,7 +10,7 @@
 //! A file gets one of the first two names only once its content is durable, and the rename is
 //! synced too.
 
-use super::load::load;
+use super::load::{load, verify};
 use crate::Progress;
 use crate::wal::{Files, LogFile};
 use raftwerk_core::{ClusterId, LogId, SnapshotMeta};
@@ -130,6 +130,14 @@ impl<F: Files> SnapshotDir<F> {
         let active_snapshots = self.active()?.into_iter();
         names.extend(active_snapshots.map(|last| (active_name(last), last)));
         Ok(names)
+    }
+
+    /// The metadata of the newest active snapshot that passes its checksum.
+    pub(crate) fn newest_intact(&self) -> Option<SnapshotMeta> {
+        self.active().ok()?.into_iter().find_map(|last| {
+            let header = verify(self.files.open(&active_name(last)).ok()?)?;
+            (header.cluster == self.cluster && header.meta.last == last).then_some(header.meta)
+        })
     }
 
     /// Writes an active snapshot atomically.

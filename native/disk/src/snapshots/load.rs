@@ -34,13 +34,8 @@ pub(super) fn load(
         | SnapshotFileError::BadLength
         | SnapshotFileError::BadHash => SnapshotError::Corrupt(err.to_string()),
     };
-    let length = file.length()?;
-    // Read generously, so that the largest header fits together with the fixed fields before it.
-    let mut prefix = vec![0; length.min(2 * MAX_HEADER_BYTES as u64) as usize];
-    file.read_at(0, &mut prefix)?;
-    let (header, start) = match SnapshotHeader::read(&prefix) {
-        Ok((header, start)) if length - start as u64 == header.meta.bytes => (header, start as u64),
-        Ok(_) => return Ok(Err(unusable(SnapshotFileError::BadLength))),
+    let (header, start, length) = match read_header(&mut file)? {
+        Ok((header, state)) => (header, state.start, state.end),
         Err(err) => return Ok(Err(unusable(err))),
     };
     let (sender, blocks) = sync_channel(SNAPSHOT_READS_WAITING);
@@ -64,6 +59,31 @@ pub(super) fn load(
         return Ok(Err(unusable(SnapshotFileError::BadHash)));
     }
     Ok(check(header, cluster, store))
+}
+
+/// Returns the header of a file whose length and hash are correct, without decoding its store.
+pub(super) fn verify(mut file: impl LogFile) -> Option<SnapshotHeader> {
+    let (header, state) = read_header(&mut file).ok()?.ok()?;
+    let (no_decoder, _) = sync_channel(0);
+    let hash = read_blocks(file, state, &no_decoder).ok()?;
+    (hash == header.meta.hash).then_some(header)
+}
+
+/// Returns the header, and the position of the state.
+fn read_header(
+    file: &mut impl LogFile,
+) -> io::Result<Result<(SnapshotHeader, Range<u64>), SnapshotFileError>> {
+    let length = file.length()?;
+    // Read generously, so that the largest header fits together with the fixed fields before it.
+    let mut prefix = vec![0; length.min(2 * MAX_HEADER_BYTES as u64) as usize];
+    file.read_at(0, &mut prefix)?;
+    Ok(match SnapshotHeader::read(&prefix) {
+        Ok((header, start)) if length - start as u64 == header.meta.bytes => {
+            Ok((header, start as u64..length))
+        }
+        Ok(_) => Err(SnapshotFileError::BadLength),
+        Err(err) => Err(err),
+    })
 }
 
 /// Validates a snapshot whose hash is correct. A decoding error then means a newer format.

@@ -95,6 +95,13 @@ impl Content {
         groups.map(|(id, group)| group.state.head(*id, group.record))
     }
 
+    /// The name of each segment, and the size of its records.
+    pub fn segments(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.segments
+            .iter()
+            .map(|segment| (segment.name.as_str(), segment.bytes))
+    }
+
     /// The number of segments.
     pub fn segment_count(&self) -> usize {
         self.segments.len()

@@ -1,11 +1,10 @@
 //! Recovers from the corruption of an acknowledged record (see "Protocol-Aware Recovery for
 //! Consensus-Based Storage", FAST 2018).
 //!
-//! Records after the corruption cannot be replayed, because the log would have a gap. But their
-//! seals and segment headers still hold each group's *head*: its term, vote and last index. If no
-//! such record covers the corrupt ones, a vote may be lost and the node must not start. Otherwise,
-//! every group that changed at or after the corruption becomes suspect, and the others have lost
-//! nothing.
+//! The seals and segment headers after the corruption hold each group's *head*: its term, vote and
+//! last index. If no such record covers the corrupt ones, a vote may be lost and the node must not
+//! start. Otherwise, every group that changed at or after the corruption becomes suspect, unless
+//! `salvage` can continue its log. The other groups have lost nothing.
 //!
 //! Records after the last readable seal count too. Their batch may have been acknowledged before a
 //! power failure destroyed its seal.
@@ -16,6 +15,7 @@
 //! from it to the end of the segment.
 
 use super::encoder::ALL_RECORDS;
+use super::salvage::{Coverage, Salvage};
 use super::scan::{Corruption, Scan, first_record, is_known_synced, is_same_wal, read_start};
 use super::segment::Segment;
 use super::{Groups, State, end_after};
@@ -23,7 +23,7 @@ use crate::older_versions;
 use raftwerk_wire::record::{
     self, Change, FORMAT, GroupState, HEADER_BYTES, Header, Record, RecordKind,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Updates `groups`, the state before the corruption, with their latest terms and votes, and marks
 /// the groups that lost entries as suspect. Returns `None` if a term or vote may be lost.
@@ -32,6 +32,7 @@ pub(super) fn repair<F>(
     segments: &[Segment<F>],
     intact: &Scan,
     corruption: &Corruption,
+    covered: Option<Coverage>,
 ) -> Option<()> {
     // If even the first segment's header is corrupt, no group's state is known. Record number 0
     // makes every group count as affected.
@@ -39,10 +40,22 @@ pub(super) fn repair<F>(
         0 => 0,
         _ => corruption.record,
     };
-    let heads = scan_after_corruption(segments, intact, corruption, first_lost_record)?;
+    let mut salvage = covered.map(|covered| Salvage::new(&intact.content, covered));
+    let heads = scan_after_corruption(
+        segments,
+        intact,
+        corruption,
+        first_lost_record,
+        &mut salvage,
+    );
+    let mut complete = BTreeSet::new();
+    for (group, state, is_complete) in salvage.into_iter().flat_map(Salvage::finish) {
+        groups.insert(group, state);
+        complete.extend(is_complete.then_some(group));
+    }
     // Only groups that changed at or after the corruption have lost anything. `head.record` is the
     // last record that changed the group.
-    for head in heads
+    for head in heads?
         .into_values()
         .filter(|head| head.record >= first_lost_record)
     {
@@ -58,6 +71,10 @@ pub(super) fn repair<F>(
         state.replica = head.replica;
         state.hard_state = head.hard_state;
         state.suspicion = head.suspicion;
+        if complete.contains(&head.group) && state.last_index() == head.end {
+            state.installed = head.installed;
+            continue;
+        }
         // The entries from the end of the readable log to the real last index (`head.end`) are
         // lost. That does not matter for a destroyed replica.
         if !head.replica.destroyed {
@@ -74,11 +91,13 @@ fn scan_after_corruption<F>(
     intact: &Scan,
     corruption: &Corruption,
     first_lost_record: u64,
+    salvage: &mut Option<Salvage>,
 ) -> Option<BTreeMap<u32, GroupState>> {
     let corrupt_segment = segments.get(corruption.segment)?;
     let stored_owner = first_record(&corrupt_segment.bytes).and_then(record::read_identity);
     let mut tail = TailScan {
         intact,
+        salvage,
         format: stored_owner.map_or(FORMAT, |stored_owner| stored_owner.format),
         next_record: corruption.record,
         first_unresolved_loss: Some(first_lost_record),
@@ -114,7 +133,8 @@ fn scan_after_corruption<F>(
 }
 
 /// The state of the scan after the corruption.
-struct TailScan<'a> {
+struct TailScan<'a, 'b> {
+    salvage: &'a mut Option<Salvage<'b>>,
     intact: &'a Scan,
     /// The format of the current segment.
     format: u16,
@@ -129,12 +149,13 @@ struct TailScan<'a> {
     heads: BTreeMap<u32, GroupState>,
 }
 
-impl TailScan<'_> {
+impl TailScan<'_, '_> {
     /// Marks the unread records before this number as lost.
     fn skip_to(&mut self, number: u64) {
         if number > self.next_record {
             self.first_unresolved_loss.get_or_insert(self.next_record);
             self.next_record = number;
+            self.salvage.iter_mut().for_each(Salvage::on_gap);
         }
     }
 
@@ -174,6 +195,11 @@ impl TailScan<'_> {
     /// has the heads of all groups that the lost records may have changed, the loss is resolved.
     /// Returns `None` if the record cannot be decoded, or belongs to another WAL.
     fn read_heads(&mut self, kind: RecordKind, body: &[u8]) -> Option<()> {
+        // If the first bad record is readable, it contradicts the log, and so may all later ones.
+        // Older formats have no seals.
+        if self.next_record == self.intact.next_record || kind == RecordKind::Change {
+            *self.salvage = None;
+        }
         // `heads` lists every group that was changed by record number `complete_from` or a later
         // one.
         let (complete_from, heads) = match kind {
@@ -189,7 +215,10 @@ impl TailScan<'_> {
                 // A seal ends a batch, and lists the recently changed groups.
                 Record::Seal { from, heads } => (from, heads),
                 other => {
-                    self.track_record(other);
+                    self.track_record(&other);
+                    if let Some(salvage) = self.salvage {
+                        salvage.on_record(self.next_record, other);
+                    }
                     return Some(());
                 }
             },
@@ -214,18 +243,23 @@ impl TailScan<'_> {
         }
         let heads = heads.into_iter().map(|head| (head.group, head));
         self.heads.extend(heads);
+        if let Some(salvage) = self.salvage
+            && self.first_unresolved_loss.is_none()
+        {
+            salvage.on_heads(&self.heads);
+        }
         Some(())
     }
 
     /// Updates the term, vote and last index of the group that this record changes.
-    fn track_record(&mut self, record: Record) {
-        match record {
-            Record::Change { group, change } => self.track_change(group, &change),
+    fn track_record(&mut self, record: &Record) {
+        match *record {
+            Record::Change { group, ref change } => self.track_change(group, change),
             Record::Replica {
                 group,
                 replica,
                 suspicion,
-                change,
+                ref change,
             } => {
                 let head = self.heads.entry(group).or_default();
                 if head.replica != replica {
@@ -233,7 +267,7 @@ impl TailScan<'_> {
                 }
                 head.replica = replica;
                 head.suspicion = suspicion;
-                self.track_change(group, &change);
+                self.track_change(group, change);
             }
             Record::Copy { .. } | Record::Seal { .. } => {}
         }

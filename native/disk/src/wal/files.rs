@@ -8,7 +8,7 @@ use rustix::io::Errno;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -86,6 +86,12 @@ pub(crate) fn open_or_create<F: Files>(files: &F, name: &str) -> io::Result<F::F
     }
 }
 
+/// Whether `path` still names this open file.
+pub(crate) fn is_same_file(file: &File, path: &Path) -> bool {
+    let both = file.metadata().ok().zip(path.metadata().ok());
+    both.is_some_and(|(open, named)| (open.dev(), open.ino()) == (named.dev(), named.ino()))
+}
+
 /// Extends `bytes`, which belong at `offset`, with zeros up to the offset `until`.
 pub(super) fn padded(offset: u64, bytes: &[u8], until: u64) -> Vec<u8> {
     let mut padded = bytes.to_vec();
@@ -123,7 +129,7 @@ pub fn retry_on_emfile<T>(mut work: impl FnMut() -> io::Result<T>) -> io::Result
 #[derive(Clone, Debug)]
 pub struct DirFiles {
     path: PathBuf,
-    /// Kept open, so that a directory fsync never needs a new file descriptor.
+    /// Kept open, so that a directory fsync normally needs no new file descriptor.
     dir: Arc<File>,
 }
 
@@ -178,6 +184,10 @@ impl Files for DirFiles {
     }
 
     fn sync_dir(&self) -> io::Result<()> {
+        // The directory may have been deleted and created again.
+        if !is_same_file(&self.dir, &self.path) && self.path.is_dir() {
+            return retry_on_emfile(|| File::open(&self.path))?.sync_all();
+        }
         self.dir.sync_all()
     }
 

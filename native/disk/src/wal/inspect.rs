@@ -1,8 +1,9 @@
 //! Read-only inspection of a WAL. Reports what recovery would find, even while a node is using it.
 
 use super::read::{TornTail, read};
-use super::{Files, Groups, LogFile, MAIN, State, WalError};
-use raftwerk_wire::record::FileIdentity;
+use super::scan::first_record;
+use super::{Coverage, Files, Groups, LogFile, MAIN, State, WalError, segment_number};
+use raftwerk_wire::record::{FileIdentity, read_identity};
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
@@ -13,7 +14,7 @@ use std::path::PathBuf;
 pub struct LogContent {
     /// The owning node and cluster, or `None` if the WAL has no records.
     pub owner: Option<FileIdentity>,
-    /// The groups after recovery. If recovery would fail, their state before the corruption.
+    /// The groups after recovery. If recovery would fail, their readable part.
     pub groups: Groups,
     /// Segment names and lengths, oldest first.
     pub files: Vec<(String, usize)>,
@@ -26,6 +27,17 @@ pub struct LogContent {
 }
 
 impl LogContent {
+    /// Whether the WAL is corrupt, but no group needs the unreadable records.
+    pub(crate) fn is_corruption_harmless(&self) -> bool {
+        matches!(
+            self.end,
+            Ending::Corruption {
+                repairable: true,
+                ..
+            }
+        ) && self.groups.values().all(|log| log.suspicion.is_none())
+    }
+
     /// The log of `main`.
     #[must_use]
     pub fn main(&self) -> &State {
@@ -57,8 +69,24 @@ pub enum Ending {
 
 /// Inspects the log in a directory.
 pub fn inspect_log<F: Files>(files: &F) -> Result<LogContent, WalError> {
+    inspect_with(files, None)
+}
+
+/// The owner in the first readable segment header.
+pub(crate) fn owner_of<F: Files>(files: &F) -> Option<FileIdentity> {
+    files.names().ok()?.iter().find_map(|name| {
+        segment_number(name)?;
+        read_identity(first_record(&files.open(name).ok()?.read().ok()?)?)
+    })
+}
+
+/// Like [`inspect_log`], but skips corrupt records that are `covered` by snapshots.
+pub(crate) fn inspect_with<F: Files>(
+    files: &F,
+    covered: Option<Coverage>,
+) -> Result<LogContent, WalError> {
     let recovered = read(files, None)?;
-    let groups = recovered.groups();
+    let (groups, outcome) = recovered.groups(covered);
     let end = match &recovered.end {
         Ok(_) => recovered.torn_tail().map_or(Ending::Clean, Ending::Torn),
         Err(corruption) => Ending::Corruption {
@@ -66,13 +94,10 @@ pub fn inspect_log<F: Files>(files: &F) -> Result<LogContent, WalError> {
             offset: corruption.offset as u64,
             record: corruption.record,
             reason: corruption.reason,
-            repairable: !matches!(groups, Err(WalError::Unrecoverable { .. })),
+            repairable: !matches!(outcome, Err(WalError::Unrecoverable { .. })),
         },
     };
-    let (groups, error) = match groups {
-        Ok(groups) => (groups, None),
-        Err(error) => (recovered.scan.content.to_groups(), Some(error)),
-    };
+    let error = outcome.err();
     let segments = recovered.segments.iter();
     let next_record = recovered.scan.next_record;
     Ok(LogContent {

@@ -4,11 +4,14 @@ use super::encoder::Encoder;
 use super::read::{RecoveredWal, TornTail, read};
 use super::scan::LogEnd;
 use super::segment::{Segment, create_file, save_corrupt_copy};
+use super::verify::Tail;
 use super::{
-    Files, LogFile, Sizes, Wal, WalError, io_error, rewrite, sync_dir, sync_error, watermark,
+    Coverage, Files, LogFile, Sizes, State, Wal, WalError, io_error, rewrite, sync_dir, sync_error,
+    watermark,
 };
 use crate::older_versions;
 use raftwerk_wire::record::FileIdentity;
+use std::collections::BTreeMap;
 
 impl<F: Files> Wal<F> {
     /// Opens the WAL in a directory, or creates it. Also returns the torn write that was truncated,
@@ -18,10 +21,28 @@ impl<F: Files> Wal<F> {
         identity: FileIdentity,
         sizes: Sizes,
     ) -> Result<(Wal<F>, Option<TornTail>), WalError> {
+        Wal::open_checked(files, identity, sizes, None, |_, _| None)
+    }
+
+    /// Like [`Wal::open`], but skips corrupt records that are `covered` by snapshots. Before any
+    /// file is changed, `fatal_loss` receives the recovered logs and whether the WAL is corrupt,
+    /// and may return a reason not to continue.
+    pub fn open_checked(
+        files: F,
+        identity: FileIdentity,
+        sizes: Sizes,
+        covered: Option<Coverage>,
+        fatal_loss: impl FnOnce(&BTreeMap<u32, &State>, bool) -> Option<String>,
+    ) -> Result<(Wal<F>, Option<TornTail>), WalError> {
         let mut recovered = read(&files, Some(identity))?;
         // Corruption, or an older version's `suspect` file, requires rewriting the whole WAL.
         if recovered.end.is_err() || recovered.suspect_file.is_some() {
-            let groups = recovered.groups()?;
+            let (groups, outcome) = recovered.groups(covered);
+            outcome?;
+            let logs = groups.iter().map(|(group, state)| (*group, state));
+            if let Some(loss) = fatal_loss(&logs.collect(), recovered.end.is_err()) {
+                return Err(WalError::Lost(loss));
+            }
             let first_corrupt = recovered
                 .end
                 .as_ref()
@@ -41,6 +62,8 @@ impl<F: Files> Wal<F> {
                 older_versions::suspect_file::remove(&files)?;
             }
             recovered = read(&files, Some(identity))?;
+        } else if let Some(loss) = fatal_loss(&recovered.scan.content.states().collect(), false) {
+            return Err(WalError::Lost(loss));
         }
         let torn = recovered.torn_tail();
         Ok((Wal::resume(files, identity, sizes, recovered)?, torn))
@@ -75,9 +98,11 @@ impl<F: Files> Wal<F> {
         }
         let watermark = watermark::open(&files)?;
         let mut encoder = Encoder::new(scan.content, scan.format, scan.next_record);
+        let mut tail = Tail::default();
         let (name, file, offset, length) = match segments.pop().zip(end) {
             Some((mut last, end)) => {
                 let length = sync_tail(&mut last, &end)?;
+                tail = Tail::of(0, &last.bytes[..end.offset.min(last.bytes.len())]);
                 (last.name, last.file, end.offset as u64, length)
             }
             // The WAL has no record yet, so start its first segment.
@@ -100,6 +125,9 @@ impl<F: Files> Wal<F> {
             encoder,
             should_roll: false,
             is_low_on_space: false,
+            verified_tail: tail.clone(),
+            tail,
+            is_detached: false,
             closed: false,
         };
         // Records that survived from an incomplete batch are now part of the log, so they need a

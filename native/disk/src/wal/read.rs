@@ -6,7 +6,7 @@
 
 use super::scan::{Corruption, LogEnd, Scan, ScanError, first_record};
 use super::segment::{Segment, read_segments};
-use super::{Files, Groups, MAIN, WalError, corruption, names, watermark};
+use super::{Coverage, Files, Groups, MAIN, WalError, corruption, names, watermark};
 use crate::older_versions::suspect_file::SuspectFile;
 use raftwerk_core::{ClusterId, NodeId};
 use raftwerk_wire::record::{self, FORMAT, FileIdentity, FileStart};
@@ -92,10 +92,15 @@ fn is_rewrite<F>(segment: &Segment<F>) -> bool {
 impl<F> RecoveredWal<F> {
     /// Returns the recovered groups. A group that has lost entries has their range in `suspicion`.
     ///
-    /// # Errors
-    /// A term or vote may have been lost.
-    pub fn groups(&self) -> Result<Groups, WalError> {
+    /// The second result is an error if a term or vote may have been lost. The groups then hold
+    /// what is readable.
+    pub fn groups(&self, covered: Option<Coverage>) -> (Groups, Result<(), WalError>) {
         let mut groups = self.scan.content.to_groups();
+        let outcome = self.repair(&mut groups, covered);
+        (groups, outcome)
+    }
+
+    fn repair(&self, groups: &mut Groups, covered: Option<Coverage>) -> Result<(), WalError> {
         // After corruption, the latest term and vote normally have to be found in a later record.
         // But version 0.1.0 saves them in a separate file before it truncates a corrupt log. If it
         // crashed during that repair, the file has them. That version's WAL holds only one group.
@@ -104,13 +109,14 @@ impl<F> RecoveredWal<F> {
         if let Err(corruption) = &self.end
             && !has_saved_vote
         {
-            let repaired = corruption::repair(&mut groups, &self.segments, &self.scan, corruption);
+            let repaired =
+                corruption::repair(groups, &self.segments, &self.scan, corruption, covered);
             repaired.ok_or_else(|| corruption.to_error())?;
         }
         if let Some(file) = self.suspect_file {
             file.apply(groups.entry(MAIN).or_default())?;
         }
-        Ok(groups)
+        Ok(())
     }
 
     /// The torn write at the end of the log, if any.

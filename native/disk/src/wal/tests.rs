@@ -447,6 +447,7 @@ mod kill;
 mod newer;
 mod no_file;
 mod older_versions;
+mod salvage;
 mod trim;
 
 #[test]

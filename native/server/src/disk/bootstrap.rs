@@ -1,6 +1,6 @@
 //! Initializes a new data directory with an identity and the first log write.
 
-use super::messages::NO_IDENTITY;
+use super::messages::{NO_IDENTITY, loss_error};
 use crate::options::NodeOptions;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::{Write, WriteSeq};
@@ -61,14 +61,14 @@ pub fn bootstrap_wal(
     options: &NodeOptions,
     identity: &Identity,
     wal: &mut Wal<DirFiles>,
-) -> std::io::Result<()> {
+) -> Result<(), NodeError> {
     let first = first_state(options, identity);
     let state = wal.group(MAIN);
     if *state == State::default() {
         wal.append(&[(MAIN, first_write(&first))])
-            .map_err(std::io::Error::other)?;
+            .map_err(|err| super::data_error(&options.data, &err))?;
     } else if *state != first {
-        return Err(std::io::Error::other(NO_IDENTITY));
+        return Err(loss_error(&options.data, &NO_IDENTITY));
     }
     Ok(())
 }

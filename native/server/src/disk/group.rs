@@ -1,7 +1,7 @@
 //! Boots one group's Raft core from disk, and connects it to the writer threads. `main` and range
 //! replicas share this code.
 
-use super::messages::{describe, unrecoverable_error};
+use super::messages::{describe, loss_error};
 use super::{data_error, progress};
 use crate::options::NodeOptions;
 use raftwerk_channels::clock;
@@ -12,18 +12,19 @@ use raftwerk_channels::settings::LocalSettings;
 use raftwerk_channels::stats::Activity;
 use raftwerk_core::{Condition, Config, Raft, Write};
 use raftwerk_disk::Progress;
-use raftwerk_disk::boot::{self, LoadedGroup, OtherNodes};
+use raftwerk_disk::boot::{self, BootError, LoadedGroup, NO_OTHER_VOTER, OtherNodes};
 use raftwerk_disk::flusher::{Flusher, LogQueue};
 use raftwerk_disk::identity::applied::{APPLIED, AppliedRecorder, AppliedTracker};
 use raftwerk_disk::identity::{group_cluster_id, snapshot_dir_name};
 use raftwerk_disk::limits::RESERVE_BYTES;
+use raftwerk_disk::monitor::FileMonitor;
 use raftwerk_disk::snapshots::directory::SnapshotDir;
 use raftwerk_disk::snapshots::{SnapshotDisk, SnapshotEvent, SnapshotObserver, Snapshots};
 use raftwerk_disk::wal::{DirFiles, MAIN, Repair, State, TornTail, Wal, WalError};
 use raftwerk_kv::Store;
 use raftwerk_peers::{Links, Peers};
 use raftwerk_wire::frame::ChunkAck;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::warn;
@@ -52,6 +53,15 @@ impl Writers {
             log: Flusher::start(wal, reserve_bytes(options), on_sync),
             applied: AppliedRecorder::start(&options.data.join(APPLIED)),
         }
+    }
+
+    /// Starts checking the node's files. The results are published in `inbox`, which is `main`'s.
+    fn monitor_files(&self, data: &Path, inbox: &Arc<Inbox>) -> Result<(), NodeError> {
+        let publish_to = Arc::clone(inbox);
+        let monitor = FileMonitor::new(data, move |status| publish_to.progress().set_files(status));
+        let monitor = monitor.map_err(|err| data_error(data, &err))?;
+        inbox.progress().set_file_checker(self.log.monitor(monitor));
+        Ok(())
     }
 }
 
@@ -109,7 +119,12 @@ impl GroupDisk {
         // The first index that a torn tail would have held.
         let cut_at = log.last_index().next();
         let loaded = boot::load(log, &snapshot_dir, others, repair);
-        let mut loaded = loaded.map_err(|err| data_error(&options.data, &err))?;
+        let mut loaded = loaded.map_err(|err| match err {
+            BootError::SnapshotLost(_) | BootError::CorruptEntry(_) => {
+                loss_error(&options.data, &err)
+            }
+            _ => data_error(&options.data, &err),
+        })?;
         // Report a torn tail, unless the loader has found worse damage.
         if torn.is_some() && loaded.durable.condition == Condition::Clean {
             loaded.durable.condition = Condition::TornTail { cut_at };
@@ -140,7 +155,7 @@ impl GroupDisk {
         let GroupDisk { group, loaded, .. } = self;
         loaded.repairs.iter().for_each(|note| warn!("{note}"));
         let mut raft = Raft::boot(config, loaded.durable, clock::now())
-            .map_err(|error| NodeError::Data(error.to_string()))?;
+            .map_err(|error| loss_error(&self.data, &error))?;
         // A suspect log has lost acknowledged entries, which only another voter can restore.
         if raft.view().suspect().is_some() {
             // Truncating the damaged log may have removed a membership change. Refuse to start if
@@ -148,7 +163,8 @@ impl GroupDisk {
             let was_sole_voter = loaded.is_sole_voter;
             let is_sole_voter_now = raft.view().suspect_alone();
             if was_sole_voter || is_sole_voter_now {
-                return Err(unrecoverable_error(&self.data, &self.log_health));
+                let loss = format!("{}. {NO_OTHER_VOTER}", self.log_health);
+                return Err(loss_error(&self.data, &loss));
             }
             warn!("not voting until the lost log entries are recovered");
         }
@@ -183,11 +199,21 @@ impl GroupDisk {
         // The last entry that the previous run applied is committed. `recall` restores the commit
         // index to that entry, so that the log can be replayed without a leader.
         let applied = writers.applied.tracker(group, |entry| raft.recall(entry));
+        // `main` boots first.
+        if group == MAIN {
+            writers.monitor_files(&self.data, inbox)?;
+        }
+        let log = writers.log.queue(group, on_write, report);
+        if let Some(meta) = raft.view().snapshot() {
+            log.on_snapshot(Ok(meta.last));
+        }
         Ok(Booted {
-            applied: applied.with_progress(replaying),
+            applied: applied
+                .of_replica(raft.view().id().0)
+                .with_progress(replaying),
             raft,
             store: loaded.store,
-            log: Box::new(writers.log.queue(group, on_write, report)),
+            log: Box::new(log),
             snapshots: Snapshots::start(self.snapshots, listener),
         })
     }

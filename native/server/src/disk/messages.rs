@@ -2,15 +2,18 @@
 
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::Condition;
-use raftwerk_disk::boot::NO_OTHER_VOTER;
+use raftwerk_disk::evidence::advice;
 use raftwerk_disk::wal::TornTail;
 use raftwerk_wire::explain::suspicion as suspicion_in_words;
+use std::fmt::Display;
 use std::path::Path;
 
 /// The error for a log whose owner is unknown.
-pub const NO_IDENTITY: &str = "there is a log, but identity.json is missing. Restore that file; \
-                               or remove the node from the cluster, and start a new one with an \
-                               ID that was never used";
+pub const NO_IDENTITY: &str = "there is a log, but identity.json is missing";
+
+/// The condition of a log whose corrupt records were not needed.
+pub const REPAIRED: &str = "repaired: damaged records were skipped, and copies of their files are \
+                            kept in the log directory. Check the disk";
 
 /// Describes the log's condition.
 pub fn describe(condition: Condition, torn: Option<TornTail>) -> String {
@@ -48,11 +51,7 @@ pub fn bootstrap_message(data: &Path, peers: &[u64]) -> String {
     format!("bootstrapping a new cluster in {}{when}", path.display())
 }
 
-/// The error for a corrupt log that no other voter can repair.
-pub fn unrecoverable_error(data: &Path, log_health: &str) -> NodeError {
-    NodeError::Data(format!(
-        "{log_health}. {NO_OTHER_VOTER}. Restore the data directory from an intact copy. The \
-         corrupt log is kept in {}, in files whose names begin with damaged-",
-        data.join("log").display()
-    ))
+/// The error for a data directory that has lost too much for its node to start.
+pub fn loss_error(data: &Path, loss: &dyn Display) -> NodeError {
+    NodeError::Data(format!("{}: {loss}. {}", data.display(), advice(data)))
 }

@@ -10,11 +10,6 @@ use raftwerk_node::{Halt, ReplicaInput};
 use raftwerk_wire::entries::newer_entry_error;
 use tracing::{error, info, warn};
 
-const DATA_DIR_MISSING: &str = "the data directory was deleted or renamed while the node was \
-                    running: writes that it acknowledges now will be lost when it stops. Put the \
-                    directory back, or remove this node from the cluster and start a new one with \
-                    an ID that was never used";
-
 const DISK_LOW: &str = "the disk is full and the node is using its reserve. It rejects client \
                    writes as leader, and stops when the reserve runs out. Free disk space";
 
@@ -81,8 +76,8 @@ impl Iteration<'_> {
         }
     }
 
-    /// Logs a warning for each member that this leader finds to have lost acknowledged entries, and
-    /// if this node's own data directory has disappeared. Each warning is logged only once.
+    /// Logs a warning for each member that this leader finds to have lost acknowledged entries.
+    /// Each warning is logged only once.
     pub(super) fn warn_about_data_loss(&mut self) {
         let with_data_loss = self.node[self.group].raft().view().broken();
         if with_data_loss != self.driver.members_with_data_loss {
@@ -94,10 +89,6 @@ impl Iteration<'_> {
                 warn!("node {node}: {LOST_ENTRIES_MESSAGE}");
             }
             self.driver.members_with_data_loss = with_data_loss;
-        }
-        if !self.driver.status.disk_gone && self.driver.applied_tracker.is_data_dir_missing() {
-            self.driver.status.disk_gone = true;
-            warn!("{DATA_DIR_MISSING}");
         }
     }
 

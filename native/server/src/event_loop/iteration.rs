@@ -125,6 +125,9 @@ impl Iteration<'_> {
             PriorityEvent::Disk(DiskReport::SnapshotNeeded) => {
                 self.input(now, ReplicaInput::LogBlocksCleanup)
             }
+            PriorityEvent::Disk(DiskReport::SnapshotMissing) => {
+                self.input(now, ReplicaInput::SnapshotCorrupt)
+            }
             PriorityEvent::Disk(DiskReport::Failed { seq, error }) => {
                 error!("the disk failed, stopping: {error}");
                 self.driver.disk_error = Some(error);

@@ -3,7 +3,7 @@
 //! An idle WAL thread starts an fsync as soon as it receives a write. If each range passed on its
 //! writes at once, the first range would get an fsync to itself, and the others would wait for it.
 
-use raftwerk_core::Write;
+use raftwerk_core::{LogId, Write};
 use raftwerk_disk::flusher::LogQueue;
 
 /// One group's queue to the WAL thread. The core's `Limits::writes_in_flight` bounds the buffer.
@@ -32,6 +32,11 @@ impl LogBuffer {
         }
     }
 
+    /// Reports the last entry of the group's new snapshot, or why it could not be written.
+    pub fn on_snapshot(&self, result: Result<LogId, String>) {
+        self.queue.on_snapshot(result);
+    }
+
     /// Records that the group has recovered its lost entries. This must not overtake their writes.
     pub fn clear_suspicion(&mut self) {
         self.submit();
@@ -52,6 +57,8 @@ mod tests {
         fn write(&self, write: Write) {
             self.0.send(Some(write.seq.0)).unwrap();
         }
+
+        fn on_snapshot(&self, _: Result<LogId, String>) {}
 
         fn clear_suspicion(&self) {
             self.0.send(None).unwrap();

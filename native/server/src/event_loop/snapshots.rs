@@ -17,6 +17,7 @@ impl Iteration<'_> {
                 let last = meta.last;
                 info!("wrote a snapshot up to {last}, {} bytes", meta.bytes);
                 self.input(now, ReplicaInput::SnapshotTaken(*meta));
+                self.driver.log.on_snapshot(Ok(last));
                 // The core now knows this snapshot, so older ones can be deleted.
                 self.driver.snapshots.set_active(last);
                 self.driver.metrics.snapshots_taken.inc();
@@ -24,6 +25,7 @@ impl Iteration<'_> {
             SnapshotEvent::Failed(reason) => {
                 warn!("could not write a snapshot, so the log keeps growing: {reason}");
                 self.input(now, ReplicaInput::SnapshotFailed);
+                self.driver.log.on_snapshot(Err(reason));
                 self.driver.metrics.snapshots_failed.inc();
             }
             // A snapshot from the leader is staged: verified and on disk, but not installed. Keep

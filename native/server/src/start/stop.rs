@@ -5,9 +5,10 @@
 //!    leader.
 //! 2. New client connections are refused, and requests in progress finish. The node stays in the
 //!    cluster, because those requests may need its acknowledgement.
-//! 3. Peer connections are closed, and the event loop and WAL thread finish their work.
+//! 3. Peer connections are closed, and missing files are rewritten from memory.
+//! 4. The event loop and WAL thread finish their work.
 //!
-//! Killing the node at any point loses no data.
+//! Killing the node at any point loses no data, as long as its files are complete.
 
 use super::RunningNode;
 use crate::limits::{STOP_TIMEOUT, TRANSFER_TIMEOUT};
@@ -17,13 +18,14 @@ use raftwerk_channels::call::{Completion, Submission};
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_core::{NodeId, Outcome, Refusal};
+use raftwerk_disk::limits::REWRITE_TIMEOUT;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_node::forward::{Executor, RequestError, RetryWindow};
 use raftwerk_node::node::{AttemptError, Call, MAIN};
 use raftwerk_node::{AdminOutcome, AdminRequest, AdminResult, ReplicaRequest, Reply};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 /// The polling interval for conditions that send no notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -65,6 +67,7 @@ impl RunningNode {
             task.abort();
             let _ = task.await;
         }
+        let loss = self.rewrite_missing_files().await;
         self.inbox.push_event(PriorityEvent::Stop);
         let finished = async {
             let _ = join(&mut self.event_loop, &mut self.helper).await;
@@ -78,9 +81,32 @@ impl RunningNode {
                 info!(parent: &self.span, "stopped");
             }
             Err(_) => {
-                warn!(parent: &self.span, "stopped without waiting for pending disk I/O; no \
-                                           acknowledged data was lost")
+                warn!(parent: &self.span, "stopped without waiting for pending disk I/O")
             }
+        }
+        if let Some(loss) = loss {
+            error!(
+                parent: &self.span,
+                "the node has stopped with acknowledged writes missing from its disk: {loss}. Put \
+                 back any files that were moved before you restart it. Otherwise keep what is left, \
+                 and replace the node if its cluster still has a quorum, or else restore a backup"
+            );
+        }
+    }
+
+    /// Checks the files a last time, and waits for any rewrite. Describes what is still missing.
+    async fn rewrite_missing_files(&self) -> Option<String> {
+        let deadline = Instant::now() + REWRITE_TIMEOUT;
+        loop {
+            let _ = timeout(STOP_TIMEOUT, self.inbox.progress().refresh_files()).await;
+            let status = self.inbox.progress().files();
+            let Some(name) = status.rewriting else {
+                return status.lost;
+            };
+            if Instant::now() >= deadline || self.event_loop.is_finished() {
+                return Some(format!("its file {name} is missing or damaged"));
+            }
+            sleep(POLL_INTERVAL).await;
         }
     }
 

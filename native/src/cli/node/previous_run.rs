@@ -38,7 +38,11 @@ impl PreviousRun {
             finished.map_err(|error| anyhow!("{}: {error}", data.display()))?;
         }
         let unusable = |name: &str, reason: String| {
-            anyhow!("{} cannot be used: {reason}", data.join(name).display())
+            let advice = raftwerk_disk::identity::advice(data, name);
+            anyhow!(
+                "{} cannot be used: {reason}. {advice}",
+                data.join(name).display()
+            )
         };
         let name = "identity.json";
         let identity: Option<Identity> =
@@ -87,8 +91,10 @@ pub fn missing(data: &Path) -> String {
     let absolute_path = std::path::absolute(data).unwrap_or_else(|_| data.to_path_buf());
     if data.join("log").is_dir() {
         return format!(
-            "{} has a log, but identity.json is missing: start the node with its original flags",
-            absolute_path.display()
+            "{} has a log, but identity.json is missing. If the node's first start was \
+             interrupted, start it with its original flags. {}",
+            absolute_path.display(),
+            raftwerk_disk::evidence::advice(data)
         );
     }
     format!(

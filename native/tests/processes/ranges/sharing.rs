@@ -129,14 +129,15 @@ async fn directory_with_ranges_is_inspected_and_must_be_complete() {
         assert_eq!(cluster.run(1, &format!("get {key}")).unwrap(), value);
     }
     cluster.kill(1);
-    // `RWL1` starts a WAL record. Corrupting the first one is fatal for a sole voter.
+    // `RWL1` starts a WAL record. The first one holds nothing that later ones lack.
     let (oldest_segment, _) = &shared.files[0];
     let log = data.join("log").join(oldest_segment);
     flip_bit(&log, "RWL1", HEADER_BYTES);
     let found = inspect(&data, WITHOUT_ENTRIES).unwrap();
     assert!(found.damage[0].place.starts_with("log/"), "{found:?}");
     cluster.restart(1);
-    assert!(cluster.last_log_line(1).await.contains("no other voter"));
+    assert!(cluster.disk_status(1).await.starts_with("repaired"));
+    assert_eq!(cluster.run(1, "get b").unwrap(), "after");
 }
 
 /// Whether `main` and the only range are marked suspect, meaning that they may have lost
@@ -190,9 +191,10 @@ async fn corrupt_range_record_is_repaired_without_voting() {
     cluster.signal(3, Signal::TERM);
     cluster.wait_for_exit(3).await;
     let before = inspect(&data, WITHOUT_ENTRIES).unwrap();
-    // Corrupt the first byte of `early`, the value that was written to the range.
+    // Corrupt the first byte of the values that were written to the range and to `main`.
     let (oldest_segment, _) = &before.log.files[0];
     flip_bit(&data.join("log").join(oldest_segment), "early", 0);
+    flip_bit(&data.join("log").join(oldest_segment), "later", 0);
 
     cluster.restart(3);
     cluster.restart(2);

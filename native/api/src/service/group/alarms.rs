@@ -18,8 +18,16 @@ impl GroupHandle {
     /// write would take the store above its quota.
     ///
     /// # Errors
-    /// An alarm forbids the write, or the node has reached its quota or memory limit.
+    /// An alarm forbids the write, or the node has lost files or reached its quota or memory limit.
     pub async fn check_alarms(&self, request: &[u8]) -> Result<(), ApiError> {
+        if let Some(lost) = self.node.handle.inbox.progress().lost_files() {
+            let message = format!(
+                "node {} accepts no writes: {lost}. Nothing was done. Try another node, and see \
+                 `raftwerk status` before you stop this one",
+                self.node.id
+            );
+            return Err(ApiError::new(ErrorKind::NotReady, message));
+        }
         let used = || {
             self.replica
                 .as_ref()

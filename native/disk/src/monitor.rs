@@ -1,0 +1,259 @@
+//! Notices missing files while their data is still in memory. The WAL thread runs these checks.
+//!
+//! | Missing or replaced | Response                                                            |
+//! |---------------------|---------------------------------------------------------------------|
+//! | `identity.json`     | It is rewritten.                                                    |
+//! | A snapshot          | Its group takes a new one.                                          |
+//! | A WAL file          | The WAL is rewritten, once snapshots cover what is not in memory.   |
+//! | The data directory  | Nothing is created, because its volume may have been unmounted.     |
+//!
+//! If files cannot be rewritten, no write is acknowledged until they can.
+
+use crate::identity::{Identity, read_json, snapshot_dir_name, write_json};
+use crate::limits::{REWRITE_WARNING, SNAPSHOT_RETRY};
+use crate::snapshots::directory::{active_name, parse};
+use crate::wal::inspect::ReadOnly;
+use crate::wal::{DirFiles, Files, Wal, WalError, is_out_of_descriptors, is_same_file};
+use raftwerk_core::{Index, LogId};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Instant, SystemTime};
+
+const IDENTITY: &str = "identity.json";
+
+/// A snapshot that fails this often in a row has a lasting cause. The first attempt may only have
+/// lacked its directory.
+const SNAPSHOT_ATTEMPTS: u32 = 2;
+
+/// The result of the latest check.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FileStatus {
+    /// A file that is being rewritten.
+    pub rewriting: Option<String>,
+    /// What is missing and cannot be rewritten. No write is acknowledged meanwhile.
+    pub lost: Option<String>,
+    /// A file that went missing within the last [`REWRITE_WARNING`].
+    pub recently_missing: Option<String>,
+    /// Why a group's latest snapshot failed.
+    pub snapshot_error: Option<String>,
+}
+
+/// Watches the files of a running node.
+pub struct FileMonitor {
+    path: PathBuf,
+    /// The data directory and its lock file as they were at startup.
+    dir: File,
+    lock: File,
+    identity: Identity,
+    groups: BTreeMap<u32, GroupFiles>,
+    /// Only a rewrite clears this, because a file that is put back lacks the later writes.
+    missing_wal_file: Option<String>,
+    last_missing: Option<(String, Instant)>,
+    status: FileStatus,
+    publish: Box<dyn Fn(FileStatus) + Send>,
+}
+
+/// A file's length and modification time.
+type Stamp = (u64, SystemTime);
+
+#[derive(Default)]
+struct GroupFiles {
+    /// The last entry of the current snapshot, and its file's stamp when it was written.
+    snapshot: Option<(LogId, Option<Stamp>)>,
+    is_snapshot_requested: bool,
+    /// The number of snapshots that have failed in a row.
+    failures: u32,
+    last_failure: Option<(String, Instant)>,
+}
+
+impl FileMonitor {
+    /// Watches the locked data directory at `path`. `publish` receives the result of each check.
+    pub fn new(
+        path: &Path,
+        publish: impl Fn(FileStatus) + Send + 'static,
+    ) -> io::Result<FileMonitor> {
+        Ok(FileMonitor {
+            path: path.to_path_buf(),
+            dir: File::open(path)?,
+            lock: File::open(path.join("lock"))?,
+            identity: read_json(&path.join(IDENTITY))?.ok_or(io::ErrorKind::NotFound)?,
+            groups: BTreeMap::new(),
+            missing_wal_file: None,
+            last_missing: None,
+            status: FileStatus::default(),
+            publish: Box::new(publish),
+        })
+    }
+
+    pub(crate) fn add_group(&mut self, group: u32) {
+        self.groups.insert(group, GroupFiles::default());
+    }
+
+    pub(crate) fn remove_group(&mut self, group: u32) {
+        self.groups.remove(&group);
+    }
+
+    /// Records a group's new snapshot, or why it could not be written.
+    pub(crate) fn on_snapshot(&mut self, group: u32, result: Result<LogId, String>) {
+        let files = self.groups.entry(group).or_default();
+        files.is_snapshot_requested = false;
+        match result {
+            // An installed snapshot has overtaken this one.
+            Ok(last) if last.index < files.covered() => {}
+            Ok(last) => {
+                let dir = self.path.join(snapshot_dir_name(group));
+                *files = GroupFiles {
+                    snapshot: Some((last, stamp(&dir.join(active_name(last))))),
+                    ..GroupFiles::default()
+                };
+            }
+            Err(reason) => {
+                files.failures = files.failures.saturating_add(1);
+                files.last_failure = Some((reason, Instant::now()));
+            }
+        }
+    }
+
+    /// Whether a restart would lose the writes that are made now.
+    pub(crate) fn blocks_writes(&self) -> bool {
+        self.status.lost.is_some() || self.missing_wal_file.is_some()
+    }
+
+    /// Checks the files, and rewrites what it can. Returns the groups that must take a snapshot.
+    pub(crate) fn check<F: Files>(&mut self, wal: &mut Wal<F>, reserve: u64) -> Vec<u32> {
+        let mut status = FileStatus::default();
+        let mut requests = Vec::new();
+        status.lost = self.check_directory().err();
+        if status.lost.is_none() {
+            self.missing_wal_file = self.missing_wal_file.take().or_else(|| wal.missing_file());
+            requests = self.check_snapshots(wal, &mut status);
+            // The remaining segments stay until the snapshots that replace them exist.
+            if status.rewriting.is_none() && status.lost.is_none() {
+                status.lost = self.rewrite_wal(wal, reserve).err();
+            }
+        }
+        self.last_missing
+            .take_if(|(_, at)| at.elapsed() >= REWRITE_WARNING);
+        status.recently_missing = self.last_missing.clone().map(|(name, _)| name);
+        self.status = status.clone();
+        wal.set_detached(self.blocks_writes());
+        (self.publish)(status);
+        requests
+    }
+
+    /// Checks that the path still leads to this node's directory, and restores its identity.
+    fn check_directory(&mut self) -> Result<(), String> {
+        if !is_same_file(&self.dir, &self.path) {
+            return Err("its data directory was deleted, moved or replaced".to_string());
+        }
+        let known = &mut self.identity;
+        match read_json::<Identity>(&self.path.join(IDENTITY)) {
+            Ok(Some(found)) => {
+                // The node raises the layout version while it runs.
+                known.format = known.format.max(found.format);
+                if found == *known {
+                    return Ok(());
+                }
+            }
+            Err(err) if is_out_of_descriptors(&err) => return Ok(()),
+            _ => {}
+        }
+        // Without the lock, another process may be using the directory.
+        if !is_same_file(&self.lock, &self.path.join("lock")) {
+            return Err("the files in its data directory were deleted or replaced".to_string());
+        }
+        self.last_missing = Some((IDENTITY.to_string(), Instant::now()));
+        write_json(&self.path, IDENTITY, known).map_err(|err| cannot_rewrite(IDENTITY, &err))
+    }
+
+    fn check_snapshots<F: Files>(&mut self, wal: &Wal<F>, status: &mut FileStatus) -> Vec<u32> {
+        let mut requests = Vec::new();
+        for (group, files) in &mut self.groups {
+            let dir_name = snapshot_dir_name(*group);
+            let dir = self.path.join(&dir_name);
+            // The WAL keeps only the newest entries of a large log in memory.
+            let has_evicted = wal.group(*group).base > files.covered();
+            let wal_file = self.missing_wal_file.as_ref().filter(|_| has_evicted);
+            let missing = files
+                .missing_snapshot(&dir)
+                .map(|name| format!("{dir_name}/{name}"));
+            let missing = missing.or(wal_file.map(|name| format!("log/{name}")));
+            let is_failing = files.failures >= SNAPSHOT_ATTEMPTS;
+            let mut is_due = missing.is_some();
+            if let Some((reason, at)) = &files.last_failure {
+                status.snapshot_error = Some(format!("{dir_name}: {reason}"));
+                is_due = !is_failing || at.elapsed() >= SNAPSHOT_RETRY;
+            }
+            // Recreate the directory for the retry, or for a first snapshot from the leader. If
+            // this fails, so does that snapshot.
+            if (files.failures > 0 || files.snapshot.is_none()) && !dir.is_dir() {
+                let _ = DirFiles::new(&dir);
+            }
+            if let Some(name) = missing {
+                match files.last_failure.as_ref().filter(|_| is_failing) {
+                    Some((reason, _)) => status.lost = Some(cannot_rewrite(&name, reason)),
+                    None => status.rewriting = Some(name.clone()),
+                }
+                self.last_missing = Some((name, Instant::now()));
+            }
+            if is_due && !std::mem::replace(&mut files.is_snapshot_requested, true) {
+                requests.push(*group);
+            }
+        }
+        requests
+    }
+
+    fn rewrite_wal<F: Files>(&mut self, wal: &mut Wal<F>, reserve: u64) -> Result<(), String> {
+        let Some(name) = &self.missing_wal_file else {
+            return Ok(());
+        };
+        let name = format!("log/{name}");
+        // This can take a while, and a shutdown has to wait for it.
+        (self.publish)(FileStatus {
+            rewriting: Some(name.clone()),
+            ..self.status.clone()
+        });
+        DirFiles::new(&self.path.join("log")).map_err(|err| cannot_rewrite(&name, &err))?;
+        wal.rewrite_from_memory().map_err(|err| match err {
+            // The full message may advise a restart, which would lose the data.
+            WalError::Io { source, .. } | WalError::Sync { source, .. } => {
+                cannot_rewrite(&name, &source)
+            }
+            err => cannot_rewrite(&name, &err),
+        })?;
+        wal.ensure_reserve(reserve);
+        self.missing_wal_file = None;
+        self.last_missing = Some((name, Instant::now()));
+        Ok(())
+    }
+}
+
+impl GroupFiles {
+    fn covered(&self) -> Index {
+        self.snapshot.map_or(Index(0), |(last, _)| last.index)
+    }
+
+    /// The name of the current snapshot, if its file in `dir` is missing or has been modified.
+    fn missing_snapshot(&self, dir: &Path) -> Option<String> {
+        let (last, written) = self.snapshot?;
+        let name = active_name(last);
+        if written.is_some() && stamp(&dir.join(&name)) == written {
+            return None;
+        }
+        // The report of a newer snapshot, which has replaced this one, may still be queued.
+        let names = ReadOnly(dir.to_path_buf()).names().unwrap_or_default();
+        let mut found = names.iter().filter_map(|name| parse(name, ".snap"));
+        (!found.any(|other| other.index > last.index)).then_some(name)
+    }
+}
+
+fn stamp(path: &Path) -> Option<Stamp> {
+    let metadata = path.metadata().ok()?;
+    Some((metadata.len(), metadata.modified().ok()?))
+}
+
+fn cannot_rewrite(name: &str, err: &dyn std::fmt::Display) -> String {
+    format!("its file {name} is missing or damaged, and cannot be rewritten ({err})")
+}

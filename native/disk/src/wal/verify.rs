@@ -1,0 +1,64 @@
+//! Notices when the files of an open WAL are deleted, truncated or replaced. Writes to such a file
+//! still succeed, so the files are looked up by name.
+
+use super::{Files, LogFile, WATERMARK, Wal, is_out_of_descriptors};
+use std::io;
+
+/// Enough to include a seal's record numbers, which make the bytes unique.
+const TAIL_BYTES: usize = 64;
+
+/// The last bytes of a batch in the active segment. An older copy of the segment has the same
+/// preallocated length, but lacks these bytes.
+#[derive(Clone, Default)]
+pub(super) struct Tail {
+    offset: u64,
+    bytes: Vec<u8>,
+}
+
+impl Tail {
+    /// The tail of `bytes`, which were written at `offset`.
+    pub fn of(offset: u64, bytes: &[u8]) -> Tail {
+        let skipped = bytes.len().saturating_sub(TAIL_BYTES);
+        Tail {
+            offset: offset + skipped as u64,
+            bytes: bytes[skipped..].to_vec(),
+        }
+    }
+}
+
+impl<F: Files> Wal<F> {
+    /// Returns the name of a file that no longer holds what was written to it. This reads only a
+    /// few bytes, so it does not detect corruption inside a file.
+    pub(crate) fn missing_file(&mut self) -> Option<String> {
+        let mut files = self.encoder.content.segments().chain([(WATERMARK, 0)]);
+        let missing = files.find(|(name, length)| {
+            let is_present = self.is_present(name, *length);
+            !is_present.unwrap_or_else(|err| is_out_of_descriptors(&err))
+        });
+        let missing = missing.map(|(name, _)| name.to_string());
+        self.verified_tail = self.tail.clone();
+        missing
+    }
+
+    fn is_present(&self, name: &str, length: u64) -> io::Result<bool> {
+        let mut file = self.files.open(name)?;
+        if name != self.name {
+            return Ok(file.length()? >= length);
+        }
+        // A write after a truncation leaves a hole, which only the earlier tail reveals.
+        for tail in [&self.verified_tail, &self.tail] {
+            let mut found = vec![0; tail.bytes.len()];
+            file.read_at(tail.offset, &mut found)?;
+            if found != tail.bytes {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// While detached, the WAL only appends to its open segment. It creates and deletes no segment,
+    /// because its directory may be gone or belong to someone else.
+    pub(crate) fn set_detached(&mut self, is_detached: bool) {
+        self.is_detached = is_detached;
+    }
+}
