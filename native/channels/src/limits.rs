@@ -43,7 +43,7 @@ pub const EVENT_HISTORY_BYTES: usize = 4 << 20;
 
 /// Memory for one node's recorded Raft messages and routine events, from which the web UI replays
 /// what happened.
-pub(crate) const TRACE_BYTES: usize = 2 << 20;
+pub(crate) const TRACE_BYTES: usize = 3 << 20;
 
 /// Messages and routine events that are recorded without sampling after each step of an election.
 pub const ELECTION_ITEMS: usize = 300;

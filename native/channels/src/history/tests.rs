@@ -64,6 +64,36 @@ fn leader_terms(history: &EventHistory, now: u64) -> Vec<u64> {
 }
 
 #[test]
+fn heartbeats_do_not_evict_a_write() {
+    let mut history = EventHistory::default();
+    let heartbeat = report(ReportKind::Received {
+        serial: 1,
+        from: 2,
+        boot: 1,
+    });
+    let matched = event(
+        1,
+        Kind::Matched {
+            peer: NodeId(2),
+            to: raftwerk_core::Index(5),
+        },
+    );
+    let interval = 10_000;
+    for now in (0..30_000).map(|tick| tick * interval) {
+        history.report(now, if now == SECOND { &matched } else { &heartbeat });
+    }
+    for kept in [SECOND - interval, SECOND, SECOND + interval] {
+        assert!(history.trace.records().any(|record| record.at == kept));
+    }
+    assert!(
+        !history
+            .trace
+            .records()
+            .any(|record| record.at == 2 * SECOND)
+    );
+}
+
+#[test]
 fn busy_node_stays_in_budget_and_keeps_recent_elections() {
     let mut history = EventHistory::default();
     // Simulate one hour at 20 ticks per second.

@@ -2,14 +2,19 @@
 //!
 //! They are far more frequent than other events, so they pass through a ring that holds only a few
 //! seconds. Those around an election go to a second ring, which other traffic cannot overwrite.
+//! Those of a write go to a third, which heartbeats cannot overwrite.
 
 use super::{EVENT_BYTES, Record, Ring};
 use crate::limits::{ELECTION_ITEMS, TRACE_BYTES};
+use raftwerk_core::trace::Kind;
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use std::sync::Arc;
 
 /// How much traffic from before an election is retained with it, in microseconds.
 const LEAD_IN: u64 = 1_500_000;
+/// How much traffic after each step of a write is retained with it, in microseconds.
+const WRITE_LEAD_OUT: u64 = 150_000;
+const RING_BYTES: usize = TRACE_BYTES / 3;
 
 #[derive(Default)]
 pub(super) struct Trace {
@@ -19,6 +24,10 @@ pub(super) struct Trace {
     elections: Ring,
     /// How many of the next items still go to `elections` instead of `recent`.
     election_items_left: usize,
+    /// The messages and routine events of the latest writes.
+    writes: Ring,
+    /// Until when items go to `writes` instead of `recent`.
+    write_ends_at: u64,
 }
 
 impl Trace {
@@ -28,20 +37,21 @@ impl Trace {
     }
 
     /// Preserves the traffic around an election event that happens now. Up to [`ELECTION_ITEMS`]
-    /// items from the last [`LEAD_IN`] microseconds move from `recent` to `elections`, and the next
+    /// items from the last [`LEAD_IN`] microseconds move from each ring to `elections`, and the next
     /// [`ELECTION_ITEMS`] items will go straight to `elections`.
     pub fn note_election(&mut self, now: u64) {
         self.election_items_left = ELECTION_ITEMS;
-        let recent = &mut self.recent;
-        let too_old_count = recent
-            .items
-            .partition_point(|record| record.at + LEAD_IN < now);
-        let first_moved = too_old_count.max(recent.items.len().saturating_sub(ELECTION_ITEMS));
-        for record in recent.items.drain(first_moved..) {
-            recent.bytes -= record.bytes;
-            self.elections.push(record.at, record.bytes, record.item);
+        for recent in [&mut self.recent, &mut self.writes] {
+            let too_old_count = recent
+                .items
+                .partition_point(|record| record.at + LEAD_IN < now);
+            let first_moved = too_old_count.max(recent.items.len().saturating_sub(ELECTION_ITEMS));
+            for record in recent.items.drain(first_moved..) {
+                recent.bytes -= record.bytes;
+                self.elections.push(record.at, record.bytes, record.item);
+            }
         }
-        self.elections.evict(now, TRACE_BYTES / 2);
+        self.elections.evict(now, RING_BYTES);
     }
 
     pub fn record(&mut self, now: u64, report: &Report) {
@@ -52,19 +62,45 @@ impl Trace {
             content.fields = Vec::new();
             content.node_fields = Vec::new();
         }
+        if matches!(&report.kind, ReportKind::Event(view) if is_write_step(&view.event.kind)) {
+            // The previous item is the arrival of the message that caused this step, if one did.
+            if now >= self.write_ends_at
+                && let Some(cause) = self.recent.items.pop_back()
+            {
+                self.recent.bytes -= cause.bytes;
+                self.writes.push(cause.at, cause.bytes, cause.item);
+                self.writes.evict(now, RING_BYTES);
+            }
+            self.write_ends_at = now + WRITE_LEAD_OUT;
+        }
         let ring = if self.election_items_left > 0 {
             self.election_items_left -= 1;
             &mut self.elections
+        } else if now < self.write_ends_at {
+            &mut self.writes
         } else {
             &mut self.recent
         };
         ring.push(now, EVENT_BYTES, Arc::new(SupervisorEvent::Node(report)));
-        ring.evict(now, TRACE_BYTES / 2);
+        ring.evict(now, RING_BYTES);
     }
 
     pub fn records(&self) -> impl Iterator<Item = &Record> {
-        self.elections.items.iter().chain(&self.recent.items)
+        [&self.elections, &self.writes, &self.recent]
+            .into_iter()
+            .flat_map(|ring| &ring.items)
     }
+}
+
+fn is_write_step(kind: &Kind) -> bool {
+    matches!(
+        kind,
+        Kind::AppendedCommand { .. }
+            | Kind::AcceptedAppend { new: 1.., .. }
+            | Kind::Persisted { .. }
+            | Kind::Matched { .. }
+            | Kind::Committed { .. }
+    )
 }
 
 #[cfg(test)]
