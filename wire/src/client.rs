@@ -215,6 +215,9 @@ pub struct Status {
     pub cluster: String,
     /// ID of the responding node.
     pub node: u64,
+    /// The caller's user name. Only reported to the console, which sends `X-Requested-With`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
     /// Raft role: `follower`, `pre_candidate`, `candidate` or `leader`.
     pub role: String,
     /// Current term.

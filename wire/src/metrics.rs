@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// The number of one-second samples that each node retains.
 pub const HISTORY_SECONDS: u64 = 600;
-/// The maximum number of leases, watch targets and users in a response.
+/// The maximum number of leases, watch targets, users and outages in a response.
 pub const MAX_LISTED: usize = 50;
 /// The maximum number of keys listed per lease.
 pub const LEASE_KEYS: usize = 8;
@@ -41,6 +41,9 @@ pub struct ClusterMetrics {
     /// The cluster's health problems, most severe first.
     #[serde(default)]
     pub problems: Vec<crate::client::health::HealthProblem>,
+    /// The last 50 node and link faults of the last ten minutes, oldest first. Older versions omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outages: Option<Vec<Outage>>,
     /// How many more voters of `main` can fail without stopping writes. Absent without a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spare_voters: Option<u64>,
@@ -58,6 +61,22 @@ pub struct ClusterMetrics {
     pub user_count: u64,
     /// Up to 50 users, each with comma-separated roles.
     pub users: Vec<(String, String)>,
+}
+
+/// A period in which a node had no working link to any peer, or in which one link was down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Outage {
+    /// Node ID.
+    pub node: u64,
+    /// The other end of the link, if only that link was down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer: Option<u64>,
+    /// Start time in Unix milliseconds.
+    pub start: u64,
+    /// End time in Unix milliseconds. Absent until the node or link recovers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<u64>,
 }
 
 /// A one-second cluster-wide sample. Durations are in microseconds, or 0 if nothing was measured.
@@ -92,6 +111,9 @@ pub struct MetricsSample {
 pub struct NodeMetrics {
     /// Node ID.
     pub id: u64,
+    /// Member name (`--name`), if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// Peer URL.
     pub url: String,
     /// Raftwerk version, or empty if the node did not respond.

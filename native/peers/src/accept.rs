@@ -348,7 +348,10 @@ mod tests {
         assert_eq!(harness.peers.connection_state(2), before);
         // Once node 2 is disconnected, a rejection does become its connection error.
         let link = harness.peers.links.find(2).unwrap();
-        harness.peers.links.on_disconnected(&link, "closed");
+        harness
+            .peers
+            .links
+            .on_disconnected(&link, "closed", std::time::Instant::now());
         log_rejection(&harness.peers, 2, reason);
         let (is_connected, error) = harness.peers.connection_state(2);
         assert!(!is_connected);

@@ -155,8 +155,19 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                 }
                 peers.links.on_connected(link);
                 backoff = Backoff::new(&peers.timing);
-                let disconnect = run_connection(peers, link, socket).await;
-                peers.links.on_disconnected(link, &disconnect.reason());
+                let mut last_response = Instant::now();
+                let disconnect = run_connection(peers, link, socket, &mut last_response).await;
+                // A peer that has missed a ping failed when it fell silent, long before the timeout.
+                let was_silent =
+                    last_response.elapsed() > 2 * ping_interval(peers.timing.election_min);
+                let failed_at = if was_silent {
+                    last_response
+                } else {
+                    Instant::now()
+                };
+                peers
+                    .links
+                    .on_disconnected(link, &disconnect.reason(), failed_at.into_std());
                 report_stop_until = Instant::now() + connect_timeout;
                 disconnect
             }
@@ -301,11 +312,15 @@ async fn exchange_handshakes(
 }
 
 /// Sends queued messages and pings until the connection fails.
-async fn run_connection(peers: &Peers, link: &Link, mut socket: Socket) -> Disconnect {
+async fn run_connection(
+    peers: &Peers,
+    link: &Link,
+    mut socket: Socket,
+    last_response: &mut Instant,
+) -> Disconnect {
     let idle_timeout = duration(peers.timing.election_max);
     let mut ping = tokio::time::interval(ping_interval(peers.timing.election_min));
     let started_at = Instant::now();
-    let mut last_response = started_at;
     loop {
         tokio::select! {
             () = link.wake_sender.notified() => {
@@ -318,12 +333,12 @@ async fn run_connection(peers: &Peers, link: &Link, mut socket: Socket) -> Disco
                 }
             }
             incoming = socket.next() => match incoming {
-                Some(Ok(Ws::Ping(_))) => last_response = Instant::now(),
+                Some(Ok(Ws::Ping(_))) => *last_response = Instant::now(),
                 Some(Ok(Ws::Pong(echo))) => {
-                    last_response = Instant::now();
+                    *last_response = Instant::now();
                     // The pong echoes the payload of the ping below.
                     if let Ok(sent_micros) = echo[..].try_into().map(u64::from_be_bytes) {
-                        let uptime = last_response - started_at;
+                        let uptime = *last_response - started_at;
                         let round_trip = uptime.saturating_sub(Duration::from_micros(sent_micros));
                         peers.metrics.round_trips.add(round_trip);
                     }

@@ -27,6 +27,7 @@
 //! | `groups`            | Routes messages to the groups on this node               |
 //! | `link`              | The connection to one peer, with `address` and `queue`   |
 //! | `links`             | All links: sending, and injected partitions              |
+//! | `link_history`      | When each link went up and down                          |
 //! | `level`             | The feature levels of peers and of the log               |
 //! | `snapshot_transfer` | Sends snapshots, at lower priority than messages         |
 //!
@@ -54,6 +55,7 @@ mod keepalive;
 mod level;
 pub mod limits;
 mod link;
+mod link_history;
 mod links;
 mod older_versions;
 mod queue;
@@ -65,6 +67,7 @@ mod tasks;
 
 pub use cluster_flags::flags;
 pub use level::PeerLevels;
+pub use link_history::LinkChange;
 pub use links::{Links, TooManyPeers};
 pub use roster::Roster;
 pub use snapshot_transfer::SnapshotTransfers;
@@ -285,7 +288,8 @@ impl Peers {
         for link in &removed {
             self.tasks.abort_dialer(link.id);
             if link.is_up() {
-                self.links.on_disconnected(link, "it is not a member");
+                self.links
+                    .on_disconnected(link, "it is not a member", std::time::Instant::now());
             }
         }
         removed

@@ -4,6 +4,7 @@
 use crate::address::PeerAddress;
 use crate::groups::Groups;
 use crate::link::Link;
+use crate::link_history::{LinkChange, LinkHistory};
 use crate::lock;
 use crate::queue::Outgoing;
 use raftwerk_channels::inbox::PriorityEvent;
@@ -17,6 +18,7 @@ use raftwerk_wire::ranges::LeaderReport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Instant;
 use tracing::{Span, info};
 
 /// The maximum number of known peers, including non-members.
@@ -34,6 +36,8 @@ pub struct Links {
     by_id: RwLock<ById>,
     /// The peers whose links are cut by fault injection. Lock this before `by_id`.
     cuts: Mutex<BTreeSet<u64>>,
+    /// Lock this last.
+    history: Mutex<LinkHistory>,
     groups: Arc<Groups>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
@@ -51,6 +55,7 @@ impl Links {
         Links {
             by_id: RwLock::new(addresses.map(link).collect()),
             cuts: Mutex::default(),
+            history: Mutex::default(),
             groups,
             observer,
             metrics,
@@ -119,6 +124,9 @@ impl Links {
     /// Removes the links to these nodes, and returns them.
     pub(crate) fn remove(&self, ids: &[u64]) -> Vec<Arc<Link>> {
         let mut links = self.by_id_mut();
+        for id in ids {
+            lock(&self.history).record(*id, Instant::now(), None);
+        }
         ids.iter().filter_map(|id| links.remove(id)).collect()
     }
 
@@ -176,16 +184,30 @@ impl Links {
             .push_now(ReportKind::Dropped { serial, to, reason });
     }
 
+    /// The recent changes of all links. Each link's changes are in order.
+    #[must_use]
+    pub fn changes(&self) -> Vec<LinkChange> {
+        lock(&self.history).changes()
+    }
+
+    fn record_state(&self, link: &Link, since: Instant) {
+        let cuts = lock(&self.cuts);
+        let is_up = link.is_up() && !cuts.contains(&link.id);
+        lock(&self.history).record(link.id, since, Some(is_up));
+    }
+
     pub(crate) fn on_connected(&self, link: &Link) {
         link.mark_connected();
+        self.record_state(link, Instant::now());
         self.update_connected_gauge();
         info!(parent: &self.span, "connected to node {} at {}", link.id, link.url());
         self.groups
             .report_peer(link.id, |peer| PriorityEvent::Link { peer, up: true });
     }
 
-    pub(crate) fn on_disconnected(&self, link: &Link, reason: &str) {
+    pub(crate) fn on_disconnected(&self, link: &Link, reason: &str, failed_at: Instant) {
         link.up.store(false, SeqCst);
+        self.record_state(link, failed_at);
         self.update_connected_gauge();
         info!(parent: &self.span, "connection to node {} ended: {reason}", link.id);
         *lock(&link.error) = Some(reason.to_string());
@@ -213,6 +235,9 @@ impl Links {
             cuts.retain(|peer| self.find(*peer).is_some());
             cuts.iter().copied().collect()
         };
+        for link in self.all() {
+            self.record_state(&link, Instant::now());
+        }
         for link in to.iter().filter_map(|peer| self.find(*peer)) {
             let waiting = link.queue().clear();
             link.bulk().clear();
@@ -259,7 +284,7 @@ mod tests {
         let barrier = Barrier::new(reconnecting.len());
         let gauges_seen_by = |link| {
             let reconnect = |_| {
-                links.on_disconnected(link, "closed");
+                links.on_disconnected(link, "closed", std::time::Instant::now());
                 barrier.wait();
                 links.on_connected(link);
                 barrier.wait();

@@ -7,6 +7,7 @@
 
 mod health;
 mod node_stats;
+mod outages;
 mod sampler;
 
 pub use node_stats::{NodeStats, node_stats_handler};
@@ -117,6 +118,8 @@ pub async fn cluster_stats_handler(
         .filter(|member| member.kind == "voter");
     let voters = Vec::from_iter(voters.map(|member| member.id));
     health::assess_nodes(&mut metrics, &all_stats, &voters, status.leader);
+    let changes = all_stats.iter().flat_map(|stats| &stats.link_changes);
+    metrics.outages = Some(outages::find(changes.copied().collect(), metrics.taken));
     let mut samples = Vec::new();
     for mut stats in all_stats {
         // If a node is down, every other node reports that it cannot reach a peer. Drop those
@@ -129,7 +132,15 @@ pub async fn cluster_stats_handler(
             .node
             .published_url(stats.node.id)
             .unwrap_or_default();
-        metrics.nodes.push(NodeMetrics { url, ..stats.node });
+        let member = settings.members.get(&stats.node.id);
+        let name = member
+            .map(|member| member.name.clone())
+            .filter(|name| !name.is_empty());
+        metrics.nodes.push(NodeMetrics {
+            name,
+            url,
+            ..stats.node
+        });
     }
     samples.retain(|sample| sample.at < end_second);
     let mut samples = by_second(samples);

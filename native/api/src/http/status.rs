@@ -1,6 +1,7 @@
 //! `/v1/cluster`, `/healthz`, `/readyz` and `/metrics`: node status for operators and probes.
 
 use super::ranges::{range_gauges, range_metrics};
+use crate::auth::checks::{RequiredAccess, Users, credentials};
 use crate::etcd::{Etcd, probes};
 use crate::limits::{JSON_BODY_BYTES, READY_TIMEOUT};
 use crate::monitor::health;
@@ -9,18 +10,34 @@ use crate::service::group::{GroupHandle, unresponsive};
 use crate::{HttpCall, HttpResult, json};
 use axum::body::Body;
 use axum::extract::State;
+use axum::http::request::Parts;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::metrics::Scrape;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
+use raftwerk_net::tls::Remote;
+use raftwerk_node::access::Caller;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::time::timeout;
 
 /// `GET /v1/cluster`.
-pub async fn cluster(State(main): State<Arc<GroupHandle>>) -> HttpResult {
-    let status = health::status(&main).await?;
+pub(crate) async fn cluster(
+    State(main): State<Arc<GroupHandle>>,
+    State(users): State<Arc<Users>>,
+    request: Parts,
+) -> HttpResult {
+    let mut status = health::status(&main).await?;
+    // Nodes share this route, so the caller may not have been identified yet. That can cost a
+    // password hash, which only the console has a use for.
+    if request.headers.contains_key("x-requested-with") {
+        let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
+        let presented = credentials(request.uri.path(), &request.headers, remote);
+        if let Ok(Caller::User(name, _)) = users.identify(presented, RequiredAccess::User).await {
+            status.user = Some(name);
+        }
+    }
     Ok(json(StatusCode::OK, &status))
 }
 

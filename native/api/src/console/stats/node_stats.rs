@@ -1,6 +1,7 @@
 //! One node's contribution to the cluster's metrics. The work is bounded regardless of the amount
 //! of data.
 
+use super::outages::LinkReport;
 use super::{permit, wanted_seconds};
 use crate::console::stats::Sampler;
 use crate::http::query::bytes::key_text;
@@ -24,6 +25,8 @@ use tokio::time::timeout;
 
 /// A smaller clock difference may be only the message's transit time.
 const CLOCK_TOLERANCE_MS: u64 = 2_000;
+/// The same for link changes, which are compared between nodes at a finer scale than samples.
+const LINK_CLOCK_TOLERANCE_MS: u64 = 250;
 /// The maximum number of watches examined per store.
 const MAX_EXAMINED_WATCHES: usize = 1_000;
 
@@ -45,6 +48,8 @@ pub struct NodeStats {
     pub leader: Option<u64>,
     /// The members that it cannot send to.
     pub unreachable: Vec<u64>,
+    /// When its links went up and down.
+    pub link_changes: Vec<LinkReport>,
     /// The number of leases in the ranges that it leads.
     pub lease_count: u64,
     /// The first [`MAX_LISTED`] of those leases.
@@ -75,9 +80,14 @@ impl NodeStats {
         }
     }
 
-    /// Shifts the samples to this node's clock, if the sender's clock differs.
+    /// Shifts the samples and link changes to this node's clock, if the sender's clock differs.
     fn correct_clock_skew(&mut self) {
         let now = Timestamp::now().date;
+        if now.abs_diff(self.sent) > LINK_CLOCK_TOLERANCE_MS {
+            for change in &mut self.link_changes {
+                change.at = now.saturating_sub(self.sent.saturating_sub(change.at));
+            }
+        }
         if now.abs_diff(self.sent) > CLOCK_TOLERANCE_MS {
             // How far the sender's clock is behind this node's, rounded to whole seconds.
             let behind = (i128::from(now) - i128::from(self.sent) + 500).div_euclid(1_000) as i64;
@@ -165,7 +175,18 @@ impl Sampler {
                 add_leases(group, &mut stats).await;
             }
         }
+        let changes = self.node.peers.links.changes();
+        let now = std::time::Instant::now();
         stats.sent = Timestamp::now().date;
+        for change in changes {
+            let age = now.duration_since(change.at).as_millis() as u64;
+            stats.link_changes.push(LinkReport {
+                node: self.node.id,
+                peer: change.peer,
+                at: stats.sent.saturating_sub(age),
+                is_up: change.is_up,
+            });
+        }
         let first = (stats.sent / 1_000).saturating_sub(seconds);
         stats.samples = self.history().since(first);
         Ok(stats)

@@ -1,0 +1,186 @@
+//! Dates the `node_unreachable` and `peer_unreachable` problems, from each node's link history.
+//!
+//! Both ends of a broken link blame each other. A frozen S2, for example, reports after waking that it
+//! lost S1 and S3. So a node counts as failed only while none of its links works: S1 and S3 still had
+//! each other. Any other broken link is reported as a link, without blaming either end.
+
+use raftwerk_wire::metrics::{HISTORY_SECONDS, MAX_LISTED, Outage};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How far apart the peers of a node may notice its failure or its recovery.
+const SPREAD_MS: u64 = 2_000;
+
+/// A change of the link from `node` to `peer`, as `node` saw it.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct LinkReport {
+    pub node: u64,
+    pub peer: u64,
+    /// Unix milliseconds.
+    pub at: u64,
+    /// `None` if the peer was removed.
+    pub is_up: Option<bool>,
+}
+
+/// The state of each direction of each link, at one moment.
+#[derive(Default)]
+struct Network {
+    nodes: BTreeSet<u64>,
+    /// The nodes that were running, and whose history is available.
+    reporters: BTreeSet<u64>,
+    directions: BTreeMap<(u64, u64), Option<bool>>,
+}
+
+impl Network {
+    fn apply(&mut self, report: LinkReport) {
+        self.nodes.extend([report.node, report.peer]);
+        self.reporters.insert(report.node);
+        self.directions
+            .insert((report.node, report.peer), report.is_up);
+    }
+
+    /// Whether a link works in every direction that is known.
+    fn is_up(&self, a: u64, b: u64) -> Option<bool> {
+        let known = [(a, b), (b, a)]
+            .into_iter()
+            .filter_map(|direction| *self.directions.get(&direction)?);
+        known.min()
+    }
+
+    fn has_link(&self, node: u64) -> bool {
+        self.nodes
+            .iter()
+            .any(|peer| self.is_up(node, *peer) == Some(true))
+    }
+
+    /// Whether a node without links may merely have outlived all of its peers.
+    fn may_be_survivor(&self, node: u64) -> bool {
+        self.reporters.contains(&node) && !self.nodes.iter().any(|other| self.has_link(*other))
+    }
+}
+
+/// The recent outages, oldest first. `now` is in Unix milliseconds.
+pub fn find(mut reports: Vec<LinkReport>, now: u64) -> Vec<Outage> {
+    reports.sort_by_key(|report| report.at);
+    let mut network = Network::default();
+    let mut open: BTreeMap<(u64, Option<u64>), Outage> = BTreeMap::new();
+    let mut all = Vec::new();
+    for report in reports {
+        network.apply(report);
+        let mut set = |node: u64, peer: Option<u64>, is_up: bool| {
+            if is_up {
+                let end = Some(report.at);
+                all.extend(
+                    open.remove(&(node, peer))
+                        .map(|outage| Outage { end, ..outage }),
+                );
+            } else {
+                open.entry((node, peer)).or_insert(Outage {
+                    node,
+                    peer,
+                    start: report.at,
+                    end: None,
+                });
+            }
+        };
+        let low = report.node.min(report.peer);
+        let high = report.node.max(report.peer);
+        for node in [low, high] {
+            let has_link = network.has_link(node);
+            if has_link || report.is_up == Some(false) && !network.may_be_survivor(node) {
+                set(node, None, has_link);
+            }
+        }
+        if let Some(is_up) = network.is_up(low, high) {
+            set(low, Some(high), is_up);
+        } else {
+            open.remove(&(low, Some(high)));
+        }
+    }
+    all.extend(open.into_values());
+    all.sort_by_key(|outage| outage.start);
+    let of_nodes = Vec::from_iter(all.iter().copied().filter(|outage| outage.peer.is_none()));
+    let oldest = now.saturating_sub(HISTORY_SECONDS * 1_000);
+    all.retain(|outage| {
+        outage.end.unwrap_or(outage.start) >= oldest
+            && (outage.peer.is_none() || !is_explained(outage, &of_nodes, now))
+    });
+    all.split_off(all.len().saturating_sub(MAX_LISTED))
+}
+
+/// Whether the failures of a link's ends account for its outage, or may yet turn out to.
+fn is_explained(link: &Outage, of_nodes: &[Outage], now: u64) -> bool {
+    let mut until = link.start;
+    for outage in of_nodes {
+        let is_end = outage.node == link.node || Some(outage.node) == link.peer;
+        if is_end && outage.start <= until.saturating_add(SPREAD_MS) {
+            until = until.max(outage.end.unwrap_or(now));
+        }
+    }
+    let remainder = link.end.unwrap_or(now).saturating_sub(until);
+    remainder <= SPREAD_MS && (until > link.start || link.end.is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The outages at second 100 of three nodes, as text. `lost` lists (node, peer, from, to) in seconds.
+    fn outages(reporters: &[u64], lost: &[(u64, u64, u64, Option<u64>)]) -> Vec<String> {
+        let report = |node, peer, second: u64, is_up| LinkReport {
+            node,
+            peer,
+            at: second * 1_000,
+            is_up: Some(is_up),
+        };
+        let mut reports = Vec::new();
+        for &node in reporters {
+            let peers = (1..=3).filter(|peer| *peer != node);
+            reports.extend(peers.map(|peer| report(node, peer, 0, true)));
+        }
+        for &(node, peer, from, to) in lost {
+            reports.push(report(node, peer, from, false));
+            reports.extend(to.map(|to| report(node, peer, to, true)));
+        }
+        let text = |outage: Outage| {
+            let peer = outage
+                .peer
+                .map_or(String::new(), |peer| format!("-S{peer}"));
+            let end = outage
+                .end
+                .map_or(String::new(), |end| (end / 1_000).to_string());
+            format!("S{}{peer} {}..{end}", outage.node, outage.start / 1_000)
+        };
+        find(reports, 100_000).into_iter().map(text).collect()
+    }
+
+    #[test]
+    fn a_woken_node_does_not_shift_the_blame_or_hide_a_later_crash() {
+        let frozen = [
+            (1, 2, 10, Some(30)),
+            (2, 1, 10, Some(31)),
+            (2, 3, 11, Some(30)),
+        ];
+        let crashed = [(1, 3, 42, None), (2, 3, 42, None)];
+        assert_eq!(
+            outages(&[1, 2], &[&frozen[..], &crashed[..]].concat()),
+            ["S2 11..30", "S3 42.."]
+        );
+    }
+
+    #[test]
+    fn the_last_survivor_is_not_blamed() {
+        assert_eq!(
+            outages(&[1], &[(1, 2, 10, None), (1, 3, 20, None)]),
+            ["S2 10..", "S3 20.."]
+        );
+    }
+
+    #[test]
+    fn one_broken_link_blames_neither_end() {
+        assert_eq!(
+            outages(&[1, 2, 3], &[(3, 1, 10, Some(11))]),
+            ["S1-S3 10..11"]
+        );
+    }
+}
