@@ -33,7 +33,7 @@ const INDEX: &str = "index.html";
 /// over HTTPS or from localhost.
 const ENCODINGS: [(&str, &str); 2] = [("br", ".br"), ("gzip", ".gz")];
 
-/// The `raftwerk-mode` meta tag values for a node and for `play`. `web/src/app/host.rs` reads the tag.
+/// The `raftwerk-mode` meta tag values for a node and for `play`. `web/src/source/host.rs` reads the tag.
 const NODE: &str = "live";
 pub(crate) const PLAY: &str = "play";
 /// The meta tag value for a server without a cluster.

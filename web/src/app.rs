@@ -3,9 +3,7 @@
 //! Each module defines its part of the state, and `views` renders it. The app renders when an event
 //! happens or the user acts; animation belongs to the frame loop.
 
-pub mod action;
 mod callbacks;
-pub mod cluster;
 pub mod debug_api;
 pub mod display_mode;
 mod execute;
@@ -14,13 +12,11 @@ mod feed;
 pub mod files;
 pub mod frame_loop;
 pub mod help;
-pub mod host;
 mod keyboard;
 mod links;
 mod lock;
 pub mod media;
 mod overlays;
-pub mod page;
 mod panels;
 mod preferences;
 mod ranges;
@@ -30,7 +26,6 @@ mod rules;
 pub mod settings;
 pub mod share;
 mod shared_parts;
-pub mod shortcuts;
 mod spacetime;
 mod stage;
 pub mod topbar;
@@ -39,19 +34,19 @@ mod views;
 
 pub use panels::focus;
 
-use crate::live::replay::{AtEnd, Replay, ReplayError};
-use crate::playground::driver::{Driver, Undo};
-use action::{Action, FaultSupport};
+use crate::model::action::{Action, FaultSupport};
+use crate::model::cluster::{Capabilities, Cluster};
+use crate::model::page::Page;
+use crate::source::host::{self, Host};
+use crate::source::live::replay::{AtEnd, Replay, ReplayError};
+use crate::source::simulated::{Driver, Undo};
 use callbacks::Callbacks;
-use cluster::{Capabilities, Cluster};
 use feed::Feed;
 use files::OpenResult;
 use frame_loop::Shared;
 use gloo_timers::callback::Interval;
-use host::Host;
 use lock::Lock;
 use overlays::Overlays;
-use page::Page;
 use panels::{Panels, Tab};
 use preferences::Preferences;
 use replay::Replays;

@@ -16,19 +16,20 @@
 //! | `text` | The message catalog |
 
 mod app;
-mod export;
-mod learn;
-mod live;
+mod base;
+mod model;
+mod pages;
 mod panels;
-mod playground;
-mod ranges;
+mod source;
 mod stage;
 #[cfg(test)]
 mod style_scopes;
-mod text;
 mod widgets;
 
 use widgets::panes;
+
+// `t!` expands to `crate::text::get`.
+use base::text;
 
 fn main() {
     let Some(root) = web_sys::window()

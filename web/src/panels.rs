@@ -3,10 +3,11 @@
 pub mod checks;
 pub mod event_list;
 pub mod explanation;
+pub mod feed;
 pub mod figure2;
 pub mod inspector;
 pub mod kv_panel;
 pub mod logs;
-pub mod narration;
 pub mod panel;
+mod run_controls;
 pub mod spacetime;

@@ -35,7 +35,7 @@ pub struct Directive {
     pub media_type: Option<String>,
 }
 
-/// Adds the `<meta>` tag that tells the UI how it is hosted. `web/src/app/host.rs` lists the modes.
+/// Adds the `<meta>` tag that tells the UI how it is hosted. `web/src/source/host.rs` lists the modes.
 pub fn with_mode(html: &str, mode: &str) -> Result<String> {
     ensure!(html.contains("<head>"), "index.html has no head");
     let head = format!("<head><meta name=\"raftwerk-mode\" content=\"{mode}\" />");

@@ -2,9 +2,9 @@
 //! props and re-render all of them.
 
 use super::{App, Msg};
-use crate::app::action::Action;
 use crate::app::files::OpenResult;
 use crate::app::frame_loop::Shared;
+use crate::model::action::Action;
 use raftwerk_wire::view::EventView;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -38,7 +38,7 @@ impl Callbacks {
             file: link.callback(Msg::File),
             lookup: Callback::from(move |id| {
                 let event = shared.borrow().cluster().find_event(id);
-                event.map(|event| crate::ranges::replicas::current_replicas().event(event))
+                event.map(|event| crate::model::replicas::current_replicas().event(event))
             }),
         }
     }

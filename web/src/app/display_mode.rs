@@ -1,6 +1,6 @@
 //! Display modes: normal, presentation (`?view=present`) and embed (`?view=embed`).
 
-use crate::text::t;
+use crate::base::text::t;
 use web_sys::{Location, Url, UrlSearchParams};
 
 /// The URL parameter that selects the mode.

@@ -2,13 +2,13 @@
 
 use super::views::View;
 use super::{App, Tab};
-use crate::app::action::{Action, FaultSupport, LessonCommand, Selection};
 use crate::app::display_mode::DisplayMode;
-use crate::app::page::Page;
-use crate::live::SeekOutcome;
-use crate::playground::driver::Undo;
-use crate::ranges::replicas;
-use crate::text::{self, UserError, t};
+use crate::base::text::{self, UserError, t};
+use crate::model::action::{Action, FaultSupport, LessonCommand, Selection};
+use crate::model::page::Page;
+use crate::model::replicas;
+use crate::source::live::SeekOutcome;
+use crate::source::simulated::Undo;
 use raftwerk_sim::{Action as SimAction, Setup};
 use std::rc::Rc;
 use yew::prelude::*;
@@ -76,7 +76,7 @@ impl App {
             Action::Unlock(true) => self.lock.unlocked = true,
             Action::Unlock(false) => self.lock.relock(),
             Action::Confirm => self.confirm(ctx),
-            Action::StartLoad => crate::live::console::failover_test::start_load(),
+            Action::StartLoad => crate::pages::console::failover_test::start_load(),
             Action::Replay(action) => self.control_replay(ctx, action),
             Action::Inspect => self.open_tab(Tab::Inspect),
             Action::MoveNode { node, at } => Rc::make_mut(&mut self.stage.layout).put(node, at),

@@ -2,8 +2,8 @@
 
 use super::App;
 use crate::app::display_mode;
-use crate::export::{self, Export, MAX_EVENTS};
-use crate::text::{UserError, t};
+use crate::base::text::{UserError, t};
+use crate::pages::export::{self, Export, MAX_EVENTS};
 use yew::prelude::*;
 
 impl App {
@@ -29,10 +29,10 @@ impl App {
             Export::Text | Export::Json | Export::ShiViz => {
                 let events = self.shared.borrow().cluster().recent_events(MAX_EVENTS);
                 // Exported events read the same in every UI language, and name nodes, not replicas.
-                crate::text::in_english(|| {
+                crate::base::text::in_english(|| {
                     export::save_events(
                         format,
-                        &crate::ranges::replicas::current_replicas().events(events),
+                        &crate::model::replicas::current_replicas().events(events),
                     )
                 })
             }

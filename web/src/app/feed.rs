@@ -1,13 +1,13 @@
 //! Snapshots of the cluster for rendering: the stage's after each event, and a complete one whenever
 //! something visible changes, but at least a few times a second.
 
-use crate::app::cluster::Cluster;
 use crate::app::debug_api;
 use crate::app::frame_loop::Shared;
-use crate::live::timeline_data::LiveTimeline;
-use crate::panels::narration::{self, Line, Sources};
-use crate::playground::driver::real_now;
-use crate::ranges::replicas;
+use crate::model::cluster::Cluster;
+use crate::model::narration::{self, Line, Sources};
+use crate::model::{periods, replicas};
+use crate::source::live::timeline_data::LiveTimeline;
+use crate::source::simulated::real_now;
 use crate::widgets::playback_controls::EventPosition;
 use crate::widgets::timeline;
 use raftwerk_sim::{BranchInfo, Timeline, TimelineMarker};
@@ -52,7 +52,7 @@ pub struct Feed {
     pub lines: Rc<Vec<Line>>,
     pub timeline: Rc<Timeline>,
     /// The phases of the replay that is shown.
-    pub phases: Option<Rc<timeline::ReplayPhases>>,
+    pub phases: Option<Rc<periods::ReplayPhases>>,
     pub live_timeline: Rc<LiveTimeline>,
     pub branches: Rc<Vec<BranchInfo>>,
     /// The simulation's state hash, in hexadecimal.

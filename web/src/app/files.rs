@@ -1,10 +1,10 @@
 //! Opens saved runs and recordings from the file picker, drag and drop, or the server.
 
-use crate::live::http::send;
-use crate::live::recorded::{self, MAX_RECORDING_BYTES};
-use crate::live::requests::Request;
-use crate::ranges::Link;
-use crate::text::{UserError, t};
+use crate::base::text::{UserError, t};
+use crate::source::live::http::send;
+use crate::source::live::recorded::{self, MAX_RECORDING_BYTES};
+use crate::source::live::requests::Request;
+use crate::source::ranges::link::Link;
 use js_sys::Uint8Array;
 use raftwerk_sim::{Recording, too_large_message};
 use raftwerk_wire::recording::ClusterRecording;
@@ -101,7 +101,7 @@ fn parse(bytes: &[u8]) -> OpenResult {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::playground::driver::Driver;
+    use crate::source::simulated::Driver;
 
     /// A saved run of the sharded cluster, at tick 4 of 9. `deeds` is the stored name for its actions,
     /// and `j` adds a fourth node.

@@ -4,13 +4,15 @@
 //! updates only the animated DOM elements. A frame with an event triggers a Yew render, which counts
 //! toward its frame time.
 
-use crate::app::action::Action;
-use crate::app::cluster::{Cluster, Playback};
-use crate::live::Live;
-use crate::live::replay::Player;
+use crate::model::action::Action;
+use crate::model::cluster::Cluster;
 use crate::panels::spacetime::Diagram;
-use crate::playground::driver::{Driver, Sharded, real_now};
-use crate::ranges::{Link, Remote};
+use crate::source::live::Live;
+use crate::source::live::replay::Player;
+use crate::source::ranges::link::Link;
+use crate::source::ranges::remote::Remote;
+use crate::source::simulated::cluster::Playback;
+use crate::source::simulated::{Driver, Sharded, real_now};
 use crate::stage::SharedLayer;
 use gloo_timers::callback::Timeout;
 use std::cell::{OnceCell, RefCell};

@@ -2,10 +2,10 @@
 
 mod legend;
 
-use crate::app::action::Action;
-use crate::app::cluster::Capabilities;
-use crate::app::shortcuts::{KEYS, Shortcut, ShortcutRow};
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::model::cluster::Capabilities;
+use crate::widgets::shortcuts::{KEYS, Shortcut, ShortcutRow};
 use yew::prelude::*;
 
 /// Props of [`Help`].
@@ -70,7 +70,7 @@ pub fn Help(props: &HelpProps) -> Html {
                 <div class="parts">{ for KEYS.iter().filter(|(_, rows)| rows.iter().any(is_available)).map(section) }</div>
                 <div>
                     <h3>{ t!("help.legend") }</h3>
-                    <dl class="signs">if props.ranges { { crate::ranges::legend() } } else { { legend::all() } }</dl>
+                    <dl class="signs">if props.ranges { { crate::pages::ranges::legend() } } else { { legend::all() } }</dl>
                     <p class="soft" hidden={props.ranges}>
                         { t!("help.gestures") }
                     </p>

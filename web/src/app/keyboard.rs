@@ -1,16 +1,18 @@
 //! Maps key presses to actions, unless a text field, button or dialog should receive them.
 
-use super::panels::FormFocus;
-use super::views::View;
-use super::{App, Tab, panels};
-use crate::app::action::{Action, FaultSupport, LessonCommand, LivePage, Selection};
-use crate::app::shortcuts::resolve::{KeyCommand, KeyContext, resolve_key};
-use crate::app::shortcuts::{self, dom};
-use crate::text::t;
-use wasm_bindgen::{JsCast, prelude::Closure};
+mod resolve;
 
-use crate::stage::partition;
+use super::panels::{self, FormFocus};
+use super::views::View;
+use super::{App, Tab};
+use crate::app::keyboard::resolve::{KeyCommand, KeyContext, resolve_key};
+use crate::base::text::t;
+use crate::model::action::{Action, FaultSupport, LessonCommand, LivePage, Selection};
+use crate::model::partition;
+use crate::widgets::shortcuts::{self, dom};
 use raftwerk_sim::scenario::LessonStatus;
+use wasm_bindgen::JsCast;
+use wasm_bindgen::prelude::Closure;
 use web_sys::KeyboardEvent;
 use yew::prelude::*;
 
@@ -153,10 +155,11 @@ impl App {
             // The reader's own actions have left the lesson's script.
             Some(lesson) if !lesson.is_on_branch => LessonCommand::Return,
             Some(lesson) if lesson.status == LessonStatus::Finished => {
-                let next = crate::learn::course::lesson_after(&lesson.id)
+                let next = crate::pages::learn::course::lesson_after(&lesson.id)
                     .map(|next| LessonCommand::Start(next.id));
-                let next_rule =
-                    || crate::learn::rules::next_button(&lesson.id).map(|button| button.command);
+                let next_rule = || {
+                    crate::pages::learn::rules::next_button(&lesson.id).map(|button| button.command)
+                };
                 next.or_else(next_rule).unwrap_or(LessonCommand::Continue)
             }
             // The Ranges view may keep playing while the lesson waits for the reader's task. `Skip`

@@ -1,11 +1,11 @@
 //! The lock that guards changes to a real cluster, and the dialog that confirms them.
 
 use super::App;
-use crate::app::action::Action;
-use crate::live::console::failover_test;
-use crate::live::requests::executor_description;
-use crate::ranges::consequences;
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::pages::console::failover_test;
+use crate::pages::ranges::consequences;
+use crate::source::live::requests::executor_description;
 use raftwerk_sim::ranges::Event;
 use yew::prelude::*;
 

@@ -1,6 +1,6 @@
 //! Media queries, and the preferences that are kept in local storage.
 
-use crate::app::action::Theme;
+use crate::model::action::Theme;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::Closure;
 use web_sys::MediaQueryList;

@@ -1,10 +1,10 @@
 //! Popovers, dialogs and toasts, which appear above any view.
 
 use super::{App, Msg};
-use crate::app::action::Action;
 use crate::app::help::Help;
-use crate::playground::driver::Undo;
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::source::simulated::Undo;
 use gloo_timers::callback::Timeout;
 use yew::prelude::*;
 

@@ -2,17 +2,17 @@
 
 use super::{App, Msg};
 use crate::app::media::storage;
-use crate::app::shortcuts::{self, Shortcut};
+use crate::base::text::t;
 use crate::panels::checks::Checks;
 use crate::panels::event_list::Events;
+use crate::panels::feed::NarrationFeed;
 use crate::panels::figure2::Figure2Panel;
 use crate::panels::inspector::Inspector;
 use crate::panels::kv_panel::KvPanel;
 use crate::panels::logs::Logs;
-use crate::panels::narration::NarrationFeed;
 use crate::panels::panel::PanelProps;
-use crate::text::t;
 use crate::widgets::panes::{self, Pane};
+use crate::widgets::shortcuts::{self, Shortcut};
 use gloo_timers::callback::Timeout;
 use wasm_bindgen::JsCast;
 use yew::prelude::*;

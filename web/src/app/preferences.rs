@@ -1,9 +1,9 @@
 //! Display preferences and the window size.
 
 use super::{App, Msg};
-use crate::app::action::Theme;
 use crate::app::media::{self, Media};
-use crate::app::shortcuts;
+use crate::model::action::Theme;
+use crate::widgets::shortcuts;
 use yew::Context;
 
 pub struct Preferences {

@@ -1,15 +1,17 @@
 //! Connects the Ranges view to the app, and opens a range's Raft group on the stage.
 
 use super::{App, Msg, panels};
-use crate::app::action::{Action, LessonCommand, Mode, Selection};
 use crate::app::display_mode::DisplayMode;
 use crate::app::files::OpenedFile;
-use crate::app::page::Page;
-use crate::live::Live;
-use crate::playground::driver::Driver;
-use crate::ranges::replicas;
-use crate::ranges::{self, Link, lesson_named};
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::{Action, LessonCommand, Mode, Selection};
+use crate::model::page::Page;
+use crate::model::replicas;
+use crate::source::live::Live;
+use crate::source::ranges::link::Link;
+use crate::source::ranges::remote;
+use crate::source::ranges::script::lesson_named;
+use crate::source::simulated::Driver;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::scenario::LessonView;
 use raftwerk_wire::ranges::MAIN;
@@ -114,7 +116,7 @@ impl App {
             }
             // A live cluster gets the change as an HTTP request.
             Action::ChangeRanges(Event::Change(change)) if !self.caps().is_simulated() => {
-                ranges::change(change, self.callbacks.dispatch.clone());
+                remote::change(change, self.callbacks.dispatch.clone());
                 Ok(None)
             }
             // The remaining cases only apply to the simulated sharded cluster.

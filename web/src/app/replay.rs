@@ -1,15 +1,15 @@
 //! Opens, closes and saves slow-motion replays, and renders their controls.
 
 use super::{App, Msg, Tab};
-use crate::app::action::{Action, FaultSupport, LivePage, ReplayAction, Selection};
 use crate::app::files;
 use crate::app::media::storage;
-use crate::export::save;
-use crate::live::Live;
-use crate::live::replay::capture::is_replayed;
-use crate::live::replay::file::Contents;
-use crate::live::replay::{AtEnd, Player, Replay, ReplayError};
-use crate::text::{UserError, t};
+use crate::base::text::{UserError, t};
+use crate::model::action::{Action, FaultSupport, LivePage, ReplayAction, Selection};
+use crate::pages::export::save;
+use crate::source::live::Live;
+use crate::source::live::replay::capture::is_replayed;
+use crate::source::live::replay::file::Contents;
+use crate::source::live::replay::{AtEnd, Player, Replay, ReplayError};
 use raftwerk_sim::Action as SimAction;
 use std::rc::Rc;
 use wasm_bindgen_futures::spawn_local;
@@ -200,7 +200,7 @@ impl App {
     pub(super) fn replay_caption(&self) -> Option<Html> {
         let replay = Rc::clone(self.shared.borrow().replay.as_ref()?.replay());
         let phase = |(name, micros): (&str, u64)| {
-            html! { <span data-micros={micros.to_string()}>{ name }{ " " }<b>{ crate::widgets::units::format_millis(micros) }</b></span> }
+            html! { <span data-micros={micros.to_string()}>{ name }{ " " }<b>{ crate::base::units::format_millis(micros) }</b></span> }
         };
         let gaps = replay.gap_notes().join(" ");
         Some(html! { <>

@@ -3,13 +3,13 @@
 use super::ranges::connect;
 use super::views::View;
 use super::{App, Tab};
-use crate::app::action::{Mode, Selection};
 use crate::app::display_mode::DisplayMode;
-use crate::app::host::Host;
-use crate::app::page::{self, Page};
 use crate::app::url_state;
-use crate::live::Live;
-use crate::text;
+use crate::base::text;
+use crate::model::action::{Mode, Selection};
+use crate::model::page::{self, Page};
+use crate::source::host::Host;
+use crate::source::live::Live;
 use yew::prelude::*;
 
 /// The current page and its synchronization with the URL.

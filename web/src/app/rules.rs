@@ -1,11 +1,11 @@
 //! Runs with a disabled rule: their banners, and replaying them with the rule enabled.
 
 use super::App;
-use crate::app::action::Action;
 use crate::app::files::OpenedFile;
-use crate::learn::rules;
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::pages::learn::rules;
 use crate::panels::checks::Banner;
-use crate::text::t;
 use yew::prelude::*;
 
 impl App {

@@ -1,8 +1,8 @@
 //! The Settings popover: appearance, language, and the size and rules of the simulated run.
 
-use crate::app::action::{Action, Theme};
-use crate::app::shortcuts::{self, Shortcut};
-use crate::text::{LANGUAGES, t};
+use crate::base::text::{LANGUAGES, t};
+use crate::model::action::{Action, Theme};
+use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_core::Switches;
 use std::ops::RangeInclusive;
 use web_sys::{HtmlInputElement, HtmlSelectElement};

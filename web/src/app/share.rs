@@ -1,10 +1,10 @@
 //! The Share popover: the link, a note on the current event, and saving and opening files.
 
-use crate::app::action::Action;
-use crate::app::cluster::Capabilities;
 use crate::app::files::{self, OpenResult};
-use crate::app::shortcuts::{self, Shortcut};
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::model::cluster::Capabilities;
+use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::MAX_ANNOTATION_CHARS;
 use wasm_bindgen_futures::JsFuture;
 use web_sys::{HtmlInputElement, HtmlTextAreaElement};
@@ -54,7 +54,7 @@ pub fn Share(props: &ShareProps) -> Html {
                 <h2>{ t!("share.file") }</h2>
                 { file(props, input) }
             }
-            if props.has_run { { crate::export::buttons(&props.dispatch) } }
+            if props.has_run { { crate::pages::export::buttons(&props.dispatch) } }
         </section>
     }
 }

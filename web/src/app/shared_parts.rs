@@ -2,13 +2,13 @@
 
 use super::App;
 use super::views::View;
-use crate::app::action::Action;
-use crate::app::host;
-use crate::app::page::Page;
 use crate::app::settings::{RunParameters, RunSettings, Settings};
 use crate::app::topbar::TopBar;
-use crate::learn::lessons::LessonStrip;
-use crate::text::{self, t};
+use crate::base::text::{self, t};
+use crate::model::action::Action;
+use crate::model::page::Page;
+use crate::pages::learn::lesson_strip::LessonStrip;
+use crate::source::host;
 use crate::widgets::playback_controls::{self, Labels, SpeedMenu};
 use crate::widgets::timeline::TimelineBar;
 use crate::widgets::view_prop::ViewProp;

@@ -33,7 +33,7 @@ impl App {
         // The diagram has one lane per member of the Raft group, labeled with that member's node.
         // In a range's group the members are replicas, and in the main group they are the nodes
         // themselves.
-        let nodes = crate::ranges::replicas::current_replicas()
+        let nodes = crate::model::replicas::current_replicas()
             .lanes()
             .unwrap_or_else(|| self.members());
         html! {

@@ -2,11 +2,12 @@
 
 use super::views::View;
 use super::{App, Tab};
-use crate::app::action::{FaultSupport, Selection};
-use crate::live::replay::Replay;
-use crate::stage::display::DisplayOptions;
+use crate::model::action::{FaultSupport, Selection};
+use crate::model::display::DisplayOptions;
+use crate::model::headline::repair::Repair;
+use crate::source::live::replay::Replay;
+use crate::stage::Stage;
 use crate::stage::layout::Layout;
-use crate::stage::{Repair, Stage};
 use crate::widgets::view_prop::ViewProp;
 use std::rc::Rc;
 use yew::prelude::*;

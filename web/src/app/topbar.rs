@@ -1,9 +1,9 @@
 //! The header, which is the same on every page. Live adds the cluster's status and its lock.
 
-use crate::app::action::{Action, Mode};
-use crate::app::host::Host;
-use crate::app::page::Page;
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::{Action, Mode};
+use crate::model::page::Page;
+use crate::source::host::Host;
 use yew::prelude::*;
 
 const SHARE_ICON: &str = "M12 15V4M8 8 12 4 16 8M7 11H5V20H19V11H17";

@@ -9,18 +9,19 @@ mod selection;
 
 pub use selection::is_known;
 
-use crate::app::action::{Mode, Selection};
 use crate::app::display_mode::{self, DisplayMode};
-use crate::app::host::Host;
-use crate::app::page::Page;
 use crate::app::settings::{MAX_CLIENTS, VOTERS, parse_seed};
-use crate::learn::lessons;
-use crate::learn::rules;
-use crate::live::data::DataLocation;
-use crate::playground::driver::real_now;
-use crate::ranges::{self, Link, lesson_named};
+use crate::base::text::{UserError, t};
+use crate::model::action::{Mode, Selection};
+use crate::model::lessons;
+use crate::model::page::Page;
+use crate::pages::data::DataLocation;
+use crate::pages::learn::rules;
+use crate::source::host::Host;
+use crate::source::ranges::link::{self, Link};
+use crate::source::ranges::script::lesson_named;
+use crate::source::simulated::real_now;
 use crate::stage::layout::Layout;
-use crate::text::{UserError, t};
 use raftwerk_sim::{MAX_NODES, Recording, Setup, URL_FRAGMENT};
 use wasm_bindgen::prelude::Closure;
 use wasm_bindgen::{JsCast, JsValue};
@@ -129,9 +130,7 @@ impl UrlState {
         let mut lesson = get("lesson").or(rule);
         // A lesson about ranges opens in the Ranges view, so it leaves `lesson` empty.
         let ranges_lesson = lesson.take_if(|id| lesson_named(id).is_some());
-        let sharded_run = hash
-            .strip_prefix(ranges::URL_FRAGMENT)
-            .map(Link::from_token);
+        let sharded_run = hash.strip_prefix(link::URL_FRAGMENT).map(Link::from_token);
         // A corrupt link to a sharded run is reported in the same way as any other corrupt link.
         let sharded_error = sharded_run.clone().and_then(Result::err).map(Err);
         // Choose the playground's run. A recording in the fragment takes precedence over a lesson.
@@ -268,7 +267,7 @@ impl UrlState {
             url = url + URL_FRAGMENT + &token;
         }
         if let Some(token) = self.ranges.as_ref().and_then(Link::to_token) {
-            url = url + ranges::URL_FRAGMENT + &token;
+            url = url + link::URL_FRAGMENT + &token;
         }
         (url, fits)
     }

@@ -12,7 +12,7 @@ pub use console::ConsoleState;
 
 use super::App;
 use crate::app::display_mode::DisplayMode;
-use crate::app::page::Page;
+use crate::model::page::Page;
 use crate::panels::logs::Logs;
 use crate::panels::panel::PanelProps;
 use yew::prelude::*;

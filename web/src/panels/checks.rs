@@ -1,9 +1,9 @@
 //! The safety checks that run after every simulated event, and the banner that links to a
 //! violation.
 
-use crate::app::action::Action;
+use crate::base::text::t;
+use crate::model::action::Action;
 use crate::panels::panel::PanelProps;
-use crate::text::t;
 use raftwerk_wire::view::CheckView;
 use yew::prelude::*;
 

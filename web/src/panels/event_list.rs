@@ -5,11 +5,11 @@
 //! constantly and reports only a sample of its commits, so those are routine too, and are omitted
 //! without a count.
 
-use crate::app::action::{Action, Selection};
-use crate::live;
+use crate::base::palette::term_class;
+use crate::base::text::t;
+use crate::model::action::{Action, Selection};
 use crate::panels::panel::PanelProps;
-use crate::text::t;
-use crate::widgets::palette::term_class;
+use crate::source::live;
 use raftwerk_core::trace::{Cause, Kind, Timer};
 use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::explain::explain;

@@ -2,12 +2,12 @@
 //! and the chain of causes back to a timer, a client request or a boot. The text comes from
 //! `wire::explain`.
 
-use crate::app::action::{Action, Selection};
-use crate::live;
+use crate::base::text::t;
+use crate::model::action::{Action, Selection};
+use crate::model::replicas::nodes_of;
 use crate::panels::event_list::{format_event_time, sentence};
 use crate::panels::panel::PanelProps;
-use crate::ranges::replicas::nodes_of;
-use crate::text::t;
+use crate::source::live;
 use raftwerk_core::trace::Cause;
 use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::explain::{cause, explain};

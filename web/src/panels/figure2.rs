@@ -1,12 +1,9 @@
 //! Figure 2 of the Raft paper, paraphrased, with the rules that just fired and their values.
 
-mod fired;
-
-pub use fired::rule_of;
-
-use crate::app::action::{Action, Selection};
+use crate::base::text::t;
+use crate::model::action::{Action, Selection};
+use crate::model::fired_rules;
 use crate::panels::panel::PanelProps;
-use crate::text::t;
 use raftwerk_wire::view::EventView;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement};
@@ -18,7 +15,7 @@ const MAX_HISTORY: usize = 40;
 type Rule = (&'static str, &'static str, &'static str);
 
 /// The figure's boxes. Rules are numbered by their position in the box, as in `raftwerk check`.
-const BOXES: [(&str, &[Rule]); 7] = [
+pub const BOXES: [(&str, &[Rule]); 7] = [
     (
         "figure2.state",
         &[
@@ -103,7 +100,8 @@ pub fn Figure2Panel(props: &PanelProps) -> Html {
         detail: violation.detail.clone(),
         broken: true,
     });
-    let marks = Vec::from_iter(violation.chain(fired::latest(&props.view, &props.events, node)));
+    let marks =
+        Vec::from_iter(violation.chain(fired_rules::latest(&props.view, &props.events, node)));
     let entry = |(view, mark): (&EventView, RuleHighlight)| {
         html! {
             <li><button data-step={view.step.to_string()} title={t!("why.go_moment")} onclick={props.on_click(Action::Seek(view.step))}>
@@ -112,7 +110,8 @@ pub fn Figure2Panel(props: &PanelProps) -> Html {
             </button></li>
         }
     };
-    let earlier = fired::history(&props.events, node).filter(|(_, mark)| !marks.contains(mark));
+    let earlier =
+        fired_rules::history(&props.events, node).filter(|(_, mark)| !marks.contains(mark));
     let history = Html::from_iter(earlier.take(MAX_HISTORY).map(entry));
     html! { <Figure2 key={props.display.lang} {marks} {history} /> }
 }
@@ -124,7 +123,7 @@ pub fn citation(name: &str) -> Option<String> {
             .iter()
             .position(|(rule_name, _, _)| *rule_name == name)?
             + 1;
-        let section = crate::text::get(key);
+        let section = crate::base::text::get(key);
         Some(t!("narration.numbered_rule", section, number))
     })
 }

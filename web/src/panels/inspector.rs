@@ -13,15 +13,15 @@ mod node;
 mod peers;
 mod store;
 
-use crate::app::action::{Action, FaultSupport, Selection};
-use crate::app::shortcuts::{self, Shortcut};
-use crate::live::requests::executor_description;
+use crate::base::text::t;
+use crate::model::action::{Action, FaultSupport, Selection};
+use crate::model::membership;
 use crate::panels::explanation::WhyPanel;
 use crate::panels::panel::PanelProps;
-use crate::playground::run_controls;
-use crate::stage::membership;
-use crate::text::t;
+use crate::panels::run_controls;
+use crate::source::live::requests::executor_description;
 use crate::widgets::expandable::ExpandableText;
+use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 

@@ -7,12 +7,12 @@ mod results;
 
 pub use results::operations;
 
-use crate::app::action::{Action, Selection};
-use crate::app::cluster::Capabilities;
-use crate::app::shortcuts::{self, Shortcut};
+use crate::base::text::{UserError, t};
+use crate::model::action::{Action, Selection};
+use crate::model::cluster::Capabilities;
 use crate::panels::panel::PanelProps;
 use crate::stage::menus::likely_leader;
-use crate::text::{UserError, t};
+use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::ClusterView;
@@ -334,7 +334,7 @@ fn parse_form(
         "cas" => Op::CompareAndSet { key, expect, value },
         _ => Op::Put { key, value },
     };
-    crate::stage::request::validate(&op).map_err(UserError::new)?;
+    crate::model::request::validate(&op).map_err(UserError::new)?;
     let node = choice(&form.node).parse().ok();
     let node = node.or_else(|| default_node(view, client, caps));
     let node = node.ok_or_else(|| UserError::new(t!("kv.no-node")))?;

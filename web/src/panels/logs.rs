@@ -3,23 +3,22 @@
 //! Only the columns near the visible ones are rendered. The logs follow the newest entry until the
 //! user scrolls. A hidden table gives screen readers the same information.
 
-pub mod entry;
 mod ghosts;
 mod grid;
 mod keyboard;
 mod row;
 mod summary;
 
-use crate::app::action::{Action, Selection};
-use crate::panels::narration::node_list;
+use crate::base::palette::term_class;
+use crate::base::text::t;
+use crate::model::action::{Action, Selection};
+use crate::model::display::truncate;
+use crate::model::entry::{self, CommittedLog};
+use crate::model::narration::node_list;
 use crate::panels::panel::PanelProps;
-use crate::playground::driver::real_now;
-use crate::stage::display::truncate;
+use crate::source::simulated::real_now;
 use crate::stage::menus::leaders;
-use crate::text::t;
-use crate::widgets::palette::term_class;
 use crate::widgets::size::use_size;
-use entry::CommittedLog;
 use ghosts::Ghosts;
 use grid::Grid;
 use raftwerk_core::trace::Kind;
@@ -268,6 +267,7 @@ fn lost_note(lost: &LostEntry, events: &[EventView]) -> Html {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::entry;
     use raftwerk_wire::view::{ItemView, NodeView};
 
     #[test]

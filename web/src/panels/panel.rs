@@ -3,10 +3,10 @@
 //! Panels display what the core, the simulator or a live node reported, and compute no protocol
 //! state. They emit [`Action`]s, which only the app performs.
 
-use crate::app::action::{Action, FaultSupport, Selection};
-use crate::app::cluster::Capabilities;
-use crate::stage::display::DisplayOptions;
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::{Action, FaultSupport, Selection};
+use crate::model::cluster::Capabilities;
+use crate::model::display::DisplayOptions;
 use raftwerk_sim::TimelineMarker;
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
 use std::rc::Rc;
@@ -138,7 +138,7 @@ pub fn format_coarse(micros: u64) -> String {
 pub fn report_age(card: &NodeCard) -> String {
     if card.view.is_some() {
         match card.age {
-            0..=crate::live::STALE_AFTER => t!("live.reported_now").to_string(),
+            0..=crate::source::live::STALE_AFTER => t!("live.reported_now").to_string(),
             age => t!("live.last_report", time = format_coarse(age)),
         }
     } else {

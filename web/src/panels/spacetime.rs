@@ -13,9 +13,9 @@ mod scene;
 mod search;
 mod target;
 
-use crate::app::action::{Action, Selection};
-use crate::app::shortcuts::dom::is_typing;
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::{Action, Selection};
+use crate::widgets::shortcuts::dom::is_typing;
 use crate::widgets::size::use_size;
 pub use diagram::Diagram;
 use diagram::Elements;
@@ -189,7 +189,7 @@ fn tools(props: &SpaceTimeProps, refs: &Refs) -> Html {
             if let Some(hit) = diagram.with(|state| state.next_hit(forward)).flatten() {
                 dispatch.emit(Action::Seek(hit.step));
                 dispatch.emit(Action::Select(Selection::Node(
-                    crate::ranges::replicas::current_replicas().node(hit.node),
+                    crate::model::replicas::current_replicas().node(hit.node),
                 )));
             }
         }

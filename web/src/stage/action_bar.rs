@@ -1,9 +1,10 @@
 //! The controls below the cluster: a key and value, Write, Read, Crash, Partition and Heal.
 
-use super::headline::Suggestion;
-use super::{Msg, Stage, StageProps, menus, partition};
-use crate::app::action::{Action, FaultSupport, Selection};
-use crate::text::t;
+use super::{Msg, Stage, StageProps, menus};
+use crate::base::text::t;
+use crate::model::action::{Action, FaultSupport, Selection};
+use crate::model::headline::Suggestion;
+use crate::model::partition;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::NodeCondition;

@@ -7,9 +7,9 @@ use super::links::{self, Links};
 use super::node::{Node, NodeModel};
 use super::quorums::Quorums;
 use super::{Msg, Stage, StageProps, gesture, menus};
-use crate::app::action::{Action, FaultSupport, Selection};
-use crate::stage::membership;
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::{Action, FaultSupport, Selection};
+use crate::model::membership;
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 

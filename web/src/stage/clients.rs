@@ -1,9 +1,9 @@
 //! The clients below the nodes: what each is waiting for, or how its last operation ended.
 
 use super::geometry::Rect;
-use crate::app::action::{Action, Selection};
-use crate::stage::display::{DisplayOptions, Mention, truncate};
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::{Action, Selection};
+use crate::model::display::{DisplayOptions, Mention, truncate};
 use raftwerk_wire::view::{ClientView, ClusterView, OperationView};
 use yew::prelude::*;
 

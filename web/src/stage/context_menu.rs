@@ -3,8 +3,8 @@
 use super::menu::{Item, Menu};
 use super::menus::{self, Target};
 use super::{Msg, Stage};
-use crate::app::action::{Action, Selection};
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::{Action, Selection};
 use raftwerk_wire::view::NodeCondition;
 use yew::prelude::*;
 

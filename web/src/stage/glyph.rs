@@ -1,12 +1,12 @@
 //! The glyph of a message in flight: its shape, label and color.
 
 use super::geometry::{Endpoints, Geometry, Point};
-use crate::export::escape;
-use crate::panels::logs::entry;
-use crate::stage::display::truncate;
-use crate::stage::message::Message;
-use crate::text::t;
-use crate::widgets::palette::term_class;
+use crate::base::palette::term_class;
+use crate::base::text::t;
+use crate::model::display::truncate;
+use crate::model::entry;
+use crate::model::message::Message;
+use crate::pages::export::escape;
 use raftwerk_wire::view::{AppendRejection, ClusterView, NodeView};
 use std::fmt::Write;
 use yew::Html;

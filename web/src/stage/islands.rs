@@ -2,8 +2,8 @@
 
 use super::geometry::{Geometry, Rect};
 use super::menus::{condition, is_cut};
-use crate::stage::membership;
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::membership;
 use raftwerk_wire::view::{ClusterView, NodeCondition, PartitionView};
 use yew::prelude::*;
 

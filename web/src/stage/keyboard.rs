@@ -3,8 +3,8 @@
 use super::geometry::{Endpoints, Point};
 use super::menus::Target;
 use super::{Stage, StageProps};
-use crate::app::action::{Action, Selection};
-use crate::stage::message;
+use crate::model::action::{Action, Selection};
+use crate::model::message;
 use wasm_bindgen::JsCast;
 use web_sys::Element;
 

@@ -10,7 +10,7 @@ use super::geometry::{Endpoints, Geometry};
 use super::glyph::{Glyph, Shape};
 use super::route::{Route, blocked_path};
 use super::sprite::{Motion, Sprite};
-use crate::stage::message::{self, Message};
+use crate::model::message::{self, Message};
 use crowding::Occupied;
 use labels::Label;
 use raftwerk_wire::view::ClusterView;

@@ -1,7 +1,7 @@
 //! The links between nodes. A link is visible only while it is in use, broken, hovered or selected.
 
 use super::geometry::{Endpoints, Geometry, Segment};
-use crate::text::t;
+use crate::base::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, LinkQuality, NodeCondition, RunSettings, StalledLink};
 use yew::prelude::*;

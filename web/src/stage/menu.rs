@@ -1,7 +1,7 @@
 //! The menu beside a node, link or message: its name, its fields and its actions.
 
-use crate::app::action::Action;
-use crate::app::shortcuts::{self, Shortcut};
+use crate::model::action::Action;
+use crate::widgets::shortcuts::{self, Shortcut};
 use yew::prelude::*;
 
 /// Maximum width of a menu in CSS pixels.

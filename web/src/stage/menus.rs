@@ -1,13 +1,13 @@
 //! The context menus of nodes, links, messages and the stage, and the toggling actions behind them.
 
 use super::menu::{Content, Item};
-use super::partition;
-use crate::app::action::{Action, Selection};
-use crate::app::cluster::Capabilities;
-use crate::app::shortcuts::Shortcut;
-use crate::stage::membership::{self, MemberKind};
-use crate::stage::message::{self, Message};
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::{Action, Selection};
+use crate::model::cluster::Capabilities;
+use crate::model::membership::{self, MemberKind};
+use crate::model::message::{self, Message};
+use crate::model::partition;
+use crate::widgets::shortcuts::Shortcut;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::explain::role_name;
@@ -198,7 +198,7 @@ pub fn likely_leader(view: &ClusterView) -> Option<u64> {
     newest_leader(view).map(|node| node.id).or(fallback)
 }
 
-pub(super) fn condition(view: &ClusterView, id: u64) -> NodeCondition {
+pub fn condition(view: &ClusterView, id: u64) -> NodeCondition {
     view.nodes
         .iter()
         .find(|card| card.id == id)

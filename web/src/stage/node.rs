@@ -3,10 +3,10 @@
 //! The timer ring is static here. [`Layer`](super::layer::Layer) shortens it on every frame.
 
 use super::geometry::{LabelSize, SIDE_LABEL_GAP, Side, Slot};
-use crate::live::STALE_AFTER;
-use crate::stage::display::{DisplayOptions, Mention, truncate};
-use crate::text::t;
-use crate::widgets::palette::term_class;
+use crate::base::palette::term_class;
+use crate::base::text::t;
+use crate::model::display::{DisplayOptions, Mention, truncate};
+use crate::source::live::STALE_AFTER;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView};

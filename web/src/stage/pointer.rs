@@ -2,8 +2,9 @@
 
 use super::gesture::{self, Outcome};
 use super::menus::{self, Target};
-use super::{Msg, Stage, partition};
-use crate::app::action::{Action, Selection};
+use super::{Msg, Stage};
+use crate::model::action::{Action, Selection};
+use crate::model::partition;
 use gloo_timers::callback::Timeout;
 use raftwerk_sim::Action as SimAction;
 use web_sys::{Element, PointerEvent};

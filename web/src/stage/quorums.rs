@@ -2,7 +2,7 @@
 
 use super::geometry::{Geometry, Point};
 use super::hull;
-use crate::stage::membership::VoterSet;
+use crate::model::membership::VoterSet;
 use yew::prelude::*;
 
 #[derive(Properties, PartialEq)]

@@ -7,7 +7,7 @@ use super::geometry::{Endpoints, Geometry, Point, Segment};
 use super::glyph::{Glyph, Shape};
 use super::links::CLOG_POSITION;
 use super::menus::condition;
-use crate::stage::message::Message;
+use crate::model::message::Message;
 use raftwerk_wire::view::{ClusterView, NodeCondition};
 use std::collections::BTreeMap;
 

@@ -3,8 +3,8 @@
 use super::geometry::{Endpoints, Point, Rect};
 use super::glyph::{Glyph, HEIGHT, Shape};
 use super::route::Route;
-use crate::stage::message::Message;
-use crate::widgets::palette::term_class;
+use crate::base::palette::term_class;
+use crate::model::message::Message;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, SvgGraphicsElement, SvgTransform};
 

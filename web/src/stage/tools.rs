@@ -1,8 +1,8 @@
 //! The stage's toolbar: a tool that moves nodes, and a button that returns them to the ring.
 
-use crate::app::action::Action;
-use crate::app::shortcuts::{self, Shortcut};
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::widgets::shortcuts::{self, Shortcut};
 use yew::prelude::*;
 
 /// Props of [`Tools`].

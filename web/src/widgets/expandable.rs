@@ -1,6 +1,6 @@
 //! Text that is truncated until the user expands it.
 
-use crate::text::t;
+use crate::base::text::t;
 use yew::prelude::*;
 
 /// The maximum length of collapsed text, in characters.

@@ -3,7 +3,7 @@
 //!
 //! Positions along a timeline are fractions of its length, from 0 to 1.
 
-use crate::widgets::palette;
+use crate::base::palette;
 use web_sys::{Element, PointerEvent};
 use yew::prelude::*;
 

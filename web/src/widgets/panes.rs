@@ -3,7 +3,7 @@
 //! Sizes are CSS custom properties on the root element, and an attribute there lists the collapsed panes.
 //! Dragging therefore needs no Yew render. Both are saved in local storage.
 
-use crate::text::t;
+use crate::base::text::t;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, PointerEvent, Storage};
 use yew::prelude::*;
@@ -178,7 +178,7 @@ pub fn reveal(pane: Pane) {
 #[derive(Properties, PartialEq)]
 pub struct EdgeProps {
     /// The current language, so that changing it redraws the text.
-    #[prop_or_else(crate::text::language)]
+    #[prop_or_else(crate::base::text::language)]
     pub lang: &'static str,
     pub pane: Pane,
 }

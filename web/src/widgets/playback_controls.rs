@@ -1,9 +1,9 @@
 //! The playback controls: Back, Play and Step, and a menu with the speed and finer steps.
 
-use crate::app::action::Action;
-use crate::app::shortcuts::{self, Shortcut};
-use crate::playground::speed::{FASTEST, SLOWEST, rate};
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::model::speed::{FASTEST, SLOWEST, rate};
+use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::BranchInfo;
 use std::rc::Rc;
 use web_sys::{HtmlInputElement, HtmlSelectElement};

@@ -2,20 +2,18 @@
 
 mod captions;
 mod nodes;
-mod periods;
 
 pub use nodes::NodeLanes;
-pub use periods::{Bracket, Measurement, Period, Phase, ReplayPhases};
 
-use crate::app::action::{Action, ReplayAction};
-use crate::stage::display::truncate;
-use crate::text::t;
+use crate::base::palette::term_class;
+use crate::base::text::t;
+use crate::base::units::format_millis;
+use crate::model::action::{Action, ReplayAction};
+use crate::model::display::truncate;
+use crate::model::periods::{Measurement, Period, Phase, ReplayPhases, periods};
 use crate::widgets::lanes::use_scrub;
-use crate::widgets::palette::term_class;
 use crate::widgets::size::use_size;
-use crate::widgets::units::format_millis;
 use captions::{Caption, Rank, text_width};
-use periods::periods;
 use raftwerk_sim::{Action as SimAction, Op, Timeline, TimelineMarker, TimelineMarkerKind};
 use std::rc::Rc;
 use yew::prelude::*;

@@ -1,5 +1,5 @@
 //! A temporary server for `cargo xtask play`, which holds the port until the real server is built. It
-//! serves the web UI with a tag for the build progress, which the UI polls (`web/src/app/host.rs`).
+//! serves the web UI with a tag for the build progress, which the UI polls (`web/src/source/host.rs`).
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};

@@ -1,10 +1,10 @@
 //! The legend. Nodes, messages and entries are drawn by the code that draws them on the stage.
 
-use crate::panels::logs::entry::{self, Status};
+use crate::base::text::t;
+use crate::model::entry::{self, Status};
 use crate::stage::glyph::{Glyph, Shape};
 use crate::stage::links::{BLOCKED, CROSS};
 use crate::stage::node::{self, NodeModel};
-use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{CommandView, EntryView, NodeCondition};
 use yew::prelude::*;

@@ -1,7 +1,7 @@
 //! The selection's URL encoding: node `S3`, client `C1`, link `S1-S2`, message `M412`, and `S3.7`
 //! for entry 7 in the log of S3.
 
-use crate::app::action::Selection;
+use crate::model::action::Selection;
 use raftwerk_wire::view::ClusterView;
 
 /// Encodes a selection. Returns `None` if nothing is selected.

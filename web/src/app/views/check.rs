@@ -5,7 +5,7 @@
 
 use super::workspace::Cards;
 use crate::app::{App, Tab};
-use crate::text::t;
+use crate::base::text::t;
 use crate::widgets::playback_controls::{self, Labels};
 use yew::prelude::*;
 

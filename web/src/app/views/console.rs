@@ -1,15 +1,15 @@
 //! The tabs of Live: Cluster, Data and Metrics. Ranges has a view of its own, which the playground shares.
 
 use super::workspace::Cards;
-use crate::app::action::{FaultSupport, LivePage};
 use crate::app::{App, Tab};
-use crate::live::Live;
-use crate::live::console::failover_test::FailoverTest;
-use crate::live::console::stats::{self, Access, CachedStats};
-use crate::live::console::{Console, health};
-use crate::live::data::{Data, DataLocation};
-use crate::live::replay::Player;
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::{FaultSupport, LivePage};
+use crate::pages::console::failover_test::FailoverTest;
+use crate::pages::console::{Console, health};
+use crate::pages::data::{Data, DataLocation};
+use crate::source::live::Live;
+use crate::source::live::replay::Player;
+use crate::source::live::stats::{self, Access, CachedStats};
 use std::rc::Rc;
 use yew::prelude::*;
 

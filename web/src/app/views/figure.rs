@@ -3,15 +3,15 @@
 //! In a presentation, the playback controls appear only under the pointer.
 
 use super::View;
-use crate::app::action::Action;
 use crate::app::display_mode::{self, DisplayMode};
-use crate::app::shortcuts::{self, Shortcut};
 use crate::app::{App, Msg};
-use crate::learn::figure::Figure;
-use crate::ranges::Section;
-use crate::stage::display::emphasize_names;
-use crate::text::t;
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::pages::learn::figure::Figure;
+use crate::pages::ranges::Section;
 use crate::widgets::playback_controls::{self, Labels};
+use crate::widgets::sentence::emphasize_names;
+use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_wire::explain::explain;
 use yew::prelude::*;
 

@@ -2,15 +2,15 @@
 //! footer.
 
 use crate::app::App;
-use crate::app::action::{Action, LivePage, Mode};
-use crate::app::shortcuts::{self, Shortcut};
-use crate::live::Live;
-use crate::live::console::identity::Identity;
-use crate::live::console::other_nodes::{automatic_switch, other_consoles};
-use crate::live::console::stats::Access;
+use crate::base::text::{self, t};
+use crate::model::action::{Action, LivePage, Mode};
+use crate::pages::console::identity::Identity;
+use crate::pages::console::other_nodes::{automatic_switch, other_consoles};
 use crate::panels::panel::{format_coarse, format_duration};
-use crate::text::{self, t};
+use crate::source::live::Live;
+use crate::source::live::stats::Access;
 use crate::widgets::playback_controls::{self, Labels};
+use crate::widgets::shortcuts::{self, Shortcut};
 use crate::widgets::timeline::TimelineBar;
 use yew::prelude::*;
 

@@ -1,8 +1,8 @@
 //! The Ranges view, for simulated and live clusters.
 
 use crate::app::App;
-use crate::ranges::{Ranges, Section};
-use crate::text;
+use crate::base::text;
+use crate::pages::ranges::{Ranges, Section};
 use yew::prelude::*;
 
 impl App {

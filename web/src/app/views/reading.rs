@@ -1,10 +1,10 @@
 //! The story, the course, and the lists of challenges and rules.
 
 use crate::app::App;
-use crate::app::page::Page;
-use crate::learn::course::{self, Learn};
-use crate::learn::{rules, story};
-use crate::text;
+use crate::base::text;
+use crate::model::page::Page;
+use crate::pages::learn::course::{self, Learn};
+use crate::pages::learn::{rules, story};
 use yew::prelude::*;
 
 impl App {

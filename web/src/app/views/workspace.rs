@@ -1,11 +1,10 @@
 //! The frame of every view of a run: stage card, logs card, side card and timeline.
 
 use super::View;
-use crate::app::action::Action;
-use crate::app::settings;
-use crate::app::{App, Tab};
-use crate::ranges::Section;
-use crate::text::t;
+use crate::app::{App, Tab, settings};
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::pages::ranges::Section;
 use crate::widgets::panes::{Edge, Pane};
 use yew::prelude::*;
 

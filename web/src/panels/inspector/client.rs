@@ -1,8 +1,8 @@
 //! The inspector pane for a client: its pending operation and its earlier results.
 
+use crate::base::text::t;
 use crate::panels::kv_panel::operations;
 use crate::panels::panel::{PanelProps, node_link};
-use crate::text::t;
 use yew::prelude::*;
 
 /// The pane for a selected client.

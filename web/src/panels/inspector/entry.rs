@@ -2,9 +2,9 @@
 //! it.
 
 use super::fact;
+use crate::base::palette::term_class;
+use crate::base::text::t;
 use crate::panels::panel::{PanelProps, node_link, report_age};
-use crate::text::t;
-use crate::widgets::palette::term_class;
 use raftwerk_wire::view::{EntryView, NodeCard, NodeCondition};
 use yew::prelude::*;
 

@@ -1,7 +1,7 @@
 //! A node's state as named fields, and tracking of which fields its last event changed.
 
+use crate::base::text::t;
 use crate::panels::panel::{format_duration, node_or_dash};
-use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::view::{NodeCondition, NodeView, TimerView};

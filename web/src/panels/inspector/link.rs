@@ -1,12 +1,12 @@
 //! The inspector pane for a link: the state and messages of each direction, and its fault buttons.
 
 use super::{action, actions, fact, lock_hint};
-use crate::app::action::Action;
-use crate::app::shortcuts::Shortcut;
+use crate::base::text::t;
+use crate::model::action::Action;
 use crate::panels::panel::{PanelProps, node_link};
-use crate::playground::run_controls;
+use crate::panels::run_controls;
 use crate::stage::menus;
-use crate::text::t;
+use crate::widgets::shortcuts::Shortcut;
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 

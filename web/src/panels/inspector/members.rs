@@ -1,7 +1,7 @@
 //! The membership and leadership-transfer fields of the node pane.
 
 use super::fields::{Field, field, remaining, untracked};
-use crate::text::t;
+use crate::base::text::t;
 use raftwerk_wire::view::{ChangeView, NodeView};
 
 /// The node's configuration, and any membership change or leadership transfer in progress.

@@ -1,16 +1,16 @@
 //! The inspector pane for a message in flight: its fields and its fault buttons.
 
 use super::{action, fact};
-use crate::app::action::{Action, Selection};
-use crate::app::shortcuts::Shortcut;
+use crate::base::palette::term_class;
+use crate::base::text::t;
+use crate::model::action::{Action, Selection};
+use crate::model::message::{self, Message};
 use crate::panels::panel::{
     PanelProps, client_link, format_coarse, format_duration, format_time, node_link,
 };
 use crate::stage::geometry::Endpoints;
 use crate::stage::menus;
-use crate::stage::message::{self, Message};
-use crate::text::t;
-use crate::widgets::palette::term_class;
+use crate::widgets::shortcuts::Shortcut;
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 

@@ -1,7 +1,7 @@
 //! The keys of a node's state machine, with a filter.
 
-use crate::live::http;
-use crate::text::t;
+use crate::base::text::t;
+use crate::source::live::http;
 use crate::widgets::expandable::ExpandableText;
 use raftwerk_wire::view::{ItemView, StoreView};
 use web_sys::HtmlInputElement;

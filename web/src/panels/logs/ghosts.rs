@@ -83,7 +83,7 @@ fn removed(before: &ClusterView, after: &ClusterView, removed_at: f64) -> Vec<Gh
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::panels::logs::entry::tests::node;
+    use crate::model::entry::tests::node;
 
     /// A cluster at the simulated time `now`, with one node whose log entries have these terms.
     fn view(now: u64, terms: &[u64]) -> Rc<ClusterView> {

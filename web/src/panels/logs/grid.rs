@@ -1,6 +1,6 @@
 //! The columns and rows of the logs, and how large they are.
 
-use crate::stage::display::DisplayOptions;
+use crate::model::display::DisplayOptions;
 use raftwerk_wire::view::{ClusterView, NodeView};
 use std::ops::RangeInclusive;
 
@@ -134,7 +134,7 @@ pub fn compacted_through(node: &NodeView) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::panels::logs::entry::tests::node;
+    use crate::model::entry::tests::node;
 
     /// The grid for one node with this many entries, in a 400 by 280 pixel panel.
     fn grid(entries: usize, is_lesson: bool) -> Grid {

@@ -1,6 +1,6 @@
 //! Arrow-key navigation in the log grid.
 
-use crate::app::action::{Action, Selection};
+use crate::model::action::{Action, Selection};
 use crate::panels::panel::PanelProps;
 use raftwerk_wire::view::ClusterView;
 use wasm_bindgen::JsCast;
@@ -87,7 +87,7 @@ fn scroll_into_view(scroller: &web_sys::Element, node: u64, index: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::panels::logs::entry::tests::node;
+    use crate::model::entry::tests::node;
 
     /// Two nodes: S1 with five entries and S2 with three.
     fn view() -> ClusterView {

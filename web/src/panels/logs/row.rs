@@ -1,15 +1,15 @@
 //! One node's row in the log grid: its label, its entries and commitIndex, and its state machine's
 //! value.
 
-use super::entry::{self, CommittedLog, Status};
 use super::ghosts::Ghost;
 use super::grid::{Grid, compacted_through};
-use crate::app::action::{Action, Selection};
+use crate::base::palette::term_class;
+use crate::base::text::t;
+use crate::model::action::{Action, Selection};
+use crate::model::display::Mention;
+use crate::model::entry::{self, CommittedLog, Status};
 use crate::panels::panel::{PanelProps, format_coarse, report_age};
-use crate::stage::display::Mention;
 use crate::stage::node::{CROWN, condition_attribute};
-use crate::text::t;
-use crate::widgets::palette::term_class;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{CommandView, EntryView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;

@@ -1,6 +1,6 @@
 //! A text summary of the logs for screen readers.
 
-use crate::text::t;
+use crate::base::text::t;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 use yew::prelude::*;
 

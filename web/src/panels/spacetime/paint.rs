@@ -7,10 +7,10 @@ use super::glyphs;
 use super::scene::{Arrow, CLIENT_LANE, EDGE, MARGIN, Scene};
 use super::search::Hit;
 use super::target::HitTarget;
-use crate::export::{Colors, theme_colors};
+use crate::base::text::t;
+use crate::model::message::Message;
+use crate::pages::export::{Colors, theme_colors};
 use crate::panels::panel::format_duration;
-use crate::stage::message::Message;
-use crate::text::t;
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::{Span, TimelineMarkerKind};
 use raftwerk_wire::view::NodeCondition;
@@ -535,7 +535,7 @@ impl Painter {
                 let _ = context.set_line_dash(&js_sys::Array::new());
                 // Truncate to fit. The Events tab has the full text.
                 let max_chars = ((scene.width - MARGIN) / CHAR_WIDTH) as usize;
-                let text = crate::ranges::replicas::current_replicas()
+                let text = crate::model::replicas::current_replicas()
                     .mark_text(mark, &scene.timeline.lanes);
                 let text: String = match text.char_indices().nth(max_chars) {
                     Some((end, _)) => format!("{}…", &text[..end]),

@@ -3,12 +3,12 @@
 
 use super::axis::Axis;
 use super::target::HitTarget;
-use crate::app::action::Selection;
+use crate::base::text::t;
+use crate::model::action::Selection;
+use crate::model::message::Message;
+use crate::model::replicas;
 use crate::panels::panel::format_time;
-use crate::ranges::replicas;
 use crate::stage::geometry::Endpoints;
-use crate::stage::message::Message;
-use crate::text::t;
 use raftwerk_core::trace::{Event, Kind};
 use raftwerk_sim::{
     History, MessageCache, MessageInFlight, Timeline, TimelineMarker, TimelineMarkerKind,

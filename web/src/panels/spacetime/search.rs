@@ -1,7 +1,7 @@
 //! Incremental full-text search over the events of a branch. Each frame scans a batch.
 
 use super::scene::describe_event;
-use crate::text::t;
+use crate::base::text::t;
 use raftwerk_sim::History;
 use raftwerk_wire::explain::explain;
 
@@ -52,7 +52,7 @@ impl Search {
         if self.words.is_empty() || self.last_scanned_id >= last {
             return false;
         }
-        let replicas = crate::ranges::replicas::current_replicas();
+        let replicas = crate::model::replicas::current_replicas();
         for id in self.last_scanned_id + 1..=last.min(self.last_scanned_id + limit) {
             self.last_scanned_id = id;
             let Some(event) = history.event(id) else {

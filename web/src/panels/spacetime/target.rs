@@ -33,7 +33,7 @@ impl HitTarget {
         let found = element.closest(TAGGED).ok()??;
         let number = |name: &str| found.get_attribute(name)?.parse::<u64>().ok();
         // `data-log` and `data-node` hold node IDs, which `replica_on` translates to replica IDs.
-        let replicas = crate::ranges::replicas::current_replicas();
+        let replicas = crate::model::replicas::current_replicas();
         let entry = || {
             let node = replicas.replica_on(number("data-log")?);
             let index = number("data-entry")?;

@@ -1,7 +1,7 @@
 //! The detailed timeline: a lane per node, with marks for elections, commits and faults.
 
 use super::axis_end;
-use crate::app::action::Action;
+use crate::model::action::Action;
 use crate::widgets::lanes::{self, LaneSegment, use_scrub};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{Span, Timeline, TimelineMarkerKind};

@@ -3,8 +3,8 @@
 use super::super::search::{Hit, Search};
 use super::super::target::HitTarget;
 use super::{DiagramState, MAX_HEIGHT, SCALE_RANGE};
-use crate::app::action::{Action, Selection};
-use crate::stage::message::Message;
+use crate::model::action::{Action, Selection};
+use crate::model::message::Message;
 
 impl DiagramState {
     /// Sets the item that is hovered in another view.
@@ -85,7 +85,7 @@ impl DiagramState {
         };
         // In a sharded cluster, the diagram uses the IDs of one Raft group's replicas, but the
         // selection uses the IDs of the nodes that host them.
-        let node_of = |replica| crate::ranges::replicas::current_replicas().node(replica);
+        let node_of = |replica| crate::model::replicas::current_replicas().node(replica);
         let select = |selection| vec![Action::Play(false), Action::Select(selection)];
         match target {
             HitTarget::Message(id) => {

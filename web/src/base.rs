@@ -1,0 +1,5 @@
+//! Helpers that know nothing about clusters. Only `browser` uses the DOM.
+
+pub mod palette;
+pub mod text;
+pub mod units;

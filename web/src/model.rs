@@ -1,0 +1,20 @@
+//! What the UI shows and what the user can do, as plain data and functions.
+//!
+//! This layer uses neither Yew nor the DOM, so native tests can check it against simulated runs.
+
+pub mod action;
+pub mod cluster;
+pub mod display;
+pub mod entry;
+pub mod fired_rules;
+pub mod headline;
+pub mod lessons;
+pub mod membership;
+pub mod message;
+pub mod narration;
+pub mod page;
+pub mod partition;
+pub mod periods;
+pub mod replicas;
+pub mod request;
+pub mod speed;

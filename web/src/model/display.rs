@@ -1,0 +1,122 @@
+//! Display options for the stage and the logs. A lesson hides the concepts that it has not
+//! explained yet, and highlights the elements that its caption mentions.
+//!
+//! `lesson` derives these options from a lesson's file, and `mentions` finds what a caption names.
+
+mod lesson;
+pub mod mentions;
+
+pub use mentions::Mention;
+
+use crate::model::action::Action;
+use raftwerk_sim::scenario::ScenarioFile;
+use raftwerk_wire::view::{ItemView, NodeCard, NodeCondition};
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// Display options. The default shows every detail.
+#[derive(Clone, PartialEq)]
+pub struct DisplayOptions {
+    /// Nodes print their value, because logs or terms have not been introduced.
+    pub values: bool,
+    /// Nodes and entries print their term.
+    pub terms: bool,
+    /// Nodes show their election timer.
+    pub timers: bool,
+    /// Each log has its own commitIndex. Otherwise an entry is solid in every log once it is committed.
+    pub commits: bool,
+    /// Shows lastApplied, nextIndex and matchIndex, and what each node is busy with.
+    pub details: bool,
+    /// The run is a lesson's, so its logs should fit without scrolling.
+    pub is_lesson: bool,
+    /// Whether the lesson has introduced logs, so that its figure shows them.
+    pub logs: bool,
+    /// Whether clients are drawn.
+    pub clients: bool,
+    /// Whether the stage suggests what to try next.
+    pub suggestions: bool,
+    /// Whether each node shows the vote on its disk.
+    pub votes: bool,
+    /// The challenge being attempted, which may forbid some actions.
+    pub challenge: Option<Arc<ScenarioFile>>,
+    /// The key whose value the nodes show. With `None`, each shows its most recently modified key.
+    pub key: Option<Rc<str>>,
+    /// The elements to highlight.
+    pub highlighted: Rc<Vec<Mention>>,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
+}
+
+impl Default for DisplayOptions {
+    fn default() -> DisplayOptions {
+        DisplayOptions {
+            values: false,
+            terms: true,
+            timers: true,
+            commits: true,
+            details: true,
+            is_lesson: false,
+            logs: true,
+            clients: true,
+            suggestions: true,
+            votes: false,
+            challenge: None,
+            key: None,
+            highlighted: Rc::default(),
+            lang: crate::base::text::language(),
+        }
+    }
+}
+
+impl DisplayOptions {
+    /// Whether to offer this action.
+    #[must_use]
+    pub fn allows(&self, action: &Action) -> bool {
+        match (
+            self.challenge
+                .as_ref()
+                .and_then(|file| file.challenge.as_ref()),
+            action,
+        ) {
+            (Some(challenge), Action::Intervene(fault)) => challenge.allows(fault),
+            _ => true,
+        }
+    }
+
+    /// Whether this element is highlighted.
+    #[must_use]
+    pub fn highlights(&self, mention: &Mention) -> bool {
+        self.highlighted.contains(mention)
+    }
+
+    /// Whether a `key=value` pair is highlighted.
+    #[must_use]
+    pub fn highlights_value(&self, pair: &str) -> bool {
+        let is_match =
+            |mention: &Mention| matches!(mention, Mention::Value(value) if value == pair);
+        self.highlighted.iter().any(is_match)
+    }
+
+    /// The value in a node's state machine, such as `x=1`.
+    #[must_use]
+    pub fn value(&self, card: &NodeCard) -> Option<String> {
+        let is_running = card.condition != NodeCondition::Crashed;
+        let view = card.view.as_ref().filter(|_| is_running)?;
+        let items = view.store.items.iter();
+        let wanted = |item: &&ItemView| self.key.as_ref().is_none_or(|key| **key == item.key);
+        let item = items.filter(wanted).max_by_key(|item| item.mod_revision)?;
+        Some(format!("{}={}", item.key, item.value))
+    }
+}
+
+/// Truncates text to `max_chars` characters, including an ellipsis.
+#[must_use]
+pub fn truncate(text: &str, max_chars: usize) -> String {
+    if text.chars().count() <= max_chars {
+        return text.to_string();
+    }
+    text.chars()
+        .take(max_chars - 1)
+        .chain(['\u{2026}'])
+        .collect()
+}

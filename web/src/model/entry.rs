@@ -1,0 +1,234 @@
+//! One log entry: its label, and whether it is committed.
+
+use crate::base::palette::term_class;
+use crate::base::text::t;
+use crate::model::display::DisplayOptions;
+use raftwerk_wire::view::{ClusterView, CommandView, EntryView, NodeCard, NodeCondition, NodeView};
+use std::collections::BTreeMap;
+use yew::prelude::*;
+
+/// A longer label is set in smaller type.
+const SHORT_LABEL_CHARS: usize = 5;
+
+/// An entry's short label, such as `x=1`, `no-op` or `config`.
+#[must_use]
+pub fn label(entry: &EntryView) -> &str {
+    match (&entry.command, entry.kind.as_str()) {
+        (Some(CommandView::Write(label)), _) => label,
+        (Some(CommandView::Session), _) => t!("entry.session"),
+        (Some(CommandView::Configuration(members)), _) if members.is_joint() => t!("entry.joint"),
+        (None, "noop") => "no-op",
+        (Some(CommandView::Configuration(_)), _) | (None, "members") => t!("entry.config"),
+        (None, _) => &entry.text,
+    }
+}
+
+/// Another node's copy of a command that has no label, or else the entry itself. Nodes up to 0.4.0
+/// send no labels, and two names for one entry would look like diverged logs.
+#[must_use]
+pub fn labeled_copy<'a>(entry: &'a EntryView, nodes: &'a [NodeCard]) -> &'a EntryView {
+    if entry.kind != "command" || entry.command.is_some() {
+        return entry;
+    }
+    let views = nodes.iter().filter_map(|card| card.view.as_ref());
+    let mut entries = views.flat_map(|node| &node.log.entries);
+    let copy = entries.find(|other| {
+        (other.index, other.term) == (entry.index, entry.term) && other.command.is_some()
+    });
+    copy.unwrap_or(entry)
+}
+
+/// Whether this entry is a client write, as opposed to an internal entry of Raft or the store.
+#[must_use]
+pub fn is_write(entry: &EntryView) -> bool {
+    entry.kind == "command" && entry.command != Some(CommandView::Session)
+}
+
+/// Whether an entry is committed, from the point of view of the node that stores it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Status {
+    /// The node knows that the entry is committed.
+    Committed,
+    /// The node does not know whether the entry is committed.
+    Pending,
+    /// A different entry is committed at this index or an earlier one, so this one will be overwritten.
+    Conflicting,
+}
+
+impl Status {
+    #[must_use]
+    pub fn class(self) -> &'static str {
+        match self {
+            Status::Committed => "committed",
+            Status::Pending => "pending",
+            Status::Conflicting => "pending conflict",
+        }
+    }
+
+    #[must_use]
+    pub fn description(self) -> &'static str {
+        match self {
+            Status::Committed => t!("logs.known_committed_here"),
+            Status::Pending => t!("logs.not_known_committed_here"),
+            Status::Conflicting => t!("logs.conflict"),
+        }
+    }
+}
+
+/// The terms of the entries that any node knows to be committed, by index.
+pub struct CommittedLog(BTreeMap<u64, u64>);
+
+impl CommittedLog {
+    #[must_use]
+    pub fn of(view: &ClusterView) -> CommittedLog {
+        let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
+        let mut terms = BTreeMap::new();
+        for node in nodes() {
+            let known = node
+                .log
+                .entries
+                .iter()
+                .filter(|entry| entry.index <= node.commit);
+            terms.extend(known.map(|entry| (entry.index, entry.term)));
+        }
+        // A crash erases commitIndex, so an index up to `view.committed` can still be missing here.
+        // The committed entry at such an index is the one that a majority of the logs has.
+        for entry in nodes().flat_map(|node| &node.log.entries) {
+            let has_entry = |node: &&NodeView| node.log.entries.contains(entry);
+            let is_unknown = entry.index <= view.committed && !terms.contains_key(&entry.index);
+            if is_unknown && 2 * nodes().filter(has_entry).count() > view.nodes.len() {
+                terms.insert(entry.index, entry.term);
+            }
+        }
+        CommittedLog(terms)
+    }
+
+    /// A node's entries with their status.
+    pub fn statuses<'a>(
+        &'a self,
+        card: &'a NodeCard,
+        display: &DisplayOptions,
+    ) -> impl Iterator<Item = (&'a EntryView, Status)> + use<'a> {
+        // Use cluster-wide knowledge for a crashed node, and in lessons that hide commitIndex.
+        let uses_cluster_commit = card.condition == NodeCondition::Crashed || !display.commits;
+        let commit = card.view.as_ref().map_or(0, |node| node.commit);
+        let mut has_diverged = false;
+        card.view
+            .iter()
+            .flat_map(|node| &node.log.entries)
+            .map(move |entry| {
+                let committed_term = self.0.get(&entry.index);
+                // Once an entry differs from the committed log, all entries after it conflict too.
+                has_diverged |= committed_term.is_some_and(|term| *term != entry.term);
+                // The initial configuration has term 0, and is committed by definition.
+                let status = match entry.index <= commit || entry.term == 0 {
+                    true => Status::Committed,
+                    false if has_diverged => Status::Conflicting,
+                    false if uses_cluster_commit && committed_term.is_some() => Status::Committed,
+                    false => Status::Pending,
+                };
+                (entry, status)
+            })
+    }
+}
+
+/// The classes of an entry's cell.
+#[must_use]
+pub fn class(entry: &EntryView, status: Status) -> Classes {
+    classes!(
+        "cell",
+        term_class(entry.term),
+        status.class(),
+        is_write(entry).then_some("write"),
+        (label(entry).chars().count() > SHORT_LABEL_CHARS).then_some("long-label")
+    )
+}
+
+/// The contents of an entry's cell. The style sheet shortens the term in narrow cells.
+pub fn contents(entry: &EntryView, shows_term: bool) -> Html {
+    html! { <>
+        <span translate="no">{ label(entry) }</span>
+        if shows_term { <small><span>{ t!("common.term") }{ " " }</span>{ entry.term }</small> }
+    </> }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use super::*;
+    use raftwerk_wire::view::LogView;
+
+    pub fn running(view: NodeView) -> NodeCard {
+        NodeCard {
+            id: view.id,
+            condition: NodeCondition::Up,
+            view: Some(view),
+            age: 0,
+            last_event: None,
+        }
+    }
+
+    /// A running node whose log has entries of these terms.
+    pub fn node(id: u64, commit: u64, terms: &[u64]) -> NodeCard {
+        let entry = |(index, term): (u64, &u64)| EntryView {
+            index,
+            term: *term,
+            ..EntryView::default()
+        };
+        let log = LogView {
+            last: terms.len() as u64,
+            last_term: terms.last().copied().unwrap_or(0),
+            first_shown: 1,
+            entries: (1..).zip(terms).map(entry).collect(),
+        };
+        let view = NodeView {
+            id,
+            commit,
+            log,
+            ..NodeView::default()
+        };
+        running(view)
+    }
+
+    #[test]
+    fn an_unlabeled_command_takes_the_label_of_the_same_entry() {
+        let command = |term, command| EntryView {
+            index: 1,
+            term,
+            kind: "command".to_string(),
+            text: "put x=1".to_string(),
+            command,
+        };
+        let mut upgraded = NodeView::default();
+        let write = CommandView::Write("x=1".to_string());
+        upgraded.log.entries.push(command(1, Some(write)));
+        let nodes = [running(upgraded)];
+        assert_eq!(label(labeled_copy(&command(1, None), &nodes)), "x=1");
+        assert_eq!(label(labeled_copy(&command(2, None), &nodes)), "put x=1");
+    }
+
+    #[test]
+    fn isolated_leader_write_conflicts() {
+        use Status::{Committed, Conflicting, Pending};
+        // Arguments are (ID, commitIndex, entry terms). S3 kept appending in term 1 while isolated.
+        let view = ClusterView {
+            nodes: vec![
+                node(1, 2, &[1, 2, 2]),
+                node(2, 1, &[1, 2]),
+                node(3, 1, &[1, 1, 1]),
+            ],
+            committed: 2,
+            ..ClusterView::default()
+        };
+        let committed = CommittedLog::of(&view);
+        let row = |at: usize| {
+            Vec::from_iter(
+                committed
+                    .statuses(&view.nodes[at], &DisplayOptions::default())
+                    .map(|(_, status)| status),
+            )
+        };
+        assert_eq!(row(0), [Committed, Committed, Pending]);
+        assert_eq!(row(1), [Committed, Pending]);
+        assert_eq!(row(2), [Committed, Conflicting, Conflicting]);
+    }
+}

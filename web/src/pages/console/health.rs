@@ -1,0 +1,156 @@
+//! Shows the health that the server reports. The console does not evaluate health itself.
+
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::source::live::stats::{Access, CachedStats};
+use raftwerk_sim::Action as SimAction;
+use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
+use raftwerk_wire::metrics::ClusterMetrics;
+use raftwerk_wire::view::{ClusterView, NodeCondition};
+use yew::prelude::*;
+
+/// The cluster's health, or the reason why it is unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Health {
+    Healthy,
+    Warning,
+    Degraded,
+    Critical,
+    /// No metrics have arrived yet.
+    Connecting,
+    /// The server has stopped sending metrics.
+    NoContact,
+    /// The user is signed in, but lacks the root role that reading the metrics requires.
+    SignedIn,
+    /// The server no longer accepts the user's credentials.
+    SignedOut,
+}
+
+impl Health {
+    #[must_use]
+    pub fn of(cached: &CachedStats) -> Health {
+        let Some(metrics) = cached.current() else {
+            return match cached.access {
+                Access::Expired => Health::SignedOut,
+                Access::KeysOnly if cached.is_unreachable => Health::NoContact,
+                Access::KeysOnly => Health::SignedIn,
+                Access::Root if cached.stats.is_some() => Health::NoContact,
+                Access::Root => Health::Connecting,
+            };
+        };
+        match metrics.problems.first().map(|worst| worst.severity) {
+            None => Health::Healthy,
+            Some(Severity::Warning) => Health::Warning,
+            Some(Severity::Degraded) => Health::Degraded,
+            Some(Severity::Critical) => Health::Critical,
+        }
+    }
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Health::Healthy => t!("health.healthy"),
+            Health::Warning => t!("health.warning"),
+            Health::Degraded => t!("health.degraded"),
+            Health::Critical => t!("health.critical"),
+            Health::Connecting => t!("health.connecting"),
+            Health::NoContact => t!("health.no_contact"),
+            Health::SignedIn => t!("health.signed_in"),
+            Health::SignedOut => t!("health.signed_out"),
+        }
+    }
+}
+
+/// Formats a problem as a sentence. The server's message is in English and may call the node "it"
+/// or "its", which is replaced with the node's name.
+#[must_use]
+pub fn sentence(problem: &HealthProblem) -> String {
+    let message = problem.message.trim_end_matches('.');
+    match (problem.node, message.split_once(' ')) {
+        (Some(node), Some(("it", rest))) => format!("S{node} {rest}."),
+        (Some(node), Some(("its", rest))) => format!("S{node}'s {rest}."),
+        (Some(node), _) => format!("S{node}: {message}."),
+        (None, _) => format!("{message}."),
+    }
+}
+
+/// Renders the most severe problem and its remedy. Pass the cluster view as `undoable` to offer a
+/// button that undoes the injected fault behind the problem.
+pub fn summary(
+    cached: &CachedStats,
+    undoable: Option<&ClusterView>,
+    dispatch: &Callback<Action>,
+) -> Html {
+    let health = Health::of(cached);
+    let metrics = cached.current();
+    let worst = metrics.and_then(|metrics| metrics.problems.first());
+    let (state, title) = match (worst, health) {
+        (Some(worst), Health::Critical) => ("grave", sentence(worst)),
+        (Some(worst), _) => ("warning", sentence(worst)),
+        (None, Health::Healthy) => ("well", t!("health.all_well").to_string()),
+        (None, _) => ("unknown", t!("health.unknown", reason = health.name())),
+    };
+    let remedy = worst.map(|worst| {
+        let cause = undoable.and_then(|view| undo(worst, view)?.cause);
+        cause.map_or_else(|| worst.remedy.replace('`', ""), str::to_string)
+    });
+    let details = [remedy, metrics.and_then(tolerance)];
+    let details = Vec::from_iter(details.into_iter().flatten()).join(" ");
+    let undo = metrics.zip(undoable).and_then(|(metrics, view)| {
+        let Undo { label, action, .. } = metrics
+            .problems
+            .iter()
+            .find_map(|problem| undo(problem, view))?;
+        let onclick = dispatch.reform(move |_| Action::Intervene(action.clone()));
+        Some(html! { <button id="remedy" {onclick}>{ label }</button> })
+    });
+    html! {
+        <section id="health" class="card" data-state={state} aria-label={t!("health.name")}>
+            <i />
+            <p><strong>{ title }</strong>{ " " }<span>{ details }</span></p>
+            { undo }
+        </section>
+    }
+}
+
+/// Describes how many more voters can fail before the cluster loses its quorum.
+fn tolerance(metrics: &ClusterMetrics) -> Option<String> {
+    Some(match metrics.spare_voters? {
+        0 => t!("health.no_spare").to_string(),
+        // A range has fewer replicas, and may tolerate fewer failures.
+        count if metrics.ranges.len() > 1 => t!("health.spare_in_main", count),
+        count => t!("health.spare", count),
+    })
+}
+
+/// The injected fault behind a problem, and the button that undoes it.
+struct Undo {
+    /// Replaces the server's remedy, where that would contradict the button.
+    cause: Option<&'static str>,
+    label: String,
+    action: SimAction,
+}
+
+fn undo(problem: &HealthProblem, view: &ClusterView) -> Option<Undo> {
+    if problem.kind == PEER_UNREACHABLE && !view.cuts.is_empty() {
+        return Some(Undo {
+            cause: Some(t!("health.partitioned")),
+            label: t!("stage.heal").to_string(),
+            action: SimAction::Heal,
+        });
+    }
+    let node = problem.node?;
+    match view.nodes.iter().find(|card| card.id == node)?.condition {
+        NodeCondition::Crashed => Some(Undo {
+            cause: None,
+            label: t!("health.restart", node),
+            action: SimAction::Restart(node),
+        }),
+        NodeCondition::Frozen => Some(Undo {
+            cause: Some(t!("health.frozen")),
+            label: t!("health.thaw", node),
+            action: SimAction::Thaw(node),
+        }),
+        _ => None,
+    }
+}

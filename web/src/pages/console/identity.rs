@@ -1,0 +1,124 @@
+//! The cluster's name, user and current health, in the header and the tab title.
+
+use super::health::{Health, sentence};
+use crate::base::text::t;
+use crate::source::host::Host;
+use crate::source::live::{Live, stats};
+use gloo_timers::callback::Interval;
+use web_sys::Document;
+use yew::prelude::*;
+
+/// The update interval in milliseconds. Unlike animation frames, timers also run in background tabs.
+const INTERVAL: u32 = 500;
+/// How many digits of the cluster ID make up its name.
+const NAME_DIGITS: usize = 8;
+
+#[derive(Properties, PartialEq)]
+pub struct IdentityProps {
+    pub live: Live,
+    /// The number of nodes that report, and of all nodes.
+    pub connected: (usize, usize),
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
+}
+
+struct Summary {
+    cluster: Option<String>,
+    user: Option<String>,
+    health: Health,
+    /// The most severe problem.
+    problem: Option<String>,
+}
+
+impl Summary {
+    fn of(live: &Live) -> Summary {
+        let cached = stats::poll(live);
+        let is_lost = live.is_silent() || live.disconnected_for().is_some();
+        let health = match Health::of(&cached) {
+            Health::Healthy | Health::Warning | Health::Degraded | Health::Critical
+                if is_lost && cached.error.is_some() =>
+            {
+                Health::NoContact
+            }
+            health => health,
+        };
+        Summary {
+            cluster: cached
+                .stats
+                .as_ref()
+                .and_then(|metrics| metrics.cluster.clone()),
+            user: cached.user().map(str::to_string),
+            health,
+            problem: cached
+                .current()
+                .and_then(|metrics| metrics.problems.first())
+                .map(sentence),
+        }
+    }
+
+    /// The cluster's short name: the first significant digits of its ID.
+    fn name(&self) -> Option<String> {
+        let digits = self.cluster.as_ref()?.trim_start_matches('0').chars();
+        Some(digits.take(NAME_DIGITS).collect())
+    }
+
+    fn title(&self) -> String {
+        let name = self.name();
+        let host = web_sys::window().and_then(|window| window.location().host().ok());
+        let parts = [
+            Some(self.health.name()),
+            name.as_deref(),
+            self.user.as_deref(),
+            host.as_deref(),
+        ];
+        Vec::from_iter(parts.into_iter().flatten()).join(" \u{b7} ")
+    }
+}
+
+fn document() -> Option<Document> {
+    web_sys::window()?.document()
+}
+
+#[function_component]
+pub fn Identity(props: &IdentityProps) -> Html {
+    let summary = Summary::of(&props.live);
+    let redraw = use_force_update();
+    use_effect_with((), |()| {
+        let timer = Interval::new(INTERVAL, move || redraw.force_update());
+        || drop(timer)
+    });
+    use_effect_with(summary.title(), |title| {
+        let previous = document().map(|document| {
+            let previous = document.title();
+            document.set_title(title);
+            previous
+        });
+        move || {
+            if let Some((document, title)) = document().zip(previous) {
+                document.set_title(&title);
+            }
+        }
+    });
+    // The number of nodes that are reporting, and of all known nodes.
+    let (count, all) = props.connected;
+    // Reports and health arrive separately, so they can disagree briefly, as in "Healthy, 1 of 3 up".
+    let is_unsettled = summary.health == Health::Healthy && count < all;
+    let can_sign_out =
+        Host::is_node() && (summary.user.is_some() || summary.health == Health::SignedIn);
+    html! {
+        <p id="identity" data-health={format!("{:?}", summary.health)} title={summary.problem.clone()}>
+            <span class="state">
+                <b>{ summary.health.name() }</b>
+                if count > 0 { <span id="live-status" class={is_unsettled.then_some("unsettled")}>{ t!("console.nodes_up", count, all) }</span> }
+            </span>
+            <span class="names">
+                if let Some(problem) = &summary.problem { <span class="problem">{ problem }</span> }
+                if let Some(name) = summary.name() {
+                    <span class="cluster" title={summary.cluster.clone()}>{ format!("Cluster {name}") }</span>
+                }
+                if let Some(user) = &summary.user { <span class="user" title={t!("console.user")}>{ user }</span> }
+                if can_sign_out { <a id="sign-out" href="./?sign-out">{ t!("console.sign_out") }</a> }
+            </span>
+        </p>
+    }
+}

@@ -1,0 +1,307 @@
+//! The table of nodes, and the lists of alarms, ranges, leases, watchers and users.
+
+use super::health::sentence;
+use super::{ConsoleProps, console_url};
+use crate::base::text::t;
+use crate::base::units::{DASH, format_size, grouped};
+use crate::model::action::Action;
+use crate::pages::data::DataLocation;
+use crate::source::live::stats::sign_in;
+use raftwerk_core::trace::Role;
+use raftwerk_wire::explain::role_name;
+use raftwerk_wire::metrics::{
+    ClusterMetrics, LeaseMetrics, MAX_COUNTED, NodeMetrics, RangeMetrics,
+};
+use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
+use yew::prelude::*;
+
+/// A table whose first column names its rows.
+fn table(id: &'static str, headers: &[&'static str], rows: Vec<Html>) -> Html {
+    html! {
+        <table {id}>
+            <thead><tr>{ for headers.iter().map(|head| html! { <th scope="col">{ *head }</th> }) }</tr></thead>
+            <tbody>{ rows }</tbody>
+        </table>
+    }
+}
+
+fn row(class: &'static str, name: Html, cells: &[impl Into<Html> + Clone]) -> Html {
+    html! {
+        <tr {class}>
+            <th scope="row">{ name }</th>
+            { for cells.iter().map(|cell| html! { <td>{ Into::<Html>::into(cell.clone()) }</td> }) }
+        </tr>
+    }
+}
+
+fn button(name: String, action: Action, props: &ConsoleProps) -> Html {
+    let onclick = props.dispatch.reform(move |_| action.clone());
+    html! { <button class="link" {onclick}>{ name }</button> }
+}
+
+/// The table of nodes. Role and lag are those of the moment shown.
+pub fn nodes(props: &ConsoleProps) -> Option<Html> {
+    let newest = newest_report(&props.view)?;
+    let statistics = props
+        .stats
+        .stats
+        .as_ref()
+        .map_or(&[][..], |metrics| &metrics.nodes);
+    let unknown = NodeMetrics::default();
+    // An empty text or a size of 0 means that the value is unknown, which is shown as a dash.
+    let text = |text: String| Html::from(if text.is_empty() { DASH } else { &text });
+    let bytes = |bytes: u64| {
+        text(if bytes > 0 {
+            format_size(bytes)
+        } else {
+            String::new()
+        })
+    };
+    let node_row = |card: &NodeCard| {
+        let node = statistics
+            .iter()
+            .find(|node| node.id == card.id)
+            .unwrap_or(&unknown);
+        let (class, role) = match (card.condition, &card.view) {
+            (NodeCondition::Crashed, _) => ("absent", t!("console.down")),
+            (NodeCondition::Frozen, _) => ("absent", t!("console.frozen")),
+            (NodeCondition::Unknown, _) | (_, None) => ("absent", t!("console.no_contact")),
+            _ if newest.learners.contains(&card.id) => ("", t!("console.learner")),
+            (_, Some(view)) if view.role == Role::Leader => ("leader", role_name(view.role)),
+            (_, Some(view)) => ("", role_name(view.role)),
+        };
+        let address = text(node.url.trim_start_matches("http://").to_string());
+        let cells = [
+            role.into(),
+            match console_url(node) {
+                Some(href) => html! { <a {href} title={t!("console.open_node")}>{ address }</a> },
+                None => address,
+            },
+            // `older` means that the node's version is too old to report metrics.
+            text(match node.older {
+                true => t!("console.older", version = node.version),
+                false => node.version.clone(),
+            }),
+            text(lag(newest, card).map(grouped).unwrap_or_default()),
+            bytes(node.disk_used),
+            bytes(node.disk_free),
+            bytes(node.memory),
+        ];
+        row(class, format!("S{}", card.id).into(), &cells)
+    };
+    let headers = [
+        t!("console.node"),
+        t!("console.role"),
+        t!("console.address"),
+        "Version",
+        t!("console.lag"),
+        t!("console.disk"),
+        t!("console.free"),
+        t!("console.memory"),
+    ];
+    Some(html! {
+        <section class="node-table card" aria-label={t!("settings.nodes")} tabindex="0">
+            { table("nodes", &headers, props.view.nodes.iter().map(node_row).collect()) }
+        </section>
+    })
+}
+
+/// The report that is most likely the leader's.
+fn newest_report(view: &ClusterView) -> Option<&NodeView> {
+    let reports = view
+        .nodes
+        .iter()
+        .filter_map(|card| Some((card.condition, card.view.as_ref()?)));
+    // Prefer running nodes: a stopped node may have a high term that no other node has seen.
+    let newest = reports.max_by_key(|(condition, report)| {
+        let is_leader = report.role == Role::Leader;
+        (
+            *condition == NodeCondition::Up,
+            report.term,
+            is_leader,
+            report.commit,
+        )
+    });
+    Some(newest?.1)
+}
+
+/// How many committed entries a node lacks. Two nodes report at different times, so this uses the
+/// leader's matchIndex for the node if there is one, and the node's own last log index otherwise.
+fn lag(leader: &NodeView, card: &NodeCard) -> Option<u64> {
+    let peer = leader.peers.iter().find(|peer| peer.id == card.id);
+    let matched = peer.map(|peer| peer.matched).filter(|matched| *matched > 0);
+    let last = matched.or_else(|| Some(card.view.as_ref()?.log.last))?;
+    Some(leader.commit.saturating_sub(last))
+}
+
+/// A list under its heading.
+fn list(id: &'static str, title: &'static str, count: String, body: Html) -> Html {
+    html! {
+        <section {id} class="card" aria-label={title}>
+            <h2>{ title }<span>{ count }</span></h2>
+            <div tabindex="0" role="group" aria-label={t!("console.list", title)}>{ body }</div>
+        </section>
+    }
+}
+
+/// Renders `(name, detail)` items followed by an optional `footer`, or `empty_text` if there are
+/// none.
+fn item_list(
+    items: Vec<(Html, String)>,
+    empty_text: &'static str,
+    footer: Option<&'static str>,
+) -> Html {
+    if items.is_empty() {
+        return html! { <p class="soft">{ empty_text }</p> };
+    }
+    let list_item = |(name, detail): (Html, String)| html! { <li><span>{ name }</span><small>{ detail }</small></li> };
+    html! { <>
+        <ul>{ for items.into_iter().map(list_item) }</ul>
+        if let Some(footer) = footer { <p class="soft">{ footer }</p> }
+    </> }
+}
+
+/// Renders the lists below the node table: ranges, alarms, leases, watchers and users.
+pub fn lists(props: &ConsoleProps, metrics: &ClusterMetrics) -> Html {
+    let watches = metrics
+        .nodes
+        .iter()
+        .map(|node| node.watches)
+        .fold(0, u64::saturating_add);
+    let leases = metrics
+        .leases
+        .iter()
+        .map(|info| lease(info, props))
+        .collect();
+    // The server truncates each list, so a footer says when entries are missing.
+    let more = metrics.lease_count > metrics.leases.len() as u64;
+    let leases = item_list(
+        leases,
+        t!("console.no_leases"),
+        more.then_some(t!("console.more_leases")),
+    );
+    let code_item = |(name, detail): (&String, String)| (html! { <code>{ name }</code> }, detail);
+    // `watched` lists the watched keys with their numbers of watchers. It may be truncated, so
+    // these numbers can add up to less than the nodes' total.
+    let watched = metrics.watched.iter();
+    let listed_watches = watched
+        .clone()
+        .map(|(_, count)| *count)
+        .fold(0, u64::saturating_add);
+    let watched =
+        watched.map(|(keys, count)| code_item((keys, t!("console.watcher_count", count))));
+    let empty_text = if watches == 0 {
+        t!("console.no_watchers")
+    } else {
+        t!("console.watched_unknown")
+    };
+    let watched = item_list(
+        watched.collect(),
+        empty_text,
+        (listed_watches < watches).then_some(t!("console.truncated")),
+    );
+    let users = metrics
+        .users
+        .iter()
+        .map(|(name, roles)| code_item((name, roles.clone())));
+    let more = metrics.user_count > metrics.users.len() as u64;
+    let users = item_list(
+        users.collect(),
+        t!("console.auth_disabled"),
+        more.then_some(t!("console.more_users")),
+    );
+    let user_summary = match (metrics.users_enabled, metrics.user_count) {
+        (true, count) => grouped(count),
+        (false, 0) => t!("settings.off").to_string(),
+        (false, count) => t!("console.users_not_enabled", count = grouped(count)),
+    };
+    // The server hides leases, watchers and users from a viewer who has not signed in.
+    let signed_out = html! { <>
+        <p class="soft">{ t!("console.sign_in_for_lists") }</p>
+        { sign_in(&props.dispatch) }
+    </> };
+    html! {
+        <div class="lists">
+            { ranges(props, &metrics.ranges) }
+            { alarms(metrics) }
+            if metrics.hidden {
+                { list("signed-out", t!("console.hidden_lists"), String::new(), signed_out) }
+            } else {
+                { list("leases", "Leases", at_least(metrics.lease_count), leases) }
+                { list("watchers", t!("console.watchers"), grouped(watches), watched) }
+                { list("users", t!("console.users"), user_summary, users) }
+            }
+        </div>
+    }
+}
+
+/// Formats a count, with a `+` if the server stopped counting at its limit.
+fn at_least(count: u64) -> String {
+    grouped(count) + if count < MAX_COUNTED as u64 { "" } else { "+" }
+}
+
+fn lease(lease: &LeaseMetrics, props: &ConsoleProps) -> (Html, String) {
+    let key = |key: &String| {
+        let location = DataLocation::read(None, Some(key.clone()))?;
+        Some(button(key.clone(), Action::Browse(location), props))
+    };
+    let more = lease.count.saturating_sub(lease.keys.len() as u64);
+    let name = html! { <>
+        <code>{ &lease.name }</code>
+        { for lease.keys.iter().filter_map(key) }
+        if more > 0 { <small>{ t!("console.keys_total", count = at_least(lease.count)) }</small> }
+    </> };
+    (name, format!("{} s", grouped(lease.seconds)))
+}
+
+fn ranges(props: &ConsoleProps, ranges: &[RangeMetrics]) -> Html {
+    let range_row = |range: &RangeMetrics| {
+        let cells = [
+            // Leader 0 means that the range has no known leader.
+            crate::panels::panel::node_or_dash(Some(range.leader).filter(|leader| *leader > 0)),
+            grouped(range.keys),
+            format_size(range.bytes),
+            grouped(range.writes),
+            grouped(range.reads),
+        ];
+        let name = button(
+            range.name.clone(),
+            Action::ShowGroup(range.name.clone()),
+            props,
+        );
+        row("", name, &cells)
+    };
+    let headers = [
+        t!("console.range"),
+        "Leader",
+        t!("console.keys"),
+        t!("console.size"),
+        t!("console.writes"),
+        t!("console.reads"),
+    ];
+    let rows = table(
+        "range-figures",
+        &headers,
+        ranges.iter().map(range_row).collect(),
+    );
+    list(
+        "range-list",
+        t!("bar.ranges"),
+        grouped(ranges.len() as u64),
+        rows,
+    )
+}
+
+/// Every problem that the server reports.
+fn alarms(metrics: &ClusterMetrics) -> Html {
+    let problems = metrics.problems.iter();
+    let all = problems.map(|problem| {
+        (
+            Html::from(sentence(problem)),
+            problem.remedy.replace('`', ""),
+        )
+    });
+    let body = item_list(all.collect(), t!("console.no_alarms"), None);
+    let count = grouped(metrics.problems.len() as u64);
+    list("alarms", t!("console.alarms"), count, body)
+}

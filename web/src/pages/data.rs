@@ -1,0 +1,320 @@
+//! Live's Data tab: a searchable list of keys grouped by prefix, and the details of one key (`item`).
+//!
+//! The prefix and key come from the URL ([`DataLocation`]). The server computes folders, counts and
+//! matches, so the browser holds only one page of results. The tab polls on a timer rather than after each
+//! write, so its cost does not grow with the write rate.
+
+mod bytes;
+mod change;
+mod diff;
+mod item;
+mod json;
+mod lease;
+mod line_endings;
+mod list;
+mod query;
+mod value;
+
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::source::live::requests::{encode, encode_bytes};
+use item::KeyDetails;
+use list::{ListMode, ListQuery, ListResult, PageDirection};
+use query::{PollHandle, Query, QueryError, QueryResult};
+use wasm_bindgen::JsCast;
+use web_sys::{HtmlElement, HtmlInputElement};
+use yew::prelude::*;
+
+/// The delay between a keystroke in the search field and the query.
+const SEARCH_DEBOUNCE_MS: f64 = 150.0;
+/// Starts a query immediately.
+const NO_DELAY: f64 = 0.0;
+
+/// The Data tab's URL state. Bytes that are not printable are escaped as `\xff`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DataLocation {
+    /// The prefix of the listed keys.
+    pub prefix: String,
+    /// The open key. An empty string means that a new key is being created.
+    pub key: Option<String>,
+}
+
+impl DataLocation {
+    /// Parses the `data` and `key` parameters. A key without a prefix is shown in its own folder.
+    #[must_use]
+    pub fn read(prefix: Option<String>, key: Option<String>) -> Option<DataLocation> {
+        let folder = |key: &String| key[..key.rfind('/').map_or(0, |slash| slash + 1)].to_string();
+        let prefix = prefix.or_else(|| key.as_ref().map(folder))?;
+        Some(DataLocation { prefix, key })
+    }
+
+    /// The location of a folder, with no key open.
+    fn of(prefix: &[u8]) -> DataLocation {
+        let prefix = bytes::escape_key(prefix);
+        DataLocation { prefix, key: None }
+    }
+
+    /// The same list, with a key open or with none.
+    fn with(&self, key: Option<&[u8]>) -> DataLocation {
+        let prefix = self.prefix.clone();
+        let key = key.map(bytes::escape_key);
+        DataLocation { prefix, key }
+    }
+}
+
+/// Props of [`Data`] and of the key details inside it.
+#[derive(Clone, Properties)]
+pub struct DataProps {
+    pub location: DataLocation,
+    /// Whether changes are unlocked.
+    pub unlocked: bool,
+    /// Whether the Cluster tab is showing history rather than the present.
+    pub past: bool,
+    pub dispatch: Callback<Action>,
+}
+
+impl PartialEq for DataProps {
+    fn eq(&self, other: &DataProps) -> bool {
+        (&self.location, self.unlocked, self.past) == (&other.location, other.unlocked, other.past)
+    }
+}
+
+impl DataProps {
+    /// A real link, so that it can be copied or opened in another tab. A plain click stays in the page.
+    fn link(&self, target: DataLocation, class: &'static str, inner: Html) -> Html {
+        let mut href = format!("?mode=live&data={}", encode(&target.prefix));
+        if let Some(key) = &target.key {
+            href += &format!("&key={}", encode(key));
+        }
+        let dispatch = self.dispatch.clone();
+        let key = target.key.clone();
+        let current = (target == self.location).then_some("true");
+        let onclick = Callback::from(move |event: MouseEvent| {
+            if !(event.ctrl_key() || event.meta_key() || event.shift_key()) {
+                event.prevent_default();
+                dispatch.emit(Action::Browse(target.clone()));
+            }
+        });
+        html! { <a {href} {class} data-key={key} aria-current={current} {onclick}>{ inner }</a> }
+    }
+}
+
+/// A button that is disabled if it has no handler. Sharing one function keeps the Wasm binary small.
+fn button(id: &'static str, text: &'static str, onclick: Option<Callback<MouseEvent>>) -> Html {
+    html! { <button {id} disabled={onclick.is_none()} {onclick}>{ text }</button> }
+}
+
+/// A toggle button in a mutually exclusive group.
+fn choice(text: &'static str, is_chosen: bool, onclick: Callback<MouseEvent>) -> Html {
+    let pressed = if is_chosen { "true" } else { "false" };
+    html! { <button class="toggle" data-choice={text} aria-pressed={pressed} {onclick}>{ text }</button> }
+}
+
+/// Renders a query error with advice on what happens next.
+fn failed(failure: &QueryError) -> Html {
+    let next = match failure.status {
+        401 => t!("data.sign_in_again"),
+        _ if failure.is_final() => "",
+        _ => t!("data.retrying"),
+    };
+    let text = t!("data.failed", why = failure.message, next);
+    html! { <p class="wrong" role="alert">{ text }</p> }
+}
+
+/// Focuses the first selector that matches an element.
+fn focus(selectors: &[&str]) {
+    let document = web_sys::window().and_then(|window| window.document());
+    let find = |css: &&str| document.as_ref()?.query_selector(css).ok()?;
+    if let Some(element) = selectors.iter().find_map(find) {
+        let _ = element.unchecked_into::<HtmlElement>().focus();
+    }
+}
+
+/// The messages that update the Data tab.
+pub enum Msg {
+    Search(String),
+    /// Toggles whether the search includes values.
+    ToggleValues,
+    SetMode(ListMode),
+    ChangePage(PageDirection),
+    Response(QueryResult),
+}
+
+/// The Data tab.
+#[derive(Default)]
+pub struct Data {
+    query: ListQuery,
+    /// The last response. It stays visible until the next one arrives, even if the query has changed.
+    listed: Option<ListResult>,
+    failure: Option<QueryError>,
+    poll_handle: Option<PollHandle>,
+    /// The selector to focus after the next render, because the focused element is being removed.
+    focus: Option<String>,
+}
+
+impl Component for Data {
+    type Message = Msg;
+    type Properties = DataProps;
+
+    fn create(ctx: &Context<Data>) -> Data {
+        let mut data = Data::default();
+        data.load_first_page(ctx, NO_DELAY);
+        data
+    }
+
+    fn changed(&mut self, ctx: &Context<Data>, old: &DataProps) -> bool {
+        let location = &ctx.props().location;
+        if location.prefix != old.location.prefix {
+            self.load_first_page(ctx, NO_DELAY);
+        }
+        // After a key is closed, return the focus to its row in the list.
+        if location.key.is_none() && *location != old.location {
+            let key = old.location.key.as_deref().unwrap_or_default();
+            self.focus = Some(format!("#data-keys [href$='&key={}']", encode(key)));
+        }
+        true
+    }
+
+    fn update(&mut self, ctx: &Context<Data>, msg: Msg) -> bool {
+        match msg {
+            Msg::Search(text) => {
+                self.query.search = text;
+                self.load_first_page(ctx, SEARCH_DEBOUNCE_MS);
+            }
+            Msg::ToggleValues => {
+                self.query.searches_values = !self.query.searches_values;
+                self.load_first_page(ctx, NO_DELAY);
+            }
+            Msg::SetMode(mode) => {
+                self.query.mode = mode;
+                if mode == ListMode::Folders {
+                    self.query.search.clear();
+                }
+                self.load_first_page(ctx, NO_DELAY);
+            }
+            Msg::ChangePage(direction) => {
+                // Ignore the click until the current page has loaded.
+                let Some(listed) = self.listed.as_ref().filter(|_| !self.is_pending()) else {
+                    return false;
+                };
+                // `page_starts` is a stack: going forward pushes a page, and going back pops one.
+                match listed.next().filter(|_| direction == PageDirection::Next) {
+                    Some(start) => self.query.page_starts.push(start),
+                    None => drop(self.query.page_starts.pop()),
+                }
+                self.start_polling(ctx, NO_DELAY);
+            }
+            Msg::Response(Ok(page)) => {
+                // While the query is pending, `listed` belongs to an earlier query, so its page
+                // cannot be compared with this one.
+                let previous = self.listed.as_ref().filter(|_| !self.is_pending());
+                let previous = previous.map(|listed| listed.page.clone());
+                if self.failure.take().is_none() && previous.as_ref() == Some(&page) {
+                    return false;
+                }
+                self.listed = Some(ListResult {
+                    query: self.query.clone(),
+                    page,
+                    previous,
+                });
+            }
+            Msg::Response(Err(failure)) => {
+                self.failure = Some(failure);
+                // Keep the list on screen only if it belongs to the query that failed.
+                if self.is_pending() {
+                    self.listed = None;
+                }
+            }
+        }
+        true
+    }
+
+    fn rendered(&mut self, _: &Context<Data>, _: bool) {
+        if let Some(row) = self.focus.take() {
+            focus(&[&row, "#data-path"]);
+        }
+    }
+
+    fn view(&self, ctx: &Context<Data>) -> Html {
+        let props = ctx.props();
+        let link = ctx.link();
+        let on_page_change = link.callback(Msg::ChangePage);
+        let key = props.location.key.clone();
+        let busy = (self.is_pending() && self.failure.is_none()).then_some("true");
+        html! {
+            <div class={classes!("data", key.is_some().then_some("with-key"))}>
+                <section class="keys" aria-label={t!("data.keys")} aria-busy={busy}>
+                    <div class="heading">
+                        { list::path(props) }
+                        { props.link(props.location.with(Some(b"")), "new", t!("data.new_key").into()) }
+                    </div>
+                    { self.search(ctx) }
+                    if props.past {
+                        <p class="note">{ t!("data.current_only") }</p>
+                    }
+                    { for self.failure.iter().map(failed) }
+                    if self.listed.is_none() && self.failure.is_none() {
+                        <p class="loading" role="status">{ t!("data.loading_keys") }</p>
+                    }
+                    { for self.listed.iter().map(|listed| listed.view(props, &on_page_change)) }
+                </section>
+                { for key.map(|key| html! { <KeyDetails {key} ..props.clone() /> }) }
+            </div>
+        }
+    }
+}
+
+impl Data {
+    /// Whether the response to the current query has not arrived yet.
+    fn is_pending(&self) -> bool {
+        self.listed.as_ref().map(|listed| &listed.query) != Some(&self.query)
+    }
+
+    /// Resets pagination and polls the first page after `delay` milliseconds.
+    fn load_first_page(&mut self, ctx: &Context<Data>, delay: f64) {
+        self.query.prefix = bytes::unescape_key(&ctx.props().location.prefix);
+        self.query.page_starts.clear();
+        self.start_polling(ctx, delay);
+    }
+
+    fn start_polling(&mut self, ctx: &Context<Data>, delay: f64) {
+        let query = &self.query;
+        let mut params = format!("&show={}", query.effective_mode().parameter());
+        if !query.search.is_empty() {
+            let find = encode_bytes(&bytes::unescape_key(&query.search));
+            params += &format!("&contains={find}&values={}", query.searches_values);
+        }
+        let cursor = query.page_starts.last().map(|start| start.cursor.clone());
+        let request = Query::list(&query.prefix, &params, cursor);
+        self.poll_handle = Some(request.poll(delay, ctx.link().callback(Msg::Response)));
+    }
+
+    fn search(&self, ctx: &Context<Data>) -> Html {
+        let link = ctx.link();
+        let oninput = link.callback(|event: InputEvent| {
+            Msg::Search(event.target_unchecked_into::<HtmlInputElement>().value())
+        });
+        let hint = match &*ctx.props().location.prefix {
+            "" => t!("data.search").to_string(),
+            prefix => t!("data.search_in", prefix),
+        };
+        let show = |show: ListMode| {
+            let onclick = link.callback(move |_| Msg::SetMode(show));
+            choice(show.name(), show == self.query.effective_mode(), onclick)
+        };
+        html! {
+            <div class="row search">
+                <input id="data-find" type="search" spellcheck="false" autocapitalize="off"
+                    placeholder={hint.clone()} aria-label={hint} value={self.query.search.clone()} {oninput} />
+                <label class="check">
+                    <input id="data-values" type="checkbox" checked={self.query.searches_values}
+                        onchange={link.callback(|_| Msg::ToggleValues)} />
+                    { t!("data.include_values") }
+                </label>
+                <div class="segments" role="group" aria-label={t!("data.list_mode")}>
+                    { for [ListMode::Folders, ListMode::Keys, ListMode::Deleted].map(show) }
+                </div>
+            </div>
+        }
+    }
+}

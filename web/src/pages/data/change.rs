@@ -1,0 +1,133 @@
+//! Conditional writes to one key. A change applies only if the key still has the revision that was read.
+
+use super::query::{Entry, LATEST_REVISION, Query};
+use crate::base::text::t;
+use crate::source::live::http::send_bytes;
+use crate::source::live::requests::{Request, describe_problem, encode_bytes};
+use std::rc::Rc;
+
+/// A change of one key.
+#[derive(Clone)]
+pub struct Change {
+    pub key: Vec<u8>,
+    /// `None` deletes the key.
+    pub value: Option<Vec<u8>>,
+    /// The expected revision, or 0 if the key must not exist.
+    pub revision: u64,
+    /// The lease that the key had when it was read. A key that is created again gets it back.
+    pub lease: Option<i64>,
+    /// The key's range, if known. A request with a lease must name the range.
+    pub range: Option<String>,
+}
+
+/// How a key has changed since it was read.
+pub enum Conflict {
+    /// The key now has this version.
+    Changed(Rc<Entry>),
+    /// The key was deleted from this range, or from `main` for `None`.
+    Deleted(Option<String>),
+    /// The key was deleted because this lease expired or was revoked.
+    LeaseEnded(i64),
+}
+
+/// The result of a change.
+pub enum Outcome {
+    /// The change was applied at this revision.
+    Done(String),
+    /// The condition failed.
+    Conflict(Conflict),
+    /// The change failed, or its outcome is unknown. The text says which.
+    Failed(String),
+}
+
+impl Change {
+    fn request(&self) -> Request {
+        let key = encode_bytes(&self.key);
+        let revision = self.revision;
+        // Revision 0 means that the key must not exist yet.
+        let (method, lease) = match (&self.value, self.lease) {
+            (None, _) => ("DELETE", String::new()),
+            // The key exists, so keep its lease. Do so even if no lease is known, because older
+            // servers do not report leases.
+            _ if revision > 0 => ("PUT", "&lease=keep".to_string()),
+            (_, Some(lease)) => ("PUT", format!("&lease={lease}")),
+            (_, None) => ("PUT", String::new()),
+        };
+        let path = format!("v1/kv/{key}?if_revision={revision}{lease}");
+        let body = None;
+        Request { method, path, body }
+    }
+
+    /// Sends the change. After a conflict, reads the key again to explain it.
+    pub async fn send(&self) -> Outcome {
+        let unknown_outcome = |err: String| {
+            let advice = t!("data.maybe_applied");
+            Outcome::Failed(format!("{err}. {advice}"))
+        };
+        let range = self.range.as_deref();
+        let value = self.value.as_deref();
+        let reply = match send_bytes(&self.request(), range, value).await {
+            Ok(reply) => reply,
+            Err(err) => return unknown_outcome(err.into()),
+        };
+        match reply.status {
+            200..=299 => Outcome::Done(reply.revision.unwrap_or_default()),
+            // The key's revision has changed.
+            412 => match Query::full_value(&self.key, LATEST_REVISION)
+                .fetch_first()
+                .await
+            {
+                Ok(Some(current)) => Outcome::Conflict(Conflict::Changed(current)),
+                Ok(None) => {
+                    let ended = self.ended_lease(reply.range.clone()).await;
+                    Outcome::Conflict(ended.unwrap_or(Conflict::Deleted(reply.range)))
+                }
+                Err(err) => Outcome::Failed(t!("data.concurrent", why = err)),
+            },
+            // A deleted key is recreated (revision 0) with its old lease. That fails with 409 if
+            // the lease has ended in the meantime.
+            409 if self.revision == 0 => match self.ended_lease(self.range.clone()).await {
+                Some(ended) => Outcome::Conflict(ended),
+                None => Outcome::Failed(describe_problem(&reply)),
+            },
+            500 | 504 => unknown_outcome(describe_problem(&reply)),
+            _ => Outcome::Failed(describe_problem(&reply)),
+        }
+    }
+
+    /// Returns a conflict if the key's lease no longer exists.
+    async fn ended_lease(&self, range: Option<String>) -> Option<Conflict> {
+        let lease = self.lease?;
+        let failure = Query::lease(lease, range).fetch().await.err()?;
+        (failure.status == 404).then_some(Conflict::LeaseEnded(lease))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_keeps_or_restores_lease() {
+        for (value, revision, lease, expected) in [
+            (Some("v"), 5, Some(7), "PUT if_revision=5&lease=keep"),
+            (Some("v"), 5, None, "PUT if_revision=5&lease=keep"),
+            (Some("v"), 0, Some(7), "PUT if_revision=0&lease=7"),
+            (Some("v"), 0, None, "PUT if_revision=0"),
+            (None, 5, Some(7), "DELETE if_revision=5"),
+        ] {
+            let change = Change {
+                key: b"a/../\xff?".to_vec(),
+                value: value.map(Vec::from),
+                revision,
+                lease,
+                range: None,
+            };
+            let Request { method, path, .. } = change.request();
+            let query = path
+                .strip_prefix("v1/kv/a%2F..%2F%FF%3F?")
+                .expect("the key");
+            assert_eq!(format!("{method} {query}"), expected);
+        }
+    }
+}

@@ -1,0 +1,491 @@
+//! The details of one key: its value, lease and versions, and creating, editing or deleting it.
+//!
+//! Saving changes only what was edited. The editor holds the stored text rather than the formatted text,
+//! and the key keeps its lease and its line endings (see `line_endings`).
+
+mod editor;
+mod versions;
+
+use super::change::{Change, Conflict, Outcome};
+use super::query::{Entry, Page, PollHandle, Query, QueryError, QueryResult};
+use super::value::{self, ValueFormat};
+use super::{DataProps, bytes, choice, failed, focus, json, lease, line_endings, list};
+use crate::base::text::t;
+use crate::base::units::grouped;
+use crate::model::action::Action;
+use editor::Draft;
+use std::rc::Rc;
+use versions::{Compare, SelectedVersion};
+use wasm_bindgen_futures::spawn_local;
+use yew::prelude::*;
+
+/// The messages that update the key details.
+#[derive(Clone)]
+pub enum Msg {
+    History(Rc<QueryResult>),
+    Lease(Rc<QueryResult>),
+    /// The latest version has loaded with its full value.
+    CurrentLoaded(Rc<Entry>),
+    SetFormat(ValueFormat),
+    /// Shows long values in full.
+    ShowAll,
+    /// Lists more versions.
+    ListEarlier,
+    /// Opens or closes the version at this index of the list.
+    SelectVersion(usize),
+    VersionLoaded(Rc<SelectedVersion>),
+    Compare(Compare),
+    /// Starts editing, from this version if the key exists.
+    Edit(Option<Rc<Entry>>),
+    Name(String),
+    /// The text field has changed.
+    Text(String),
+    Indent,
+    /// Asks the user to confirm deleting the key.
+    Delete,
+    /// Cancels editing or deleting.
+    Cancel,
+    /// Sends the change, conditional on the key having this revision.
+    Send(EditKind, u64),
+    Finished(EditKind, Rc<Outcome>),
+}
+
+/// The kind of change to the key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum EditKind {
+    Save,
+    Delete,
+    Restore,
+}
+
+/// A lease and the latest response about it.
+struct PolledLease {
+    id: i64,
+    /// Polling stops when this is dropped.
+    _poller: PollHandle,
+    result: Option<Rc<QueryResult>>,
+}
+
+/// The state of the open key and of any change in progress.
+#[derive(Default)]
+pub struct KeyDetails {
+    /// Empty for a new key.
+    key: Vec<u8>,
+    /// The key's versions, newest first.
+    history: Option<Rc<Page>>,
+    /// The last response for `history`, if it was an error.
+    failure: Option<Rc<QueryResult>>,
+    /// How many times the user has requested earlier versions.
+    expansions: usize,
+    poll_handle: Option<PollHandle>,
+    /// The newest version, if the key exists.
+    current: Option<Rc<Entry>>,
+    format: Option<ValueFormat>,
+    /// Whether long values are shown in full.
+    shows_all: bool,
+    /// The key's lease, while it is being polled.
+    lease: Option<PolledLease>,
+    /// The version that is open in the list of versions.
+    selected: Option<Rc<SelectedVersion>>,
+    /// What the user chose to compare the open version with, if anything.
+    compare: Option<Compare>,
+    draft: Option<Draft>,
+    /// The key's revision when the user pressed Delete, while awaiting confirmation.
+    pending_delete: Option<u64>,
+    /// A change is in flight, or its result has not been read back yet.
+    busy: bool,
+    /// The last change failed, or its outcome is unknown.
+    failed_change: Option<(EditKind, Rc<Outcome>)>,
+    /// The cached HTML of the current value. A lease countdown re-renders the component every
+    /// second, which is too often for a 1 MB value.
+    value_html: Html,
+    /// The cached HTML of the selected version.
+    selected_html: Html,
+    /// The selector to focus after the next render, because the focused element is being removed.
+    focus: Option<&'static str>,
+}
+
+impl Component for KeyDetails {
+    type Message = Msg;
+    type Properties = DataProps;
+
+    fn create(ctx: &Context<KeyDetails>) -> KeyDetails {
+        let location = &ctx.props().location;
+        let key = bytes::unescape_key(location.key.as_deref().unwrap_or_default());
+        let mut item = KeyDetails {
+            draft: Draft::resume(&key, &location.prefix),
+            focus: Some("#data-name"),
+            key,
+            ..KeyDetails::default()
+        };
+        item.start_polling(ctx);
+        item
+    }
+
+    fn destroy(&mut self, _: &Context<KeyDetails>) {
+        if let Some(draft) = self.draft.take() {
+            draft.stash(&self.key);
+        }
+    }
+
+    fn rendered(&mut self, _: &Context<KeyDetails>, _: bool) {
+        if let Some(wanted) = self.focus.take() {
+            focus(&[wanted, "#data-title"]);
+        }
+    }
+
+    fn update(&mut self, ctx: &Context<KeyDetails>, msg: Msg) -> bool {
+        let invalidates_values = matches!(
+            msg,
+            Msg::CurrentLoaded(_)
+                | Msg::SetFormat(_)
+                | Msg::ShowAll
+                | Msg::VersionLoaded(_)
+                | Msg::Compare(_)
+        );
+        match msg {
+            Msg::History(result) => return self.on_history(ctx, result),
+            Msg::Lease(result) => self
+                .lease
+                .iter_mut()
+                .for_each(|lease| lease.result = Some(result.clone())),
+            Msg::CurrentLoaded(entry) => self.set_current(ctx, entry),
+            Msg::SetFormat(format) => self.format = Some(format),
+            Msg::ShowAll => self.shows_all = true,
+            Msg::ListEarlier => {
+                self.expansions += 1;
+                self.selected = None;
+                self.start_polling(ctx);
+            }
+            Msg::SelectVersion(index) => self.select_version(ctx, index),
+            Msg::VersionLoaded(selected) => {
+                self.selected = Some(selected);
+                self.compare = None;
+                // Focusing scrolls the version into view. Skip that for a deleted key, whose last
+                // version opens without a click.
+                self.focus = self.current.as_ref().map(|_| "#data-chosen");
+            }
+            Msg::Compare(compare) => self.compare = Some(compare),
+            Msg::Edit(original) => {
+                let name = self.draft.take().map(|draft| draft.name);
+                self.draft = Some(Draft::of(original, name.unwrap_or_default()));
+                self.failed_change = None;
+                self.pending_delete = None;
+                self.focus = Some("#data-value");
+            }
+            Msg::Name(name) => {
+                // A conflict for the previous name does not apply to the new name.
+                self.failed_change = None;
+                self.draft
+                    .iter_mut()
+                    .for_each(|draft| draft.name.clone_from(&name));
+            }
+            Msg::Text(field) => self.draft.iter_mut().for_each(|draft| draft.edit(&field)),
+            Msg::Indent => {
+                if let Some(draft) = &mut self.draft {
+                    draft.edit(&json::indented(&line_endings::normalize(&draft.text)));
+                }
+            }
+            Msg::Delete => {
+                self.pending_delete = Some(self.revision());
+                self.focus = Some("#data-keep");
+            }
+            Msg::Cancel => {
+                self.draft = None;
+                self.pending_delete = None;
+                self.failed_change = None;
+                self.focus = Some("#data-edit");
+                if self.is_new_key() {
+                    let props = ctx.props();
+                    props
+                        .dispatch
+                        .emit(Action::Browse(props.location.with(None)));
+                }
+            }
+            Msg::Send(kind, revision) => {
+                let Some(change) = self.change(kind, revision) else {
+                    return false;
+                };
+                self.busy = true;
+                self.pending_delete = None;
+                self.failed_change = None;
+                // Stop polling, because a response from before the change would clear `busy`.
+                self.poll_handle = None;
+                let link = ctx.link().clone();
+                spawn_local(async move {
+                    link.send_message(Msg::Finished(kind, Rc::new(change.send().await)));
+                });
+            }
+            Msg::Finished(kind, outcome) => self.on_change_finished(ctx, kind, outcome),
+        }
+        if invalidates_values {
+            self.value_html = self.render_value(ctx);
+            self.selected_html = self.render_selected(ctx);
+        }
+        true
+    }
+
+    fn view(&self, ctx: &Context<KeyDetails>) -> Html {
+        let props = ctx.props();
+        let title = match &self.key[..] {
+            [] => t!("data.new_key").to_string(),
+            key => bytes::escape_key(key),
+        };
+        let failure: Option<&QueryError> = self
+            .failure
+            .as_deref()
+            .and_then(|result| result.as_ref().err());
+        let is_in_open_version = false;
+        let lease = self.lease.as_ref();
+        let lease =
+            lease.map(|lease| lease::view(props, lease.id, &self.key, lease.result.as_deref()));
+        html! {
+            <section class="item" aria-labelledby="data-title">
+                <div class="heading">
+                    <h2 id="data-title" class={(!self.is_new_key()).then_some("mono")} tabindex="-1">{ title }</h2>
+                    { props.link(props.location.with(None), "close", t!("common.close").into()) }
+                </div>
+                <p id="data-facts" class="soft">{ self.metadata_line() }</p>
+                { for failure.map(failed) }
+                { for self.history.as_deref().map(list::staleness) }
+                <div id="data-now">
+                    if let Some(draft) = &self.draft {
+                        { self.editor(ctx, draft) }
+                    } else {
+                        { self.value_html.clone() }
+                        { self.buttons(ctx) }
+                    }
+                    { self.failure_notice(ctx, is_in_open_version) }
+                </div>
+                { for lease }
+                { self.versions(ctx) }
+            </section>
+        }
+    }
+}
+
+/// A callback that sends a message.
+fn callback_for(ctx: &Context<KeyDetails>, msg: Msg) -> Callback<MouseEvent> {
+    ctx.link().callback(move |_| msg.clone())
+}
+
+impl KeyDetails {
+    /// Whether the user is creating a key. Its name is then only in the draft.
+    fn is_new_key(&self) -> bool {
+        self.key.is_empty()
+    }
+
+    /// The displayed revision of the key, or 0 if it does not exist.
+    fn revision(&self) -> u64 {
+        self.current.as_ref().map_or(0, |entry| entry.mod_revision)
+    }
+
+    fn range(&self) -> Option<String> {
+        self.history.as_ref()?.range.clone()
+    }
+
+    fn start_polling(&mut self, ctx: &Context<KeyDetails>) {
+        if !self.is_new_key() {
+            // One extra version is needed to diff the last listed one.
+            let query = Query::versions(&self.key, self.version_limit() + 1);
+            let on_result = ctx.link().callback(|result| Msg::History(Rc::new(result)));
+            self.poll_handle = Some(query.poll(0.0, on_result));
+        }
+    }
+
+    /// Handles a response with the key's versions. Returns whether anything changed.
+    fn on_history(&mut self, ctx: &Context<KeyDetails>, result: Rc<QueryResult>) -> bool {
+        let was_busy = std::mem::take(&mut self.busy);
+        let Ok(page) = &*result else {
+            self.failure = Some(result);
+            return true;
+        };
+        let has_changed = self.failure.take().is_some() || self.history.as_ref() != Some(page);
+        let is_first = self.history.replace(page.clone()).is_none();
+        match page.entries.first().filter(|newest| !newest.is_deletion()) {
+            Some(newest) if newest.mod_revision != self.revision() => {
+                // The list may hold a truncated value, so load the new version in full.
+                let link = ctx.link().clone();
+                let newest = newest.clone();
+                spawn_local(async move {
+                    link.send_message(match newest.with_full_value().await {
+                        Ok(entry) => Msg::CurrentLoaded(entry),
+                        Err(err) => Msg::History(Rc::new(Err(QueryError {
+                            status: 0,
+                            message: err,
+                        }))),
+                    });
+                });
+                // A change is not finished until its new value has loaded.
+                self.busy = was_busy;
+            }
+            Some(_) => {}
+            // The key has just been deleted, or did not exist when it was opened.
+            None if self.current.take().is_some() || is_first => {
+                self.lease = None;
+                self.selected = None;
+                self.pending_delete = None;
+                self.value_html = Html::default();
+                self.selected_html = Html::default();
+                // For a deleted key, open the last version before the deletion.
+                let before_deletion = 1;
+                self.select_version(ctx, before_deletion);
+            }
+            None => {}
+        }
+        has_changed || was_busy
+    }
+
+    /// Shows a loaded version, unless the key was deleted or a later version is already shown.
+    fn set_current(&mut self, ctx: &Context<KeyDetails>, entry: Rc<Entry>) {
+        let newest = self.history.as_ref().and_then(|page| page.entries.first());
+        let is_current = |newest: &Rc<Entry>| {
+            let is_newest_listed = entry.mod_revision == newest.mod_revision;
+            let is_newer_than_shown = entry.mod_revision > self.revision();
+            !newest.is_deletion() && (is_newest_listed || is_newer_than_shown)
+        };
+        if !newest.is_some_and(is_current) {
+            return;
+        }
+        if entry.lease != self.lease.as_ref().map(|lease| lease.id) {
+            self.lease = entry.lease.map(|id| {
+                let on_result = ctx.link().callback(|result| Msg::Lease(Rc::new(result)));
+                PolledLease {
+                    id,
+                    _poller: Query::lease(id, self.range()).poll(0.0, on_result),
+                    result: None,
+                }
+            });
+        }
+        // Polling is stopped while a change is in flight, and `busy` must then stay set.
+        if self.poll_handle.is_some() {
+            self.busy = false;
+        }
+        self.current = Some(entry);
+    }
+
+    /// Builds the request for an edit. It applies only if the key still has `revision`.
+    fn change(&self, kind: EditKind, revision: u64) -> Option<Change> {
+        let mut key = self.key.clone();
+        let mut range = self.range();
+        // `source` is the version from which the new value derives. The key keeps its lease.
+        let (value, source) = match kind {
+            EditKind::Delete => (None, None),
+            EditKind::Restore => {
+                let (version, _) = self.selected.as_ref()?.values.as_ref().ok()?;
+                (Some(version.data.clone()), Some(version))
+            }
+            EditKind::Save => {
+                let draft = self.draft.as_ref()?;
+                if key.is_empty() {
+                    key = bytes::unescape_key(&draft.name);
+                }
+                (
+                    Some(draft.text.clone().into_bytes()),
+                    draft.original.as_ref(),
+                )
+            }
+        };
+        let mut lease = source.and_then(|source| source.lease);
+        // This edit may be a retry after a conflict.
+        match self.failed_change.as_ref().map(|(_, outcome)| &**outcome) {
+            // The key was deleted when its lease ended, so recreate it (revision 0) without one.
+            Some(Outcome::Conflict(Conflict::LeaseEnded(_))) if revision == 0 => lease = None,
+            // A request with a lease must name the key's range, which the conflict reported.
+            Some(Outcome::Conflict(Conflict::Deleted(key_range))) => range.clone_from(key_range),
+            _ => {}
+        }
+        Some(Change {
+            key,
+            value,
+            revision,
+            lease,
+            range,
+        })
+    }
+
+    fn on_change_finished(
+        &mut self,
+        ctx: &Context<KeyDetails>,
+        kind: EditKind,
+        outcome: Rc<Outcome>,
+    ) {
+        let props = ctx.props();
+        self.start_polling(ctx);
+        let Outcome::Done(at) = &*outcome else {
+            self.busy = false;
+            self.failed_change = Some((kind, outcome));
+            self.focus = Some("#data-conflict");
+            return;
+        };
+        let done = match kind {
+            EditKind::Save => t!("data.written_as", at),
+            EditKind::Delete => t!("data.deleted_as", at),
+            EditKind::Restore => t!("data.restored_as", at),
+        };
+        props.dispatch.emit(Action::Toast(done));
+        self.selected = None;
+        self.focus = Some("#data-title");
+        // Saving closes the editor. If it created a new key, open that key.
+        let draft = self.draft.take_if(|_| kind == EditKind::Save);
+        if let Some(draft) = draft.filter(|_| self.is_new_key()) {
+            let created = props.location.with(Some(&bytes::unescape_key(&draft.name)));
+            props.dispatch.emit(Action::Browse(created));
+        }
+    }
+
+    /// The line below the title, with the key's version, revisions, size and range.
+    fn metadata_line(&self) -> String {
+        let Some(history) = &self.history else {
+            return String::new();
+        };
+        let range = self.range();
+        let range = range.map_or(String::new(), |range| {
+            format!(" \u{b7} {}", t!("data.range", range))
+        });
+        match (&self.current, history.entries.first()) {
+            (Some(entry), _) => {
+                t!(
+                    "data.facts",
+                    version = entry.version,
+                    revision = entry.mod_revision,
+                    created = entry.create_revision,
+                    size = t!("data.bytes", count = grouped(entry.bytes))
+                ) + &range
+            }
+            (None, Some(last)) if !last.is_deletion() => t!("data.reading").to_string(),
+            (None, Some(last)) => t!("data.key_deleted", at = last.deleted),
+            (None, None) => t!("data.no_such_key").to_string(),
+        }
+    }
+
+    /// The handler of the button that expands long values, or `None` once they are expanded.
+    fn expand_button(&self, ctx: &Context<KeyDetails>) -> Option<Callback<MouseEvent>> {
+        (!self.shows_all).then(|| callback_for(ctx, Msg::ShowAll))
+    }
+
+    fn render_value(&self, ctx: &Context<KeyDetails>) -> Html {
+        let Some(entry) = &self.current else {
+            return html! {};
+        };
+        let formats = ValueFormat::available_for(&entry.data);
+        let shown = self.format.filter(|format| formats.contains(format));
+        let shown = shown.unwrap_or(formats[0]);
+        let format_button = |format: &ValueFormat| {
+            choice(
+                format.name(),
+                *format == shown,
+                callback_for(ctx, Msg::SetFormat(*format)),
+            )
+        };
+        html! { <>
+            <div class="row between">
+                <div class="segments" role="group" aria-label={t!("data.value_format")}>
+                    { for formats.iter().map(format_button) }
+                </div>
+                { editor::export_buttons(entry, &ctx.props().dispatch) }
+            </div>
+            { value::view(&entry.data, Some(shown), self.expand_button(ctx)) }
+        </> }
+    }
+}

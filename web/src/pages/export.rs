@@ -1,0 +1,70 @@
+//! Exports an image, the events for other tools, or an HTML snippet that embeds the run.
+
+mod events;
+mod image;
+mod logs;
+mod menu;
+pub mod save;
+
+pub use image::{escape, theme_colors};
+pub use logs::Colors;
+pub use menu::buttons;
+
+use crate::base::text::{UserError, t};
+use crate::model::display::DisplayOptions;
+use raftwerk_wire::view::{ClusterView, EventView};
+
+/// The maximum number of exported events. The newest are kept.
+pub const MAX_EVENTS: usize = 20_000;
+
+/// An export format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Export {
+    /// The stage and logs as SVG.
+    Svg,
+    /// The stage and logs as PNG.
+    Png,
+    /// The browser's print dialog.
+    Print,
+    /// The events as sentences.
+    Text,
+    /// The events as JSON.
+    Json,
+    /// The events for ShiViz, which draws them as a space-time diagram.
+    ShiViz,
+    /// An `<iframe>` snippet that embeds the run.
+    Embed,
+}
+
+/// Downloads an image of the current state, with a caption above it.
+///
+/// # Errors
+/// No stage is visible, or the browser blocked the download.
+pub fn save_image(
+    export: Export,
+    view: &ClusterView,
+    display: &DisplayOptions,
+    caption: &str,
+) -> Result<(), UserError> {
+    let captured = image::capture(view, display, caption)
+        .ok_or_else(|| UserError::new(t!("export.no-picture")))?;
+    match export {
+        Export::Png => save::png("raftwerk.png", captured),
+        _ => save::text("raftwerk.svg", "image/svg+xml", &captured.svg),
+    }
+}
+
+/// Downloads the events, oldest first.
+///
+/// # Errors
+/// There are no events, or the browser blocked the download.
+pub fn save_events(export: Export, trace: &[EventView]) -> Result<(), UserError> {
+    if trace.is_empty() {
+        return Err(UserError::new(t!("export.no-events")));
+    }
+    match export {
+        Export::Json => save::text("raftwerk.json", "application/json", &events::json(trace)),
+        Export::ShiViz => save::text("raftwerk-shiviz.log", "text/plain", &events::shiviz(trace)),
+        _ => save::text("raftwerk.txt", "text/plain", &events::text(trace)),
+    }
+}

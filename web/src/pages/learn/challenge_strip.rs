@@ -1,0 +1,151 @@
+//! The challenges in `static/challenges`: the task, goals, hints and near misses that are shown with the stage.
+//!
+//! A challenge runs as a lesson. The simulator decides whether it is solved.
+
+use crate::base::text::t;
+use crate::model::action::{Action, LessonCommand};
+use crate::model::lessons::text;
+use raftwerk_sim::scenario::{ChallengeView, LessonView, SOLUTION_SUFFIX, ScenarioFile, Verdict};
+use std::rc::Rc;
+use std::sync::{Arc, LazyLock};
+use yew::prelude::*;
+
+const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/challenges.rs"));
+
+/// A build without mutants leaves out the challenges that need one.
+static ALL: LazyLock<Vec<Arc<ScenarioFile>>> = LazyLock::new(|| {
+    let files = SCENARIOS
+        .iter()
+        .filter_map(|text| ScenarioFile::parse_trusted(text).ok());
+    files
+        .filter(|file| file.setup().is_ok())
+        .map(Arc::new)
+        .collect()
+});
+
+/// The challenge or solution with this ID.
+#[must_use]
+pub fn find(id: &str) -> Option<Arc<ScenarioFile>> {
+    let challenge = |id: &str| ALL.iter().find(|file| file.id == id);
+    match solved_by(id) {
+        Some(id) => challenge(id)?.solution().map(Arc::new),
+        None => challenge(id).cloned(),
+    }
+}
+
+/// If `lesson` is the ID of a solution, returns the ID of the challenge that it solves.
+#[must_use]
+pub fn solved_by(lesson: &str) -> Option<&str> {
+    lesson.strip_suffix(SOLUTION_SUFFIX)
+}
+
+/// Every challenge, easiest first.
+#[must_use]
+pub fn all() -> &'static [Arc<ScenarioFile>] {
+    &ALL
+}
+
+/// Props of [`ChallengeStrip`].
+#[derive(Properties, PartialEq)]
+pub struct ChallengeProps {
+    /// The challenge's title and task.
+    pub lesson: Rc<LessonView>,
+    /// The reader's progress.
+    pub progress: ChallengeView,
+    /// The heading, as in a lesson.
+    pub head: Html,
+    /// Receives the reader's actions.
+    pub dispatch: Callback<Action>,
+}
+
+/// The task, its goals, and the current hint or verdict.
+#[function_component]
+pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
+    let hints_shown = use_state(|| 0_usize);
+    let lesson = &props.lesson;
+    let ChallengeView {
+        reached: goals_reached,
+        near_miss,
+        verdict,
+    } = props.progress;
+    // The first item is the current challenge, and the second is the challenge to offer next.
+    let mut remaining = ALL.iter().skip_while(|file| file.id != lesson.id);
+    let Some((file, challenge)) = remaining
+        .next()
+        .and_then(|file| Some((file, file.challenge.as_ref()?)))
+    else {
+        return html! {};
+    };
+    let next_challenge = remaining.next();
+    let (status, message) = match verdict {
+        None => ("going", lesson.text.as_str()),
+        Some(Verdict::Solved) => ("solved", text(file, "solved")),
+        Some(Verdict::Failed) => (
+            "failed",
+            challenge
+                .fail
+                .as_ref()
+                .map_or("", |fail| text(file, &fail.text)),
+        ),
+        Some(Verdict::Invalid) => ("failed", t!("challenge.invalid")),
+        Some(Verdict::TooLong) => ("failed", t!("challenge.too_long")),
+    };
+    let solved = verdict == Some(Verdict::Solved);
+    // Show only the most recently revealed hint, and no hints once there is a verdict.
+    let hint = challenge
+        .hints
+        .iter()
+        .take(*hints_shown)
+        .next_back()
+        .filter(|_| verdict.is_none());
+    // A near miss is feedback on an attempt that almost solved the challenge.
+    let near_miss = near_miss
+        .and_then(|index| challenge.near_misses.get(index))
+        .filter(|_| verdict.is_none());
+    let show_hint = {
+        let shown = hints_shown.clone();
+        move |_| shown.set(*shown + 1)
+    };
+    let start_lesson = |id: String| {
+        props
+            .dispatch
+            .reform(move |_: MouseEvent| Action::Lesson(LessonCommand::Start(id.clone())))
+    };
+    let solution = format!("{}{SOLUTION_SUFFIX}", file.id);
+    html! {
+        <section id="lesson" class="lesson challenge" aria-label={lesson.title.clone()} data-standing={status}>
+            { props.head.clone() }
+            <div class="telling" role="status">
+                <p class="said">if solved { <b>{ t!("challenge.solved") }{ " " }</b> }{ message }</p>
+                <ol class="goals">{ for challenge.goals.iter().enumerate().map(|(index, goal)| html! {
+                    <li data-reached={(index < goals_reached).to_string()}>
+                        { text(file, &goal.text) }
+                        if index < goals_reached { <span class="visually-hidden">{ ": " }{ t!("lesson.done") }</span> }
+                    </li>
+                }) }</ol>
+                if let Some(miss) = near_miss {
+                    <p class="near-miss"><b>{ t!("challenge.near_miss") }</b>{ " " }{ text(file, &miss.text) }</p>
+                }
+                if let Some(hint) = hint { <p class="clue">{ text(file, hint) }</p> }
+            </div>
+            <div class="row">
+                if solved {
+                    <button id="challenge-link" class="primary" onclick={props.dispatch.reform(|_| Action::CopyLink)}>
+                        { t!("challenge.copy") }</button>
+                    if let Some(next) = next_challenge {
+                        <button id="challenge-next" onclick={start_lesson(next.id.clone())}>{ t!("challenge.next") }</button>
+                    }
+                } else {
+                    if *hints_shown < challenge.hints.len() {
+                        <button id="challenge-hint" disabled={verdict.is_some()} onclick={show_hint}>
+                            { t!("challenge.hint", number = *hints_shown + 1, count = challenge.hints.len()) }</button>
+                    } else {
+                        <button id="challenge-solution" onclick={start_lesson(solution)}>{ t!("challenge.solution") }</button>
+                    }
+                    <button id="lesson-again" class={if verdict.is_some() { "primary" } else { "quiet" }}
+                        onclick={start_lesson(file.id.clone())}>{ t!("lesson.again") }</button>
+                }
+            </div>
+        </section>
+    }
+}

@@ -1,0 +1,214 @@
+//! The entries of the course, their order, and the card that shows one.
+
+use super::thumbnail::{self, Thumbnail};
+use crate::base::text::{language, t};
+use crate::model::action::Action;
+use crate::model::lessons::{self, text};
+use raftwerk_sim::scenario::{ScenarioFile, Topic};
+use std::sync::Arc;
+use yew::prelude::*;
+
+/// Reading speed in words per minute, allowing for time spent watching the stage.
+const WORDS_PER_MINUTE: usize = 120;
+/// The typical playback time between two captions.
+const SECONDS_PER_CAPTION: usize = 5;
+
+/// A part of the course.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Track {
+    Basics,
+    Paper,
+    Systems,
+}
+
+impl Track {
+    pub const ALL: [Track; 3] = [Track::Basics, Track::Paper, Track::Systems];
+
+    /// Introductory lessons are in the basics track. Any other lesson is in the paper track if it
+    /// cites the Raft paper and nothing specific to Raftwerk. Citations of the paper start with
+    /// `P`.
+    fn of(file: &ScenarioFile) -> Track {
+        let cites = |prefix| {
+            file.sections
+                .iter()
+                .any(|section| section.starts_with(prefix))
+        };
+        match file.topic {
+            Topic::Start => Track::Basics,
+            _ if cites("P") && !cites("Raftwerk") => Track::Paper,
+            _ => Track::Systems,
+        }
+    }
+}
+
+#[derive(Clone)]
+enum Kind {
+    Lesson(Arc<ScenarioFile>),
+    /// A lesson in the Ranges view, with the number of ranges to draw.
+    Ranges(usize),
+    Rule(Arc<ScenarioFile>),
+    Challenge(Arc<ScenarioFile>),
+}
+
+/// A lesson, rule or challenge, in the current language.
+#[derive(Clone)]
+pub struct Entry {
+    /// The ID that links use.
+    pub id: String,
+    /// The title.
+    pub title: String,
+    /// The question that a lesson answers, what breaks without a rule, or a challenge's goal.
+    pub summary: String,
+    /// All of its captions.
+    pub body: String,
+    captions: usize,
+    kind: Kind,
+}
+
+impl Entry {
+    /// Builds the entry for a scenario file. The file has named texts, and `summary` names the one
+    /// to show as the summary.
+    fn of(file: &Arc<ScenarioFile>, summary: &str, kind: fn(Arc<ScenarioFile>) -> Kind) -> Entry {
+        let texts = file.texts.get(language()).into_iter().flatten();
+        Entry {
+            id: file.id.clone(),
+            title: text(file, "title").to_string(),
+            summary: text(file, summary).to_string(),
+            body: Vec::from_iter(texts.map(|(_, text)| text.as_str())).join(" "),
+            captions: file
+                .steps
+                .iter()
+                .filter(|step| step.caption.is_some())
+                .count(),
+            kind: kind(file.clone()),
+        }
+    }
+
+    pub(super) fn track(&self) -> Option<Track> {
+        match &self.kind {
+            Kind::Lesson(file) => Some(Track::of(file)),
+            Kind::Ranges(_) => Some(Track::Systems),
+            Kind::Rule(_) | Kind::Challenge(_) => None,
+        }
+    }
+
+    pub(super) fn href(&self) -> String {
+        match self.kind {
+            Kind::Rule(_) => format!("?break={}", self.id),
+            _ => format!("?lesson={}", self.id),
+        }
+    }
+
+    fn minutes(&self) -> usize {
+        let reading = self.body.split_whitespace().count() * 60 / WORDS_PER_MINUTE;
+        (reading + self.captions * SECONDS_PER_CAPTION).div_ceil(60)
+    }
+
+    /// The card's footer: topic, duration and difficulty.
+    fn details(&self) -> String {
+        let minutes = format!("{} min", self.minutes());
+        let details = match &self.kind {
+            Kind::Lesson(file) if file.advanced => {
+                vec![topic_name(file.topic), &minutes, t!("lesson.advanced")]
+            }
+            Kind::Lesson(file) => vec![topic_name(file.topic), &minutes],
+            Kind::Ranges(_) => vec![t!("lesson.topic_ranges"), &minutes],
+            Kind::Rule(file) => vec![t!("course.rules"), topic_name(file.topic)],
+            Kind::Challenge(file) => vec![t!("challenge.label"), topic_name(file.topic)],
+        };
+        details.join(" \u{b7} ")
+    }
+}
+
+/// All lessons, in the order of the course.
+pub fn lessons() -> Vec<Entry> {
+    let mut files = lessons::all();
+    files.sort_by_key(|file| (Track::of(file), file.advanced, file.topic, file.order));
+    let scenarios = files
+        .iter()
+        .map(|file| Entry::of(file, "question", Kind::Lesson));
+    // The number of ranges that each Ranges lesson's picture shows.
+    let ranges_in_thumbnail = [3, 6];
+    let ranges = crate::source::ranges::script::LESSONS
+        .iter()
+        .zip(ranges_in_thumbnail);
+    let ranges = ranges.map(|(lesson, count)| Entry {
+        id: lesson.id.to_string(),
+        title: t!(lesson.title).to_string(),
+        summary: t!(lesson.question).to_string(),
+        body: Vec::from_iter(lesson.steps.iter().map(|step| t!(step.text))).join(" "),
+        captions: lesson.steps.len(),
+        kind: Kind::Ranges(count),
+    });
+    scenarios.chain(ranges).collect()
+}
+
+/// The scenarios that disable one Raft rule. The text `harm` says what then goes wrong.
+pub fn rules() -> Vec<Entry> {
+    let entry = |file| Entry::of(file, "harm", Kind::Rule);
+    crate::pages::learn::rules::all()
+        .iter()
+        .map(entry)
+        .collect()
+}
+
+pub fn challenges() -> Vec<Entry> {
+    let entry = |file| Entry::of(file, "question", Kind::Challenge);
+    crate::pages::learn::challenge_strip::all()
+        .iter()
+        .map(entry)
+        .collect()
+}
+
+fn topic_name(topic: Topic) -> &'static str {
+    match topic {
+        Topic::Start => t!("lesson.topic_start"),
+        Topic::Elections => t!("lesson.topic_elections"),
+        Topic::Partitions => t!("lesson.topic_partitions"),
+        Topic::Log => t!("lesson.topic_log"),
+        Topic::Disks => t!("lesson.topic_disks"),
+        Topic::Reads => t!("lesson.topic_reads"),
+        Topic::Members => t!("lesson.topic_members"),
+        Topic::Snapshots => t!("lesson.topic_snapshots"),
+    }
+}
+
+/// A list item that links to an entry. `done` holds the IDs of the finished entries.
+pub fn card(dispatch: &Callback<Action>, entry: &Entry, done: &[String]) -> Html {
+    let is_done = done.contains(&entry.id);
+    let picture = match &entry.kind {
+        Kind::Ranges(count) => thumbnail::ranges(*count),
+        Kind::Lesson(file) | Kind::Rule(file) | Kind::Challenge(file) => {
+            html! { <Thumbnail id={file.id.clone()} /> }
+        }
+    };
+    let is_challenge = matches!(entry.kind, Kind::Challenge(_));
+    html! {
+        <li key={entry.id.clone()}>
+            <a href={entry.href()} onclick={lessons::lesson_link_handler(dispatch, &entry.id)} data-done={is_done.to_string()}
+                data-lesson={entry.track().map(|_| entry.id.clone())}
+                data-challenge={is_challenge.then(|| entry.id.clone())}>
+                <div class="thumbnail">{ picture }</div>
+                <h3>{ &entry.title }</h3>
+                <p>{ &entry.summary }</p>
+                <span class="facts">{ entry.details() }</span>
+                if is_done { <span class="done" role="img" aria-label={t!("lesson.done")}>{ "\u{2713}" }</span> }
+            </a>
+        </li>
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_have_summaries_and_tracks_have_lessons() {
+        for entry in [lessons(), rules(), challenges()].concat() {
+            assert!(!entry.summary.is_empty(), "{}", entry.id);
+        }
+        let mut tracks = Vec::from_iter(lessons().iter().filter_map(Entry::track));
+        tracks.dedup();
+        assert_eq!(tracks, Track::ALL);
+    }
+}

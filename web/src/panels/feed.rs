@@ -1,0 +1,99 @@
+//! The feed: the narration as a list, newest first.
+
+use crate::base::text::t;
+use crate::model::action::{Action, ReplayAction};
+use crate::model::cluster::Capabilities;
+use crate::model::narration::Line;
+use crate::panels::explanation::Causes;
+use crate::panels::figure2::{citation, rule_text};
+use crate::panels::panel::PanelProps;
+use crate::widgets::sentence::emphasize_nodes;
+use raftwerk_core::trace::Kind;
+use raftwerk_wire::explain::explain;
+use raftwerk_wire::view::EventView;
+use std::rc::Rc;
+use yew::prelude::*;
+
+#[derive(Properties, PartialEq)]
+pub struct FeedProps {
+    pub lines: Rc<Vec<Line>>,
+    pub panel: PanelProps,
+}
+
+/// Clicking a sentence seeks to it. "Why?" shows its rule and the chain of events that led to it.
+#[function_component]
+pub fn NarrationFeed(props: &FeedProps) -> Html {
+    let opened = use_state_eq(|| None::<u64>);
+    let panel = &props.panel;
+    let item = |(index, line): (usize, &Line)| {
+        let is_newest = index == 0;
+        let is_open = line
+            .event
+            .as_ref()
+            .is_some_and(|event| *opened == Some(event.id));
+        let toggle = line.event.as_ref().map(|event| {
+            let opened = opened.clone();
+            let dispatch = panel.dispatch.clone();
+            let id = event.id;
+            move |_| {
+                // Otherwise the explanation would scroll away while it is being read.
+                dispatch.emit(Action::Play(false));
+                opened.set((!is_open).then_some(id));
+            }
+        });
+        // The newest line shows its Figure 2 rule even before the user opens "Why?".
+        html! {
+            <li class={classes!(is_newest.then_some("newest"), line.is_fault.then_some("fault"))}>
+                <button class="sentence" data-step={line.position.to_string()} title={t!("why.go_moment")}
+                    onclick={panel.on_click(Action::Seek(line.position))}>
+                    <time>{ panel.caps.timestamp(panel.view.now, line.time) }</time>
+                    <span>{ emphasize_nodes(&line.text) }</span>
+                </button>
+                if has_replay(line, panel) {
+                    <button class="replay-election" onclick={panel.on_click(Action::Replay(ReplayAction::Election(line.position)))}>
+                        { t!("replay.play") }</button>
+                } else if let Some(onclick) = toggle {
+                    <button class="ask-why" aria-expanded={is_open.to_string()} {onclick}>{ t!("narration.why") }</button>
+                }
+                if let Some(event) = line.event.as_ref().filter(|_| is_open || is_newest && line.rule.is_some()) {
+                    <div class={classes!("reason", is_open.then_some("open"))}>
+                        { rule(line, event, is_open) }
+                        if is_open { <div class="panel"><Causes event={event.clone()} panel={panel.clone()} /></div> }
+                    </div>
+                }
+            </li>
+        }
+    };
+    html! {
+        <section class="feed" aria-label={t!("panel.feed")}>
+            if props.lines.is_empty() { <p class="soft">{ t!("events.none") }</p> }
+            <ol>{ for props.lines.iter().enumerate().map(item) }</ol>
+        </section>
+    }
+}
+
+/// Whether the line is a live election that can be replayed. Nodes record elections only for the
+/// `main` Raft group, not for the other groups (ranges) of a sharded cluster.
+fn has_replay(line: &Line, panel: &PanelProps) -> bool {
+    let is_win = |view: &EventView| matches!(view.event.kind, Kind::BecameLeader { .. });
+    panel.caps == Capabilities::LIVE
+        && line.event.as_ref().is_some_and(is_win)
+        && crate::model::replicas::current_replicas().range().is_none()
+}
+
+/// The Figure 2 rule behind a line, or the event's general rule if the figure has none.
+fn rule(line: &Line, event: &EventView, with_values: bool) -> Html {
+    let explanation = explain(&event.event);
+    let figure = line
+        .rule
+        .as_ref()
+        .and_then(|mark| Some((citation(&mark.rule)?, rule_text(&mark.rule)?)));
+    html! { <>
+        if let Some((name, text)) = figure {
+            <p><b>{ t!("narration.rule", name) }</b>{ " " }{ text }</p>
+        } else {
+            <p>{ explanation.rule }</p>
+        }
+        if let Some(compared) = explanation.compared.filter(|_| with_values) { <p>{ compared }</p> }
+    </> }
+}

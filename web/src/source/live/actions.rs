@@ -1,0 +1,90 @@
+//! Sends the user's client operations and faults to a real cluster.
+
+use super::{Inner, Live, browser_now, http, requests};
+use crate::base::text::t;
+use raftwerk_sim::{Action as SimAction, Op};
+use std::rc::Rc;
+
+/// Maximum faults in one action, and maximum queued actions.
+const MAX_FAULTS: usize = 64;
+
+impl Live {
+    /// Starts a client operation or queues a fault. Later failures are reported through `notice`.
+    ///
+    /// # Errors
+    /// A message for the user if the action cannot be started.
+    pub fn act(&self, action: &SimAction) -> Result<(), String> {
+        if !self.is_following() {
+            return Err(t!("live.read_only").to_string());
+        }
+        if self.0.range.is_some() {
+            return Err(t!("live.only_main").to_string());
+        }
+        if let SimAction::Request { client, node, op } = action {
+            return self.start_operation(*client, *node, op);
+        }
+        if !self.0.open.get() {
+            return Err(t!("live.not_connected").to_string());
+        }
+        let faults = requests::faults_for_action(action, &self.0.aggregator.borrow().members())?;
+        let mut pending = self.0.pending_faults.borrow_mut();
+        if faults.len() > MAX_FAULTS || pending.len() >= MAX_FAULTS {
+            return Err(t!("live.too_many_faults").to_string());
+        }
+        pending.push_back(faults);
+        // With a longer queue, the sender task is already running.
+        if pending.len() == 1 {
+            wasm_bindgen_futures::spawn_local(send_faults(self.0.clone()));
+        }
+        Ok(())
+    }
+
+    /// Sends a client operation in the background and records its outcome in the client table.
+    fn start_operation(&self, client: u64, node: u64, op: &Op) -> Result<(), String> {
+        op.validate()?;
+        let request_id = self
+            .0
+            .clients
+            .borrow_mut()
+            .start(browser_now(), client, node, op)?;
+        self.0.dirty.set(true);
+        let inner = self.0.clone();
+        let op = op.clone();
+        wasm_bindgen_futures::spawn_local(async move {
+            let (response, outcome) = http::execute(&op, node).await;
+            inner.clients.borrow_mut().complete(
+                browser_now(),
+                client,
+                request_id,
+                response,
+                outcome,
+            );
+            inner.dirty.set(true);
+        });
+        Ok(())
+    }
+}
+
+/// Sends one fault at a time, so that a heal cannot overtake the partition before it.
+async fn send_faults(inner: Rc<Inner>) {
+    // The emptied list stays in the queue until its faults are sent. A nonempty queue tells later
+    // actions that this task is still running, so that they do not start a second one.
+    let next = || {
+        inner
+            .pending_faults
+            .borrow_mut()
+            .front_mut()
+            .map(std::mem::take)
+    };
+    while let Some(faults) = next() {
+        for fault in &faults {
+            if let Err(err) = http::fault(fault).await {
+                inner.notice.emit(err.clone());
+                *inner.last_rejection.borrow_mut() = Some((browser_now(), err));
+                break;
+            }
+        }
+        inner.pending_faults.borrow_mut().pop_front();
+        inner.dirty.set(true);
+    }
+}

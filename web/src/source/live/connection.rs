@@ -1,0 +1,194 @@
+//! The connection to the server that serves the UI: opening it, reconnecting with exponential backoff,
+//! and fetching the history that was missed meanwhile.
+
+use super::aggregator::Aggregator;
+use super::clock::PAGE_LOAD_TIME;
+use super::reader::{Batch, Item};
+use super::socket::{Socket, SocketEvent};
+use super::{Inner, Live, SeekOutcome, TICK_MS, backfill, browser_now, http, peer_streams};
+use crate::base::text::t;
+use gloo_timers::callback::{Interval, Timeout};
+use std::cell::Cell;
+use std::rc::{Rc, Weak};
+use yew::Callback;
+
+/// The UI redraws after this many ticks even without changes, so that displayed ages advance.
+const MAX_IDLE_TICKS: u32 = 8;
+/// The bounds of the reconnection backoff.
+pub const MIN_RETRY_DELAY_MS: u32 = 500;
+pub const MAX_RETRY_DELAY_MS: u32 = 8_000;
+
+impl Live {
+    /// Connects to the server of this page; later failures are reported through `notice`.
+    #[must_use]
+    pub fn connect_with(
+        range: Option<String>,
+        on_change: Callback<()>,
+        notice: Callback<String>,
+    ) -> Live {
+        let inner = Rc::new(Inner {
+            // Nodes record history only for `main`, so another range has nothing to backfill.
+            is_backfilled: Cell::new(range.is_some()),
+            range,
+            ..Inner::new(Aggregator::new(browser_now()), on_change, notice)
+        });
+        let weak = Rc::downgrade(&inner);
+        let idle_ticks = Cell::new(0);
+        *inner.ticker.borrow_mut() = Some(Interval::new(TICK_MS, move || {
+            let Some(inner) = weak.upgrade() else { return };
+            idle_ticks.set(idle_ticks.get() + 1);
+            // The cursor is set while the user views an earlier time. New reports do not change
+            // that view, so it is only redrawn occasionally, to update the label with its age.
+            let paused = inner.cursor.get().paused_at.is_some();
+            if (inner.dirty.replace(false) && !paused) || idle_ticks.get() >= MAX_IDLE_TICKS {
+                idle_ticks.set(0);
+                if inner.open.get() && inner.gap_start.get().is_none() {
+                    peer_streams::follow(&inner);
+                }
+                inner.changed.emit(());
+            }
+        }));
+        open(&inner);
+        Live(inner)
+    }
+}
+
+/// Opens the WebSocket, resuming after the last report received if possible.
+fn open(inner: &Rc<Inner>) {
+    let weak = Rc::downgrade(inner);
+    // When a key range is observed, a different replica may serve the stream this time. Forget the
+    // previous one, and do not resume its stream.
+    let serving_node = inner.serving_node.get().filter(|_| inner.range.is_none());
+    inner.serving_node.set(serving_node);
+    let resume = serving_node.and_then(|node| inner.aggregator.borrow().resume_position(node));
+    let relayed_node = None;
+    let socket = Socket::open(inner.range.as_deref(), relayed_node, resume, move |event| {
+        if let Some(inner) = weak.upgrade() {
+            on_socket_event(&inner, event);
+        }
+    });
+    match socket {
+        Ok(socket) => *inner.socket.borrow_mut() = Some(socket),
+        Err(err) => *inner.message.borrow_mut() = err,
+    }
+}
+
+/// Aggregates incoming reports, and reconnects if the stream ends.
+fn on_socket_event(inner: &Rc<Inner>, event: SocketEvent) {
+    // Remember where the gap starts, so that it can be backfilled after reconnecting.
+    if !matches!(event, SocketEvent::Message(_)) && inner.gap_start.get().is_none() {
+        inner
+            .gap_start
+            .set(inner.aggregator.borrow().latest_report_time());
+    }
+    match event {
+        SocketEvent::Message(batch) => {
+            let was_open = inner.open.replace(true);
+            if !was_open {
+                inner.ever_open.set(true);
+                inner.lost_at.set(None);
+                inner.retry_delay.set(MIN_RETRY_DELAY_MS);
+                inner.message.borrow_mut().clear();
+            }
+            // Nodes record history only for the default Raft group, and not for key ranges.
+            if let Some(since) = inner.gap_start.take().filter(|_| inner.range.is_none()) {
+                start_backfill(inner, since);
+            }
+            apply_batch(inner, batch);
+        }
+        // The stream was working, so reconnect at once, without showing an error.
+        SocketEvent::Interrupted => {
+            inner.peers.clear();
+            let delay_ms = 0;
+            schedule_reconnect(inner, delay_ms);
+        }
+        SocketEvent::Failed => {
+            inner.open.set(false);
+            inner.peers.clear();
+            inner
+                .lost_at
+                .set(inner.aggregator.borrow().latest_report_time());
+            inner.aggregator.borrow_mut().on_disconnect(browser_now());
+            *inner.message.borrow_mut() = if inner.ever_open.get() {
+                t!("live.reconnecting").to_string()
+            } else if let Some(name) = &inner.range {
+                t!("live.range_unreachable", name)
+            } else {
+                t!("live.no_cluster").to_string()
+            };
+            let delay_ms = inner.retry_delay.get();
+            inner
+                .retry_delay
+                .set((delay_ms * 2).min(MAX_RETRY_DELAY_MS));
+            schedule_reconnect(inner, delay_ms);
+        }
+    }
+    inner.dirty.set(true);
+}
+
+/// Fetches the nodes' history and fills the gap that starts at `since`. 0 means before page load.
+fn start_backfill(inner: &Rc<Inner>, since: u64) {
+    let weak = Rc::downgrade(inner);
+    let reconnected_at = browser_now();
+    wasm_bindgen_futures::spawn_local(async move {
+        // Ages in the response count from when the nodes received the request, so use the time
+        // before the download.
+        let requested_at = browser_now();
+        let recording = http::fetch_history(None).await;
+        let Some(inner) = weak.upgrade() else { return };
+        if let Some(mut recording) = recording {
+            // The first backfill (`since` is 0) corrects the page load time to the cluster's wall
+            // clock, so that shared URLs do not depend on the browser's clock.
+            if since == 0 {
+                let cluster_unix_micros = recording.taken.saturating_mul(1_000);
+                let since_page_load = requested_at - PAGE_LOAD_TIME;
+                inner
+                    .page_loaded_at
+                    .set(cluster_unix_micros.saturating_sub(since_page_load));
+            }
+            let mut aggregator = inner.aggregator.borrow_mut();
+            recording
+                .items
+                .retain(|item| !aggregator.has_event(&item.item));
+            aggregator.backfill(
+                backfill::rebuild(recording, requested_at),
+                since,
+                reconnected_at,
+            );
+        }
+        inner.is_backfilled.set(true);
+        let live = Live(inner);
+        if let Some(unix_time) = live.0.pending_seek.take()
+            && let SeekOutcome::Failed(err) = live.seek_wall_clock(unix_time)
+        {
+            live.0.notice.emit(err.to_string());
+        }
+        live.0.changed.emit(());
+    });
+}
+
+fn apply_batch(inner: &Inner, batch: Batch) {
+    let mut aggregator = inner.aggregator.borrow_mut();
+    aggregator.on_batch(browser_now(), batch.is_batch);
+    for (at, item) in batch.items {
+        match item {
+            Item::Supervisor(item) => aggregator.on_item(at, item),
+            Item::Node(report) => {
+                inner.serving_node.set(Some(report.node));
+                aggregator.on_report(at, report);
+            }
+        }
+    }
+    if batch.has_unknown_items {
+        *inner.message.borrow_mut() = t!("live.other_version").to_string();
+    }
+}
+
+fn schedule_reconnect(inner: &Rc<Inner>, delay_ms: u32) {
+    let weak: Weak<Inner> = Rc::downgrade(inner);
+    *inner.retry.borrow_mut() = Some(Timeout::new(delay_ms, move || {
+        if let Some(inner) = weak.upgrade() {
+            open(&inner);
+        }
+    }));
+}

@@ -1,0 +1,117 @@
+//! The other nodes' event streams, used when a node rather than a supervisor serves the web UI.
+//!
+//! A node reports only its own state, but relays its peers' streams. Each stream has its own socket, which
+//! reconnects with exponential backoff and resumes after the last report received.
+
+use super::connection::{MAX_RETRY_DELAY_MS, MIN_RETRY_DELAY_MS};
+use super::reader::Item;
+use super::socket::{Socket, SocketEvent};
+use super::{Inner, browser_now};
+use crate::base::text::t;
+use gloo_timers::callback::Timeout;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::{Rc, Weak};
+
+/// The relayed streams, by node ID.
+#[derive(Default)]
+pub struct PeerStreams(RefCell<BTreeMap<u64, PeerStream>>);
+
+struct PeerStream {
+    /// Dropping these closes the socket and cancels the retry.
+    _socket: Option<Socket>,
+    _retry: Option<Timeout>,
+    /// The delay before the next reconnection attempt.
+    retry_delay_ms: u32,
+}
+
+impl PeerStreams {
+    /// Closes all streams, because the connection to the relaying node was lost.
+    pub fn clear(&self) {
+        self.0.borrow_mut().clear();
+    }
+}
+
+/// Opens a stream for each known peer that has none.
+pub fn follow(inner: &Rc<Inner>) {
+    let serving_node = match inner.serving_node.get() {
+        Some(serving_node) if !inner.aggregator.borrow().has_supervisor() => serving_node,
+        _ => return,
+    };
+    inner.aggregator.borrow_mut().discover_members(serving_node);
+    let members = inner.aggregator.borrow().members();
+    for node in members.into_iter().filter(|node| *node != serving_node) {
+        if !inner.peers.0.borrow().contains_key(&node) {
+            open(inner, node, MIN_RETRY_DELAY_MS);
+        }
+    }
+}
+
+fn open(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
+    let weak = Rc::downgrade(inner);
+    let resume = inner.aggregator.borrow().resume_position(node);
+    let socket = Socket::open(inner.range.as_deref(), Some(node), resume, move |event| {
+        if let Some(inner) = weak.upgrade() {
+            on_socket_event(&inner, node, event);
+        }
+    });
+    let failed = socket.is_err();
+    let stream = PeerStream {
+        _socket: socket.ok(),
+        _retry: None,
+        retry_delay_ms,
+    };
+    inner.peers.0.borrow_mut().insert(node, stream);
+    if failed {
+        schedule_retry(inner, node, retry_delay_ms);
+    }
+}
+
+fn on_socket_event(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
+    match event {
+        SocketEvent::Message(message) => {
+            let mut aggregator = inner.aggregator.borrow_mut();
+            aggregator.on_batch(browser_now(), message.is_batch);
+            for (at, item) in message.items {
+                if let Item::Node(report) = item
+                    && report.node == node
+                {
+                    aggregator.on_relayed(at, report);
+                }
+            }
+            if message.has_unknown_items {
+                *inner.message.borrow_mut() = t!("live.other_version").to_string();
+            }
+        }
+        // The stream was working, so reconnect at once.
+        SocketEvent::Interrupted => schedule_retry(inner, node, 0),
+        SocketEvent::Failed => {
+            inner
+                .aggregator
+                .borrow_mut()
+                .on_stream_closed(browser_now(), node);
+            let retry_delay_ms = inner
+                .peers
+                .0
+                .borrow()
+                .get(&node)
+                .map(|stream| stream.retry_delay_ms);
+            schedule_retry(inner, node, retry_delay_ms.unwrap_or(MIN_RETRY_DELAY_MS));
+        }
+    }
+    inner.dirty.set(true);
+}
+
+fn schedule_retry(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
+    let mut streams = inner.peers.0.borrow_mut();
+    let Some(stream) = streams.get_mut(&node) else {
+        return;
+    };
+    let next_delay_ms = (retry_delay_ms * 2).clamp(MIN_RETRY_DELAY_MS, MAX_RETRY_DELAY_MS);
+    let weak: Weak<Inner> = Rc::downgrade(inner);
+    stream._retry = Some(Timeout::new(retry_delay_ms, move || {
+        if let Some(inner) = weak.upgrade() {
+            open(&inner, node, next_delay_ms);
+        }
+    }));
+}

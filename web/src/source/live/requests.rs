@@ -1,0 +1,462 @@
+//! Translates user actions into faults and HTTP requests, and HTTP responses into outcomes.
+//! It does no I/O, so it can be tested without a browser.
+
+use crate::base::text::t;
+use raftwerk_sim::{Action as SimAction, Op};
+use raftwerk_wire::client::{Problem, ReadMode};
+use raftwerk_wire::observe::Chaos;
+
+/// The faults that implement an action on a real cluster, in order.
+///
+/// # Errors
+/// A message for the user if a real cluster does not support the action.
+pub fn faults_for_action(action: &SimAction, members: &[u64]) -> Result<Vec<Chaos>, String> {
+    let both_directions = |node: u64, make: fn(u64, u64) -> Chaos| {
+        let others = members.iter().filter(move |other| **other != node);
+        others
+            .flat_map(|other| [make(node, *other), make(*other, node)])
+            .collect()
+    };
+    let single = |fault| Ok(vec![fault]);
+    match action {
+        SimAction::Crash(node) => single(Chaos::Crash { node: *node }),
+        SimAction::Restart(node) => single(Chaos::Restart { node: *node }),
+        SimAction::Freeze(node) => single(Chaos::Freeze { node: *node }),
+        SimAction::Thaw(node) => single(Chaos::Thaw { node: *node }),
+        SimAction::TimeOut(node) => single(Chaos::TimeOut { node: *node }),
+        SimAction::Isolate(node) => Ok(both_directions(*node, |from, to| Chaos::Cut { from, to })),
+        SimAction::Reconnect(node) => Ok(both_directions(*node, |from, to| Chaos::Restore {
+            from,
+            to,
+        })),
+        SimAction::Cut { from, to } => single(Chaos::Cut {
+            from: *from,
+            to: *to,
+        }),
+        SimAction::Restore { from, to } => single(Chaos::Restore {
+            from: *from,
+            to: *to,
+        }),
+        SimAction::Partition(groups) => single(Chaos::Partition {
+            groups: groups.clone(),
+        }),
+        SimAction::Heal => single(Chaos::Heal {}),
+        SimAction::Drop(_)
+        | SimAction::Deliver(_)
+        | SimAction::Duplicate(_)
+        | SimAction::Hold(_)
+        | SimAction::Release(_) => Err(t!("effect.no_message_faults").to_string()),
+        SimAction::StallDisk(_)
+        | SimAction::ResumeDisk(_)
+        | SimAction::CompleteWrite(_)
+        | SimAction::Heartbeat(_) => Err(t!("effect.no_disk_faults").to_string()),
+        SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => {
+            Err(t!("effect.use_cli").to_string())
+        }
+        SimAction::Request { .. } => Err(t!("effect.not_a_fault").into()),
+        SimAction::CutOff(group) => {
+            let inside = |id: &u64| group.contains(id);
+            let across = members
+                .iter()
+                .flat_map(|a| members.iter().map(move |b| (*a, *b)));
+            let across = across.filter(|(a, b)| inside(a) != inside(b));
+            Ok(across.map(|(from, to)| Chaos::Cut { from, to }).collect())
+        }
+        // The remaining actions exist only in the simulator. `executor_description` lists them.
+        _ => Err(t!("effect.playground_only").into()),
+    }
+}
+
+/// Describes how a real cluster performs the action, for tooltips and confirmations.
+#[must_use]
+pub fn executor_description(action: &SimAction) -> String {
+    match action {
+        SimAction::Crash(node) => t!("effect.crash", node),
+        SimAction::Restart(node) => {
+            t!("effect.restart", node)
+        }
+        SimAction::Freeze(node) => t!("effect.freeze", node),
+        SimAction::Thaw(node) => t!("effect.thaw", node),
+        SimAction::TimeOut(node) => t!("effect.time_out", node),
+        SimAction::Isolate(_) => t!("effect.isolate").into(),
+        SimAction::Reconnect(_) => t!("effect.reconnect").into(),
+        SimAction::Cut { from, to } => t!("effect.cut", from, to),
+        SimAction::Restore { from, to } => t!("effect.restore", from, to),
+        SimAction::Partition(_) | SimAction::CutOff(_) => t!("effect.partition").into(),
+        SimAction::Heal => t!("effect.heal").into(),
+        SimAction::Request { node, op, .. } => t!("effect.request", node, op),
+        SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => t!("effect.use_cli").into(),
+        SimAction::Drop(_)
+        | SimAction::Deliver(_)
+        | SimAction::Duplicate(_)
+        | SimAction::Hold(_)
+        | SimAction::Release(_)
+        | SimAction::StallDisk(_)
+        | SimAction::ResumeDisk(_)
+        | SimAction::CompleteWrite(_)
+        | SimAction::Heartbeat(_)
+        | SimAction::Rejoin(_)
+        | SimAction::FailDisk(_)
+        | SimAction::RepairDisk(_)
+        | SimAction::StopFaults
+        | SimAction::StopTransientFaults
+        | SimAction::SetClockRate { .. }
+        | SimAction::JumpClock { .. }
+        | SimAction::FillDisk { .. }
+        | SimAction::FreeDisk(_)
+        | SimAction::Wipe(_)
+        | SimAction::CorruptRecord { .. }
+        | SimAction::Misdirect { .. }
+        | SimAction::LoseWrite(_)
+        | SimAction::CorruptVote(_)
+        | SimAction::CorruptSnapshot(_)
+        | SimAction::Clog { .. }
+        | SimAction::Unclog { .. }
+        | SimAction::Join(_)
+        | SimAction::Propose { .. }
+        | SimAction::ConfirmMap(_)
+        | SimAction::Link { .. }
+        | SimAction::Timeouts(_) => t!("effect.playground_only").into(),
+    }
+}
+
+/// An HTTP request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Request {
+    pub method: &'static str,
+    /// Path and query, relative to the page.
+    pub path: String,
+    pub body: Option<String>,
+}
+
+impl Request {
+    /// The error response for a request that must not be sent. Browsers treat the keys `.` and `..`
+    /// as path segments, however they are encoded, so the request would reach a different route.
+    #[must_use]
+    pub fn local_rejection(&self) -> Option<Reply> {
+        let route = self.path.split('?').next().unwrap_or_default();
+        let problem = matches!(route, "v1/kv/." | "v1/kv/..").then(|| Problem {
+            detail: t!("outcome.bad_key").to_string(),
+            ..Problem::default()
+        })?;
+        Some(Reply {
+            status: 400,
+            body: serde_json::to_string(&problem).unwrap_or_default(),
+            ..Reply::default()
+        })
+    }
+}
+
+/// An operation's first request. Only a compare-and-set with an expected value needs a second.
+#[must_use]
+pub fn first_request(op: &Op, node: u64) -> Request {
+    let path = |key: &str, query: &str| format!("v1/kv/{}?{query}node={node}", encode(key));
+    match op {
+        Op::Put { key, value } => put(path(key, ""), value),
+        Op::CompareAndSet {
+            key,
+            expect: None,
+            value,
+        } => put(path(key, "if_revision=0&"), value),
+        Op::CompareAndSet { key, .. } => get(path(key, "read=leader&")),
+        Op::Get { key, mode } => get(path(key, &format!("read={}&", mode.name()))),
+        Op::Delete { key } => Request {
+            method: "DELETE",
+            path: path(key, ""),
+            body: None,
+        },
+    }
+}
+
+/// The write that follows a compare-and-set's read. The HTTP API compares revisions, not values.
+#[must_use]
+pub fn conditional_write(key: &str, value: &str, revision: &str, node: u64) -> Request {
+    let key = encode(key);
+    put(
+        format!("v1/kv/{key}?if_revision={}&node={node}", encode(revision)),
+        value,
+    )
+}
+
+fn put(path: String, value: &str) -> Request {
+    Request {
+        method: "PUT",
+        path,
+        body: Some(value.to_string()),
+    }
+}
+
+fn get(path: String) -> Request {
+    Request {
+        method: "GET",
+        path,
+        body: None,
+    }
+}
+
+/// Values are truncated to this length, since every client's recent results stay in memory.
+const MAX_VALUE_CHARS: usize = 32_768;
+
+/// An HTTP response, with the headers that the UI uses.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Reply {
+    /// HTTP status.
+    pub status: u16,
+    /// Body as text.
+    pub body: String,
+    /// The value of the `raftwerk-revision` header.
+    pub revision: Option<String>,
+    /// The value of the `raftwerk-node` header.
+    pub node: Option<String>,
+    /// The value of the `raftwerk-age-ms` header.
+    pub age: Option<String>,
+    /// The value of the `raftwerk-range` header.
+    pub range: Option<String>,
+}
+
+/// An operation's result text, and its status: `ok`, `failed` or `unknown`.
+pub type Outcome = (String, &'static str);
+
+/// Converts an operation's response into its outcome.
+#[must_use]
+pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
+    let from = reply.node.as_ref().map_or(String::new(), |node| {
+        format!(" {}", t!("outcome.from_node", node))
+    });
+    let revision = reply.revision.as_ref().map_or(String::new(), |revision| {
+        format!(", {}", t!("outcome.revision", revision))
+    });
+    match (op, reply.status) {
+        (Op::Get { mode, .. }, 200) => {
+            let age = match (mode, &reply.age) {
+                (ReadMode::Stale, Some(age)) => format!(", {}", t!("outcome.max_age", age)),
+                (ReadMode::Stale, None) => format!(", {}", t!("outcome.age_unknown")),
+                _ => String::new(),
+            };
+            (
+                format!("{}{revision}{age}", truncate_value(&reply.body)),
+                "ok",
+            )
+        }
+        (Op::Get { .. }, 404) => (t!("outcome.absent").to_string(), "ok"),
+        (Op::Delete { .. }, 404) => (t!("outcome.was_absent", from), "ok"),
+        (_, 200..=299) => (t!("outcome.done", from, revision), "ok"),
+        // The condition of a compare-and-set failed.
+        (_, 412) => {
+            let text = match problem(reply).revision {
+                Some(revision) => t!("outcome.unexpected_revision", revision),
+                None => t!("outcome.unexpected").to_string(),
+            };
+            (text, "failed")
+        }
+        // A write that timed out may still be applied, whereas a read has no effect.
+        (Op::Get { .. }, 504) => (describe_problem(reply), "failed"),
+        (_, 504) => (describe_problem(reply), "unknown"),
+        _ => (describe_problem(reply), "failed"),
+    }
+}
+
+/// Checks a compare-and-set's read against the expected value, and returns the revision to write
+/// at.
+///
+/// # Errors
+/// The operation's final outcome, if the value differs or could not be read.
+pub fn check_expected_value(expect: &str, reply: &Reply) -> Result<String, Outcome> {
+    match (reply.status, &reply.revision) {
+        (200, Some(revision)) if reply.body == expect => Ok(revision.clone()),
+        (200, Some(_)) => Err((
+            t!("outcome.unexpected_value", value = shorten(&reply.body)),
+            "failed",
+        )),
+        (200, None) => Err((t!("outcome.no_revision").to_string(), "failed")),
+        (404, _) => Err((t!("outcome.unexpected_absent").to_string(), "failed")),
+        _ => Err((describe_problem(reply), "failed")),
+    }
+}
+
+/// The outcome after a timeout or a broken connection. A write may still have been applied.
+#[must_use]
+pub fn no_response_outcome(op: &Op, reason: &str) -> Outcome {
+    match op {
+        Op::Get { .. } => (reason.to_string(), "failed"),
+        _ => (t!("outcome.maybe_applied", reason), "unknown"),
+    }
+}
+
+/// The most specific error message that a response offers.
+#[must_use]
+pub fn describe_problem(reply: &Reply) -> String {
+    let problem = problem(reply);
+    match (problem.detail.is_empty(), problem.kind.is_empty()) {
+        (false, _) => problem.detail,
+        (true, false) => problem.kind,
+        (true, true) => t!("outcome.http_status", status = reply.status),
+    }
+}
+
+/// Parses the problem details in a response. Returns an empty problem if the body has another
+/// format.
+#[must_use]
+pub fn problem(reply: &Reply) -> Problem {
+    serde_json::from_str(&reply.body).unwrap_or_default()
+}
+
+/// Truncates a value to [`MAX_VALUE_CHARS`] characters, with a note of its full size.
+fn truncate_value(text: &str) -> String {
+    match text.char_indices().nth(MAX_VALUE_CHARS) {
+        None => text.to_string(),
+        Some((end, _)) => t!(
+            "outcome.truncated",
+            start = &text[..end],
+            bytes = text.len()
+        ),
+    }
+}
+
+fn shorten(text: &str) -> String {
+    raftwerk_wire::view::show_bytes(text.as_bytes())
+}
+
+/// Percent-encoding of everything but unreserved characters.
+#[must_use]
+pub fn encode(text: &str) -> String {
+    encode_bytes(text.as_bytes())
+}
+
+/// Like [`encode`], for arbitrary bytes.
+#[must_use]
+pub fn encode_bytes(bytes: &[u8]) -> String {
+    let mut out = String::with_capacity(bytes.len());
+    for &byte in bytes {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            out.push(char::from(byte));
+        } else {
+            out.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reply(status: u16, body: &str) -> Reply {
+        Reply {
+            status,
+            body: body.into(),
+            revision: Some("7".into()),
+            ..Reply::default()
+        }
+    }
+
+    fn write() -> Op {
+        Op::Put {
+            key: "x".into(),
+            value: "1".into(),
+        }
+    }
+
+    #[test]
+    fn operations_become_requests() {
+        let get = Op::Get {
+            key: "a b/ü".into(),
+            mode: ReadMode::Stale,
+        };
+        assert_eq!(
+            first_request(&get, 3).path,
+            "v1/kv/a%20b%2F%C3%BC?read=stale&node=3"
+        );
+        let create = Op::CompareAndSet {
+            key: "x".into(),
+            expect: None,
+            value: "1".into(),
+        };
+        assert_eq!(
+            first_request(&create, 2).path,
+            "v1/kv/x?if_revision=0&node=2"
+        );
+        assert_eq!(first_request(&write(), 2).body.as_deref(), Some("1"));
+    }
+
+    #[test]
+    fn dot_segment_keys_are_not_sent() {
+        let rejection =
+            |key: &str| first_request(&Op::Delete { key: key.into() }, 1).local_rejection();
+        for key in [".", ".."] {
+            let rejection = rejection(key).expect("the key is rejected");
+            assert!(describe_problem(&rejection).contains("Nothing was done"));
+        }
+        assert!(
+            ["...", "../a", "a/.."]
+                .map(rejection)
+                .iter()
+                .all(Option::is_none)
+        );
+    }
+
+    #[test]
+    fn stale_read_reports_its_age() {
+        let get = |mode| {
+            let key = "x".into();
+            Op::Get { key, mode }
+        };
+        // The `reply` helper sets revision 7.
+        let known = Reply {
+            age: Some("40".into()),
+            ..reply(200, "1")
+        };
+        let result_text = |mode, reply: &Reply| parse_outcome(&get(mode), reply).0;
+        assert!(result_text(ReadMode::Stale, &known).ends_with(", at most 40 ms old"));
+        assert!(result_text(ReadMode::Stale, &reply(200, "1")).ends_with(", age unknown"));
+        assert!(result_text(ReadMode::Leader, &reply(200, "1")).ends_with("revision 7"));
+    }
+
+    #[test]
+    fn only_writes_have_unknown_outcomes() {
+        assert_eq!(
+            no_response_outcome(&write(), "no response in 6 s").1,
+            "unknown"
+        );
+        let get = Op::Get {
+            key: "x".into(),
+            mode: ReadMode::Leader,
+        };
+        assert_eq!(no_response_outcome(&get, "no response in 6 s").1, "failed");
+        assert_eq!(parse_outcome(&write(), &reply(504, "")).1, "unknown");
+        assert_eq!(parse_outcome(&write(), &reply(503, "")).1, "failed");
+        assert_eq!(parse_outcome(&write(), &reply(200, "{}")).1, "ok");
+    }
+
+    #[test]
+    fn matching_value_yields_its_revision() {
+        assert_eq!(
+            check_expected_value("1", &reply(200, "1")),
+            // The `reply` helper sets this revision.
+            Ok("7".to_string())
+        );
+        assert_eq!(
+            check_expected_value("2", &reply(200, "1")).unwrap_err().1,
+            "failed"
+        );
+        assert_eq!(
+            check_expected_value("2", &reply(404, "")).unwrap_err().0,
+            "not as expected: absent"
+        );
+    }
+
+    #[test]
+    fn an_isolated_node_is_cut_both_ways_from_all() {
+        let cuts = faults_for_action(&SimAction::Isolate(2), &[1, 2, 3]).unwrap();
+        assert_eq!(cuts.len(), 4);
+        assert!(cuts.contains(&Chaos::Cut { from: 3, to: 2 }));
+        assert!(faults_for_action(&SimAction::Drop(1), &[1]).is_err());
+    }
+
+    #[test]
+    fn error_message_falls_back_to_the_status() {
+        let body = r#"{"status":503,"kind":"no_leader","detail":"No leader is known."}"#;
+        assert_eq!(describe_problem(&reply(503, body)), "No leader is known.");
+        assert_eq!(describe_problem(&reply(500, "oops")), "HTTP status 500");
+    }
+}

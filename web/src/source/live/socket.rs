@@ -1,0 +1,131 @@
+//! The WebSocket to `v1/observe`, relative to the UI's URL.
+//!
+//! The UI requests each batch after it has read the previous one, which provides backpressure.
+//! Older servers ignore the requests and stream every report.
+
+use super::browser_now;
+use super::reader::{Batch, Reader};
+use super::requests::encode;
+use crate::base::text::t;
+use std::cell::RefCell;
+use std::rc::Rc;
+use wasm_bindgen::JsCast;
+use wasm_bindgen::prelude::Closure;
+use web_sys::{MessageEvent, WebSocket};
+
+/// A socket that delivered data for this many microseconds counts as having worked.
+const MIN_WORKING_TIME: u64 = 2_000_000;
+
+/// A socket's events. Opening is not one of them, because it proves little: `trunk serve` accepts
+/// the connection without a cluster behind it, and a node reports that it is full only after
+/// accepting.
+pub enum SocketEvent {
+    /// A message arrived.
+    Message(Batch),
+    /// The socket closed after working. Servers also disconnect suspended or slow tabs, so only the
+    /// next attempt shows whether there is a problem.
+    Interrupted,
+    /// The socket failed to open, or closed immediately.
+    Failed,
+}
+
+/// An open socket; closes when dropped.
+pub struct Socket {
+    socket: WebSocket,
+    _open: Closure<dyn FnMut()>,
+    _text: Closure<dyn FnMut(MessageEvent)>,
+    _closed: Closure<dyn FnMut()>,
+}
+
+impl Socket {
+    /// Opens the report stream of the server that hosts the UI, or of `node` through that server.
+    /// `resume` is the boot ID and number of the last report received. With `range`, node IDs are
+    /// replica IDs.
+    ///
+    /// # Errors
+    /// The browser refused to open the socket.
+    pub fn open(
+        range: Option<&str>,
+        node: Option<u64>,
+        resume: Option<(u64, u64)>,
+        on_event: impl Fn(SocketEvent) + Clone + 'static,
+    ) -> Result<Socket, String> {
+        let mut url = observe_url().ok_or(t!("live.no_address"))?;
+        let range = range.map(|name| format!("range={}", encode(name)));
+        let node = node.map(|node| format!("node={node}"));
+        let resume_query = resume.map(|(boot, number)| format!("boot={boot}&after={number}"));
+        for (index, text) in [range, node, resume_query]
+            .into_iter()
+            .flatten()
+            .enumerate()
+        {
+            url.push(if index == 0 { '?' } else { '&' });
+            url.push_str(&text);
+        }
+        let socket = WebSocket::new(&url).map_err(|_| t!("live.socket_blocked"))?;
+        let reader = Rc::new(RefCell::new(Reader::default()));
+        // For flow control, the server sends a batch of reports only when the browser requests it.
+        let request_batch = {
+            let socket = socket.clone();
+            let reader = reader.clone();
+            move || {
+                reader.borrow_mut().requested_at = browser_now();
+                // A failed send is followed by a close event.
+                let _ = socket.send_with_str("next");
+            }
+        };
+        let open = Closure::<dyn FnMut()>::new(request_batch.clone());
+        let on_message = on_event.clone();
+        let message_reader = reader.clone();
+        let text = Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
+            let Some(text) = event.data().as_string() else {
+                return;
+            };
+            let batch = message_reader.borrow_mut().read(&text, browser_now());
+            if batch.is_batch {
+                request_batch();
+            }
+            on_message(SocketEvent::Message(batch));
+        });
+        let closed = Closure::<dyn FnMut()>::new(move || {
+            let first_message_at = reader.borrow().first_message_at;
+            // A stream that closes before it has worked for a while counts as failed, so that the
+            // caller backs off before reconnecting.
+            on_event(match first_message_at {
+                Some(first_message_at) if browser_now() >= first_message_at + MIN_WORKING_TIME => {
+                    SocketEvent::Interrupted
+                }
+                _ => SocketEvent::Failed,
+            });
+        });
+        socket.set_onopen(Some(open.as_ref().unchecked_ref()));
+        socket.set_onmessage(Some(text.as_ref().unchecked_ref()));
+        // An error is always followed by a close.
+        socket.set_onclose(Some(closed.as_ref().unchecked_ref()));
+        Ok(Socket {
+            socket,
+            _open: open,
+            _text: text,
+            _closed: closed,
+        })
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        self.socket.set_onopen(None);
+        self.socket.set_onmessage(None);
+        self.socket.set_onclose(None);
+        // Closing a closed socket does nothing.
+        let _ = self.socket.close();
+    }
+}
+
+/// The stream's URL. It uses `wss` if the UI was loaded over HTTPS.
+fn observe_url() -> Option<String> {
+    let base = web_sys::window()?.location().href().ok()?;
+    let end = base.find(['?', '#']).unwrap_or(base.len());
+    let directory = &base[..=base[..end].rfind('/')?];
+    let rest = directory.strip_prefix("http")?;
+    Some(format!("ws{rest}v1/observe"))
+}

@@ -1,0 +1,265 @@
+//! Polls the cluster's metrics once a second while they are shown, and fetches only the missing samples.
+
+use crate::base::text::t;
+use crate::model::action::Action;
+use crate::panels::panel::format_coarse;
+use crate::source::host::Host;
+use crate::source::live::http::send;
+use crate::source::live::requests::{Request, describe_problem};
+use crate::source::live::{Live, browser_now};
+use crate::source::simulated::real_now;
+use raftwerk_wire::metrics::{ClusterMetrics, HISTORY_SECONDS, MetricsSample};
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use wasm_bindgen_futures::JsFuture;
+use web_sys::Response;
+use yew::prelude::*;
+
+/// The time between requests (milliseconds).
+const POLL_INTERVAL: f64 = 1_000.0;
+/// How often a user without the root role checks that their login is still valid (milliseconds).
+const LOGIN_CHECK_INTERVAL: f64 = 10_000.0;
+/// A poll time that never comes.
+const NEVER: f64 = f64::INFINITY;
+/// The most recent samples are fetched again, because a node may have reported them late.
+const OVERLAP_SECONDS: u64 = 4;
+/// Older metrics no longer describe the present (microseconds).
+const MAX_AGE: u64 = 5_000_000;
+
+thread_local! {
+    static CACHE: RefCell<Rc<CachedStats>> = RefCell::default();
+    /// When the next request is due.
+    static NEXT_POLL: Cell<f64> = const { Cell::new(0.0) };
+}
+
+/// What the user's credentials allow.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Access {
+    /// Everything. This is also the case without authentication.
+    #[default]
+    Root,
+    /// The user is valid, but lacks the root role.
+    KeysOnly,
+    /// The server no longer accepts the credentials.
+    Expired,
+}
+
+/// The accumulated metrics responses.
+#[derive(Clone, Debug, Default)]
+pub struct CachedStats {
+    /// The last response, merged with the samples of earlier ones.
+    pub stats: Option<ClusterMetrics>,
+    /// Why the last request failed.
+    pub error: Option<String>,
+    /// Whether the last request got no response at all.
+    pub is_unreachable: bool,
+    pub access: Access,
+    /// When the last successful response arrived, on the timeline's clock.
+    arrived: u64,
+    /// The timeline's clock minus the cluster's clock (microseconds).
+    clock_offset: i64,
+}
+
+impl CachedStats {
+    /// The signed-in user.
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        self.stats
+            .as_ref()?
+            .user
+            .as_deref()
+            .filter(|_| self.access == Access::Root)
+    }
+
+    /// The statistics, unless they are too old to describe the present.
+    #[must_use]
+    pub fn current(&self) -> Option<&ClusterMetrics> {
+        let is_current = self.access == Access::Root && self.age_if_stale().is_none();
+        self.stats.as_ref().filter(|_| is_current)
+    }
+
+    /// The midpoint of a one-second sample, on the timeline clock.
+    #[must_use]
+    pub fn timeline_time(&self, sample: &MetricsSample) -> u64 {
+        let unix_micros = sample.at.saturating_mul(1_000_000).saturating_add(500_000);
+        unix_micros.saturating_add_signed(self.clock_offset)
+    }
+
+    /// The formatted age of the metrics, if they are out of date.
+    #[must_use]
+    pub fn age_if_stale(&self) -> Option<String> {
+        let age = browser_now().saturating_sub(self.arrived);
+        (age > MAX_AGE).then(|| format_coarse(age))
+    }
+
+    /// Returns the cache updated with a new response.
+    fn with_response(&self, mut new: ClusterMetrics, arrived: u64) -> CachedStats {
+        // The browser's clock minus the cluster's, in microseconds. `taken` is in milliseconds.
+        let mut offset = (arrived as i64).wrapping_sub(new.taken.wrapping_mul(1_000) as i64);
+        if let Some(old) = &self.stats {
+            // The smallest offset includes the least network delay, so keep it. A large change
+            // means that a clock was adjusted, and the old offset no longer applies.
+            if offset.abs_diff(self.clock_offset) < MAX_AGE {
+                offset = offset.min(self.clock_offset);
+            }
+            new.seconds = merge_samples(&old.seconds, &new.seconds, new.taken / 1_000);
+            // An unreachable node reports no version, so keep its last known one.
+            for node in new.nodes.iter_mut().filter(|node| node.version.is_empty()) {
+                if let Some(before) = old.nodes.iter().find(|before| before.id == node.id) {
+                    node.version = before.version.clone();
+                    node.older = before.older;
+                }
+            }
+        }
+        CachedStats {
+            stats: Some(new),
+            error: None,
+            is_unreachable: false,
+            access: Access::Root,
+            arrived,
+            clock_offset: offset,
+        }
+    }
+}
+
+/// Merges samples and drops those older than ten minutes. Of two samples for the same second, the one with
+/// more requests wins, because it covers more nodes.
+fn merge_samples(old: &[MetricsSample], new: &[MetricsSample], now: u64) -> Vec<MetricsSample> {
+    let is_kept = |sample: &&MetricsSample| sample.at <= now && now - sample.at <= HISTORY_SECONDS;
+    let mut all: Vec<MetricsSample> = old.iter().filter(is_kept).copied().collect();
+    for sample in new {
+        let at = all.partition_point(|existing| existing.at < sample.at);
+        match all.get_mut(at).filter(|existing| existing.at == sample.at) {
+            Some(existing) if existing.requests > sample.requests => {}
+            Some(existing) => *existing = *sample,
+            None => all.insert(at, *sample),
+        }
+    }
+    all
+}
+
+/// The latest statistics.
+#[must_use]
+pub fn cached_stats() -> Rc<CachedStats> {
+    CACHE.with_borrow(Rc::clone)
+}
+
+/// Returns the latest statistics, and requests new ones if it is time.
+#[must_use]
+pub fn poll(live: &Live) -> Rc<CachedStats> {
+    // Poll a node even if its event stream is down. The node may have rejected the stream for lack
+    // of permission, which only this request reveals.
+    if NEXT_POLL.get() <= real_now() && (Host::is_node() || live.status().connected_nodes > 0) {
+        // Send no other request until `fetch` has finished and scheduled the next one.
+        NEXT_POLL.set(NEVER);
+        wasm_bindgen_futures::spawn_local(fetch(cached_stats()));
+    }
+    cached_stats()
+}
+
+async fn fetch(cached: Rc<CachedStats>) {
+    let missing_seconds = browser_now().saturating_sub(cached.arrived) / 1_000_000;
+    let request = Request {
+        method: "GET",
+        path: format!(
+            "v1/figures?seconds={}",
+            (missing_seconds + OVERLAP_SECONDS).min(HISTORY_SECONDS)
+        ),
+        body: None,
+    };
+    let mut access = cached.access;
+    let mut next_poll = real_now() + POLL_INTERVAL;
+    let response = send(&request).await;
+    let is_unreachable = response.is_err();
+    let result = match response {
+        Ok(reply) if reply.status == 200 => {
+            serde_json::from_str(&reply.body).map_err(|_| t!("live.other_version").to_string())
+        }
+        Ok(reply) => {
+            match reply.status {
+                // Only a new sign-in helps, which reloads the page.
+                401 => {
+                    access = Access::Expired;
+                    next_poll = NEVER;
+                }
+                403 => {
+                    access = Access::KeysOnly;
+                    next_poll = real_now() + LOGIN_CHECK_INTERVAL;
+                }
+                // The server is too old to have this route.
+                404 => next_poll = NEVER,
+                _ => {}
+            }
+            Err(t!("console.metrics_failed", why = describe_problem(&reply)))
+        }
+        Err(err) => Err(t!("console.metrics_failed", why = err)),
+    };
+    CACHE.set(Rc::new(match result {
+        Ok(metrics) => cached.with_response(metrics, browser_now()),
+        Err(problem) => CachedStats {
+            error: Some(problem),
+            is_unreachable,
+            access,
+            ..CachedStats::clone(&cached)
+        },
+    }));
+    NEXT_POLL.set(next_poll);
+}
+
+/// A button that sends a request that needs authentication. The browser then prompts for a password, and
+/// sends it with all later requests.
+pub fn sign_in(dispatch: &Callback<Action>) -> Html {
+    let dispatch = dispatch.clone();
+    let onclick = Callback::from(move |_| {
+        // Call `fetch` directly, because the usual request timeout would close the browser's
+        // password dialog.
+        let request = web_sys::window().map(|window| window.fetch_with_str("v1/access"));
+        let (Some(request), dispatch) = (request, dispatch.clone()) else {
+            return;
+        };
+        wasm_bindgen_futures::spawn_local(async move {
+            let result = JsFuture::from(request).await;
+            if result.is_ok_and(|result| Response::from(result).status() == 403) {
+                dispatch.emit(Action::Toast(t!("console.not_root").to_string()));
+            }
+        });
+    });
+    html! { <button class="sign-in" {onclick}>{ t!("console.sign_in") }</button> }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pages::console::health::Health;
+
+    #[test]
+    fn a_user_without_the_root_role_sees_a_lost_server() {
+        let health = |is_unreachable| {
+            Health::of(&CachedStats {
+                access: Access::KeysOnly,
+                is_unreachable,
+                ..CachedStats::default()
+            })
+        };
+        assert_eq!(health(false), Health::SignedIn);
+        assert_eq!(health(true), Health::NoContact);
+    }
+
+    #[test]
+    fn merge_keeps_ten_minutes_and_the_fuller_sample() {
+        let seconds = |all: &[(u64, u64)]| {
+            let second = |&(at, requests)| MetricsSample {
+                at,
+                requests,
+                ..MetricsSample::default()
+            };
+            Vec::from_iter(all.iter().map(second))
+        };
+        // Samples are (second, requests). At second 704, second 1 is too old and second 9,000 is in
+        // the future.
+        let old = seconds(&[(1, 5), (700, 9), (702, 1), (9_000, 1)]);
+        let new = seconds(&[(700, 2), (701, 3), (702, 4), (703, 5)]);
+        let expected = seconds(&[(700, 9), (701, 3), (702, 4), (703, 5)]);
+        assert_eq!(merge_samples(&old, &new, 704), expected);
+    }
+}

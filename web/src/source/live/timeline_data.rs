@@ -1,0 +1,114 @@
+//! The last minutes of a live cluster, in the form that the timeline and the charts draw.
+
+use super::overview::{MarkKind, Overview, Span, SpanState};
+use crate::base::text::t;
+use crate::panels::panel::format_coarse;
+use raftwerk_core::trace::Role;
+use raftwerk_sim::{Lane, Timeline, TimelineMarker, TimelineMarkerKind};
+use raftwerk_wire::view::NodeCondition;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LiveTimeline {
+    pub overview: Overview,
+    /// The moment shown. `None` for the present.
+    pub cursor: Option<u64>,
+    /// The age of the newest report, if it is too old to be called live.
+    pub age: Option<u64>,
+    /// When a recording was taken, in Unix milliseconds. `None` for a running cluster.
+    pub recorded_at: Option<u64>,
+    /// The earliest time from which all events are retained.
+    pub events_from: u64,
+    /// The earliest time from which all messages are retained.
+    pub messages_from: u64,
+}
+
+impl LiveTimeline {
+    /// Converts to the timeline widget's format. Times count from `overview.from`, and positions
+    /// are absolute times on the timeline clock.
+    #[must_use]
+    pub fn timeline(&self) -> Timeline {
+        let overview = &self.overview;
+        let mark = |at: u64, kind, text| TimelineMarker {
+            time: at.saturating_sub(overview.from),
+            position: at,
+            kind,
+            text,
+            action: None,
+        };
+        let mut lanes = Vec::new();
+        let mut marks = Vec::new();
+        for lane in &overview.lanes {
+            let node = lane.node;
+            let spans = lane
+                .spans
+                .iter()
+                .map(|period| span(period, overview.from))
+                .collect();
+            lanes.push(Lane { node, spans });
+            for (from, to) in &lane.gaps {
+                let text = t!(
+                    "live.gap",
+                    node,
+                    time = format_coarse(to.saturating_sub(*from))
+                );
+                marks.push(mark(*from, TimelineMarkerKind::Fault, text));
+            }
+        }
+        for overview_mark in &overview.marks {
+            let kind = match overview_mark.kind {
+                MarkKind::Election => TimelineMarkerKind::Leader,
+                MarkKind::Fault | MarkKind::Recovery => TimelineMarkerKind::Fault,
+            };
+            marks.push(mark(overview_mark.at, kind, overview_mark.text.clone()));
+        }
+        marks.sort_by_key(|mark| mark.position);
+        Timeline {
+            end_time: overview.to - overview.from,
+            lanes,
+            marks,
+        }
+    }
+
+    /// A label for the time being viewed, such as how long ago it was.
+    #[must_use]
+    pub fn time_label(&self) -> String {
+        let since = |cursor: u64| format_coarse(self.overview.to.saturating_sub(cursor));
+        match (self.cursor, self.age) {
+            (Some(cursor), _) if self.recorded_at.is_some() => {
+                t!("live.before_end", time = since(cursor))
+            }
+            (Some(cursor), _) => t!("live.ago", time = since(cursor)),
+            (None, Some(age)) => t!("live.last_update", time = format_coarse(age)),
+            (None, None) => t!("live.name").to_string(),
+        }
+    }
+
+    /// A warning if some events or messages of the time being viewed have been evicted.
+    #[must_use]
+    pub fn caveat(&self) -> Option<&'static str> {
+        match self.cursor? {
+            cursor if cursor < self.events_from => Some(t!("live.major_events_only")),
+            cursor if cursor < self.messages_from => Some(t!("live.no_messages")),
+            _ => None,
+        }
+    }
+}
+
+fn span(span: &Span, origin: u64) -> raftwerk_sim::Span {
+    let (role, condition) = match span.state {
+        SpanState::Leader => (Role::Leader, NodeCondition::Up),
+        SpanState::Candidate => (Role::Candidate, NodeCondition::Up),
+        SpanState::Follower => (Role::Follower, NodeCondition::Up),
+        SpanState::Crashed => (Role::Follower, NodeCondition::Crashed),
+        SpanState::Frozen => (Role::Follower, NodeCondition::Frozen),
+        SpanState::Unknown => (Role::Follower, NodeCondition::Unknown),
+    };
+    raftwerk_sim::Span {
+        from: span.from.saturating_sub(origin),
+        to: span.to.saturating_sub(origin),
+        position: span.from,
+        term: span.term,
+        role,
+        condition,
+    }
+}

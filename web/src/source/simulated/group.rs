@@ -1,0 +1,242 @@
+//! Playback of a single Raft group.
+
+use super::{Driver, Model, Undo};
+use crate::app::settings::preset;
+use crate::base::text::{UserError, t};
+use raftwerk_core::Switches;
+use raftwerk_sim::scenario::{Advance, Lesson};
+use raftwerk_sim::{
+    Action as SimAction, Claim, History, MAX_POSITION, Setup, TimelineMarker, World,
+};
+use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
+
+/// Bounds the search for a first leader.
+const MAX_ELECTION_EVENTS: u64 = 1_000;
+
+/// The [`Model`] of the playground, the story and their lessons.
+#[derive(Default)]
+pub struct Group {
+    pub(super) lesson: Option<Lesson>,
+    /// The message whose fields are shown.
+    selected_message: Option<u64>,
+    /// The violation that a command-line tool stored in this run's recording. It applies only to
+    /// the original run, not to branches in which the user has acted.
+    pub(super) reported_violation: Option<Claim>,
+}
+
+impl Model for Group {
+    type State = World;
+
+    const TIME_STEP: f64 = 10_000.0;
+
+    fn advance(driver: &mut Driver, until: u64) -> Advance {
+        driver.run_next_event(until)
+    }
+
+    fn play(driver: &mut Driver, span: f64) -> bool {
+        driver.play_paced(span)
+    }
+
+    fn after_playback(driver: &mut Driver) {
+        driver.stop_at_violation();
+        let is_at_max_length = driver.limit_notice().is_some();
+        driver.playing &= !is_at_max_length;
+    }
+
+    fn next_notable_event(driver: &mut Driver) -> bool {
+        driver.step_forward()
+    }
+
+    fn previous_notable_event(driver: &mut Driver) -> bool {
+        driver.step_back()
+    }
+
+    fn requests(driver: &Driver, until: u64, limit: usize) -> Vec<TimelineMarker> {
+        driver.history.requests(until, limit)
+    }
+
+    fn stage_view(driver: &mut Driver) -> ClusterView {
+        let mut stage = driver
+            .history
+            .stage(driver.playhead as u64, driver.model.selected_message);
+        // The stage can draw a node's stored values inside the node, so add its key-value store.
+        for view in stage.nodes.iter_mut().filter_map(|card| card.view.as_mut()) {
+            if let Some(store) = driver.history.world().store(view.id) {
+                view.store = StoreView::of(store);
+            }
+        }
+        // This function runs after every action and seek, so it also updates a challenge's
+        // progress.
+        if let Some(lesson) = &mut driver.model.lesson {
+            lesson.check_goals(&driver.history);
+        }
+        driver.with_reported_violation(stage)
+    }
+
+    fn full_view(driver: &Driver) -> ClusterView {
+        driver.complete_view()
+    }
+
+    fn intervene(driver: &mut Driver, action: SimAction) -> Result<Option<Undo>, UserError> {
+        driver.act(action)
+    }
+}
+
+impl Driver {
+    /// Creates a new run and starts playing it.
+    #[must_use]
+    pub fn new(setup: Setup) -> Driver {
+        Driver::with(History::new(setup), Group::default())
+    }
+
+    /// Starts a new run, keeping the playback settings.
+    pub fn restart(&mut self, setup: Setup) {
+        *self = Driver {
+            speed: self.speed,
+            skips_idle: self.skips_idle,
+            reduced_motion: self.reduced_motion,
+            ..Driver::new(setup)
+        };
+    }
+
+    /// Explains why playback cannot continue, once the run has reached its maximum length.
+    #[must_use]
+    pub fn limit_notice(&self) -> Option<String> {
+        limit_notice(self.history.position())
+    }
+
+    /// The setup of this run with other optional Raft rules. The paper's preset also selects the
+    /// paper's simpler log, which has no client sessions. The production preset selects the
+    /// production log, and a custom mix keeps the current log.
+    #[must_use]
+    pub fn setup_with(&self, switches: Switches) -> Setup {
+        let mut setup = self.history.setup().clone();
+        setup.switches = switches;
+        let [paper_rules, production_rules] =
+            [false, true].map(|production| preset(switches, production));
+        if switches == paper_rules {
+            setup.paper_log = true;
+        } else if switches == production_rules {
+            setup.paper_log = false;
+        }
+        setup
+    }
+
+    /// The complete view as of the last event. Too expensive to call on every frame.
+    #[must_use]
+    pub fn complete_view(&self) -> ClusterView {
+        self.with_reported_violation(self.history.view(self.playhead as u64))
+    }
+
+    /// Adds the externally reported violation to `view` once playback has reached its event. A
+    /// violation found by the built-in checks takes precedence.
+    fn with_reported_violation(&self, view: ClusterView) -> ClusterView {
+        let position = self.history.position();
+        // A `Claim` names the violated check and the event at which it failed.
+        let is_reached = |claim: &&Claim| claim.event <= position;
+        match self.reported_violation().filter(is_reached) {
+            Some(claim) if view.violation.is_none() => ClusterView {
+                violation: Some(ViolationView {
+                    check: claim.check.clone(),
+                    detail: claim.detail.clone(),
+                    event: claim.event,
+                }),
+                ..view
+            },
+            _ => view,
+        }
+    }
+
+    /// The violation that a command-line tool stored in the recording, while the original run
+    /// (branch 0) is shown. On other branches the user has acted, so the violation may not occur.
+    #[must_use]
+    pub fn reported_violation(&self) -> Option<&Claim> {
+        self.model
+            .reported_violation
+            .as_ref()
+            .filter(|_| self.history.branch() == 0)
+    }
+
+    /// Selects the message whose fields the stage view includes.
+    pub fn select_message(&mut self, message: Option<u64>) {
+        if message != self.model.selected_message {
+            self.model.selected_message = message;
+            self.refresh();
+        }
+    }
+
+    /// With reduced motion, playback jumps from one narrated event to the next.
+    pub fn set_reduced_motion(&mut self, reduced_motion: bool) {
+        self.reduced_motion = reduced_motion;
+    }
+
+    /// Advances a new run to its first leader. The election stays on the timeline.
+    pub fn skip_first_election(&mut self) {
+        while self.history.world().leaders().next().is_none()
+            && self.history.position() < MAX_ELECTION_EVENTS
+            && self.history.forward()
+        {}
+        self.sync_playhead();
+    }
+
+    /// Applies an action at the playhead. Acting in the past, or departing from a lesson's script,
+    /// starts a new branch and returns an undo point. The action that a lesson is waiting for just
+    /// resumes the lesson.
+    ///
+    /// # Errors
+    /// Returns a message for the user if the lesson or the simulator rejects the action.
+    pub fn act(&mut self, action: SimAction) -> Result<Option<Undo>, UserError> {
+        let undo_point = self.undo_point();
+        let mut forces_new_branch = false;
+        if let Some(lesson) = &mut self.model.lesson {
+            if !lesson.allows(&action) {
+                return Err(UserError::new(t!("challenge.forbidden")));
+            }
+            // If the lesson is waiting for this action, the lesson performs it once playback
+            // resumes.
+            if lesson.accepts(&self.history, &action) {
+                self.play(true);
+                return Ok(None);
+            }
+            // Any other action departs from the script, and must not be recorded on the lesson's
+            // branch. After a rewind, `act` starts a new branch by itself. At the end of the
+            // lesson's branch, `act` would append, so force a new branch. A challenge has no script.
+            forces_new_branch = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
+        }
+        let now = (self.playhead as u64).max(self.history.now());
+        let outcome = if forces_new_branch {
+            self.history.act_on_new_branch(action, now)
+        } else {
+            self.history.act(action, now)
+        };
+        // In a lesson or challenge, resume playback to show the action's effect. Pause instead if
+        // the action has solved or failed the challenge.
+        if outcome.is_ok()
+            && let Some(lesson) = &mut self.model.lesson
+            && (forces_new_branch || lesson.is_challenge())
+        {
+            let challenge_has_ended = lesson.check_goals(&self.history);
+            self.play(!challenge_has_ended);
+        }
+        self.clamp_playhead();
+        self.refresh();
+        let replicas = crate::model::replicas::current_replicas();
+        outcome.map_err(|err| UserError::new(replicas.error_text(err)))?;
+        Ok((self.history.branch() != undo_point.branch).then_some(undo_point))
+    }
+}
+
+fn limit_notice(position: u64) -> Option<String> {
+    (position >= MAX_POSITION).then(|| t!("app.run-full", millions = MAX_POSITION / 1_000_000))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notice_appears_at_four_million_events() {
+        assert_eq!(limit_notice(3_999_999), None);
+        assert!(limit_notice(4_000_000).unwrap().contains("4 million"));
+    }
+}

@@ -1,0 +1,113 @@
+//! Playback pacing for a single Raft group: lessons, reduced motion, idle periods and violations.
+
+use super::play::FRAME_BUDGET_MS;
+use super::{Driver, real_now};
+use crate::model::message;
+use raftwerk_sim::scenario::Advance;
+use raftwerk_wire::view::NodeCondition;
+
+/// Idle periods play this much faster.
+const IDLE_SPEEDUP: f64 = 20.0;
+
+impl Driver {
+    /// Plays a frame that lasts `remaining` simulated microseconds at normal speed.
+    pub(super) fn play_paced(&mut self, mut remaining: f64) -> bool {
+        self.is_skipping_idle = false;
+        if let Some(target) = self.lesson_target(remaining) {
+            return self.run_to(target);
+        }
+        if self.reduced_motion {
+            return self.reduced_motion_step();
+        }
+        // Spend part of the frame crossing the idle period quickly, and the rest at normal speed.
+        if self.skips_idle
+            && let Some(until) = self.idle_until()
+            && until > self.playhead
+        {
+            let skipped = (remaining * IDLE_SPEEDUP).min(until - self.playhead);
+            self.playhead += skipped;
+            remaining -= skipped / IDLE_SPEEDUP;
+            self.is_skipping_idle = true;
+        }
+        self.run_to(self.playhead + remaining.max(0.0))
+    }
+
+    /// One reduced-motion step: runs to the next narrated event, or for two heartbeat intervals.
+    fn reduced_motion_step(&mut self) -> bool {
+        let until = self.history.now() + 2 * self.history.setup().timing.heartbeat.0;
+        let started_at = real_now();
+        let start_position = self.history.position();
+        let mut played = false;
+        let mut result = self.run_next_event(until);
+        while result == Advance::Played {
+            played = true;
+            if self.is_at_narrated_event() || real_now() - started_at > FRAME_BUDGET_MS {
+                break;
+            }
+            result = self.run_next_event(until);
+        }
+        if !played && result != Advance::Stop {
+            // No event within two heartbeat intervals, so run the next one however late it is.
+            result = self.run_next_event(u64::MAX);
+            played = result == Advance::Played;
+        }
+        if result == Advance::Stop {
+            self.playing = false;
+        }
+        self.stop_at_annotation(start_position);
+        self.stop_at_violation();
+        self.sync_playhead();
+        played || result == Advance::Stop
+    }
+
+    /// Pauses at the first event that violates a check. Lessons choose their own pauses.
+    pub(super) fn stop_at_violation(&mut self) {
+        let lesson_branch = self.model.lesson.as_ref().map(|lesson| lesson.branch());
+        let follows_lesson = lesson_branch == Some(self.history.branch());
+        if follows_lesson {
+            return;
+        }
+        let violating_event = self.history.world().violation().map(|found| found.event);
+        // Pause only once. `self.view` is from before this frame, so if it has no violation yet,
+        // the violation has just happened.
+        if let Some(event) = violating_event
+            && self.view.violation.is_none()
+        {
+            self.playing = false;
+            self.is_skipping_idle = false;
+            self.history.seek(event);
+            self.playhead = self.history.now() as f64;
+        }
+    }
+
+    /// The time until which the cluster is idle: no message is in flight and no timer is about to
+    /// fire. `None` if it is not idle now.
+    fn idle_until(&self) -> Option<f64> {
+        // A message that the user holds back does not move, so it does not count as in flight.
+        if message::all(&self.view).any(|message| !message.held) {
+            return None;
+        }
+        // Return to normal speed 2% of an election timeout before a timer fires, so that the user
+        // sees the timer expire.
+        let margin = self.history.setup().timing.election_min.0 as f64 / 50.0;
+        let mut until = self.history.next_time()? as f64;
+        for card in self
+            .view
+            .nodes
+            .iter()
+            .filter(|card| card.condition == NodeCondition::Up)
+        {
+            let Some(view) = &card.view else { continue };
+            // A timer's due time is on the node's own clock. The offset converts it to simulated
+            // time.
+            let offset = self.view.now as f64 - view.clock as f64;
+            for timer in [view.election, view.heartbeat, view.check_quorum]
+                .into_iter()
+                .flatten()
+            {
+                until = until.min(timer.due as f64 + offset - margin);
+            }
+        }
+        Some(until)
+    }
+}

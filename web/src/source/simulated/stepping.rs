@@ -1,0 +1,70 @@
+//! Step and Back, which move by one narrated event: a trace event with a sentence, an action, or the
+//! end of a client's operation.
+
+use super::Driver;
+use crate::model::narration::is_narrated;
+
+/// The maximum number of trace events that one simulation step produces.
+const EVENTS_PER_STEP: usize = 32;
+/// The number of recent events that Back searches.
+const SEARCHED_EVENTS: usize = 400;
+
+impl Driver {
+    /// Whether the last event played is narrated.
+    pub(super) fn is_at_narrated_event(&self) -> bool {
+        let history = &self.history;
+        let position = self.history.position();
+        // One simulation step can produce several trace events. `position` is the last step's
+        // number.
+        let events = history.recent_events(EVENTS_PER_STEP);
+        let has_narrated_event = events
+            .iter()
+            .any(|view| view.step == position && is_narrated(&view.event.kind));
+        let follows_action = || position > 0 && history.action_at(position - 1).is_some();
+        let ends_operation = || self.operation_ends().any(|time| time == history.now());
+        has_narrated_event || follows_action() || ends_operation()
+    }
+
+    /// Goes to the next narrated event. Returns false without moving if there is none soon.
+    pub(super) fn step_forward(&mut self) -> bool {
+        let start = self.history.position();
+        let found = self.step_until(Driver::is_at_narrated_event);
+        if !found {
+            self.history.seek(start);
+        }
+        found
+    }
+
+    /// Goes to the previous narrated event. Returns false if there is none.
+    pub(super) fn step_back(&mut self) -> bool {
+        let history = &self.history;
+        let position = self.history.position();
+        // Find the latest of these before the current position: a narrated trace event, a fault, a
+        // client request, or the end of a client's operation.
+        let events = history.recent_events(SEARCHED_EVENTS).into_iter();
+        let events = events
+            .filter(|view| is_narrated(&view.event.kind))
+            .map(|view| view.step);
+        // Take the last two faults and the last two requests, because the latest of each may be at
+        // the current position, and is then skipped.
+        let actions = [history.recent_faults(2), history.requests(position, 2)].concat();
+        let end_times = self.operation_ends().filter(|time| *time < history.now());
+        let candidates = events
+            .chain(actions.iter().map(|action| action.position))
+            .chain(end_times.map(|time| history.position_of_time(time)));
+        let previous = candidates.filter(|candidate| *candidate < position).max();
+        let Some(previous) = previous else {
+            return false;
+        };
+        self.history.seek(previous);
+        true
+    }
+
+    /// When each client's last operation ended.
+    fn operation_ends(&self) -> impl Iterator<Item = u64> + use<> {
+        let clients = self.history.stage(self.history.now(), None).clients;
+        clients
+            .into_iter()
+            .filter_map(|client| client.done.last()?.ended)
+    }
+}
