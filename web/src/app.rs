@@ -32,14 +32,13 @@ pub mod topbar;
 pub mod url_state;
 mod views;
 
-pub use panels::focus;
-
 use crate::model::action::{Action, FaultSupport};
-use crate::model::cluster::{Capabilities, Cluster};
+use crate::model::cluster::{Capabilities, Cluster, Undo};
 use crate::model::page::Page;
+use crate::model::setup;
 use crate::source::host::{self, Host};
 use crate::source::live::replay::{AtEnd, Replay, ReplayError};
-use crate::source::simulated::{Driver, Undo};
+use crate::source::simulated::Driver;
 use callbacks::Callbacks;
 use feed::Feed;
 use files::OpenResult;
@@ -124,7 +123,7 @@ impl Component for App {
     fn create(ctx: &Context<Self>) -> App {
         let prefs = Preferences::load(ctx);
         let host = Host::current();
-        let mut driver = Driver::new(url_state::default_setup());
+        let mut driver = Driver::new(setup::default_setup());
         driver.skip_first_election();
         driver.set_reduced_motion(prefs.reduced_motion);
         let shared = Rc::new(RefCell::new(Shared::new(driver)));

@@ -1,5 +1,6 @@
 //! Helpers that know nothing about clusters. Only `browser` uses the DOM.
 
+pub mod browser;
 pub mod palette;
 pub mod text;
 pub mod units;

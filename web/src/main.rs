@@ -38,7 +38,7 @@ fn main() {
     else {
         return;
     };
-    text::restore();
+    app::media::restore_language();
     panes::restore();
     // Remove the placeholder that is shown while the WebAssembly module loads.
     root.set_inner_html("");

@@ -3,6 +3,8 @@
 //! This layer uses neither Yew nor the DOM, so native tests can check it against simulated runs.
 
 pub mod action;
+pub mod broken_rules;
+pub mod challenges;
 pub mod cluster;
 pub mod display;
 pub mod entry;
@@ -12,9 +14,11 @@ pub mod lessons;
 pub mod membership;
 pub mod message;
 pub mod narration;
+pub mod nodes;
 pub mod page;
 pub mod partition;
 pub mod periods;
 pub mod replicas;
 pub mod request;
+pub mod setup;
 pub mod speed;

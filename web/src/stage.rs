@@ -32,8 +32,8 @@ use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::display::{DisplayOptions, Mention};
 use crate::model::headline::{Headline, Repair, Tried};
-use crate::model::message;
 use crate::model::request::Draft;
+use crate::model::{message, nodes};
 use crate::widgets::size::SizeWatch;
 use crate::widgets::view_prop::ViewProp;
 use geometry::{Contents, Geometry};
@@ -405,7 +405,7 @@ fn heading(props: &StageProps, headline: &Headline, shows_advice: bool) -> Html 
     if let Some(caption) = props.caption.clone() {
         return html! { <div class="stage-head"><div class="situation">{ caption }</div>{ props.toolbar.clone() }</div> };
     }
-    let leader = menus::newest_leader(&props.view).map(|node| node.id.to_string());
+    let leader = nodes::newest_leader(&props.view).map(|node| node.id.to_string());
     html! {
         <div class="stage-head">
             <div class="situation">

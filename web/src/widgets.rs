@@ -1,5 +1,7 @@
 //! Components that several views share.
 
+pub mod cell;
+pub mod colors;
 pub mod expandable;
 pub mod lanes;
 pub mod panes;

@@ -1,27 +1,16 @@
 //! Display modes: normal, presentation (`?view=present`) and embed (`?view=embed`).
 
 use crate::base::text::t;
+use crate::model::page::DisplayMode;
 use web_sys::{Location, Url, UrlSearchParams};
 
 /// The URL parameter that selects the mode.
 pub const PARAMETER: &str = "view";
 
-/// The display mode.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum DisplayMode {
-    /// Interactive use, with all panels.
-    #[default]
-    Normal,
-    /// A presentation: the stage, the logs and one caption, as large as possible.
-    Presentation,
-    /// An embed in another page: like a presentation, with playback controls and without Live mode.
-    Embed,
-}
-
 impl DisplayMode {
     /// The mode that the URL requests.
     #[must_use]
-    pub fn read() -> DisplayMode {
+    pub(super) fn read() -> DisplayMode {
         let query = web_sys::window().and_then(|window| window.location().search().ok());
         let params = UrlSearchParams::new_with_str(query.as_deref().unwrap_or_default()).ok();
         let value = params.and_then(|params| params.get(PARAMETER));
@@ -32,7 +21,7 @@ impl DisplayMode {
 
     /// The value of the URL parameter, or `None` for the default.
     #[must_use]
-    pub fn parameter_value(self) -> Option<&'static str> {
+    pub(super) fn parameter_value(self) -> Option<&'static str> {
         match self {
             DisplayMode::Normal => None,
             DisplayMode::Presentation => Some("present"),
@@ -43,7 +32,7 @@ impl DisplayMode {
     /// The mode's CSS classes. `show` selects the layout that presentations and embeds share, and
     /// the second class tells the two apart.
     #[must_use]
-    pub fn class(self) -> &'static str {
+    pub(super) fn class(self) -> &'static str {
         match self {
             DisplayMode::Normal => "",
             DisplayMode::Presentation => "show wall",

@@ -2,13 +2,12 @@
 
 use super::views::View;
 use super::{App, Tab};
-use crate::app::display_mode::DisplayMode;
-use crate::base::text::{self, UserError, t};
+use crate::app::media;
+use crate::base::text::{UserError, t};
 use crate::model::action::{Action, FaultSupport, LessonCommand, Selection};
-use crate::model::page::Page;
+use crate::model::cluster::{SeekOutcome, Undo};
+use crate::model::page::{DisplayMode, Page};
 use crate::model::replicas;
-use crate::source::live::SeekOutcome;
-use crate::source::simulated::Undo;
 use raftwerk_sim::{Action as SimAction, Setup};
 use std::rc::Rc;
 use yew::prelude::*;
@@ -27,7 +26,7 @@ impl App {
             Action::Mode(mode) => self.visit_mode(ctx, mode),
             Action::OpenPage(page) => self.visit(ctx, page),
             Action::Language(code) => {
-                text::choose(code);
+                media::choose_language(code);
                 self.shared.borrow_mut().driver.refresh();
                 self.refresh_all_views();
             }

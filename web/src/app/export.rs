@@ -3,7 +3,8 @@
 use super::App;
 use crate::app::display_mode;
 use crate::base::text::{UserError, t};
-use crate::pages::export::{self, Export, MAX_EVENTS};
+use crate::model::action::Export;
+use crate::pages::export::{self, MAX_EVENTS};
 use yew::prelude::*;
 
 impl App {

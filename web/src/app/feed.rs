@@ -3,12 +3,11 @@
 
 use crate::app::debug_api;
 use crate::app::frame_loop::Shared;
-use crate::model::cluster::Cluster;
+use crate::base::browser::real_now;
+use crate::model::cluster::{Cluster, EventPosition};
 use crate::model::narration::{self, Line, Sources};
 use crate::model::{periods, replicas};
 use crate::source::live::timeline_data::LiveTimeline;
-use crate::source::simulated::real_now;
-use crate::widgets::playback_controls::EventPosition;
 use crate::widgets::timeline;
 use raftwerk_sim::{BranchInfo, Timeline, TimelineMarker};
 use raftwerk_wire::view::{ClientView, ClusterView, EventView, NodeCard};
@@ -134,7 +133,7 @@ impl Feed {
             .filter(|live| is_due || live.age() != self.live_timeline.age)
         {
             self.timeline_at = now;
-            self.live_timeline = Rc::new(replicas.live_timeline(live.timeline_data()));
+            self.live_timeline = Rc::new(live.timeline_data().by_node(&replicas));
             self.timeline = Rc::new(self.live_timeline.timeline());
             shared.timeline_start = self.live_timeline.overview.from;
             shared.timeline_duration = self.timeline.end_time;

@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_ranges_link_in_an_annotation_does_not_change_the_file_type() {
-        let mut run = Recording::new(crate::app::url_state::default_setup());
+        let mut run = Recording::new(crate::model::setup::default_setup());
         let text = r#"{"ranges": 1} /#ranges=2"#.to_string();
         let annotation = raftwerk_sim::Annotation { event: 0, text };
         run.branches[0].annotations = vec![annotation];

@@ -4,6 +4,7 @@
 //! updates only the animated DOM elements. A frame with an event triggers a Yew render, which counts
 //! toward its frame time.
 
+use crate::base::browser::real_now;
 use crate::model::action::Action;
 use crate::model::cluster::Cluster;
 use crate::panels::spacetime::Diagram;
@@ -12,7 +13,7 @@ use crate::source::live::replay::Player;
 use crate::source::ranges::link::Link;
 use crate::source::ranges::remote::Remote;
 use crate::source::simulated::cluster::Playback;
-use crate::source::simulated::{Driver, Sharded, real_now};
+use crate::source::simulated::{Driver, Sharded};
 use crate::stage::SharedLayer;
 use gloo_timers::callback::Timeout;
 use std::cell::{OnceCell, RefCell};

@@ -6,6 +6,7 @@ use super::panels::{self, FormFocus};
 use super::views::View;
 use super::{App, Tab};
 use crate::app::keyboard::resolve::{KeyCommand, KeyContext, resolve_key};
+use crate::base::browser;
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, LessonCommand, LivePage, Selection};
 use crate::model::partition;
@@ -88,7 +89,7 @@ impl App {
                     };
                     self.perform(ctx, action);
                     if let Some(id) = focus {
-                        panels::focus(&format!("[data-node=\"{id}\"]"));
+                        browser::focus(&format!("[data-node=\"{id}\"]"));
                     }
                 }
             }

@@ -6,20 +6,20 @@
 
 use super::overlays::Toast;
 use super::{App, Msg, Tab};
-use crate::app::display_mode::DisplayMode;
 use crate::app::files::{self, OpenResult, OpenedFile};
 use crate::app::share::{self, Share};
 use crate::app::url_state::{self, RunSource, UrlState};
+use crate::base::browser;
 use crate::base::text::{UserError, t};
 use crate::model::action::{Action, Mode, Selection};
-use crate::model::cluster::Cluster;
-use crate::model::lessons;
-use crate::model::page::Page;
+use crate::model::cluster::{Cluster, SeekOutcome};
+use crate::model::page::{DisplayMode, Page};
 use crate::model::replicas::Replicas;
+use crate::model::{lessons, setup};
 use crate::pages::export::save;
 use crate::source::host::Host;
+use crate::source::live::Live;
 use crate::source::live::replay::{AtEnd, Replay};
-use crate::source::live::{Live, SeekOutcome};
 use crate::source::ranges::link::Link;
 use raftwerk_wire::recording::ClusterRecording;
 use std::rc::Rc;
@@ -173,7 +173,7 @@ impl App {
         let driver = &mut self.shared.borrow_mut().driver;
         match source {
             RunSource::New(setup) => {
-                let is_default = *setup == url_state::default_setup();
+                let is_default = *setup == setup::default_setup();
                 driver.restart(*setup);
                 if is_default {
                     driver.skip_first_election();
@@ -188,7 +188,7 @@ impl App {
             RunSource::Check => driver.play(false),
             RunSource::Unknown(reason) => return Some(reason.to_string()),
             RunSource::InvalidLink(reason) => {
-                driver.restart(url_state::default_setup());
+                driver.restart(setup::default_setup());
                 return Some(t!("app.new-run-instead", why = reason));
             }
         }
@@ -292,7 +292,7 @@ impl App {
         if fits {
             share::copy(&link, self.callbacks.dispatch.clone());
         }
-        if !fits || !share::can_copy() {
+        if !fits || !browser::can_copy() {
             self.share(true);
         }
     }

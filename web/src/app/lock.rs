@@ -77,7 +77,7 @@ struct ConfirmationProps {
 #[function_component]
 fn Confirmation(props: &ConfirmationProps) -> Html {
     // Focus Cancel, so that an accidental press of Enter does not confirm the change.
-    use_effect_with((), |()| super::focus("#confirm-cancel"));
+    use_effect_with((), |()| crate::base::browser::focus("#confirm-cancel"));
     let mut title = t!("lock.title").to_string();
     let mut effects = Vec::new();
     for action in &props.actions {

@@ -1,11 +1,14 @@
 //! Media queries, and the preferences that are kept in local storage.
 
+use crate::base::browser::storage;
 use crate::model::action::Theme;
+use raftwerk_wire::text::set_language;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::Closure;
 use web_sys::MediaQueryList;
 use yew::Callback;
 
+const LANGUAGE_KEY: &str = "raftwerk-language";
 const THEME_KEY: &str = "raftwerk-theme";
 const CHARACTER_KEYS_KEY: &str = "raftwerk-letters";
 
@@ -98,8 +101,17 @@ pub fn set_character_keys(on: bool) {
     }
 }
 
-/// The browser's local storage, if it is available.
-#[must_use]
-pub fn storage() -> Option<web_sys::Storage> {
-    web_sys::window().and_then(|window| window.local_storage().ok().flatten())
+/// Selects the language chosen on the last visit, or else the browser's.
+pub fn restore_language() {
+    let stored = storage().and_then(|storage| storage.get_item(LANGUAGE_KEY).ok()?);
+    let tag = stored.or_else(|| web_sys::window()?.navigator().language());
+    set_language(&String::from_iter(tag.unwrap_or_default().chars().take(2)));
+}
+
+/// Selects a language and remembers it.
+pub fn choose_language(code: &str) {
+    set_language(code);
+    if let Some(storage) = storage() {
+        let _ = storage.set_item(LANGUAGE_KEY, code);
+    }
 }

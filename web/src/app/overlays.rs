@@ -4,7 +4,7 @@ use super::{App, Msg};
 use crate::app::help::Help;
 use crate::base::text::t;
 use crate::model::action::Action;
-use crate::source::simulated::Undo;
+use crate::model::cluster::Undo;
 use gloo_timers::callback::Timeout;
 use yew::prelude::*;
 

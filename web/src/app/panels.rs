@@ -1,7 +1,7 @@
 //! The tabs of the side card, and their panels.
 
 use super::{App, Msg};
-use crate::app::media::storage;
+use crate::base::browser::{find, focus, storage};
 use crate::base::text::t;
 use crate::panels::checks::Checks;
 use crate::panels::event_list::Events;
@@ -212,29 +212,6 @@ impl App {
             names: self.stage.names.clone(),
             dispatch: self.callbacks.dispatch.clone(),
         }
-    }
-}
-
-fn find(selector: &str) -> Option<web_sys::Element> {
-    web_sys::window()?
-        .document()?
-        .query_selector(selector)
-        .ok()?
-}
-
-/// Focuses the first HTML or SVG element that matches the selector.
-pub fn focus(selector: &str) {
-    let found = find(selector);
-    match found.map(JsCast::dyn_into::<web_sys::SvgElement>) {
-        Some(Ok(shape)) => {
-            let _ = shape.focus();
-        }
-        Some(Err(other)) => {
-            if let Ok(other) = other.dyn_into::<web_sys::HtmlElement>() {
-                let _ = other.focus();
-            }
-        }
-        None => {}
     }
 }
 

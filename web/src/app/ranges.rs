@@ -1,11 +1,11 @@
 //! Connects the Ranges view to the app, and opens a range's Raft group on the stage.
 
-use super::{App, Msg, panels};
-use crate::app::display_mode::DisplayMode;
+use super::{App, Msg};
 use crate::app::files::OpenedFile;
+use crate::base::browser;
 use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand, Mode, Selection};
-use crate::model::page::Page;
+use crate::model::page::{DisplayMode, Page};
 use crate::model::replicas;
 use crate::source::live::Live;
 use crate::source::ranges::link::Link;
@@ -151,7 +151,7 @@ impl App {
 
     /// Focuses the key field of the Ranges view's write form.
     pub(super) fn focus_range_key(&self) {
-        panels::focus("#range-key");
+        browser::focus("#range-key");
     }
 
     /// Shows one range's Raft group in the node diagram. A simulated range opens in the playground

@@ -2,13 +2,12 @@
 
 use super::{App, Msg, Tab};
 use crate::app::files;
-use crate::app::media::storage;
+use crate::base::browser::storage;
 use crate::base::text::{UserError, t};
-use crate::model::action::{Action, FaultSupport, LivePage, ReplayAction, Selection};
+use crate::model::action::{Action, Contents, FaultSupport, LivePage, ReplayAction, Selection};
 use crate::pages::export::save;
 use crate::source::live::Live;
 use crate::source::live::replay::capture::is_replayed;
-use crate::source::live::replay::file::Contents;
 use crate::source::live::replay::{AtEnd, Player, Replay, ReplayError};
 use raftwerk_sim::Action as SimAction;
 use std::rc::Rc;

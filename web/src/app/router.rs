@@ -3,11 +3,12 @@
 use super::ranges::connect;
 use super::views::View;
 use super::{App, Tab};
-use crate::app::display_mode::DisplayMode;
 use crate::app::url_state;
+use crate::base::browser::storage;
 use crate::base::text;
 use crate::model::action::{Mode, Selection};
-use crate::model::page::{self, Page};
+use crate::model::page::{DisplayMode, Page};
+use crate::model::setup;
 use crate::source::host::Host;
 use crate::source::live::Live;
 use yew::prelude::*;
@@ -51,12 +52,12 @@ impl Router {
         let language = text::language();
         let before = self.document_state.replace((self.page, language));
         if before != Some((self.page, language)) {
-            page::set_document_attributes(self.page, language);
+            set_document_attributes(self.page, language);
         }
         // Focus the content of a new page, so that the scrolling keys work at once and Tab does not
         // start in the top bar.
         if before.map(|(page, _)| page) != Some(self.page) {
-            super::focus("main.sheet, .lesson-view .lesson h2");
+            crate::base::browser::focus("main.sheet, .lesson-view .lesson h2");
         }
     }
 }
@@ -196,7 +197,7 @@ impl App {
         if is_outside_workspace && self.has_lesson() {
             self.stage.names = Default::default();
             let driver = &mut self.shared.borrow_mut().driver;
-            driver.restart(url_state::default_setup());
+            driver.restart(setup::default_setup());
             driver.skip_first_election();
         }
         self.set_mode(ctx, mode);
@@ -229,6 +230,26 @@ impl App {
             (Page::Workspace, Mode::Playground, _) => "mode=playground".to_string(),
             (Page::Workspace, Mode::Live, _) => "mode=live".to_string(),
         };
-        page::remember(&query);
+        remember(&query);
+    }
+}
+
+/// The local storage key for the last page's query string. The script in `index.html` reads it
+/// before the app loads, so that a returning visitor does not see the story flash by.
+const LAST_KEY: &str = "raftwerk-last";
+
+/// Stores the page that a URL without parameters opens next time. An empty query means the story.
+fn remember(query: &str) {
+    if let Some(storage) = storage() {
+        let _ = storage.set_item(LAST_KEY, query);
+    }
+}
+
+/// Sets `data-story` and `lang` on the root element, for style sheets and screen readers.
+fn set_document_attributes(page: Page, language: &str) {
+    let document = web_sys::window().and_then(|window| window.document());
+    if let Some(root) = document.and_then(|document| document.document_element()) {
+        let _ = root.toggle_attribute_with_force("data-story", page == Page::Story);
+        let _ = root.set_attribute("lang", language);
     }
 }

@@ -4,14 +4,14 @@ use super::App;
 use crate::app::files::OpenedFile;
 use crate::base::text::t;
 use crate::model::action::Action;
-use crate::pages::learn::rules;
+use crate::model::broken_rules;
 use crate::panels::checks::Banner;
 use yew::prelude::*;
 
 impl App {
     /// Replays the current run's actions with every rule enabled.
     pub(super) fn replay_with_all_rules(&mut self, ctx: &Context<Self>) {
-        let recording = rules::without_mutants(&self.shared.borrow().driver.recording());
+        let recording = broken_rules::without_mutants(&self.shared.borrow().driver.recording());
         self.open_file(ctx, Ok(OpenedFile::Run(Box::new(recording))));
         let is_safe = self.shared.borrow().driver.view().violation.is_none();
         let text = if is_safe {

@@ -2,6 +2,7 @@
 
 use crate::base::text::{LANGUAGES, t};
 use crate::model::action::{Action, Theme};
+use crate::model::setup::preset;
 use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_core::Switches;
 use std::ops::RangeInclusive;
@@ -12,20 +13,6 @@ use yew::prelude::*;
 pub const MAX_CLIENTS: u64 = 6;
 /// The voter counts that the autopilot can maintain.
 pub const VOTERS: [u64; 3] = [3, 5, 7];
-
-/// The optional Raft rules of a preset. The production preset enables PreVote, CheckQuorum and
-/// leader stickiness, and keeps the current choice of lease reads. The paper's preset disables all
-/// four.
-#[must_use]
-pub fn preset(current: Switches, production: bool) -> Switches {
-    Switches {
-        pre_vote: production,
-        check_quorum: production,
-        stickiness: production,
-        lease_reads: production && current.lease_reads,
-        ..current
-    }
-}
 
 /// The values from which a new run starts.
 #[derive(Clone, Copy, PartialEq)]

@@ -1,6 +1,7 @@
 //! The Share popover: the link, a note on the current event, and saving and opening files.
 
 use crate::app::files::{self, OpenResult};
+use crate::base::browser::can_copy;
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::cluster::Capabilities;
@@ -128,12 +129,6 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
         </div>
         <p class="soft">{ t!("share.drop") }</p>
     </> }
-}
-
-/// Whether the clipboard is available. Browsers require HTTPS or localhost.
-#[must_use]
-pub fn can_copy() -> bool {
-    web_sys::window().is_some_and(|window| window.is_secure_context())
 }
 
 /// Copies a link to the clipboard and reports the result in a toast.

@@ -3,12 +3,11 @@
 use super::App;
 use super::views::View;
 use crate::app::settings::{RunParameters, RunSettings, Settings};
-use crate::app::topbar::TopBar;
+use crate::app::topbar::{self, TopBar};
 use crate::base::text::{self, t};
 use crate::model::action::Action;
 use crate::model::page::Page;
 use crate::pages::learn::lesson_strip::LessonStrip;
-use crate::source::host;
 use crate::widgets::playback_controls::{self, Labels, SpeedMenu};
 use crate::widgets::timeline::TimelineBar;
 use crate::widgets::view_prop::ViewProp;
@@ -33,7 +32,7 @@ impl App {
                 lang={text::language()} on_settings={&callbacks.settings} dispatch={&callbacks.dispatch} />
             { self.share_popover() }
             if self.overlays.settings { { self.settings() } }
-            if self.overlays.host_notice { { host::notice(self.host, &callbacks.dispatch, &callbacks.dismiss_host_notice) } }
+            if self.overlays.host_notice { { topbar::notice(self.host, &callbacks.dispatch, &callbacks.dismiss_host_notice) } }
         </> }
     }
 

@@ -1,6 +1,6 @@
 //! The header, which is the same on every page. Live adds the cluster's status and its lock.
 
-use crate::base::text::t;
+use crate::base::text::{self, t};
 use crate::model::action::{Action, Mode};
 use crate::model::page::Page;
 use crate::source::host::Host;
@@ -72,5 +72,22 @@ fn logo() -> Html {
             <circle cx="26" cy="12.8" r="3.1" /><circle cx="22.2" cy="24.5" r="3.1" />
             <circle cx="9.8" cy="24.5" r="3.1" /><circle cx="6" cy="12.8" r="3.1" />
         </svg>
+    }
+}
+
+/// The notice below the top bar that shows the local cluster's build status.
+pub fn notice(host: Host, dispatch: &Callback<Action>, close: &Callback<()>) -> Html {
+    let Some(message) = host.status_message() else {
+        return html! {};
+    };
+    let live = dispatch.reform(|_: MouseEvent| Action::Mode(Mode::Live));
+    html! {
+        <section id="nodes-news" class="notice nodes-news" lang={text::language()} aria-label={t!("host.name")}>
+            <p role="status">{ message }</p>
+            if host == Host::Cluster {
+                <button id="show-live" class="primary" onclick={live}>{ t!("host.show") }</button>
+            }
+            <button id="nodes-news-close" onclick={close.reform(|_: MouseEvent| ())}>{ t!("common.close") }</button>
+        </section>
     }
 }

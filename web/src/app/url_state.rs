@@ -9,18 +9,17 @@ mod selection;
 
 pub use selection::is_known;
 
-use crate::app::display_mode::{self, DisplayMode};
+use crate::app::display_mode;
 use crate::app::settings::{MAX_CLIENTS, VOTERS, parse_seed};
+use crate::base::browser::real_now;
 use crate::base::text::{UserError, t};
 use crate::model::action::{Mode, Selection};
-use crate::model::lessons;
-use crate::model::page::Page;
-use crate::pages::data::DataLocation;
-use crate::pages::learn::rules;
+use crate::model::page::{DataLocation, DisplayMode, Page};
+use crate::model::setup::{DEFAULT_CLIENTS, DEFAULT_NODES, DEFAULT_SEED};
+use crate::model::{broken_rules, lessons};
 use crate::source::host::Host;
 use crate::source::ranges::link::{self, Link};
 use crate::source::ranges::script::lesson_named;
-use crate::source::simulated::real_now;
 use crate::stage::layout::Layout;
 use raftwerk_sim::{MAX_NODES, Recording, Setup, URL_FRAGMENT};
 use wasm_bindgen::prelude::Closure;
@@ -28,8 +27,6 @@ use wasm_bindgen::{JsCast, JsValue};
 use web_sys::{Location, UrlSearchParams};
 use yew::Callback;
 
-/// The seed of the run that a URL without parameters shows.
-const DEFAULT_SEED: u64 = 0x4f2a;
 /// The longest run token in a URL. All browsers accept this length.
 const MAX_TOKEN_LEN: usize = 60_000;
 /// The query parameters that this module owns. Those that set up a run, such as `nodes` and `seed`,
@@ -126,7 +123,7 @@ impl UrlState {
         let defaults_to_live = has_no_parameters
             && (Host::is_node() || has_display_mode && Host::current() == Host::Cluster);
         // `?break=RULE` opens the scenario that disables this Raft rule, which plays like a lesson.
-        let rule = get("break").filter(|rule| rules::scenario_for(rule).is_some());
+        let rule = get("break").filter(|rule| broken_rules::scenario_for(rule).is_some());
         let mut lesson = get("lesson").or(rule);
         // A lesson about ranges opens in the Ranges view, so it leaves `lesson` empty.
         let ranges_lesson = lesson.take_if(|id| lesson_named(id).is_some());
@@ -225,7 +222,7 @@ impl UrlState {
             // Name the disabled rule, if the run is one of the "Break a rule" scenarios.
             if let Some(RunSource::Recorded(recording)) = &self.run
                 && let Some(saved) = &recording.lesson
-                && rules::scenario_for(&saved.lesson).is_some()
+                && broken_rules::scenario_for(&saved.lesson).is_some()
             {
                 params.set("break", &saved.lesson);
             }
@@ -276,10 +273,12 @@ impl UrlState {
 /// Builds a run's setup from query parameters.
 fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
     let number = |name: &str| get(name).and_then(|text| text.parse::<u64>().ok());
-    let nodes = number("nodes").unwrap_or(5).clamp(1, MAX_NODES);
+    let nodes = number("nodes").unwrap_or(DEFAULT_NODES).clamp(1, MAX_NODES);
     let seed = get("seed").and_then(|text| parse_seed(&text));
     let mut setup = Setup::playground(nodes, seed.unwrap_or(DEFAULT_SEED));
-    setup.clients = number("clients").unwrap_or(2).clamp(1, MAX_CLIENTS);
+    setup.clients = number("clients")
+        .unwrap_or(DEFAULT_CLIENTS)
+        .clamp(1, MAX_CLIENTS);
     // `lies` is the number of acknowledged fsyncs that a faulty disk loses in a crash.
     setup.disk.volatile_syncs = number("lies").map_or(0, |count| count.min(64) as u32);
     // `setup` has the production rules so far. A link with any of these parameters keeps them, so
@@ -291,12 +290,6 @@ fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
         setup = setup.with_paper_rules();
     }
     setup.with_autopilot(number("autopilot").filter(|voters| VOTERS.contains(voters)))
-}
-
-/// The run that a page without parameters shows.
-#[must_use]
-pub fn default_setup() -> Setup {
-    setup(|_| None)
 }
 
 /// Rate-limits writes to the browser's address bar and history.
@@ -360,4 +353,9 @@ pub fn watch(on_change: Callback<()>) {
 pub fn was_playing() -> Option<bool> {
     let history = web_sys::window()?.history().ok()?;
     history.state().ok()?.as_bool()
+}
+
+#[test]
+fn a_url_without_parameters_shows_the_default_run() {
+    assert_eq!(setup(|_| None), crate::model::setup::default_setup());
 }

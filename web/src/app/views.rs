@@ -11,8 +11,7 @@ mod workspace;
 pub use console::ConsoleState;
 
 use super::App;
-use crate::app::display_mode::DisplayMode;
-use crate::model::page::Page;
+use crate::model::page::{DisplayMode, Page};
 use crate::panels::logs::Logs;
 use crate::panels::panel::PanelProps;
 use yew::prelude::*;

@@ -1,13 +1,10 @@
-//! The web UI's part of the message catalog (see [`raftwerk_wire::text`]), and the reader's language.
+//! The web UI's part of the message catalog (see [`raftwerk_wire::text`]), and string helpers.
 
-use crate::app::media::storage;
-use raftwerk_wire::text::{Catalog, set_language};
+use raftwerk_wire::text::Catalog;
 pub use raftwerk_wire::text::{LANGUAGES, in_english, language, t};
-use std::cell::RefCell;
 use std::sync::LazyLock;
 
 const FILES: &[&str] = include!(concat!(env!("OUT_DIR"), "/text.rs"));
-const STORAGE_KEY: &str = "raftwerk-language";
 
 /// An error whose only use is to be shown to the user. The message is ready to display, and is
 /// already translated if the catalog has it.
@@ -34,10 +31,6 @@ impl From<UserError> for String {
     }
 }
 
-thread_local! {
-    static CHOSEN_LANGUAGE: RefCell<String> = RefCell::default();
-}
-
 /// The message in the current language, or the key if there is none.
 #[must_use]
 pub fn get(key: &'static str) -> &'static str {
@@ -47,25 +40,25 @@ pub fn get(key: &'static str) -> &'static str {
         .unwrap_or_else(|| raftwerk_sim::text::get(key))
 }
 
-/// Selects the language chosen on the last visit, or else the browser's.
-pub fn restore() {
-    let stored = storage().and_then(|storage| storage.get_item(STORAGE_KEY).ok()?);
-    let tag = stored.or_else(|| web_sys::window()?.navigator().language());
-    CHOSEN_LANGUAGE.set(tag.unwrap_or_default().chars().take(2).collect());
-    apply();
+/// Capitalizes `text` and adds a period.
+pub fn sentence(text: &str) -> String {
+    let mut rest = text.chars();
+    let first = rest.next().map(|c| c.to_ascii_uppercase().to_string());
+    format!("{}{}.", first.unwrap_or_default(), rest.as_str())
 }
 
-/// Selects a language and remembers it.
-pub fn choose(code: &str) {
-    CHOSEN_LANGUAGE.set(code.to_string());
-    if let Some(storage) = storage() {
-        let _ = storage.set_item(STORAGE_KEY, code);
+/// Appends XML-escaped text.
+pub fn escape(out: &mut String, text: &str) {
+    for ch in text.chars() {
+        match ch {
+            '&' => out.push_str("&amp;"),
+            '<' => out.push_str("&lt;"),
+            '>' => out.push_str("&gt;"),
+            // XML does not allow control characters.
+            c if c.is_control() => out.push(' '),
+            c => out.push(c),
+        }
     }
-    apply();
-}
-
-fn apply() {
-    CHOSEN_LANGUAGE.with_borrow(|chosen| set_language(chosen));
 }
 
 #[cfg(test)]

@@ -3,9 +3,7 @@
 //! Components never modify state. They emit an [`Action`], which the app applies to the simulator or
 //! to the live cluster.
 
-use crate::app::display_mode::DisplayMode;
-use crate::pages::export::Export;
-use crate::source::live::replay::file::Contents;
+use crate::model::page::DisplayMode;
 use raftwerk_core::Switches;
 use raftwerk_sim::{Action as SimAction, Op};
 
@@ -218,7 +216,7 @@ pub enum Action {
     /// Goes to a page of Live.
     LivePage(LivePage),
     /// Shows a prefix or a key on the Data tab.
-    Browse(crate::pages::data::DataLocation),
+    Browse(crate::model::page::DataLocation),
     /// Applies an event to the sharded cluster.
     ChangeRanges(raftwerk_sim::ranges::Event),
     /// Restarts the simulated sharded cluster.
@@ -261,4 +259,31 @@ impl Action {
             ),
         }
     }
+}
+
+/// An export format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Export {
+    /// The stage and logs as SVG.
+    Svg,
+    /// The stage and logs as PNG.
+    Png,
+    /// The browser's print dialog.
+    Print,
+    /// The events as sentences.
+    Text,
+    /// The events as JSON.
+    Json,
+    /// The events for ShiViz, which draws them as a space-time diagram.
+    ShiViz,
+    /// An `<iframe>` snippet that embeds the run.
+    Embed,
+}
+
+/// Whether a file includes the cluster's data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Contents {
+    /// No keys, values, ranges, users or roles.
+    Redacted,
+    WithData,
 }

@@ -3,10 +3,8 @@
 //! The app reads and changes a cluster through [`Cluster`]. Components only get its [`Capabilities`].
 
 use crate::base::text::t;
+use crate::base::units::{ago, format_duration, format_time};
 use crate::model::action::{Action, FaultSupport};
-use crate::panels::panel::{ago, format_duration, format_time};
-use crate::source::live::SeekOutcome;
-use crate::source::simulated::Undo;
 use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
@@ -149,4 +147,35 @@ impl Capabilities {
             (self.requires_unlock && !unlocked).then_some(t!("lock.locked"))
         }
     }
+}
+
+/// The result of a seek.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SeekOutcome {
+    /// The cursor is at the requested time, or follows the present again.
+    Moved,
+    /// There is nothing to seek to, for this reason.
+    Failed(&'static str),
+    /// The action is not a playback action.
+    NotHandled,
+}
+
+/// The position at which an action started a new branch. Undo returns to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Undo {
+    /// The original branch.
+    pub branch: usize,
+    /// The event number on that branch.
+    pub position: u64,
+    /// The playhead, in microseconds.
+    pub time: u64,
+}
+
+/// A position in a simulated run, as event numbers.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct EventPosition {
+    /// The event that is shown.
+    pub current: u64,
+    /// The last recorded event. It is ahead of `current` after a rewind.
+    pub last: u64,
 }

@@ -1,8 +1,7 @@
 //! Maps trace events to the rules of Figure 2. Every value comes from the run.
 
 use crate::base::text::t;
-use crate::panels::figure2::RuleHighlight;
-use crate::stage::menus::newest_leader;
+use crate::model::nodes::newest_leader;
 use raftwerk_core::trace::{
     CommitReason, Event, FollowerReason, IgnoreReason, Kind, Role, VoteRefusal,
 };
@@ -233,6 +232,82 @@ fn stale_rule(
         })
 }
 
+/// A rule's name, the sections that the figure cites for it, and its catalog key.
+pub type Rule = (&'static str, &'static str, &'static str);
+
+/// The figure's boxes. Rules are numbered by their position in the box, as in `raftwerk check`.
+pub const BOXES: [(&str, &[Rule]); 7] = [
+    (
+        "figure2.state",
+        &[
+            ("Persistent state", "", "figure2.persistent_state"),
+            ("State", "", "figure2.volatile_state"),
+            ("Arguments", "", "figure2.arguments"),
+        ],
+    ),
+    (
+        "figure2.request_vote",
+        &[
+            ("RequestVote 1", "5.1", "figure2.requestvote_1"),
+            ("RequestVote 2", "5.2, 5.4", "figure2.requestvote_2"),
+        ],
+    ),
+    (
+        "figure2.append_entries",
+        &[
+            ("AppendEntries 1", "5.1", "figure2.appendentries_1"),
+            ("AppendEntries 2", "5.3", "figure2.appendentries_2"),
+            ("AppendEntries 3", "5.3", "figure2.appendentries_3"),
+            ("AppendEntries 4", "", "figure2.appendentries_4"),
+            ("AppendEntries 5", "", "figure2.appendentries_5"),
+        ],
+    ),
+    (
+        "figure2.all_servers",
+        &[
+            ("All Servers 1", "5.3", "figure2.all_servers_1"),
+            ("All Servers 2", "5.1", "figure2.all_servers_2"),
+        ],
+    ),
+    (
+        "figure2.followers",
+        &[
+            ("Followers 1", "5.2", "figure2.followers_1"),
+            ("Followers 2", "5.2", "figure2.followers_2"),
+        ],
+    ),
+    (
+        "figure2.candidates",
+        &[
+            ("Candidates 1", "5.2", "figure2.candidates_1"),
+            ("Candidates 2", "5.2", "figure2.candidates_2"),
+            ("Candidates 3", "5.2", "figure2.candidates_3"),
+            ("Candidates 4", "5.2", "figure2.candidates_4"),
+        ],
+    ),
+    (
+        "figure2.leaders",
+        &[
+            ("Leaders 1", "5.2", "figure2.leaders_1"),
+            ("Leaders 2", "5.3", "figure2.leaders_2"),
+            ("Leaders 3", "5.3", "figure2.leaders_3"),
+            ("Leaders 4", "5.3, 5.4", "figure2.leaders_4"),
+        ],
+    ),
+];
+
+/// A rule to highlight.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RuleHighlight {
+    /// The rule's name, such as `AppendEntries 3`. If Figure 2 has no such rule, the name is shown
+    /// only above the figure.
+    pub rule: String,
+    /// The values that it was applied to.
+    pub detail: String,
+    /// Whether it was violated.
+    pub broken: bool,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -308,9 +383,7 @@ mod tests {
         ]
         .concat();
         // Every rule must fire somewhere, except the two that only describe fields.
-        let rules = crate::panels::figure2::BOXES
-            .iter()
-            .flat_map(|(_, rules)| *rules);
+        let rules = BOXES.iter().flat_map(|(_, rules)| *rules);
         let unseen = rules
             .map(|(name, _, _)| *name)
             .filter(|name| highlights.iter().all(|highlight| highlight.rule != *name));

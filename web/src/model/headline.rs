@@ -11,7 +11,7 @@ use crate::model::display::DisplayOptions;
 use crate::model::entry::{self, CommittedLog, Status};
 use crate::model::membership;
 use crate::model::narration::node_list;
-use crate::stage::menus::{self, condition, is_cut};
+use crate::model::nodes::{self, condition, is_cut};
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition, NodeView};
 
@@ -48,7 +48,7 @@ impl Headline {
     #[must_use]
     pub fn of(view: &ClusterView, is_live: bool, repair: &Repair, tried: Tried) -> Headline {
         let situation = Situation { view, is_live };
-        let (title, detail) = match menus::leaders(view)[..] {
+        let (title, detail) = match nodes::leaders(view)[..] {
             [] => situation.without_leader(),
             [leader] if situation.has_quorum(leader) => situation
                 .repairing(leader, repair)
@@ -404,7 +404,7 @@ impl<'a> Situation<'a> {
                 String::new(),
             );
         }
-        let count = match menus::leaders(self.view).len() {
+        let count = match nodes::leaders(self.view).len() {
             2 => t!("headline.two").to_string(),
             more => more.to_string(),
         };
@@ -494,7 +494,7 @@ mod tests {
         let seed = 1;
         let mut setup = Setup::playground(nodes, seed);
         let production = false;
-        setup.switches = crate::app::settings::preset(setup.switches, production);
+        setup.switches = crate::model::setup::preset(setup.switches, production);
         let mut history = History::new(setup);
         let headline = |history: &History| {
             let repair = Repair::of(&history.recent_events(400), &history.recent_faults(1));

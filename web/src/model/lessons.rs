@@ -1,33 +1,27 @@
 //! Lessons: the scenarios in `static/scenarios`, which are also golden tests, played with captions.
 //!
-//! This module looks lessons up and tracks which are completed. Captions come from the scenario
-//! file, but the simulation determines the correct answer to each question.
+//! Captions come from the scenario file, but the simulation determines the correct answer to each
+//! question.
 
-use crate::app::media::storage;
 use crate::base::text::{UserError, t};
-use crate::model::action::{Action, LessonCommand};
 use raftwerk_sim::scenario::ScenarioFile;
-use std::sync::Arc;
-use yew::prelude::*;
+use std::sync::{Arc, LazyLock};
 
 /// The JSON of each scenario.
 const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 /// Released versions of lessons whose runs have since changed. Old links need them.
 const EARLIER: &[&str] = include!(concat!(env!("OUT_DIR"), "/earlier.rs"));
 
-/// The local storage key for the completed lessons.
-const DONE_KEY: &str = "raftwerk-lessons";
-
-thread_local! {
-    static ALL: Vec<Arc<ScenarioFile>> = {
-        let files = SCENARIOS.iter().filter_map(|text| ScenarioFile::parse_trusted(text).ok());
-        files.map(Arc::new).collect()
-    };
-}
+static ALL: LazyLock<Vec<Arc<ScenarioFile>>> = LazyLock::new(|| {
+    let files = SCENARIOS
+        .iter()
+        .filter_map(|text| ScenarioFile::parse_trusted(text).ok());
+    files.map(Arc::new).collect()
+});
 
 /// Every lesson.
 pub fn all() -> Vec<Arc<ScenarioFile>> {
-    ALL.with(Clone::clone)
+    ALL.clone()
 }
 
 /// Finds a lesson, rule scenario or challenge by ID.
@@ -37,8 +31,8 @@ pub fn all() -> Vec<Arc<ScenarioFile>> {
 pub fn find(id: &str) -> Result<Arc<ScenarioFile>, UserError> {
     let found = all().into_iter().find(|file| file.id == id);
     let found = found
-        .or_else(|| crate::pages::learn::rules::find(id))
-        .or_else(|| crate::pages::learn::challenge_strip::find(id));
+        .or_else(|| crate::model::broken_rules::find(id))
+        .or_else(|| crate::model::challenges::find(id));
     found.ok_or_else(|| UserError::new(t!("lesson.unknown", id)))
 }
 
@@ -56,48 +50,11 @@ pub fn versions(id: &str) -> impl Iterator<Item = Arc<ScenarioFile>> {
     find(id).into_iter().chain(matching)
 }
 
-/// The IDs of the lessons completed in this browser.
-pub fn completed_ids() -> Vec<String> {
-    let stored = storage().and_then(|storage| storage.get_item(DONE_KEY).ok().flatten());
-    let ids = stored.unwrap_or_default();
-    ids.split_whitespace().map(str::to_string).collect()
-}
-
-/// Marks a lesson as completed.
-pub fn mark_completed(id: &str) {
-    let mut ids = completed_ids();
-    if !ids.iter().any(|done| done == id) {
-        ids.push(id.to_string());
-        if let Some(storage) = storage() {
-            let _ = storage.set_item(DONE_KEY, &ids.join(" "));
-        }
-    }
-}
-
 /// A scenario's text in the current language.
 #[must_use]
 pub fn text<'a>(file: &'a ScenarioFile, key: &str) -> &'a str {
     file.text(crate::base::text::language(), key)
         .unwrap_or_default()
-}
-
-/// The click handler for a link to a lesson.
-pub fn lesson_link_handler(dispatch: &Callback<Action>, id: &str) -> Callback<MouseEvent> {
-    link_handler(
-        dispatch,
-        Action::Lesson(LessonCommand::Start(id.to_string())),
-    )
-}
-
-/// The click handler for a link within the app. A modified click is left to the browser.
-pub fn link_handler(dispatch: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
-    let dispatch = dispatch.clone();
-    Callback::from(move |event: MouseEvent| {
-        if !(event.ctrl_key() || event.meta_key() || event.shift_key()) {
-            event.prevent_default();
-            dispatch.emit(action.clone());
-        }
-    })
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! A common view of the messages in flight, whether between nodes or between a client and a node.
 
 use crate::base::text::t;
-use crate::stage::geometry::Endpoints;
 use raftwerk_wire::view::{ClusterView, InFlightClientMessage, InFlightMessage, MessageView};
 
 /// A message in flight.
@@ -129,4 +128,17 @@ pub fn all(view: &ClusterView) -> impl Iterator<Item = Message<'_>> {
 #[must_use]
 pub fn find(view: &ClusterView, id: u64) -> Option<Message<'_>> {
     all(view).find(|message| message.id == id)
+}
+
+/// The sender and receiver of a message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Endpoints {
+    #[default]
+    None,
+    /// From node to node.
+    Link(u64, u64),
+    /// From a client to a node.
+    Request(u64, u64),
+    /// From a node back to a client, as (client, node).
+    Response(u64, u64),
 }

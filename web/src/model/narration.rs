@@ -6,11 +6,9 @@
 
 mod entries;
 
-use crate::base::text::t;
+use crate::base::text::{sentence, t};
 use crate::model::display::truncate;
-use crate::model::fired_rules;
-use crate::panels::event_list::sentence;
-use crate::panels::figure2::RuleHighlight;
+use crate::model::fired_rules::{self, RuleHighlight};
 use entries::Label;
 use raftwerk_core::LogId;
 use raftwerk_core::trace::{Cause, CommitReason, Event, FollowerReason, IgnoreReason, Kind, Role};

@@ -1,13 +1,6 @@
-//! The top-level pages, and which one the user visited last.
-//!
-//! The script in `index.html` reads the stored page before the app loads, so that a returning
-//! visitor does not see the story flash by.
+//! The top-level pages, and the display modes and locations within them.
 
-use crate::app::media::storage;
 use raftwerk_sim::Recording;
-
-/// The local storage key for the last page's query string.
-const LAST_KEY: &str = "raftwerk-last";
 
 /// What fills the window below the top bar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,18 +37,33 @@ impl Page {
     }
 }
 
-/// Stores the page that a URL without parameters opens next time. An empty query means the story.
-pub fn remember(query: &str) {
-    if let Some(storage) = storage() {
-        let _ = storage.set_item(LAST_KEY, query);
-    }
+/// The Data tab's URL state. Bytes that are not printable are escaped as `\xff`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DataLocation {
+    /// The prefix of the listed keys.
+    pub prefix: String,
+    /// The open key. An empty string means that a new key is being created.
+    pub key: Option<String>,
 }
 
-/// Sets `data-story` and `lang` on the root element, for style sheets and screen readers.
-pub fn set_document_attributes(page: Page, language: &str) {
-    let document = web_sys::window().and_then(|window| window.document());
-    if let Some(root) = document.and_then(|document| document.document_element()) {
-        let _ = root.toggle_attribute_with_force("data-story", page == Page::Story);
-        let _ = root.set_attribute("lang", language);
+/// The display mode.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DisplayMode {
+    /// Interactive use, with all panels.
+    #[default]
+    Normal,
+    /// A presentation: the stage, the logs and one caption, as large as possible.
+    Presentation,
+    /// An embed in another page: like a presentation, with playback controls and without Live mode.
+    Embed,
+}
+
+impl DataLocation {
+    /// Parses the `data` and `key` parameters. A key without a prefix is shown in its own folder.
+    #[must_use]
+    pub fn read(prefix: Option<String>, key: Option<String>) -> Option<DataLocation> {
+        let folder = |key: &String| key[..key.rfind('/').map_or(0, |slash| slash + 1)].to_string();
+        let prefix = prefix.or_else(|| key.as_ref().map(folder))?;
+        Some(DataLocation { prefix, key })
     }
 }

@@ -1,13 +1,13 @@
 //! Choosing the sides of a partition.
 
 use crate::model::action::Action;
-use crate::stage::menus;
+use crate::model::nodes;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::ClusterView;
 
 /// Starts choosing a side. The leader is preselected, so confirming at once has a visible effect.
 pub fn begin(view: &ClusterView) -> Action {
-    Action::PickPartitionSide(Some(Vec::from_iter(menus::likely_leader(view))))
+    Action::PickPartitionSide(Some(Vec::from_iter(nodes::likely_leader(view))))
 }
 
 /// Adds a node to the chosen side, or removes it.

@@ -12,7 +12,6 @@ mod ids;
 pub use ids::node_ids_mut as nodes_of;
 
 use crate::base::text::{UserError, t};
-use crate::source::live::timeline_data::LiveTimeline;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{
     Action as SimAction, HistoryError, Lane, Timeline, TimelineMarker, TimelineMarkerKind,
@@ -342,19 +341,6 @@ impl Replicas {
             }
         }
         marks
-    }
-
-    /// Translates a live range's timeline, keeping only the lane of each node's newest replica.
-    #[must_use]
-    pub fn live_timeline(&self, mut timeline: LiveTimeline) -> LiveTimeline {
-        let overview = &mut timeline.overview;
-        overview.lanes.retain_mut(|lane| {
-            let replica = lane.node;
-            lane.node = self.node(replica);
-            self.replica_on(lane.node) == replica
-        });
-        overview.lanes.sort_by_key(|lane| lane.node);
-        timeline
     }
 
     /// Translates a user action from node IDs to replica IDs.

@@ -18,11 +18,11 @@ pub mod identity;
 pub mod other_nodes;
 mod tables;
 
+use crate::base::browser::real_now;
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::source::live::stats::CachedStats;
 use crate::source::live::timeline_data::LiveTimeline;
-use crate::source::simulated::real_now;
 use raftwerk_wire::metrics::NodeMetrics;
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;

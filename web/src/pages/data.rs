@@ -17,6 +17,7 @@ mod value;
 
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::model::page::DataLocation;
 use crate::source::live::requests::{encode, encode_bytes};
 use item::KeyDetails;
 use list::{ListMode, ListQuery, ListResult, PageDirection};
@@ -30,24 +31,7 @@ const SEARCH_DEBOUNCE_MS: f64 = 150.0;
 /// Starts a query immediately.
 const NO_DELAY: f64 = 0.0;
 
-/// The Data tab's URL state. Bytes that are not printable are escaped as `\xff`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DataLocation {
-    /// The prefix of the listed keys.
-    pub prefix: String,
-    /// The open key. An empty string means that a new key is being created.
-    pub key: Option<String>,
-}
-
 impl DataLocation {
-    /// Parses the `data` and `key` parameters. A key without a prefix is shown in its own folder.
-    #[must_use]
-    pub fn read(prefix: Option<String>, key: Option<String>) -> Option<DataLocation> {
-        let folder = |key: &String| key[..key.rfind('/').map_or(0, |slash| slash + 1)].to_string();
-        let prefix = prefix.or_else(|| key.as_ref().map(folder))?;
-        Some(DataLocation { prefix, key })
-    }
-
     /// The location of a folder, with no key open.
     fn of(prefix: &[u8]) -> DataLocation {
         let prefix = bytes::escape_key(prefix);

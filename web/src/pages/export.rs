@@ -6,35 +6,15 @@ mod logs;
 mod menu;
 pub mod save;
 
-pub use image::{escape, theme_colors};
-pub use logs::Colors;
 pub use menu::buttons;
 
 use crate::base::text::{UserError, t};
+use crate::model::action::Export;
 use crate::model::display::DisplayOptions;
 use raftwerk_wire::view::{ClusterView, EventView};
 
 /// The maximum number of exported events. The newest are kept.
 pub const MAX_EVENTS: usize = 20_000;
-
-/// An export format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Export {
-    /// The stage and logs as SVG.
-    Svg,
-    /// The stage and logs as PNG.
-    Png,
-    /// The browser's print dialog.
-    Print,
-    /// The events as sentences.
-    Text,
-    /// The events as JSON.
-    Json,
-    /// The events for ShiViz, which draws them as a space-time diagram.
-    ShiViz,
-    /// An `<iframe>` snippet that embeds the run.
-    Embed,
-}
 
 /// Downloads an image of the current state, with a caption above it.
 ///

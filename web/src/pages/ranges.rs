@@ -17,17 +17,14 @@ mod table;
 mod write_animation;
 
 pub use consequences::consequences;
-pub use key_migration::split_main;
 
 use crate::base::text::{self, t};
 use crate::model::action::{Action, Selection};
-use crate::source::ranges::state::AnimatedWrite;
+use crate::source::ranges::Scene;
 use crate::stage::node::NodeModel;
 use raftwerk_core::trace::Role;
-use raftwerk_wire::metrics::RangeMetrics;
-use raftwerk_wire::ranges::{KeyRange, MAIN, RangesView};
+use raftwerk_wire::ranges::{KeyRange, MAIN};
 use raftwerk_wire::view::NodeCondition;
-use std::rc::Rc;
 use yew::prelude::*;
 
 /// The catalog keys of each diagram symbol's name and meaning.
@@ -47,25 +44,6 @@ const LEGEND: &[(&str, &str)] = &[
 pub fn legend() -> Html {
     let entry = |(name, meaning): &(&'static str, &'static str)| html! { <><dt>{ text::get(name) }</dt><dd>{ text::get(meaning) }</dd></> };
     html! { <>{ for LEGEND.iter().map(entry) }</> }
-}
-
-/// The cluster state that the view renders.
-#[derive(Clone, Default, PartialEq)]
-pub struct Scene {
-    pub view: Rc<RangesView>,
-    /// Each node's ID and condition. The condition is only known in a simulation.
-    pub nodes: Vec<(u64, NodeCondition)>,
-    /// The nodes that are partitioned from the rest.
-    pub cut_off: Vec<u64>,
-    /// The writes that are being animated.
-    pub writes: Vec<AnimatedWrite>,
-    /// Milliseconds between animation steps, or 0 while paused.
-    pub tick_ms: u32,
-    /// The cluster's status, or the reason that it cannot be shown.
-    pub status: String,
-    pub is_live: bool,
-    /// Size and rate of each range, where a server measures them.
-    pub stats: Vec<RangeMetrics>,
 }
 
 /// Which part of the view to render. Lessons show the ring and table in place of the stage and logs.
@@ -150,12 +128,6 @@ fn owner_name(owner: Owner<'_>) -> &str {
 }
 
 impl Scene {
-    /// The most recent placement decision.
-    #[must_use]
-    pub fn latest_decision(&self) -> Option<String> {
-        self.view.map.localized_decisions().next()
-    }
-
     /// Names the groups that have no leader, or else counts the ranges.
     fn headline(&self) -> String {
         let ranges = &self.view.map.ranges;
@@ -246,7 +218,7 @@ pub fn Ranges(props: &RangesProps) -> Html {
     // The button that opened this view may be gone, along with the playground. Focus the view.
     use_effect_with(props.section, |section| {
         if *section == Section::All {
-            crate::app::focus("#ranges");
+            crate::base::browser::focus("#ranges");
         }
     });
     match props.section {

@@ -6,7 +6,7 @@
 //! without a count.
 
 use crate::base::palette::term_class;
-use crate::base::text::t;
+use crate::base::text::{sentence, t};
 use crate::model::action::{Action, Selection};
 use crate::panels::panel::PanelProps;
 use crate::source::live;
@@ -274,13 +274,6 @@ fn fault_item(props: &PanelProps, fault: &TimelineMarker) -> Html {
             </button>
         </li>
     }
-}
-
-/// Capitalizes `text` and adds a period.
-pub fn sentence(text: &str) -> String {
-    let mut rest = text.chars();
-    let first = rest.next().map(|c| c.to_ascii_uppercase().to_string());
-    format!("{}{}.", first.unwrap_or_default(), rest.as_str())
 }
 
 #[cfg(test)]

@@ -2,10 +2,10 @@
 //! and the chain of causes back to a timer, a client request or a boot. The text comes from
 //! `wire::explain`.
 
-use crate::base::text::t;
+use crate::base::text::{sentence, t};
 use crate::model::action::{Action, Selection};
 use crate::model::replicas::nodes_of;
-use crate::panels::event_list::{format_event_time, sentence};
+use crate::panels::event_list::format_event_time;
 use crate::panels::panel::PanelProps;
 use crate::source::live;
 use raftwerk_core::trace::Cause;

@@ -2,7 +2,7 @@
 
 use crate::base::text::t;
 use crate::model::action::{Action, Selection};
-use crate::model::fired_rules;
+use crate::model::fired_rules::{self, BOXES, Rule, RuleHighlight};
 use crate::panels::panel::PanelProps;
 use raftwerk_wire::view::EventView;
 use wasm_bindgen::JsCast;
@@ -10,82 +10,6 @@ use web_sys::{Element, HtmlElement};
 use yew::prelude::*;
 
 const MAX_HISTORY: usize = 40;
-
-/// A rule's name, the sections that the figure cites for it, and its catalog key.
-type Rule = (&'static str, &'static str, &'static str);
-
-/// The figure's boxes. Rules are numbered by their position in the box, as in `raftwerk check`.
-pub const BOXES: [(&str, &[Rule]); 7] = [
-    (
-        "figure2.state",
-        &[
-            ("Persistent state", "", "figure2.persistent_state"),
-            ("State", "", "figure2.volatile_state"),
-            ("Arguments", "", "figure2.arguments"),
-        ],
-    ),
-    (
-        "figure2.request_vote",
-        &[
-            ("RequestVote 1", "5.1", "figure2.requestvote_1"),
-            ("RequestVote 2", "5.2, 5.4", "figure2.requestvote_2"),
-        ],
-    ),
-    (
-        "figure2.append_entries",
-        &[
-            ("AppendEntries 1", "5.1", "figure2.appendentries_1"),
-            ("AppendEntries 2", "5.3", "figure2.appendentries_2"),
-            ("AppendEntries 3", "5.3", "figure2.appendentries_3"),
-            ("AppendEntries 4", "", "figure2.appendentries_4"),
-            ("AppendEntries 5", "", "figure2.appendentries_5"),
-        ],
-    ),
-    (
-        "figure2.all_servers",
-        &[
-            ("All Servers 1", "5.3", "figure2.all_servers_1"),
-            ("All Servers 2", "5.1", "figure2.all_servers_2"),
-        ],
-    ),
-    (
-        "figure2.followers",
-        &[
-            ("Followers 1", "5.2", "figure2.followers_1"),
-            ("Followers 2", "5.2", "figure2.followers_2"),
-        ],
-    ),
-    (
-        "figure2.candidates",
-        &[
-            ("Candidates 1", "5.2", "figure2.candidates_1"),
-            ("Candidates 2", "5.2", "figure2.candidates_2"),
-            ("Candidates 3", "5.2", "figure2.candidates_3"),
-            ("Candidates 4", "5.2", "figure2.candidates_4"),
-        ],
-    ),
-    (
-        "figure2.leaders",
-        &[
-            ("Leaders 1", "5.2", "figure2.leaders_1"),
-            ("Leaders 2", "5.3", "figure2.leaders_2"),
-            ("Leaders 3", "5.3", "figure2.leaders_3"),
-            ("Leaders 4", "5.3, 5.4", "figure2.leaders_4"),
-        ],
-    ),
-];
-
-/// A rule to highlight.
-#[derive(Clone, Debug, PartialEq)]
-pub struct RuleHighlight {
-    /// The rule's name, such as `AppendEntries 3`. If Figure 2 has no such rule, the name is shown
-    /// only above the figure.
-    pub rule: String,
-    /// The values that it was applied to.
-    pub detail: String,
-    /// Whether it was violated.
-    pub broken: bool,
-}
 
 /// Figure 2 for a cluster, or for the selected node.
 #[function_component]

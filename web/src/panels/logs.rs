@@ -9,15 +9,15 @@ mod keyboard;
 mod row;
 mod summary;
 
+use crate::base::browser::real_now;
 use crate::base::palette::term_class;
 use crate::base::text::t;
 use crate::model::action::{Action, Selection};
 use crate::model::display::truncate;
 use crate::model::entry::{self, CommittedLog};
 use crate::model::narration::node_list;
+use crate::model::nodes::leaders;
 use crate::panels::panel::PanelProps;
-use crate::source::simulated::real_now;
-use crate::stage::menus::leaders;
 use crate::widgets::size::use_size;
 use ghosts::Ghosts;
 use grid::Grid;

@@ -4,6 +4,7 @@
 //! state. They emit [`Action`]s, which only the app performs.
 
 use crate::base::text::t;
+use crate::base::units::format_coarse;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::display::DisplayOptions;
@@ -98,41 +99,6 @@ impl PanelProps {
     }
 }
 
-/// Formats a duration in milliseconds or seconds.
-#[must_use]
-pub fn format_duration(micros: u64) -> String {
-    match micros {
-        0..10_000 => format!("{}.{} ms", micros / 1_000, micros % 1_000 / 100),
-        10_000..1_000_000 => format!("{} ms", micros / 1_000),
-        1_000_000..100_000_000 => {
-            format!("{}.{} s", micros / 1_000_000, micros % 1_000_000 / 100_000)
-        }
-        _ => format!("{} s", micros / 1_000_000),
-    }
-}
-
-/// Formats a simulated time as seconds with three decimals.
-#[must_use]
-pub fn format_time(micros: u64) -> String {
-    format!("{}.{:03} s", micros / 1_000_000, micros % 1_000_000 / 1_000)
-}
-
-/// Formats the age of a live event.
-#[must_use]
-pub fn ago(now: u64, then: u64) -> String {
-    t!("live.ago", time = format_coarse(now.saturating_sub(then)))
-}
-
-/// Formats a duration with low precision.
-#[must_use]
-pub fn format_coarse(micros: u64) -> String {
-    match micros {
-        0..10_000_000 => format!("{}.{} s", micros / 1_000_000, micros % 1_000_000 / 100_000),
-        10_000_000..120_000_000 => format!("{} s", micros / 1_000_000),
-        _ => format!("{} min", micros / 60_000_000),
-    }
-}
-
 /// Describes the age of a live node's last report.
 #[must_use]
 pub fn report_age(card: &NodeCard) -> String {
@@ -162,19 +128,4 @@ pub fn node_link(props: &PanelProps, node: u64) -> Html {
 pub fn client_link(props: &PanelProps, client: u64) -> Html {
     let onclick = props.on_click(Action::Select(Selection::Client(client)));
     html! { <button class="link" {onclick}>{ format!("{} {client}", t!("client.name")) }</button> }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn time_formats() {
-        assert_eq!(format_duration(1_250), "1.2 ms");
-        assert_eq!(format_duration(128_400), "128 ms");
-        assert_eq!(format_duration(1_284_000), "1.2 s");
-        assert_eq!(format_time(1_284_900), "1.284 s");
-        assert_eq!(ago(900_000, 700_000), "0.2 s ago");
-        assert_eq!(format_coarse(300_000_000), "5 min");
-    }
 }

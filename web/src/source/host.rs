@@ -3,8 +3,7 @@
 //! `cargo xtask play` serves the UI while the server is still compiling. The UI polls its own URL
 //! until the tag reports a cluster, so that it can offer Live mode without a reload.
 
-use crate::base::text::{self, t};
-use crate::model::action::{Action, Mode};
+use crate::base::text::t;
 use crate::source::live::http;
 use crate::source::live::requests::Request;
 use gloo_timers::callback::Timeout;
@@ -147,23 +146,6 @@ pub fn watch(changed: Callback<Host>) {
         watch(changed);
     };
     Timeout::new(POLL_INTERVAL_MS, || wasm_bindgen_futures::spawn_local(poll)).forget();
-}
-
-/// The notice below the top bar that shows the local cluster's build status.
-pub fn notice(host: Host, dispatch: &Callback<Action>, close: &Callback<()>) -> Html {
-    let Some(message) = host.status_message() else {
-        return html! {};
-    };
-    let live = dispatch.reform(|_: MouseEvent| Action::Mode(Mode::Live));
-    html! {
-        <section id="nodes-news" class="notice nodes-news" lang={text::language()} aria-label={t!("host.name")}>
-            <p role="status">{ message }</p>
-            if host == Host::Cluster {
-                <button id="show-live" class="primary" onclick={live}>{ t!("host.show") }</button>
-            }
-            <button id="nodes-news-close" onclick={close.reform(|_: MouseEvent| ())}>{ t!("common.close") }</button>
-        </section>
-    }
 }
 
 #[cfg(test)]

@@ -46,12 +46,12 @@ mod status;
 pub mod timeline_data;
 
 pub use clock::browser_now;
-pub use cursor::SeekOutcome;
 pub use history::is_routine;
 pub use status::STALE_AFTER;
 
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::model::cluster::SeekOutcome;
 use aggregator::Aggregator;
 use clients::ClientTable;
 use clock::{PAGE_LOAD_TIME, page_load_unix_time};

@@ -22,22 +22,13 @@ pub use group::Group;
 pub use sharded::Sharded;
 
 use crate::base::text::UserError;
+use crate::model::cluster::Undo;
 use crate::model::replicas::Replicas;
 use crate::model::speed::{FASTEST, SLOWEST};
 use raftwerk_sim::scenario::Advance;
 use raftwerk_sim::{Action as SimAction, History, Simulation, TimelineMarker};
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
-use web_sys::Performance;
-
-/// Milliseconds since the page was opened.
-#[must_use]
-pub fn real_now() -> f64 {
-    thread_local! {
-        static CLOCK: Option<Performance> = web_sys::window().and_then(|window| window.performance());
-    }
-    CLOCK.with(|clock| clock.as_ref().map_or(0.0, Performance::now))
-}
 
 /// The parts of playback that depend on the kind of simulation. Times are in microseconds.
 pub trait Model: Sized {
@@ -202,15 +193,4 @@ impl<M: Model> Driver<M> {
             time: self.playhead as u64,
         }
     }
-}
-
-/// The position at which an action started a new branch. Undo returns to it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Undo {
-    /// The original branch.
-    pub branch: usize,
-    /// The event number on that branch.
-    pub position: u64,
-    /// The playhead, in microseconds.
-    pub time: u64,
 }

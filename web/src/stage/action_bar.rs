@@ -1,10 +1,10 @@
 //! The controls below the cluster: a key and value, Write, Read, Crash, Partition and Heal.
 
-use super::{Msg, Stage, StageProps, menus};
+use super::{Msg, Stage, StageProps};
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::headline::Suggestion;
-use crate::model::partition;
+use crate::model::{nodes, partition};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::NodeCondition;
@@ -37,7 +37,7 @@ impl Stage {
     fn request_controls(&self, ctx: &Context<Self>, suggestion: Option<Suggestion>) -> Html {
         let props = ctx.props();
         let link = ctx.link();
-        let Some(node) = menus::likely_leader(props.target_view()) else {
+        let Some(node) = nodes::likely_leader(props.target_view()) else {
             return html! {};
         };
         let field = |name: &'static str,
@@ -57,7 +57,7 @@ impl Stage {
             (event.key() == "Enter").then_some(Msg::Write(node))
         });
         // With one leader, the buttons need not name their target.
-        let target = (menus::leaders(props.target_view()).len() > 1)
+        let target = (nodes::leaders(props.target_view()).len() > 1)
             .then(|| html! { <span class="target">{ format!(" \u{2192} S{node}") }</span> });
         let class = |wanted| (suggestion == Some(wanted)).then_some("primary");
         html! { <>
@@ -143,7 +143,7 @@ pub(super) fn can_crash(props: &StageProps) -> bool {
 /// The selected node if it is running, otherwise the leader or a candidate.
 fn crash_target(props: &StageProps) -> Option<u64> {
     let is_running =
-        |id: &u64| menus::condition(props.target_view(), *id) != NodeCondition::Crashed;
+        |id: &u64| nodes::condition(props.target_view(), *id) != NodeCondition::Crashed;
     match props.selection {
         Selection::Node(id) if is_running(&id) => Some(id),
         _ => {
@@ -155,7 +155,7 @@ fn crash_target(props: &StageProps) -> Option<u64> {
             let candidate = nodes
                 .filter_map(|card| card.view.as_ref())
                 .find(|node| node.role == Role::Candidate);
-            menus::newest_leader(props.target_view())
+            nodes::newest_leader(props.target_view())
                 .or(candidate)
                 .map(|node| node.id)
         }

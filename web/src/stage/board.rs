@@ -6,10 +6,10 @@ use super::islands::Islands;
 use super::links::{self, Links};
 use super::node::{Node, NodeModel};
 use super::quorums::Quorums;
-use super::{Msg, Stage, StageProps, gesture, menus};
+use super::{Msg, Stage, StageProps, gesture};
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
-use crate::model::membership;
+use crate::model::{membership, nodes};
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 
@@ -98,7 +98,7 @@ impl Stage {
             model.is_learner = true;
             model.has_timer = false;
         }
-        let newest_leader = menus::newest_leader(&props.view);
+        let newest_leader = nodes::newest_leader(&props.view);
         model.is_superseded = newest_leader.is_some_and(|leader| leader.term > model.term);
         model.has_pending_config = confirmed.contains(&id);
         // A crashed node has a Restart button if the user can crash nodes, with the action bar

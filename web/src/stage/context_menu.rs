@@ -5,6 +5,7 @@ use super::menus::{self, Target};
 use super::{Msg, Stage};
 use crate::base::text::t;
 use crate::model::action::{Action, Selection};
+use crate::model::nodes;
 use raftwerk_wire::view::NodeCondition;
 use yew::prelude::*;
 
@@ -40,7 +41,7 @@ impl Stage {
             }
             if props.has_action_bar()
                 && !props.view.clients.is_empty()
-                && menus::condition(&props.view, id) != NodeCondition::Crashed
+                && nodes::condition(&props.view, id) != NodeCondition::Crashed
             {
                 let request = |msg: fn(u64) -> Msg| {
                     let deselect = || Msg::Press(vec![Action::Select(Selection::Nothing)]);

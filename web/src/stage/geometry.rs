@@ -38,19 +38,6 @@ const SMALL_NODE_RADIUS: f64 = 30.0;
 /// The scale of those messages. It keeps their text above 10 pixels.
 const SMALL_MESSAGE_SCALE: f64 = 0.8;
 
-/// The sender and receiver of a message.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Endpoints {
-    #[default]
-    None,
-    /// From node to node.
-    Link(u64, u64),
-    /// From a client to a node.
-    Request(u64, u64),
-    /// From a node back to a client, as (client, node).
-    Response(u64, u64),
-}
-
 /// How much space each node's label has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LabelSize {
@@ -332,6 +319,7 @@ impl Geometry {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::message::Endpoints;
 
     /// The size of the smallest drawn AppendEntries message, in pixels.
     const ENTRY_WIDTH: f64 = 46.0;

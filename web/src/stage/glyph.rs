@@ -1,12 +1,11 @@
 //! The glyph of a message in flight: its shape, label and color.
 
-use super::geometry::{Endpoints, Geometry, Point};
+use super::geometry::{Geometry, Point};
 use crate::base::palette::term_class;
-use crate::base::text::t;
+use crate::base::text::{escape, t};
 use crate::model::display::truncate;
 use crate::model::entry;
-use crate::model::message::Message;
-use crate::pages::export::escape;
+use crate::model::message::{Endpoints, Message};
 use raftwerk_wire::view::{AppendRejection, ClusterView, NodeView};
 use std::fmt::Write;
 use yew::Html;

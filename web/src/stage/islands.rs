@@ -1,9 +1,9 @@
 //! The sides of a partition: which nodes form an island, and how islands are drawn.
 
 use super::geometry::{Geometry, Rect};
-use super::menus::{condition, is_cut};
 use crate::base::text::t;
 use crate::model::membership;
+use crate::model::nodes::{condition, is_cut};
 use raftwerk_wire::view::{ClusterView, NodeCondition, PartitionView};
 use yew::prelude::*;
 

@@ -1,10 +1,10 @@
 //! Keyboard commands on the selection: open its menu, nudge a node, restore the focus.
 
-use super::geometry::{Endpoints, Point};
+use super::geometry::Point;
 use super::menus::Target;
 use super::{Stage, StageProps};
 use crate::model::action::{Action, Selection};
-use crate::model::message;
+use crate::model::message::{self, Endpoints};
 use wasm_bindgen::JsCast;
 use web_sys::Element;
 

@@ -6,11 +6,11 @@
 mod crowding;
 mod labels;
 
-use super::geometry::{Endpoints, Geometry};
+use super::geometry::Geometry;
 use super::glyph::{Glyph, Shape};
 use super::route::{Route, blocked_path};
 use super::sprite::{Motion, Sprite};
-use crate::model::message::{self, Message};
+use crate::model::message::{self, Endpoints, Message};
 use crowding::Occupied;
 use labels::Label;
 use raftwerk_wire::view::ClusterView;

@@ -1,7 +1,8 @@
 //! The links between nodes. A link is visible only while it is in use, broken, hovered or selected.
 
-use super::geometry::{Endpoints, Geometry, Segment};
+use super::geometry::{Geometry, Segment};
 use crate::base::text::t;
+use crate::model::message::Endpoints;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, LinkQuality, NodeCondition, RunSettings, StalledLink};
 use yew::prelude::*;

@@ -6,12 +6,13 @@ use crate::model::action::{Action, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::membership::{self, MemberKind};
 use crate::model::message::{self, Message};
+use crate::model::nodes::{condition, is_cut, newest_leader};
 use crate::model::partition;
 use crate::widgets::shortcuts::Shortcut;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::explain::role_name;
-use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
+use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 
 /// What was clicked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,12 +112,6 @@ pub fn toggle_link(view: &ClusterView, from: u64, to: u64) -> Vec<Action> {
         .collect()
 }
 
-/// Whether this direction is cut.
-#[must_use]
-pub fn is_cut(view: &ClusterView, from: u64, to: u64) -> bool {
-    view.cuts.contains(&(from, to))
-}
-
 /// Cuts one direction of a link, or restores it.
 #[must_use]
 pub fn cut_or_restore(view: &ClusterView, from: u64, to: u64) -> SimAction {
@@ -166,43 +161,6 @@ pub fn transfer_to(view: &ClusterView, id: u64) -> Option<SimAction> {
         node: leader.id,
         to: Some(id),
     })
-}
-
-/// The running nodes that consider themselves leader, highest term first.
-#[must_use]
-pub fn leaders(view: &ClusterView) -> Vec<&NodeView> {
-    let running = view
-        .nodes
-        .iter()
-        .filter(|card| card.condition == NodeCondition::Up);
-    let nodes = running.filter_map(|card| card.view.as_ref());
-    let mut leaders = Vec::from_iter(nodes.filter(|node| node.role == Role::Leader));
-    leaders.sort_by_key(|node| std::cmp::Reverse(node.term));
-    leaders
-}
-
-/// The running leader with the highest term.
-#[must_use]
-pub fn newest_leader(view: &ClusterView) -> Option<&NodeView> {
-    leaders(view).first().copied()
-}
-
-/// The newest leader, otherwise the first running node, otherwise the first node.
-#[must_use]
-pub fn likely_leader(view: &ClusterView) -> Option<u64> {
-    let running = view
-        .nodes
-        .iter()
-        .find(|card| card.condition == NodeCondition::Up);
-    let fallback = running.or(view.nodes.first()).map(|card| card.id);
-    newest_leader(view).map(|node| node.id).or(fallback)
-}
-
-pub fn condition(view: &ClusterView, id: u64) -> NodeCondition {
-    view.nodes
-        .iter()
-        .find(|card| card.id == id)
-        .map_or(NodeCondition::Unknown, |card| card.condition)
 }
 
 fn is_isolated(view: &ClusterView, id: u64) -> bool {

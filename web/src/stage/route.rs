@@ -3,11 +3,11 @@
 //! All messages on a stage have one scale. They avoid each other by position: a broadcast starts
 //! where its links have fanned out, and messages that meet on a link keep to their right.
 
-use super::geometry::{Endpoints, Geometry, Point, Segment};
+use super::geometry::{Geometry, Point, Segment};
 use super::glyph::{Glyph, Shape};
 use super::links::CLOG_POSITION;
-use super::menus::condition;
-use crate::model::message::Message;
+use crate::model::message::{Endpoints, Message};
+use crate::model::nodes::condition;
 use raftwerk_wire::view::{ClusterView, NodeCondition};
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 
 use super::geometry::{Contents, Geometry};
 use super::{Msg, Stage, clients, islands};
-use crate::source::simulated::real_now;
+use crate::base::browser::real_now;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::Closure;
 use yew::prelude::*;

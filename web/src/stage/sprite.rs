@@ -1,10 +1,10 @@
 //! The SVG elements of one message, and its position as a pure function of time.
 
-use super::geometry::{Endpoints, Point, Rect};
+use super::geometry::{Point, Rect};
 use super::glyph::{Glyph, HEIGHT, Shape};
 use super::route::Route;
 use crate::base::palette::term_class;
-use crate::model::message::Message;
+use crate::model::message::{Endpoints, Message};
 use wasm_bindgen::JsCast;
 use web_sys::{Element, SvgGraphicsElement, SvgTransform};
 

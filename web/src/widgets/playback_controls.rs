@@ -2,6 +2,7 @@
 
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::model::cluster::EventPosition;
 use crate::model::speed::{FASTEST, SLOWEST, rate};
 use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::BranchInfo;
@@ -79,15 +80,6 @@ pub fn seek_buttons(dispatch: &Callback<Action>, labels: &Labels) -> Html {
             { button("end", labels.end, Shortcut::End, END, Action::End) }
         </div>
     }
-}
-
-/// A position in a simulated run, as event numbers.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub struct EventPosition {
-    /// The event that is shown.
-    pub current: u64,
-    /// The last recorded event. It is ahead of `current` after a rewind.
-    pub last: u64,
 }
 
 #[derive(Properties, PartialEq)]

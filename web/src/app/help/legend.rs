@@ -1,10 +1,11 @@
 //! The legend. Nodes, messages and entries are drawn by the code that draws them on the stage.
 
 use crate::base::text::t;
-use crate::model::entry::{self, Status};
+use crate::model::entry::Status;
 use crate::stage::glyph::{Glyph, Shape};
 use crate::stage::links::{BLOCKED, CROSS};
 use crate::stage::node::{self, NodeModel};
+use crate::widgets::cell;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{CommandView, EntryView, NodeCondition};
 use yew::prelude::*;
@@ -104,5 +105,5 @@ fn cell(status: Status) -> Html {
         command: Some(CommandView::Write("x=1".to_string())),
         ..EntryView::default()
     };
-    html! { <span class={entry::class(&entry, status)}>{ entry::contents(&entry, false) }</span> }
+    html! { <span class={cell::class(&entry, status)}>{ cell::contents(&entry, false) }</span> }
 }

@@ -1,9 +1,9 @@
 //! Resolves a key press to a command, given the cluster's state and the selection.
 
-use crate::app::display_mode::DisplayMode;
 use crate::base::text::t;
 use crate::model::action::{Action, Selection};
 use crate::model::cluster::Capabilities;
+use crate::model::page::DisplayMode;
 use crate::model::{message, partition};
 use crate::stage::menus;
 use crate::widgets::shortcuts::{Shortcut, lookup};

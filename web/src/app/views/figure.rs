@@ -3,10 +3,10 @@
 //! In a presentation, the playback controls appear only under the pointer.
 
 use super::View;
-use crate::app::display_mode::{self, DisplayMode};
-use crate::app::{App, Msg};
+use crate::app::{App, Msg, display_mode};
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::model::page::DisplayMode;
 use crate::pages::learn::figure::Figure;
 use crate::pages::ranges::Section;
 use crate::widgets::playback_controls::{self, Labels};

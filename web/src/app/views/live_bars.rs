@@ -3,10 +3,10 @@
 
 use crate::app::App;
 use crate::base::text::{self, t};
+use crate::base::units::{format_coarse, format_duration};
 use crate::model::action::{Action, LivePage, Mode};
 use crate::pages::console::identity::Identity;
 use crate::pages::console::other_nodes::{automatic_switch, other_consoles};
-use crate::panels::panel::{format_coarse, format_duration};
 use crate::source::live::Live;
 use crate::source::live::stats::Access;
 use crate::widgets::playback_controls::{self, Labels};

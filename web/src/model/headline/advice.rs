@@ -2,8 +2,7 @@
 
 use super::{Situation, Suggestion, Tried};
 use crate::base::text::t;
-use crate::model::entry;
-use crate::stage::menus;
+use crate::model::{entry, nodes};
 use raftwerk_wire::view::OperationView;
 
 impl<'a> Situation<'a> {
@@ -17,7 +16,7 @@ impl<'a> Situation<'a> {
     /// Returns the advice text and the button to highlight. Repairing a fault comes first, then
     /// whatever the user has not tried yet.
     pub(super) fn next_step(self, tried: Tried) -> (String, Option<Suggestion>) {
-        let leaders = menus::leaders(self.view);
+        let leaders = nodes::leaders(self.view);
         let latest = self.latest_operation();
         let has_down_nodes = !self.down().is_empty();
         let has_majority = self.running().any(|node| self.has_quorum(node));

@@ -11,7 +11,7 @@ impl Run {
     fn new() -> Run {
         let mut setup = Setup::playground(5, 1);
         let production = false;
-        setup.switches = crate::app::settings::preset(setup.switches, production);
+        setup.switches = crate::model::setup::preset(setup.switches, production);
         let mut run = Run(History::new(setup));
         run.play_until("wins term 1");
         run.write("1");

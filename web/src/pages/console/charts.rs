@@ -2,9 +2,8 @@
 
 use super::{Console, ConsoleProps, Msg};
 use crate::base::text::t;
-use crate::base::units::{format_size, grouped};
+use crate::base::units::{format_coarse, format_duration, format_size, grouped};
 use crate::model::action::{Action, ReplayAction};
-use crate::panels::panel::{format_coarse, format_duration};
 use crate::source::live::overview::{MarkKind, Overview};
 use crate::widgets::lanes;
 use raftwerk_wire::metrics::MetricsSample;

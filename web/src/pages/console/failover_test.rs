@@ -4,12 +4,12 @@
 mod load;
 
 use super::charts::line;
+use crate::base::browser::real_now;
 use crate::base::text::t;
-use crate::base::units::grouped;
+use crate::base::units::{format_duration, grouped};
 use crate::model::action::Action;
-use crate::panels::panel::format_duration;
-use crate::source::live::stats::{self, sign_in};
-use crate::source::simulated::real_now;
+use crate::pages::console::identity::sign_in;
+use crate::source::live::stats;
 use gloo_timers::callback::Interval;
 use load::{CURRENT_RUN, LEASE_MINUTES, LoadRun, PREFIX, Phase};
 use raftwerk_sim::Action as SimAction;

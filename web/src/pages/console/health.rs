@@ -154,3 +154,20 @@ fn undo(problem: &HealthProblem, view: &ClusterView) -> Option<Undo> {
         _ => None,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_without_the_root_role_sees_a_lost_server() {
+        let health = |is_unreachable| {
+            let mut cached = CachedStats::default();
+            cached.access = Access::KeysOnly;
+            cached.is_unreachable = is_unreachable;
+            Health::of(&cached)
+        };
+        assert_eq!(health(false), Health::SignedIn);
+        assert_eq!(health(true), Health::NoContact);
+    }
+}

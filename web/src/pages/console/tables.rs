@@ -5,8 +5,8 @@ use super::{ConsoleProps, console_url};
 use crate::base::text::t;
 use crate::base::units::{DASH, format_size, grouped};
 use crate::model::action::Action;
-use crate::pages::data::DataLocation;
-use crate::source::live::stats::sign_in;
+use crate::model::page::DataLocation;
+use crate::pages::console::identity::sign_in;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::metrics::{

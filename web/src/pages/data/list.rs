@@ -2,9 +2,10 @@
 
 use super::bytes::{self, hex, is_binary};
 use super::query::{Entry, Page};
-use super::{DataLocation, DataProps, button};
+use super::{DataProps, button};
 use crate::base::text::t;
 use crate::base::units::grouped;
+use crate::model::page::DataLocation;
 use std::rc::Rc;
 use yew::prelude::*;
 

@@ -4,10 +4,10 @@
 //! only a flat key list, which is used as a fallback.
 
 use super::bytes::decode;
+use crate::base::browser::real_now;
 use crate::base::text::t;
 use crate::source::live::http::send_to_range;
 use crate::source::live::requests::{Reply, Request, describe_problem, encode_bytes, problem};
-use crate::source::simulated::real_now;
 use raftwerk_wire::problem::ErrorKind;
 use serde::Deserialize;
 use std::rc::{Rc, Weak};

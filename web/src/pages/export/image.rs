@@ -3,12 +3,14 @@
 //! The stage is copied from the DOM. SVG viewers do not have the page's style sheets, so each
 //! shape's computed style is written out as attributes.
 
-use super::logs::{self, Colors};
+use super::logs;
+use crate::base::text::escape;
 use crate::model::display::DisplayOptions;
+use crate::widgets::colors::{Colors, theme_colors};
 use raftwerk_wire::view::ClusterView;
 use std::fmt::Write;
 use wasm_bindgen::JsCast;
-use web_sys::{Document, Element, HtmlElement, Node, Window};
+use web_sys::{Element, HtmlElement, Node, Window};
 
 /// Approximate characters per pixel of caption width.
 const CHARS_PER_PIXEL: f64 = 0.125;
@@ -81,35 +83,6 @@ pub fn capture(view: &ClusterView, display: &DisplayOptions, caption: &str) -> O
         colors.paper
     );
     Some(SvgImage { svg, width, height })
-}
-
-/// Reads the current theme's colors from the computed style of a temporary element.
-#[must_use]
-pub fn theme_colors(window: &Window, document: &Document) -> Option<Colors> {
-    let probe = document.create_element("i").ok()?;
-    document.body()?.append_child(&probe).ok()?;
-    let read = |name: &str| {
-        let style = window.get_computed_style(&probe).ok().flatten();
-        let value = style.and_then(|style| style.get_property_value(name).ok());
-        value.unwrap_or_default().trim().to_string()
-    };
-    let mut terms = Vec::new();
-    // Class `t0` is for term 0, and `t1` to `t8` are the hues that later terms cycle through.
-    for hue in 0..=8 {
-        probe.set_class_name(&format!("t{hue}"));
-        let fill = read("--hue");
-        let text_on_fill = read("--on-hue");
-        terms.push((fill, text_on_fill));
-    }
-    let colors = Colors {
-        danger: read("--danger"),
-        ink: read("--ink"),
-        soft: read("--soft"),
-        paper: read("--paper"),
-        terms,
-    };
-    probe.remove();
-    Some(colors)
 }
 
 /// Draws word-wrapped text, and returns its height.
@@ -295,20 +268,6 @@ fn attribute(out: &mut String, name: &str, value: &str) {
     let _ = write!(out, " {name}=\"");
     escape(out, &value.replace('"', ""));
     out.push('"');
-}
-
-/// Appends XML-escaped text.
-pub fn escape(out: &mut String, text: &str) {
-    for ch in text.chars() {
-        match ch {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            // XML does not allow control characters.
-            c if c.is_control() => out.push(' '),
-            c => out.push(c),
-        }
-    }
 }
 
 #[cfg(test)]

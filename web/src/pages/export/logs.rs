@@ -1,9 +1,9 @@
 //! The logs as SVG, including the columns that are scrolled out of sight.
 
-use super::image::escape;
-use crate::base::text::t;
+use crate::base::text::{escape, t};
 use crate::model::display::{DisplayOptions, truncate};
 use crate::model::entry::{self, CommittedLog, Status};
+use crate::widgets::colors::Colors;
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition};
 use std::fmt::Write;
 
@@ -16,34 +16,6 @@ const RULER_HEIGHT: f64 = 20.0;
 const MAX_LABEL_CHARS: usize = 7;
 /// Only the newest columns are drawn.
 const MAX_COLUMNS: u64 = 60;
-
-/// The current theme's colors.
-#[derive(Clone, Debug, Default)]
-pub struct Colors {
-    /// The color of text.
-    pub ink: String,
-    /// The color of secondary text.
-    pub soft: String,
-    /// The background color.
-    pub paper: String,
-    pub danger: String,
-    /// The fill and the text color for term 0, and then for each hue.
-    pub terms: Vec<(String, String)>,
-}
-
-impl Colors {
-    /// The fill of a term, and the color of text on it.
-    #[must_use]
-    pub fn for_term(&self, term: u64) -> (&str, &str) {
-        let hues = self.terms.len().saturating_sub(1).max(1) as u64;
-        // Entry 0 is for term 0. Later terms cycle through the remaining entries.
-        let index = if term == 0 { 0 } else { (term - 1) % hues + 1 };
-        let found = usize::try_from(index)
-            .ok()
-            .and_then(|index| self.terms.get(index));
-        found.map_or(("none", "black"), |(fill, ink)| (fill, ink))
-    }
-}
 
 /// Font sizes in pixels.
 const INDEX_FONT_SIZE: u32 = 11;

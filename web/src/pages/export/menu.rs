@@ -1,9 +1,8 @@
 //! The export buttons in the Share popover.
 
-use super::Export;
-use crate::app::display_mode::DisplayMode;
 use crate::base::text::t;
-use crate::model::action::Action;
+use crate::model::action::{Action, Export};
+use crate::model::page::DisplayMode;
 use crate::source::host::Host;
 use crate::widgets::shortcuts::{self, Shortcut};
 use yew::prelude::*;

@@ -4,46 +4,11 @@
 
 use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand};
+use crate::model::challenges::all;
 use crate::model::lessons::text;
-use raftwerk_sim::scenario::{ChallengeView, LessonView, SOLUTION_SUFFIX, ScenarioFile, Verdict};
+use raftwerk_sim::scenario::{ChallengeView, LessonView, SOLUTION_SUFFIX, Verdict};
 use std::rc::Rc;
-use std::sync::{Arc, LazyLock};
 use yew::prelude::*;
-
-const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/challenges.rs"));
-
-/// A build without mutants leaves out the challenges that need one.
-static ALL: LazyLock<Vec<Arc<ScenarioFile>>> = LazyLock::new(|| {
-    let files = SCENARIOS
-        .iter()
-        .filter_map(|text| ScenarioFile::parse_trusted(text).ok());
-    files
-        .filter(|file| file.setup().is_ok())
-        .map(Arc::new)
-        .collect()
-});
-
-/// The challenge or solution with this ID.
-#[must_use]
-pub fn find(id: &str) -> Option<Arc<ScenarioFile>> {
-    let challenge = |id: &str| ALL.iter().find(|file| file.id == id);
-    match solved_by(id) {
-        Some(id) => challenge(id)?.solution().map(Arc::new),
-        None => challenge(id).cloned(),
-    }
-}
-
-/// If `lesson` is the ID of a solution, returns the ID of the challenge that it solves.
-#[must_use]
-pub fn solved_by(lesson: &str) -> Option<&str> {
-    lesson.strip_suffix(SOLUTION_SUFFIX)
-}
-
-/// Every challenge, easiest first.
-#[must_use]
-pub fn all() -> &'static [Arc<ScenarioFile>] {
-    &ALL
-}
 
 /// Props of [`ChallengeStrip`].
 #[derive(Properties, PartialEq)]
@@ -69,7 +34,7 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
         verdict,
     } = props.progress;
     // The first item is the current challenge, and the second is the challenge to offer next.
-    let mut remaining = ALL.iter().skip_while(|file| file.id != lesson.id);
+    let mut remaining = all().iter().skip_while(|file| file.id != lesson.id);
     let Some((file, challenge)) = remaining
         .next()
         .and_then(|file| Some((file, file.challenge.as_ref()?)))

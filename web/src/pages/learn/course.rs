@@ -8,8 +8,8 @@ pub use card::Entry;
 
 use crate::base::text::t;
 use crate::model::action::{Action, ReplayAction};
-use crate::model::lessons;
 use crate::model::page::Page;
+use crate::pages::learn::{self, progress};
 use card::{Track, card};
 use web_sys::HtmlInputElement;
 use yew::prelude::*;
@@ -43,7 +43,7 @@ pub fn Learn(props: &LearnProps) -> Html {
     };
     let dispatch = &props.dispatch;
     let all = card::lessons();
-    let done = lessons::completed_ids();
+    let done = progress::completed_ids();
     let is_searching = !query.trim().is_empty();
     let found = is_searching.then(|| {
         let others = card::rules().into_iter().chain(card::challenges());
@@ -78,7 +78,7 @@ pub fn Learn(props: &LearnProps) -> Html {
 /// The Challenges page.
 pub fn challenges(dispatch: &Callback<Action>) -> Html {
     let all = card::challenges();
-    let done = lessons::completed_ids();
+    let done = progress::completed_ids();
     html! {
         <div id="challenges" class="course">
             <header>
@@ -98,7 +98,7 @@ pub fn challenges(dispatch: &Callback<Action>) -> Html {
 
 /// A link to the story, which is the first card.
 fn start_button(dispatch: &Callback<Action>) -> Html {
-    let onclick = lessons::link_handler(dispatch, Action::OpenPage(Page::Story));
+    let onclick = learn::link_handler(dispatch, Action::OpenPage(Page::Story));
     let label = t!("course.start", title = t!("course.story"));
     html! { <a id="course-next" href="?story" {onclick}>{ label }</a> }
 }
@@ -113,7 +113,7 @@ fn next_button(dispatch: &Callback<Action>, entries: &[Entry], done: &[String]) 
         t!("course.start", title)
     };
     Some(html! {
-        <a id="course-next" href={next.href()} onclick={lessons::lesson_link_handler(dispatch, &next.id)}>{ label }</a>
+        <a id="course-next" href={next.href()} onclick={learn::lesson_link_handler(dispatch, &next.id)}>{ label }</a>
     })
 }
 
@@ -172,7 +172,7 @@ fn track(dispatch: &Callback<Action>, track: Track, all: &[Entry], done: &[Strin
 
 /// The card that links to the introductory story.
 fn story_card(dispatch: &Callback<Action>) -> Html {
-    let onclick = lessons::link_handler(dispatch, Action::OpenPage(Page::Story));
+    let onclick = learn::link_handler(dispatch, Action::OpenPage(Page::Story));
     html! {
         <li><a id="to-story" href="?story" {onclick}>
             <div class="thumbnail">{ thumbnail::story() }</div>
@@ -185,7 +185,7 @@ fn story_card(dispatch: &Callback<Action>) -> Html {
 
 /// The card that opens the bundled recording of a real failover.
 fn failover_card(dispatch: &Callback<Action>) -> Html {
-    let onclick = lessons::link_handler(dispatch, Action::Replay(ReplayAction::Example));
+    let onclick = learn::link_handler(dispatch, Action::Replay(ReplayAction::Example));
     html! {
         <li><a id="to-failover" href="?mode=live" {onclick}>
             <div class="thumbnail">{ thumbnail::failover() }</div>
@@ -198,11 +198,11 @@ fn failover_card(dispatch: &Callback<Action>) -> Html {
 
 /// The card that links to "Break a rule". A build without mutants (deliberate bugs) has none.
 fn rules_card(dispatch: &Callback<Action>, done: &[String]) -> Option<Html> {
-    let files = crate::pages::learn::rules::all();
+    let files = crate::model::broken_rules::all();
     let first = files.first()?;
     let count = files.len();
     let done = files.iter().filter(|file| done.contains(&file.id)).count();
-    let onclick = lessons::link_handler(dispatch, Action::OpenPage(Page::Rules));
+    let onclick = learn::link_handler(dispatch, Action::OpenPage(Page::Rules));
     Some(html! {
         <li class="wide"><a id="rules-open" href="?break" {onclick}>
             <div class="thumbnail" aria-hidden="true">{ crate::pages::learn::rules::source(first) }</div>

@@ -3,9 +3,10 @@
 use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand};
 use crate::model::display::DisplayOptions;
-use crate::model::lessons::mark_completed;
-use crate::pages::learn::challenge_strip::{self, ChallengeStrip};
+use crate::model::{broken_rules, challenges};
+use crate::pages::learn::challenge_strip::ChallengeStrip;
 use crate::pages::learn::course::lesson_after;
+use crate::pages::learn::progress::mark_completed;
 use crate::pages::learn::rules;
 use crate::widgets::sentence::emphasize_names;
 use crate::widgets::view_prop::ViewProp;
@@ -167,7 +168,7 @@ fn primary_button(props: &StripProps) -> Html {
     // scenario. It only offers to replay such a scenario with the Raft rule enabled again.
     let next_lesson = || lesson_after(&lesson.id).filter(|_| !props.is_in_story);
     let rule_button = rules::next_button(&lesson.id)
-        .filter(|_| !props.is_in_story || rules::disables_rule(&lesson.id));
+        .filter(|_| !props.is_in_story || broken_rules::disables_rule(&lesson.id));
     // The first case that applies gives the button's element ID, class, label and command.
     // `is_on_branch` is false once the reader has left the lesson's script.
     let (id, class, label, command) = if !lesson.is_on_branch {
@@ -201,7 +202,7 @@ fn primary_button(props: &StripProps) -> Html {
         )
     } else if let Some(button) = rule_button {
         (button.element_id, "primary", button.label, button.command)
-    } else if let Some(id) = challenge_strip::solved_by(&lesson.id) {
+    } else if let Some(id) = challenges::solved_by(&lesson.id) {
         // This lesson showed a challenge's solution, so let the reader try the challenge.
         (
             "lesson-try",
@@ -237,11 +238,11 @@ fn secondary_buttons(props: &StripProps) -> Html {
     let rule = rules::of_lesson(&lesson.id).filter(|_| is_finished && !props.is_in_story);
     // After a run with a disabled Raft rule, the primary button replays it with the rule enabled.
     // The free play button is then not highlighted.
-    let offers_replay = rules::disables_rule(&lesson.id);
+    let offers_replay = broken_rules::disables_rule(&lesson.id);
     // The primary button already offers a restart after the last lesson.
     let primary_restarts = is_finished
         && lesson_after(&lesson.id).is_none()
-        && rules::scenario_for(&lesson.id).is_none();
+        && broken_rules::scenario_for(&lesson.id).is_none();
     html! { <>
         if lesson.is_on_branch { { for lesson.forks.iter().map(fork_button) } }
         if props.is_in_story && is_finished {

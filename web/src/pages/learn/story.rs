@@ -15,7 +15,7 @@ use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::display::DisplayOptions;
-use crate::model::lessons;
+use crate::model::{broken_rules, lessons};
 use crate::pages::learn::figure::Figure;
 use crate::pages::learn::lesson_strip::LessonStrip;
 use crate::pages::learn::rules;
@@ -185,10 +185,10 @@ impl Component for Chapter {
         let id = lesson
             .as_ref()
             .map_or(&self.free_play.lesson, |lesson| &lesson.id);
-        let rule = rules::scenario_for(id);
+        let rule = broken_rules::scenario_for(id);
         // A chapter about a Raft rule shows the rule's source code. The lines appear deleted while
         // the scenario runs without the rule.
-        let is_deleted = self.is_started && rules::disables_rule(id);
+        let is_deleted = self.is_started && broken_rules::disables_rule(id);
         let source_toggle = rule
             .as_ref()
             .map(|rule| self.source_toggle(rule, is_deleted));
@@ -308,7 +308,7 @@ impl Chapter {
         // The figure of a "Break a rule" scenario appears below the button that starts it, so scroll
         // as far as needed to reveal the figure.
         let reveals_figure =
-            matches!(command, LessonCommand::Start(id) if rules::scenario_for(id).is_some());
+            matches!(command, LessonCommand::Start(id) if broken_rules::scenario_for(id).is_some());
         self.max_scroll = if reveals_figure {
             f64::INFINITY
         } else {
@@ -317,11 +317,11 @@ impl Chapter {
         self.free_play = FreePlay::default();
         if let (LessonCommand::Leave, Some(lesson)) = (command, self.driver.lesson()) {
             self.free_play.display = DisplayOptions::of_lesson(&lesson);
-            if rules::scenario_for(&lesson.id).is_some() {
+            if broken_rules::scenario_for(&lesson.id).is_some() {
                 // A "Break a rule" scenario stops the timers and ends in a safety violation, so
                 // free play needs a new cluster.
                 let mut setup = self.driver.history().setup().clone();
-                let defaults = crate::app::url_state::default_setup();
+                let defaults = crate::model::setup::default_setup();
                 setup.timing = defaults.timing;
                 setup.client_timeouts = defaults.client_timeouts;
                 self.driver.restart(setup);

@@ -1,47 +1,16 @@
 //! Controls for splitting, merging and removing ranges, and the progress of the key migration.
 
-use super::{RangesProps, Scene, Section};
+use super::{RangesProps, Section};
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::source::ranges::Scene;
+use crate::source::ranges::changes::{merge, split};
 use crate::source::ranges::labels::action_label;
 use raftwerk_sim::ranges::Event;
-use raftwerk_wire::ranges::{KeyMigration, KeyRange, MigrationEvent, MigrationPhase, RangeChange};
+use raftwerk_wire::ranges::{KeyRange, MigrationEvent, MigrationPhase, RangeChange};
 use yew::prelude::*;
 
-/// Splits a range at a key, or in the middle if `at` is `None`.
-pub fn split(name: &str, at: Option<&str>, new: &str) -> Event {
-    Event::Change(RangeChange::Split {
-        name: name.into(),
-        at: at.map(str::to_string),
-        to: None,
-        new: new.into(),
-    })
-}
-
-/// Creates a range from an interval of `main`.
-pub fn split_main(new: &str, from: &str, to: &str) -> Event {
-    Event::Change(RangeChange::Split {
-        name: raftwerk_wire::ranges::MAIN.into(),
-        at: Some(from.into()),
-        to: Some(to.into()),
-        new: new.into(),
-    })
-}
-
-/// Merges a range into an adjacent one.
-pub fn merge(name: &str, into: &str) -> Event {
-    let name = name.into();
-    let into = into.into();
-    Event::Change(RangeChange::Merge { name, into })
-}
-
 impl Scene {
-    /// The key migration, while it is copying keys.
-    pub fn copying(&self) -> Option<&KeyMigration> {
-        let migration = self.view.map.migration.as_deref();
-        migration.filter(|migration| migration.phase == MigrationPhase::Copying)
-    }
-
     /// The ranges to draw on the ring. A new range appears as soon as keys are being copied to it.
     pub(super) fn ranges_on_ring(&self) -> Vec<KeyRange> {
         let mut map = self.view.map.clone();

@@ -1,7 +1,8 @@
 //! A node's state as named fields, and tracking of which fields its last event changed.
 
 use crate::base::text::t;
-use crate::panels::panel::{format_duration, node_or_dash};
+use crate::base::units::format_duration;
+use crate::panels::panel::node_or_dash;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::view::{NodeCondition, NodeView, TimerView};

@@ -3,6 +3,7 @@
 use super::{action, actions, fact, lock_hint};
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::model::nodes;
 use crate::panels::panel::{PanelProps, node_link};
 use crate::panels::run_controls;
 use crate::stage::menus;
@@ -47,7 +48,7 @@ fn arrow(from: u64, to: u64) -> String {
 /// how many messages it carries.
 fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
     let view = &*props.view;
-    let cut = menus::is_cut(view, from, to);
+    let cut = nodes::is_cut(view, from, to);
     let state = match (cut, menus::is_clogged(view, from, to)) {
         (true, true) => t!("inspector.cut_clogged"),
         (true, false) => t!("inspector.cut"),

@@ -3,12 +3,10 @@
 use super::{action, fact};
 use crate::base::palette::term_class;
 use crate::base::text::t;
+use crate::base::units::{format_coarse, format_duration, format_time};
 use crate::model::action::{Action, Selection};
-use crate::model::message::{self, Message};
-use crate::panels::panel::{
-    PanelProps, client_link, format_coarse, format_duration, format_time, node_link,
-};
-use crate::stage::geometry::Endpoints;
+use crate::model::message::{self, Endpoints, Message};
+use crate::panels::panel::{PanelProps, client_link, node_link};
 use crate::stage::menus;
 use crate::widgets::shortcuts::Shortcut;
 use raftwerk_sim::Action as SimAction;

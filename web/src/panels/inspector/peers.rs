@@ -1,7 +1,8 @@
 //! A leader's replication progress per peer, and in Live mode, what leaders report about a node.
 
 use crate::base::text::t;
-use crate::panels::panel::{PanelProps, format_coarse, format_duration, node_link};
+use crate::base::units::{format_coarse, format_duration};
+use crate::panels::panel::{PanelProps, node_link};
 use raftwerk_core::trace::{Pace, Role};
 use raftwerk_wire::view::{NodeCondition, NodeView, PeerView};
 use yew::prelude::*;

@@ -1,8 +1,9 @@
 //! The list of client operations with their outcomes and latencies.
 
 use crate::base::text::t;
+use crate::base::units::format_duration;
 use crate::model::cluster::Capabilities;
-use crate::panels::panel::{PanelProps, format_duration};
+use crate::panels::panel::PanelProps;
 use crate::widgets::expandable::ExpandableText;
 use raftwerk_wire::view::{ClientView, OperationView};
 use yew::prelude::*;

@@ -5,11 +5,13 @@ use super::ghosts::Ghost;
 use super::grid::{Grid, compacted_through};
 use crate::base::palette::term_class;
 use crate::base::text::t;
+use crate::base::units::format_coarse;
 use crate::model::action::{Action, Selection};
 use crate::model::display::Mention;
 use crate::model::entry::{self, CommittedLog, Status};
-use crate::panels::panel::{PanelProps, format_coarse, report_age};
+use crate::panels::panel::{PanelProps, report_age};
 use crate::stage::node::{CROWN, condition_attribute};
+use crate::widgets::cell;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{CommandView, EntryView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
@@ -115,8 +117,8 @@ impl Rows<'_> {
             let removed = &ghost.entry;
             html! {
                 <span key={format!("{}-{}", removed.index, removed.term)} aria-hidden="true"
-                    class={classes!(entry::class(removed, Status::Conflicting), "ghost")} style={grid.column_style(removed.index)}>
-                    { entry::contents(removed, display.terms) }</span>
+                    class={classes!(cell::class(removed, Status::Conflicting), "ghost")} style={grid.column_style(removed.index)}>
+                    { cell::contents(removed, display.terms) }</span>
             }
         };
         // New entries slide in from the row of the node's leader. `row_offset` is the distance in rows.
@@ -158,7 +160,7 @@ impl Rows<'_> {
         let is_highlighted = props.display.highlights_value(entry::label(entry))
             || props.display.key.is_none() && props.display.highlights(&Mention::Term(term));
         let class = classes!(
-            entry::class(entry, status),
+            cell::class(entry, status),
             is_unsynced.then_some("unsynced"),
             replaces_lost.then_some("replaces-lost"),
             is_highlighted.then_some("named"),
@@ -182,7 +184,7 @@ impl Rows<'_> {
         html! {
             <span key={format!("{index}-{term}")} {class} {title} style={self.grid.column_style(index)} data-entry={index.to_string()}
                 data-log={node.id.to_string()} data-term={term.to_string()}>
-                { entry::contents(entry, props.display.terms) }
+                { cell::contents(entry, props.display.terms) }
             </span>
         }
     }

@@ -4,11 +4,10 @@
 use super::axis::Axis;
 use super::target::HitTarget;
 use crate::base::text::t;
+use crate::base::units::format_time;
 use crate::model::action::Selection;
-use crate::model::message::Message;
+use crate::model::message::{Endpoints, Message};
 use crate::model::replicas;
-use crate::panels::panel::format_time;
-use crate::stage::geometry::Endpoints;
 use raftwerk_core::trace::{Event, Kind};
 use raftwerk_sim::{
     History, MessageCache, MessageInFlight, Timeline, TimelineMarker, TimelineMarkerKind,

@@ -1,9 +1,10 @@
 //! The timeline clock, which counts microseconds in the browser, and its conversion to the Unix time
 //! that links carry.
 
-use super::{Live, SeekOutcome};
+use super::Live;
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::model::cluster::SeekOutcome;
 
 /// The timeline clock's value at page load (microseconds). It is over a year, so that earlier
 /// events have positive times, and small enough to be exact in an `f64`.
@@ -18,7 +19,7 @@ pub fn page_load_unix_time() -> u64 {
 /// Now on the clock of the timeline, microseconds.
 #[must_use]
 pub fn browser_now() -> u64 {
-    PAGE_LOAD_TIME + (crate::source::simulated::real_now() * 1_000.0) as u64
+    PAGE_LOAD_TIME + (crate::base::browser::real_now() * 1_000.0) as u64
 }
 
 impl Live {

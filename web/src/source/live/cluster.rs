@@ -1,10 +1,9 @@
 //! Real nodes, or a recording of them, as a [`Cluster`].
 
 use crate::model::action::{Action, FaultSupport};
-use crate::model::cluster::{Capabilities, Cluster};
+use crate::model::cluster::{Capabilities, Cluster, SeekOutcome, Undo};
 use crate::model::narration::is_narrated;
-use crate::source::live::{Live, SeekOutcome, is_routine};
-use crate::source::simulated::Undo;
+use crate::source::live::{Live, is_routine};
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::recording::is_election;

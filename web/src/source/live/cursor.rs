@@ -4,20 +4,10 @@ use super::aggregator::Aggregator;
 use super::overview::nearest_mark;
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::model::cluster::SeekOutcome;
 
 /// The distance of one keyboard time step (microseconds).
 const TIME_STEP: u64 = 1_000_000;
-
-/// The result of a seek.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SeekOutcome {
-    /// The cursor is at the requested time, or follows the present again.
-    Moved,
-    /// There is nothing to seek to, for this reason.
-    Failed(&'static str),
-    /// The action is not a playback action.
-    NotHandled,
-}
 
 /// Selects the time that the UI shows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

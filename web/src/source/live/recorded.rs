@@ -4,10 +4,11 @@
 mod check;
 
 use super::aggregator::Aggregator;
-use super::cursor::{Cursor, SeekOutcome};
+use super::cursor::Cursor;
 use super::{Inner, Live, TICK_MS, backfill, browser_now};
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::model::cluster::SeekOutcome;
 use gloo_timers::callback::Interval;
 use raftwerk_sim::{decode, strip_code_fence};
 use raftwerk_wire::recording::{ClusterRecording, FailedCheck, VERSION, Window};

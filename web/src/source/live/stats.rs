@@ -1,19 +1,15 @@
 //! Polls the cluster's metrics once a second while they are shown, and fetches only the missing samples.
 
+use crate::base::browser::real_now;
 use crate::base::text::t;
-use crate::model::action::Action;
-use crate::panels::panel::format_coarse;
+use crate::base::units::format_coarse;
 use crate::source::host::Host;
 use crate::source::live::http::send;
 use crate::source::live::requests::{Request, describe_problem};
 use crate::source::live::{Live, browser_now};
-use crate::source::simulated::real_now;
 use raftwerk_wire::metrics::{ClusterMetrics, HISTORY_SECONDS, MetricsSample};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use wasm_bindgen_futures::JsFuture;
-use web_sys::Response;
-use yew::prelude::*;
 
 /// The time between requests (milliseconds).
 const POLL_INTERVAL: f64 = 1_000.0;
@@ -206,44 +202,9 @@ async fn fetch(cached: Rc<CachedStats>) {
     NEXT_POLL.set(next_poll);
 }
 
-/// A button that sends a request that needs authentication. The browser then prompts for a password, and
-/// sends it with all later requests.
-pub fn sign_in(dispatch: &Callback<Action>) -> Html {
-    let dispatch = dispatch.clone();
-    let onclick = Callback::from(move |_| {
-        // Call `fetch` directly, because the usual request timeout would close the browser's
-        // password dialog.
-        let request = web_sys::window().map(|window| window.fetch_with_str("v1/access"));
-        let (Some(request), dispatch) = (request, dispatch.clone()) else {
-            return;
-        };
-        wasm_bindgen_futures::spawn_local(async move {
-            let result = JsFuture::from(request).await;
-            if result.is_ok_and(|result| Response::from(result).status() == 403) {
-                dispatch.emit(Action::Toast(t!("console.not_root").to_string()));
-            }
-        });
-    });
-    html! { <button class="sign-in" {onclick}>{ t!("console.sign_in") }</button> }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pages::console::health::Health;
-
-    #[test]
-    fn a_user_without_the_root_role_sees_a_lost_server() {
-        let health = |is_unreachable| {
-            Health::of(&CachedStats {
-                access: Access::KeysOnly,
-                is_unreachable,
-                ..CachedStats::default()
-            })
-        };
-        assert_eq!(health(false), Health::SignedIn);
-        assert_eq!(health(true), Health::NoContact);
-    }
 
     #[test]
     fn merge_keeps_ten_minutes_and_the_fuller_sample() {

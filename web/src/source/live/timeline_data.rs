@@ -2,7 +2,8 @@
 
 use super::overview::{MarkKind, Overview, Span, SpanState};
 use crate::base::text::t;
-use crate::panels::panel::format_coarse;
+use crate::base::units::format_coarse;
+use crate::model::replicas::Replicas;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{Lane, Timeline, TimelineMarker, TimelineMarkerKind};
 use raftwerk_wire::view::NodeCondition;
@@ -23,6 +24,18 @@ pub struct LiveTimeline {
 }
 
 impl LiveTimeline {
+    /// Translates a range's lanes to node IDs, keeping only the lane of each node's newest replica.
+    #[must_use]
+    pub fn by_node(mut self, replicas: &Replicas) -> LiveTimeline {
+        self.overview.lanes.retain_mut(|lane| {
+            let replica = lane.node;
+            lane.node = replicas.node(replica);
+            replicas.replica_on(lane.node) == replica
+        });
+        self.overview.lanes.sort_by_key(|lane| lane.node);
+        self
+    }
+
     /// Converts to the timeline widget's format. Times count from `overview.from`, and positions
     /// are absolute times on the timeline clock.
     #[must_use]

@@ -5,7 +5,7 @@ use super::script::{Lesson, lesson_named};
 use super::simulation::MAX_TICKS;
 use super::state::{State, client_write};
 use crate::base::text::{UserError, t};
-use crate::pages::ranges::key_migration::{merge, split, split_main};
+use crate::source::ranges::changes::{merge, split, split_main};
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{History, MAX_FILE, Recording, decode, decode_token, strip_code_fence};
 use raftwerk_wire::ranges::RangeChange;

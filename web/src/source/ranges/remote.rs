@@ -2,14 +2,14 @@
 //! the Ranges view can follow the timeline into the past.
 
 use super::state::{AnimatedWrite, REPLICATION_TICKS, TICKS_TO_REACH_LEADER, animate_migration};
+use crate::base::browser::real_now;
 use crate::base::text::UserError;
 use crate::model::action::Action;
 use crate::model::replicas::Replicas;
-use crate::pages::ranges::Scene;
 use crate::source::live::http::{RANGES, send};
 use crate::source::live::requests::{Request, describe_problem};
 use crate::source::live::{Live, stats};
-use crate::source::simulated::real_now;
+use crate::source::ranges::Scene;
 use raftwerk_wire::ranges::{RangeChange, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use std::cell::RefCell;

@@ -2,7 +2,7 @@
 //! next step starts when the cluster is idle again. A test checks the captions' claims.
 
 use super::state::client_write;
-use crate::pages::ranges::key_migration::split;
+use crate::source::ranges::changes::split;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::ranges::RangeChange;
 

@@ -4,7 +4,7 @@ use super::labels::action_label;
 use super::state::State;
 use crate::base::text::{self, t};
 use crate::model::replicas::Replicas;
-use crate::pages::ranges::Scene;
+use crate::source::ranges::Scene;
 use raftwerk_sim::ranges::TICK;
 use raftwerk_sim::scenario::{LessonStatus, LessonView, Task};
 use raftwerk_sim::{Action as SimAction, Recording};

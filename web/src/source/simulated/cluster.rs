@@ -2,11 +2,9 @@
 
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport};
-use crate::model::cluster::{Capabilities, Cluster};
+use crate::model::cluster::{Capabilities, Cluster, EventPosition, SeekOutcome, Undo};
 use crate::model::replicas::{self, Replicas};
-use crate::source::live::SeekOutcome;
-use crate::source::simulated::{Driver, Model, Undo};
-use crate::widgets::playback_controls::EventPosition;
+use crate::source::simulated::{Driver, Model};
 use raftwerk_sim::{Action as SimAction, BranchInfo, Timeline, TimelineMarker};
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 use std::rc::Rc;

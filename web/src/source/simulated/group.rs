@@ -1,8 +1,9 @@
 //! Playback of a single Raft group.
 
-use super::{Driver, Model, Undo};
-use crate::app::settings::preset;
+use super::{Driver, Model};
 use crate::base::text::{UserError, t};
+use crate::model::cluster::Undo;
+use crate::model::setup::preset;
 use raftwerk_core::Switches;
 use raftwerk_sim::scenario::{Advance, Lesson};
 use raftwerk_sim::{

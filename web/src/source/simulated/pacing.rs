@@ -1,7 +1,8 @@
 //! Playback pacing for a single Raft group: lessons, reduced motion, idle periods and violations.
 
+use super::Driver;
 use super::play::FRAME_BUDGET_MS;
-use super::{Driver, real_now};
+use crate::base::browser::real_now;
 use crate::model::message;
 use raftwerk_sim::scenario::Advance;
 use raftwerk_wire::view::NodeCondition;

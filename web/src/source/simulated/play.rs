@@ -1,6 +1,7 @@
 //! Playback: the events that one animation frame runs.
 
-use super::{Driver, Model, real_now};
+use super::{Driver, Model};
+use crate::base::browser::real_now;
 use crate::model::speed::rate;
 use raftwerk_sim::scenario::Advance;
 

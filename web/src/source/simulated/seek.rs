@@ -1,6 +1,7 @@
 //! Seeking: by event, by notable event, by time, and between branches.
 
-use super::{Driver, Model, Undo};
+use super::{Driver, Model};
+use crate::model::cluster::Undo;
 use raftwerk_sim::scenario::Advance;
 
 /// How far ahead to search for a notable event, in simulated microseconds.

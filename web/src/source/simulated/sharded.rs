@@ -1,10 +1,12 @@
 //! Playback of a cluster with ranges. Its events are ticks.
 
-use super::{Driver, Model, Undo};
+use super::{Driver, Model};
 use crate::base::text::{UserError, t};
 use crate::model::action::LessonCommand;
+use crate::model::cluster::Undo;
 use crate::model::speed::rate;
-use crate::pages::ranges::{Scene, split_main};
+use crate::source::ranges::Scene;
+use crate::source::ranges::changes::split_main;
 use crate::source::ranges::link::{Link, MAX_ACTIONS, MAX_RECORDED_TICKS, Operation};
 use crate::source::ranges::state::State;
 use raftwerk_sim::ranges::{Event, TICK};

@@ -1,6 +1,7 @@
 //! The straight paths that messages take, and where a partition ends them.
 
-use super::{Endpoints, Geometry, Point, Rect, Segment, Slot};
+use super::{Geometry, Point, Rect, Segment, Slot};
+use crate::model::message::Endpoints;
 
 /// The number of points at which a path is tested for obstacles.
 const SAMPLES: u32 = 24;

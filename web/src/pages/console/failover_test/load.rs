@@ -4,10 +4,10 @@
 //! The keys are attached to a lease, so they expire even if the browser tab is closed. Each
 //! response names the leader that sent it, which is how the workload detects a leader change.
 
+use crate::base::browser::real_now;
 use crate::base::text::t;
 use crate::source::live::http::send_with;
 use crate::source::live::requests::{Reply, Request, describe_problem, encode};
-use crate::source::simulated::real_now;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, ListPage};
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::cell::RefCell;

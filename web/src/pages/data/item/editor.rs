@@ -1,7 +1,7 @@
 //! The key editor: its text field, buttons and conflict notices.
 
 use super::{EditKind, KeyDetails, Msg, callback_for};
-use crate::app::share::can_copy;
+use crate::base::browser::can_copy;
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::pages::data::change::{Conflict, Outcome};

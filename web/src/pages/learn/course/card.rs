@@ -4,6 +4,7 @@ use super::thumbnail::{self, Thumbnail};
 use crate::base::text::{language, t};
 use crate::model::action::Action;
 use crate::model::lessons::{self, text};
+use crate::pages::learn;
 use raftwerk_sim::scenario::{ScenarioFile, Topic};
 use std::sync::Arc;
 use yew::prelude::*;
@@ -146,7 +147,7 @@ pub fn lessons() -> Vec<Entry> {
 /// The scenarios that disable one Raft rule. The text `harm` says what then goes wrong.
 pub fn rules() -> Vec<Entry> {
     let entry = |file| Entry::of(file, "harm", Kind::Rule);
-    crate::pages::learn::rules::all()
+    crate::model::broken_rules::all()
         .iter()
         .map(entry)
         .collect()
@@ -154,10 +155,7 @@ pub fn rules() -> Vec<Entry> {
 
 pub fn challenges() -> Vec<Entry> {
     let entry = |file| Entry::of(file, "question", Kind::Challenge);
-    crate::pages::learn::challenge_strip::all()
-        .iter()
-        .map(entry)
-        .collect()
+    crate::model::challenges::all().iter().map(entry).collect()
 }
 
 fn topic_name(topic: Topic) -> &'static str {
@@ -185,7 +183,7 @@ pub fn card(dispatch: &Callback<Action>, entry: &Entry, done: &[String]) -> Html
     let is_challenge = matches!(entry.kind, Kind::Challenge(_));
     html! {
         <li key={entry.id.clone()}>
-            <a href={entry.href()} onclick={lessons::lesson_link_handler(dispatch, &entry.id)} data-done={is_done.to_string()}
+            <a href={entry.href()} onclick={learn::lesson_link_handler(dispatch, &entry.id)} data-done={is_done.to_string()}
                 data-lesson={entry.track().map(|_| entry.id.clone())}
                 data-challenge={is_challenge.then(|| entry.id.clone())}>
                 <div class="thumbnail">{ picture }</div>

@@ -43,7 +43,7 @@ pub fn Thumbnail(props: &ThumbnailProps) -> Html {
         let id = id.clone();
         let compute = move || {
             // The network links in a challenge's picture would give its solution away.
-            let has_links = crate::pages::learn::challenge_strip::find(&id).is_none();
+            let has_links = crate::model::challenges::find(&id).is_none();
             let picture = most_eventful_view(&id)
                 .map_or_else(Html::default, |view| cluster(&view, has_links));
             CACHE.with_borrow_mut(|cache| cache.insert(id, picture));

@@ -1,22 +1,23 @@
 //! The "Break a rule" page.
 
-use super::all;
 use super::source::source;
 use crate::base::text::t;
 use crate::model::action::Action;
-use crate::model::lessons::{self, text};
+use crate::model::broken_rules::all;
+use crate::model::lessons::text;
 use crate::model::page::Page;
+use crate::pages::learn::{self, progress};
 use raftwerk_sim::scenario::ScenarioFile;
 use yew::prelude::*;
 
 /// A card for each rule that can be disabled.
 pub fn cards(dispatch: &Callback<Action>) -> Html {
     let files = all();
-    let done = lessons::completed_ids();
+    let done = progress::completed_ids();
     let cards = files
         .iter()
         .map(|file| card(dispatch, file, done.contains(&file.id)));
-    let learn = lessons::link_handler(dispatch, Action::OpenPage(Page::Lessons));
+    let learn = learn::link_handler(dispatch, Action::OpenPage(Page::Lessons));
     html! {
         <div id="rules">
             <a id="to-learn" href="?lessons" onclick={learn}>{ t!("course.title") }</a>
@@ -28,7 +29,7 @@ pub fn cards(dispatch: &Callback<Action>) -> Html {
 }
 
 fn card(dispatch: &Callback<Action>, file: &ScenarioFile, is_done: bool) -> Html {
-    let onclick = lessons::lesson_link_handler(dispatch, &file.id);
+    let onclick = learn::lesson_link_handler(dispatch, &file.id);
     html! {
         <li>
             <h2>

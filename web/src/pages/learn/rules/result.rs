@@ -2,9 +2,9 @@
 //! its end. For other lessons, these functions render nothing.
 
 use super::source::source;
-use super::{ALL, disables_rule, scenario_for};
 use crate::base::text::t;
 use crate::model::action::LessonCommand;
+use crate::model::broken_rules::{all, disables_rule, scenario_for};
 use crate::model::lessons::text;
 use raftwerk_sim::scenario::{LessonStatus, LessonView, WITHOUT_MUTANT_SUFFIX};
 use raftwerk_wire::view::ClusterView;
@@ -65,13 +65,12 @@ pub fn next_button(id: &str) -> Option<NextButton> {
             command: LessonCommand::Start(format!("{id}{WITHOUT_MUTANT_SUFFIX}")),
         });
     }
-    let next = ALL.with(|all| {
-        let index = all.iter().position(|other| other.id == file.id)?;
-        all.get((index + 1) % all.len()).cloned()
-    })?;
+    let all = all();
+    let index = all.iter().position(|other| other.id == file.id)?;
+    let next = &all[(index + 1) % all.len()];
     Some(NextButton {
         element_id: "rule-next",
-        label: t!("rules.next", title = text(&next, "title")),
+        label: t!("rules.next", title = text(next, "title")),
         command: LessonCommand::Start(next.id.clone()),
     })
 }

@@ -5,9 +5,10 @@ use crate::base::text::t;
 use crate::model::action::{Action, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::display::DisplayOptions;
+use crate::model::nodes;
 use crate::source::simulated::Driver;
 use crate::stage::layout::Layout;
-use crate::stage::{SharedLayer, Stage, menus};
+use crate::stage::{SharedLayer, Stage};
 use crate::widgets::view_prop::ViewProp;
 use gloo_timers::callback::Interval;
 use raftwerk_sim::{Action as SimAction, Op};
@@ -60,7 +61,7 @@ impl Component for Cover {
     type Properties = CoverProps;
 
     fn create(ctx: &Context<Self>) -> Cover {
-        let mut setup = crate::app::url_state::default_setup();
+        let mut setup = crate::model::setup::default_setup();
         // A short client timeout lets writes resume soon after a failover.
         setup.client_timeouts.attempt = WRITE_INTERVAL;
         let mut driver = Driver::new(setup);
@@ -137,7 +138,7 @@ impl Component for Cover {
         cluster.client_flights.clear();
         self.layer.0.borrow_mut().set_now(self.driver.playhead());
         // Show the election timers only while there is no leader.
-        let timers = menus::newest_leader(&view).is_none();
+        let timers = nodes::newest_leader(&view).is_none();
         let display = DisplayOptions {
             values: true,
             terms: false,
@@ -172,7 +173,7 @@ impl Cover {
     /// Sends the next write, if one is due and the previous one has finished.
     fn write_if_due(&mut self) {
         let view = self.driver.view();
-        let Some(leader) = menus::newest_leader(&view).filter(|_| view.now >= self.next_write)
+        let Some(leader) = nodes::newest_leader(&view).filter(|_| view.now >= self.next_write)
         else {
             return;
         };
@@ -207,7 +208,7 @@ fn caption(view: &ClusterView) -> &'static str {
         .count();
     if 2 * down > view.nodes.len() {
         t!("story.cover_stopped")
-    } else if menus::newest_leader(view).is_none() {
+    } else if nodes::newest_leader(view).is_none() {
         t!("story.cover_electing")
     } else if down > 0 {
         t!("story.cover_survived")

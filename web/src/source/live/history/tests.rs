@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::model::action::Action;
+use crate::model::cluster::SeekOutcome;
 use crate::source::live::aggregator::Aggregator;
-use crate::source::live::cursor::{Cursor, SeekOutcome};
+use crate::source::live::cursor::Cursor;
 use crate::source::live::overview::{SpanState, overview};
 use raftwerk_core::trace::{Cause, Event, Kind, Role};
 use raftwerk_core::{NodeId, Span, Term, Time};

@@ -1,20 +1,13 @@
 //! Saves a replay as a file: a recording that is cut to the replay, and names its subject.
 
 use super::Replay;
+use crate::model::action::Contents;
 use raftwerk_wire::observe::{ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::{ClusterRecording, ReplayTarget, Window};
 use raftwerk_wire::view::{CommandView, NodeView};
 
 /// How much is kept on both sides of the replay, in microseconds. Those messages help to align the clocks.
 const MARGIN: u64 = 100_000;
-
-/// Whether a file includes the cluster's data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Contents {
-    /// No keys, values, ranges, users or roles.
-    Redacted,
-    WithData,
-}
 
 impl Replay {
     pub fn to_recording(&self, contents: Contents) -> ClusterRecording {

@@ -1,9 +1,8 @@
 //! Tests replays against the recorded failover and variations of it.
 
-use super::file::Contents;
 use super::gaps::GapKind;
 use super::*;
-use crate::model::action::Action;
+use crate::model::action::{Action, Contents};
 use crate::model::cluster::Cluster;
 use crate::model::narration::{Sources, is_narrated, narrate};
 use crate::model::periods::Phase;
