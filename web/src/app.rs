@@ -205,7 +205,7 @@ impl App {
     fn subscribe(&self, ctx: &Context<Self>) {
         let link = ctx.link().clone();
         debug_api::install(&self.shared);
-        frame_loop::start(self.shared.clone(), link.callback(|()| Msg::ClusterChanged));
+        frame_loop::start(&self.shared, link.callback(|()| Msg::ClusterChanged));
         keyboard::watch(link.callback(Msg::Key));
         url_state::watch(link.callback(|()| Msg::UrlChanged));
         host::watch(link.callback(Msg::Host));

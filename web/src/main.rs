@@ -26,16 +26,14 @@ mod stage;
 mod style_scopes;
 mod widgets;
 
+use crate::base::browser::document;
 use widgets::panes;
 
 // `t!` expands to `crate::text::get`.
 use base::text;
 
 fn main() {
-    let Some(root) = web_sys::window()
-        .and_then(|window| window.document())
-        .and_then(|document| document.get_element_by_id("app"))
-    else {
+    let Some(root) = document().and_then(|document| document.get_element_by_id("app")) else {
         return;
     };
     app::media::restore_language();

@@ -38,6 +38,7 @@ use crate::widgets::size::SizeWatch;
 use crate::widgets::view_prop::ViewProp;
 use geometry::{Contents, Geometry};
 use gesture::Gesture;
+use gloo_render::AnimationFrame;
 use gloo_timers::callback::Timeout;
 use layer::Layer;
 use layout::Layout;
@@ -177,6 +178,7 @@ pub struct Stage {
     geometry: Geometry,
     /// The layout at the start of a slide, and its start time.
     slide: Option<(Geometry, f64)>,
+    slide_frame: Option<AnimationFrame>,
     /// The open context menu: its target and position.
     menu: Option<(Target, (f64, f64))>,
     menu_takes_focus: bool,
@@ -211,6 +213,7 @@ impl Component for Stage {
             final_geometry: Geometry::default(),
             geometry: Geometry::default(),
             slide: None,
+            slide_frame: None,
             menu: None,
             menu_takes_focus: true,
             gesture: Gesture::default(),

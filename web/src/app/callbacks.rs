@@ -38,7 +38,7 @@ impl Callbacks {
             file: link.callback(Msg::File),
             lookup: Callback::from(move |id| {
                 let event = shared.borrow().cluster().find_event(id);
-                event.map(|event| crate::model::replicas::current_replicas().event(event))
+                event.map(|event| shared.borrow().replicas().event(event))
             }),
         }
     }

@@ -7,7 +7,7 @@ use crate::base::text::{UserError, t};
 use crate::model::action::{Action, FaultSupport, LessonCommand, Selection};
 use crate::model::cluster::{SeekOutcome, Undo};
 use crate::model::page::{DisplayMode, Page};
-use crate::model::replicas;
+use crate::pages::console::failover_test::start_load;
 use raftwerk_sim::{Action as SimAction, Setup};
 use std::rc::Rc;
 use yew::prelude::*;
@@ -75,7 +75,7 @@ impl App {
             Action::Unlock(true) => self.lock.unlocked = true,
             Action::Unlock(false) => self.lock.relock(),
             Action::Confirm => self.confirm(ctx),
-            Action::StartLoad => crate::pages::console::failover_test::start_load(),
+            Action::StartLoad => start_load(&self.lock.load, &self.cached_metrics()),
             Action::Replay(action) => self.control_replay(ctx, action),
             Action::Inspect => self.open_tab(Tab::Inspect),
             Action::MoveNode { node, at } => Rc::make_mut(&mut self.stage.layout).put(node, at),
@@ -167,7 +167,7 @@ impl App {
         self.shared.borrow_mut().driver.select_message(message);
         let shows_single_group = self.caps().is_simulated() && !self.router.shows_ranges;
         if shows_single_group {
-            self.feed.view = replicas::current_replicas().view(self.shared.borrow().driver.view());
+            self.feed.view = self.feed.replicas.view(self.shared.borrow().driver.view());
         }
     }
 

@@ -31,10 +31,7 @@ impl App {
                 let events = self.shared.borrow().cluster().recent_events(MAX_EVENTS);
                 // Exported events read the same in every UI language, and name nodes, not replicas.
                 crate::base::text::in_english(|| {
-                    export::save_events(
-                        format,
-                        &crate::model::replicas::current_replicas().events(events),
-                    )
+                    export::save_events(format, &self.feed.replicas.events(events))
                 })
             }
             Export::Print => match web_sys::window().map(|window| window.print()) {

@@ -6,7 +6,8 @@ use crate::app::frame_loop::Shared;
 use crate::base::browser::real_now;
 use crate::model::cluster::{Cluster, EventPosition};
 use crate::model::narration::{self, Line, Sources};
-use crate::model::{periods, replicas};
+use crate::model::periods;
+use crate::model::replicas::Replicas;
 use crate::source::live::timeline_data::LiveTimeline;
 use crate::widgets::timeline;
 use raftwerk_sim::{BranchInfo, Timeline, TimelineMarker};
@@ -41,6 +42,8 @@ pub struct Snapshot {
 /// The cached data that components render. Each part is refreshed at its own interval.
 #[derive(Default)]
 pub struct Feed {
+    /// The mapping that translated the replica IDs in the other fields to node IDs.
+    pub replicas: Replicas,
     /// The node diagram's view as of the last event. It omits the logs, so it is cheap to build.
     pub view: Rc<ClusterView>,
     /// The live cluster as it is now, while a replay is shown in its place.
@@ -75,11 +78,11 @@ impl Feed {
 
     /// Updates the stage's view, and the snapshot and timeline if their intervals have elapsed.
     pub fn refresh(&mut self, shared: &mut Shared) {
-        // If one range's Raft group is shown, `replicas` translates its replica IDs to node IDs.
-        let replicas = replicas::current_replicas();
         let cluster = shared.cluster();
         let now = real_now();
-        self.view = replicas.view(cluster.stage_view());
+        let view = cluster.stage_view();
+        self.replicas = shared.replicas().as_of(&view);
+        self.view = self.replicas.view(view);
         let live_behind_replay = shared.live.as_ref().filter(|_| shared.replay.is_some());
         self.present = live_behind_replay.map(Cluster::stage_view);
         let roles_changed = !same_roles(&self.view, &self.snapshot.view);
@@ -119,7 +122,7 @@ impl Feed {
     /// simulator. The last two are rebuilt only if `is_due`. If a live cluster's nodes go silent,
     /// its timeline is also rebuilt whenever the `age` of their last report changes.
     fn update_timeline(&mut self, shared: &mut Shared, now: f64, is_due: bool) {
-        let replicas = replicas::current_replicas();
+        let replicas = &self.replicas;
         self.phases = None;
         if let Some(player) = &shared.replay {
             let (timeline, phases) = player.replay().timeline();
@@ -133,7 +136,7 @@ impl Feed {
             .filter(|live| is_due || live.age() != self.live_timeline.age)
         {
             self.timeline_at = now;
-            self.live_timeline = Rc::new(live.timeline_data().by_node(&replicas));
+            self.live_timeline = Rc::new(live.timeline_data(replicas));
             self.timeline = Rc::new(self.live_timeline.timeline());
             shared.timeline_start = self.live_timeline.overview.from;
             shared.timeline_duration = self.timeline.end_time;
@@ -158,12 +161,12 @@ impl Feed {
     /// Takes a complete snapshot, and updates the narration and the screen reader's announcement.
     fn take_snapshot(&mut self, shared: &Shared, now: f64) {
         let cluster = shared.cluster();
-        let replicas = replicas::current_replicas();
+        let replicas = &self.replicas;
         self.snapshot_at = now;
         self.snapshot = Snapshot {
             view: replicas.view(Rc::new(cluster.full_view())),
             events: Rc::new(replicas.events(cluster.listed_events())),
-            faults: Rc::new(replicas.marks(cluster.recent_faults(MAX_LISTED_ACTIONS))),
+            faults: Rc::new(cluster.recent_faults(MAX_LISTED_ACTIONS, replicas)),
         };
         let mut actions = self.snapshot.faults.to_vec();
         let mut writes = Vec::new();

@@ -1,17 +1,18 @@
 //! Opens saved runs and recordings from the file picker, drag and drop, or the server.
 
+use crate::base::browser::document;
 use crate::base::text::{UserError, t};
 use crate::source::live::http::send;
 use crate::source::live::recorded::{self, MAX_RECORDING_BYTES};
 use crate::source::live::requests::Request;
 use crate::source::ranges::link::Link;
+use gloo_events::{EventListener, EventListenerOptions};
 use js_sys::Uint8Array;
 use raftwerk_sim::{Recording, too_large_message};
 use raftwerk_wire::recording::ClusterRecording;
 use wasm_bindgen::JsCast;
-use wasm_bindgen::prelude::Closure;
 use wasm_bindgen_futures::JsFuture;
-use web_sys::{DragEvent, File};
+use web_sys::{DragEvent, Event, File};
 use yew::Callback;
 
 /// The parsed contents of a file.
@@ -44,12 +45,12 @@ pub fn open(file: &File, done: Callback<OpenResult>) {
 
 /// Installs a permanent handler that opens files dropped on the page.
 pub fn accept(done: &Callback<OpenResult>) {
-    let Some(document) = web_sys::window().and_then(|window| window.document()) else {
+    let Some(document) = document() else {
         return;
     };
     let done = done.clone();
-    let handler = Closure::<dyn Fn(DragEvent)>::new(move |event: DragEvent| {
-        let Some(data) = event.data_transfer() else {
+    let handler = move |event: &Event| {
+        let Some(data) = event.unchecked_ref::<DragEvent>().data_transfer() else {
             return;
         };
         if !data.types().includes(&"Files".into(), 0) {
@@ -62,10 +63,10 @@ pub fn accept(done: &Callback<OpenResult>) {
         {
             open(&file, done.clone());
         }
-    });
-    let handler = handler.into_js_value();
+    };
+    let options = EventListenerOptions::enable_prevent_default();
     for name in ["dragover", "drop"] {
-        let _ = document.add_event_listener_with_callback(name, handler.unchecked_ref());
+        EventListener::new_with_options(&document, name, options, handler.clone()).forget();
     }
 }
 

@@ -7,6 +7,7 @@
 use crate::base::browser::real_now;
 use crate::model::action::Action;
 use crate::model::cluster::Cluster;
+use crate::model::replicas::Replicas;
 use crate::panels::spacetime::Diagram;
 use crate::source::live::Live;
 use crate::source::live::replay::Player;
@@ -15,11 +16,10 @@ use crate::source::ranges::remote::Remote;
 use crate::source::simulated::cluster::Playback;
 use crate::source::simulated::{Driver, Sharded};
 use crate::stage::SharedLayer;
+use gloo_render::{AnimationFrame, request_animation_frame};
 use gloo_timers::callback::Timeout;
 use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
-use wasm_bindgen::JsCast;
-use wasm_bindgen::prelude::Closure;
 use web_sys::{Element, HtmlElement};
 use yew::{Callback, NodeRef};
 
@@ -135,6 +135,7 @@ pub struct Shared {
     last_late_frame: f64,
     /// A buffer for formatting DOM values, which avoids an allocation per frame.
     text_buffer: String,
+    next_frame: Option<AnimationFrame>,
 }
 
 impl Shared {
@@ -162,6 +163,7 @@ impl Shared {
             last_frame: None,
             last_late_frame: f64::MIN,
             text_buffer: String::new(),
+            next_frame: None,
         }
     }
 
@@ -185,6 +187,14 @@ impl Shared {
                 ..
             } => live,
             _ => self.playback_mut(),
+        }
+    }
+
+    /// Maps the replica IDs of the cluster on screen to nodes.
+    pub fn replicas(&self) -> Replicas {
+        match &self.live {
+            Some(live) => self.remote.replicas(live.range()),
+            None => self.playback().replicas(),
         }
     }
 
@@ -337,27 +347,16 @@ impl Shared {
 }
 
 /// Starts the loop, which runs until the page closes.
-pub fn start(shared: Rc<RefCell<Shared>>, on_change: Callback<()>) {
-    // The callback requests the next frame with itself, so it lives in a shared slot.
-    type Slot = Rc<RefCell<Option<Closure<dyn FnMut(f64)>>>>;
-    let slot: Slot = Rc::default();
-    let next_frame = slot.clone();
-    *slot.borrow_mut() = Some(Closure::new(move |timestamp: f64| {
-        if shared.borrow().is_text_page {
-            let next_frame = next_frame.clone();
-            Timeout::new(TEXT_PAGE_POLL_MS, move || request(&next_frame)).forget();
-            return;
+pub fn start(shared: &Rc<RefCell<Shared>>, on_change: Callback<()>) {
+    let state = shared.clone();
+    shared.borrow_mut().next_frame = Some(request_animation_frame(move |timestamp| {
+        if state.borrow().is_text_page {
+            Timeout::new(TEXT_PAGE_POLL_MS, move || start(&state, on_change)).forget();
+        } else {
+            start(&state, on_change.clone());
+            run_frame(&state, &on_change, timestamp);
         }
-        request(&next_frame);
-        run_frame(&shared, &on_change, timestamp);
     }));
-    request(&slot);
-
-    fn request(slot: &Slot) {
-        if let (Some(window), Some(closure)) = (web_sys::window(), &*slot.borrow()) {
-            let _ = window.request_animation_frame(closure.as_ref().unchecked_ref());
-        }
-    }
 }
 
 /// Advances the cluster by one frame. Renders through Yew only if its state has changed.

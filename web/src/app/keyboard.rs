@@ -6,14 +6,14 @@ use super::panels::{self, FormFocus};
 use super::views::View;
 use super::{App, Tab};
 use crate::app::keyboard::resolve::{KeyCommand, KeyContext, resolve_key};
-use crate::base::browser;
+use crate::base::browser::{self, document};
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, LessonCommand, LivePage, Selection};
 use crate::model::partition;
 use crate::widgets::shortcuts::{self, dom};
+use gloo_events::{EventListener, EventListenerOptions};
 use raftwerk_sim::scenario::LessonStatus;
 use wasm_bindgen::JsCast;
-use wasm_bindgen::prelude::Closure;
 use web_sys::KeyboardEvent;
 use yew::prelude::*;
 
@@ -189,9 +189,9 @@ impl App {
 
 /// Reports every key press in the document.
 pub fn watch(on_key_down: Callback<KeyboardEvent>) {
-    let listener = Closure::<dyn Fn(KeyboardEvent)>::new(move |event| on_key_down.emit(event));
-    if let Some(document) = web_sys::window().and_then(|window| window.document()) {
-        let _ = document
-            .add_event_listener_with_callback("keydown", listener.into_js_value().unchecked_ref());
+    let listener = move |event: &Event| on_key_down.emit(event.clone().unchecked_into());
+    if let Some(document) = document() {
+        let options = EventListenerOptions::enable_prevent_default();
+        EventListener::new_with_options(&document, "keydown", options, listener).forget();
     }
 }

@@ -1,9 +1,11 @@
 //! The lock that guards changes to a real cluster, and the dialog that confirms them.
 
 use super::App;
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::pages::console::failover_test;
+use crate::pages::console::failover_test::load::LoadRun;
 use crate::pages::ranges::consequences;
 use crate::source::live::requests::executor_description;
 use raftwerk_sim::ranges::Event;
@@ -15,13 +17,16 @@ pub struct Lock {
     pub unlocked: bool,
     /// One gesture's changes, waiting for confirmation.
     pub pending: Vec<Action>,
+    /// The failover test, which writes only while changes are unlocked.
+    pub load: Handle<LoadRun>,
 }
 
 impl Lock {
     /// Locks changes again, discards the unconfirmed ones and stops the test load.
     pub fn relock(&mut self) {
-        *self = Lock::default();
-        failover_test::stop_load();
+        self.unlocked = false;
+        self.pending.clear();
+        failover_test::stop_load(&self.load);
     }
 }
 

@@ -1,14 +1,15 @@
 //! The tabs of the side card, and their panels.
 
 use super::{App, Msg};
-use crate::base::browser::{find, focus, storage};
+use crate::base::browser::{document, find, focus, store, stored};
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::panels::checks::Checks;
 use crate::panels::event_list::Events;
 use crate::panels::feed::NarrationFeed;
 use crate::panels::figure2::Figure2Panel;
 use crate::panels::inspector::Inspector;
-use crate::panels::kv_panel::KvPanel;
+use crate::panels::kv_panel::{Draft, KvPanel};
 use crate::panels::logs::Logs;
 use crate::panels::panel::PanelProps;
 use crate::widgets::panes::{self, Pane};
@@ -76,7 +77,7 @@ impl Tab {
 
     /// The tab that was open at the end of the last visit.
     pub fn stored() -> Tab {
-        let id = storage().and_then(|storage| storage.get_item(STORED_TAB).ok()?);
+        let id = stored(STORED_TAB);
         let stored = TABS.iter().find(|tab| Some(tab.id()) == id.as_deref());
         stored.copied().unwrap_or(Tab::Feed)
     }
@@ -88,6 +89,8 @@ pub struct Panels {
     pub scrolls_into_view: bool,
     /// What to focus in the client request form after the next render.
     pub form_focus: Option<FormFocus>,
+    draft: Handle<Draft>,
+    open_sections: Handle<Vec<&'static str>>,
 }
 
 /// The operation to select in the client request form, such as "get", and the field to focus.
@@ -102,6 +105,8 @@ impl Panels {
             tab: Tab::stored(),
             scrolls_into_view: false,
             form_focus: None,
+            draft: Handle::default(),
+            open_sections: Handle::default(),
         }
     }
 
@@ -126,8 +131,8 @@ impl App {
         panes::reveal(Pane::Right);
         self.panels.tab = tab;
         self.panels.scrolls_into_view = true;
-        if let Some(storage) = storage().filter(|_| self.caps().is_simulated()) {
-            let _ = storage.set_item(STORED_TAB, tab.id());
+        if self.caps().is_simulated() {
+            store(STORED_TAB, Some(tab.id()));
         }
     }
 
@@ -210,6 +215,8 @@ impl App {
             display: self.display_options(),
             lookup: Some(self.callbacks.lookup.clone()),
             names: self.stage.names.clone(),
+            draft: self.panels.draft.clone(),
+            open_sections: self.panels.open_sections.clone(),
             dispatch: self.callbacks.dispatch.clone(),
         }
     }
@@ -217,7 +224,7 @@ impl App {
 
 /// Selects an operation in the client request form and focuses one of its fields.
 fn focus_request_form(op: &str, field: &'static str) {
-    let document = web_sys::window().and_then(|window| window.document());
+    let document = document();
     let select = document.and_then(|document| document.get_element_by_id("kv-op"));
     if let Some(Ok(select)) = select.map(JsCast::dyn_into::<web_sys::HtmlSelectElement>) {
         select.set_value(op);

@@ -6,7 +6,6 @@ use crate::base::browser;
 use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand, Mode, Selection};
 use crate::model::page::{DisplayMode, Page};
-use crate::model::replicas;
 use crate::source::live::Live;
 use crate::source::ranges::link::Link;
 use crate::source::ranges::remote;
@@ -32,7 +31,10 @@ impl App {
     pub(super) fn latest_range_event(&self) -> Option<String> {
         let shared = self.shared.borrow();
         let newest = || match &shared.live {
-            Some(live) => shared.remote.scene(live).latest_decision(),
+            Some(live) => shared
+                .remote
+                .scene(live, &self.cached_metrics())
+                .latest_decision(),
             None => shared.sharded().caption(),
         };
         self.router
@@ -40,14 +42,9 @@ impl App {
             .then(|| newest().unwrap_or_default())
     }
 
-    /// Updates the replica-to-node mapping of the displayed range, and reports a range change that
-    /// the simulated cluster has rejected.
+    /// Reports a range change that the simulated cluster has rejected.
     pub(super) fn refresh_ranges(&mut self) {
         let mut shared = self.shared.borrow_mut();
-        replicas::set_current_replicas(&match &shared.live {
-            Some(live) => shared.remote.replicas(live.range()),
-            None => shared.playback().replicas(),
-        });
         if self.router.shows_ranges
             && shared.live.is_none()
             && let Some(reason) = shared.sharded_mut().take_rejection()
@@ -179,7 +176,9 @@ impl App {
 
     /// A notice that the playground shows a copy of a range's run, if it does.
     pub(super) fn range_notice(&self) -> Option<Html> {
-        let name = replicas::current_replicas()
+        let name = self
+            .feed
+            .replicas
             .range()
             .filter(|_| !self.router.shows_ranges)?
             .to_string();

@@ -2,7 +2,7 @@
 
 use super::{App, Msg, Tab};
 use crate::app::files;
-use crate::base::browser::storage;
+use crate::base::browser::{store, stored};
 use crate::base::text::{UserError, t};
 use crate::model::action::{Action, Contents, FaultSupport, LivePage, ReplayAction, Selection};
 use crate::pages::export::save;
@@ -31,7 +31,7 @@ pub struct Replays {
 
 impl Replays {
     pub fn load() -> Replays {
-        let stored = storage().and_then(|storage| storage.get_item(STORED_SETTING).ok()?);
+        let stored = stored(STORED_SETTING);
         Replays {
             automatic: stored.and_then(|value| value.parse().ok()),
             latest_request: 0,
@@ -67,9 +67,7 @@ impl App {
             }
             ReplayAction::Automatic(is_on) => {
                 self.replays.automatic = Some(is_on);
-                if let Some(storage) = storage() {
-                    let _ = storage.set_item(STORED_SETTING, &is_on.to_string());
-                }
+                store(STORED_SETTING, Some(&is_on.to_string()));
             }
         }
     }

@@ -4,7 +4,7 @@ use super::ranges::connect;
 use super::views::View;
 use super::{App, Tab};
 use crate::app::url_state;
-use crate::base::browser::storage;
+use crate::base::browser::{document, store};
 use crate::base::text;
 use crate::model::action::{Mode, Selection};
 use crate::model::page::{DisplayMode, Page};
@@ -240,15 +240,12 @@ const LAST_KEY: &str = "raftwerk-last";
 
 /// Stores the page that a URL without parameters opens next time. An empty query means the story.
 fn remember(query: &str) {
-    if let Some(storage) = storage() {
-        let _ = storage.set_item(LAST_KEY, query);
-    }
+    store(LAST_KEY, Some(query));
 }
 
 /// Sets `data-story` and `lang` on the root element, for style sheets and screen readers.
 fn set_document_attributes(page: Page, language: &str) {
-    let document = web_sys::window().and_then(|window| window.document());
-    if let Some(root) = document.and_then(|document| document.document_element()) {
+    if let Some(root) = document().and_then(|document| document.document_element()) {
         let _ = root.toggle_attribute_with_force("data-story", page == Page::Story);
         let _ = root.set_attribute("lang", language);
     }

@@ -33,9 +33,7 @@ impl App {
         // The diagram has one lane per member of the Raft group, labeled with that member's node.
         // In a range's group the members are replicas, and in the main group they are the nodes
         // themselves.
-        let nodes = crate::model::replicas::current_replicas()
-            .lanes()
-            .unwrap_or_else(|| self.members());
+        let nodes = self.feed.replicas.lanes().unwrap_or_else(|| self.members());
         html! {
             <SpaceTime diagram={self.shared.borrow().diagram.clone()} {nodes}
                 clients={!self.feed.view.clients.is_empty()} selection={self.stage.selection} {large}

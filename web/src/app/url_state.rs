@@ -21,9 +21,9 @@ use crate::source::host::Host;
 use crate::source::ranges::link::{self, Link};
 use crate::source::ranges::script::lesson_named;
 use crate::stage::layout::Layout;
+use gloo_events::EventListener;
 use raftwerk_sim::{MAX_NODES, Recording, Setup, URL_FRAGMENT};
-use wasm_bindgen::prelude::Closure;
-use wasm_bindgen::{JsCast, JsValue};
+use wasm_bindgen::JsValue;
 use web_sys::{Location, UrlSearchParams};
 use yew::Callback;
 
@@ -342,9 +342,8 @@ impl AddressBar {
 
 /// Reports browser history navigation for the lifetime of the page.
 pub fn watch(on_change: Callback<()>) {
-    let listener = Closure::<dyn Fn()>::new(move || on_change.emit(())).into_js_value();
     if let Some(window) = web_sys::window() {
-        let _ = window.add_event_listener_with_callback("popstate", listener.unchecked_ref());
+        EventListener::new(&window, "popstate", move |_| on_change.emit(())).forget();
     }
 }
 

@@ -12,12 +12,6 @@ pub fn real_now() -> f64 {
     CLOCK.with(|clock| clock.as_ref().map_or(0.0, Performance::now))
 }
 
-/// The browser's local storage, if it is available.
-#[must_use]
-pub fn storage() -> Option<web_sys::Storage> {
-    web_sys::window().and_then(|window| window.local_storage().ok().flatten())
-}
-
 /// Whether the clipboard is available. Browsers require HTTPS or localhost.
 #[must_use]
 pub fn can_copy() -> bool {
@@ -25,10 +19,7 @@ pub fn can_copy() -> bool {
 }
 
 pub fn find(selector: &str) -> Option<web_sys::Element> {
-    web_sys::window()?
-        .document()?
-        .query_selector(selector)
-        .ok()?
+    document()?.query_selector(selector).ok()?
 }
 
 /// Focuses the first HTML or SVG element that matches the selector.
@@ -45,4 +36,29 @@ pub fn focus(selector: &str) {
         }
         None => {}
     }
+}
+
+#[must_use]
+pub fn document() -> Option<web_sys::Document> {
+    web_sys::window()?.document()
+}
+
+/// `gloo-storage` would throw where storage is blocked, as in a sandboxed embed. It also stores
+/// JSON, whereas `index.html` and earlier releases use plain strings.
+pub fn storage() -> Option<web_sys::Storage> {
+    web_sys::window()?.local_storage().ok()?
+}
+
+/// Reads a value from local storage.
+#[must_use]
+pub fn stored(key: &str) -> Option<String> {
+    storage()?.get_item(key).ok()?
+}
+
+/// Stores or removes a value. If that fails, the next visit uses the default.
+pub fn store(key: &str, value: Option<&str>) {
+    let _ = storage().map(|storage| match value {
+        Some(value) => storage.set_item(key, value),
+        None => storage.remove_item(key),
+    });
 }

@@ -5,6 +5,7 @@
 use crate::base::text::t;
 use crate::base::units::{ago, format_duration, format_time};
 use crate::model::action::{Action, FaultSupport};
+use crate::model::replicas::Replicas;
 use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
@@ -46,8 +47,8 @@ pub trait Cluster {
     /// Up to `limit` events, newest last.
     fn recent_events(&self, limit: usize) -> Vec<EventView>;
 
-    /// Up to `limit` faults, newest last.
-    fn recent_faults(&self, limit: usize) -> Vec<TimelineMarker>;
+    /// Up to `limit` faults, newest last, with replica IDs translated to node IDs.
+    fn recent_faults(&self, limit: usize, replicas: &Replicas) -> Vec<TimelineMarker>;
 
     fn find_event(&self, id: u64) -> Option<EventView>;
 
@@ -81,6 +82,8 @@ pub struct Capabilities {
     pub slow_motion: bool,
     /// Changes must be unlocked first.
     pub requires_unlock: bool,
+    /// It is one range's Raft group. Its replicas are placed automatically, and it has no replays.
+    pub is_range: bool,
     /// The key that the Write and Read buttons use.
     pub demo_key: &'static str,
 }
@@ -94,6 +97,7 @@ impl Capabilities {
         reported: false,
         slow_motion: false,
         requires_unlock: false,
+        is_range: false,
         demo_key: "x",
     };
 
@@ -105,6 +109,7 @@ impl Capabilities {
         reported: true,
         slow_motion: false,
         requires_unlock: true,
+        is_range: false,
         // Short enough for a log cell, but unlike `x`, unlikely to exist in a real cluster.
         demo_key: "_rw",
     };

@@ -3,8 +3,10 @@
 //!
 //! Each range numbers its own replicas, and a replica that moves gets a new ID. The simulator and
 //! server report replica IDs. The app translates views, events and timelines to node IDs as it
-//! receives them, and translates user actions back, so rendering code never sees replica IDs. `ids`
-//! locates the IDs in each type. Text is rendered again from structured values and never parsed, so
+//! receives them, and translates user actions back. Only the space-time diagram, which reads the
+//! history directly, translates for itself.
+//!
+//! `ids` locates the IDs in each type. Text is rendered again from structured values and never parsed, so
 //! plain text from a 0.4.0 node keeps its replica IDs.
 
 mod ids;
@@ -18,7 +20,6 @@ use raftwerk_sim::{
 };
 use raftwerk_wire::ranges::{RangeMap, check_name};
 use raftwerk_wire::view::{ClusterView, EntryView, EventView, NodeCard, NodeCondition};
-use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 /// Stands for a missing node or replica. Real IDs start at 1.
@@ -27,13 +28,6 @@ const NO_ID: u64 = 0;
 const MAX_REPLICAS: usize = 64;
 /// How long the streams of a live range may take to open (microseconds).
 const STREAM_OPEN_TIMEOUT: u64 = 15_000_000;
-
-thread_local! {
-    static CURRENT: RefCell<Rc<Replicas>> = RefCell::default();
-    /// The highest replica ID in the view that [`Replicas::view`] last translated. A mapping covers
-    /// the whole run, so after a rewind it includes higher IDs, whose replicas do not exist yet.
-    static HIGHEST_SHOWN_REPLICA_ID: Cell<u64> = const { Cell::new(u64::MAX) };
-}
 
 /// Maps one range's replicas to their nodes. The default is `main`, whose replica IDs are node IDs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,6 +38,8 @@ pub struct Replicas {
     known: Vec<Replica>,
     /// The nodes that a live cluster reports as alive. Empty in a simulation.
     pub reachable: Vec<u64>,
+    /// The highest replica ID at the moment shown; see [`Replicas::as_of`].
+    highest_id: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,19 +48,6 @@ struct Replica {
     node: u64,
     /// Whether the replica has been removed from its node.
     is_retired: bool,
-}
-
-/// The mapping for the Raft group that the app shows.
-#[must_use]
-pub fn current_replicas() -> Rc<Replicas> {
-    CURRENT.with_borrow(Rc::clone)
-}
-
-/// Sets the mapping that [`current_replicas`] returns.
-pub fn set_current_replicas(replicas: &Replicas) {
-    if *current_replicas() != *replicas {
-        CURRENT.set(Rc::new(replicas.clone()));
-    }
 }
 
 impl Replicas {
@@ -134,6 +117,23 @@ impl Replicas {
         (replicas.known.len() as u64 >= count).then_some(replicas)
     }
 
+    /// The mapping at the moment of an untranslated view. A mapping covers the whole run, so after
+    /// a rewind it includes replicas that do not exist yet.
+    #[must_use]
+    pub fn as_of(&self, view: &ClusterView) -> Replicas {
+        Replicas {
+            highest_id: Some(view.nodes.iter().map(|card| card.id).max().unwrap_or(NO_ID)),
+            ..self.clone()
+        }
+    }
+
+    fn created(&self) -> impl DoubleEndedIterator<Item = &Replica> {
+        let highest_id = self.highest_id.unwrap_or(u64::MAX);
+        self.known
+            .iter()
+            .filter(move |known| known.id <= highest_id)
+    }
+
     fn find(&self, replica: u64) -> Option<&Replica> {
         self.known.iter().find(|known| known.id == replica)
     }
@@ -152,13 +152,10 @@ impl Replicas {
     /// replicas that were created later than the moment shown.
     #[must_use]
     pub fn replica_on(&self, node: u64) -> u64 {
-        let is_on_node =
-            |known: &&Replica| known.node == node && known.id <= HIGHEST_SHOWN_REPLICA_ID.get();
         match self.range {
             Some(_) => self
-                .known
-                .iter()
-                .rfind(is_on_node)
+                .created()
+                .rfind(|known| known.node == node)
                 .map_or(NO_ID, |known| known.id),
             None => node,
         }
@@ -168,12 +165,8 @@ impl Replicas {
     /// time being viewed. `None` for the main group, whose members are the nodes themselves.
     #[must_use]
     pub fn lanes(&self) -> Option<Vec<u64>> {
-        let so_far = self
-            .known
-            .iter()
-            .filter(|known| known.id <= HIGHEST_SHOWN_REPLICA_ID.get());
         self.range()
-            .map(|_| so_far.map(|known| known.node).collect())
+            .map(|_| self.created().map(|known| known.node).collect())
     }
 
     /// A legend that lists each replica's node, for text in which replica IDs cannot be rewritten.
@@ -245,8 +238,7 @@ impl Replicas {
             return view;
         }
         let cluster = Rc::make_mut(&mut view);
-        // Remember which replicas exist at the time being viewed. `replica_on` ignores later ones.
-        HIGHEST_SHOWN_REPLICA_ID.set(cluster.nodes.iter().map(|card| card.id).max().unwrap_or(0));
+        let current = self.as_of(cluster);
         let states = cluster.nodes.iter().filter_map(|card| card.view.as_ref());
         // The most up-to-date replica provides the current configuration.
         let newest = states.max_by_key(|state| (state.term, state.commit));
@@ -259,7 +251,7 @@ impl Replicas {
             self.find(card.id).is_some_and(|known| {
                 let is_present =
                     !known.is_retired || is_voter || card.condition == NodeCondition::Up;
-                is_present && self.replica_on(known.node) == card.id
+                is_present && current.replica_on(known.node) == card.id
             })
         };
         let visible: Vec<u64> = cluster
@@ -452,6 +444,17 @@ mod tests {
         // the first leader, where the three original replicas are shown.
         while history.world().newest_leader().is_none() && history.forward() {}
         assert_eq!(ids(&shown(&history)), [7, 8, 9]);
+    }
+
+    #[test]
+    fn a_rewound_mapping_skips_later_replicas_and_affects_no_other() {
+        // Node 3 had replica 1, and later replica 2.
+        let replicas = Replicas::parse("r.-3.3", 2).unwrap();
+        let mut view = ClusterView::default();
+        view.nodes.push(crate::model::entry::tests::node(1, 0, &[]));
+        assert_eq!(replicas.as_of(&view).replica_on(3), 1);
+        assert_eq!(replicas.view(Rc::new(view)).nodes[0].id, 3);
+        assert_eq!(replicas.replica_on(3), 2);
     }
 
     #[test]

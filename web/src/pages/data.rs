@@ -15,6 +15,9 @@ mod list;
 mod query;
 mod value;
 
+pub use item::editor::Drafts;
+
+use crate::base::browser::document;
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::page::DataLocation;
@@ -54,6 +57,7 @@ pub struct DataProps {
     pub unlocked: bool,
     /// Whether the Cluster tab is showing history rather than the present.
     pub past: bool,
+    pub drafts: Drafts,
     pub dispatch: Callback<Action>,
 }
 
@@ -107,7 +111,7 @@ fn failed(failure: &QueryError) -> Html {
 
 /// Focuses the first selector that matches an element.
 fn focus(selectors: &[&str]) {
-    let document = web_sys::window().and_then(|window| window.document());
+    let document = document();
     let find = |css: &&str| document.as_ref()?.query_selector(css).ok()?;
     if let Some(element) = selectors.iter().find_map(find) {
         let _ = element.unchecked_into::<HtmlElement>().focus();

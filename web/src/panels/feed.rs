@@ -76,9 +76,7 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
 /// `main` Raft group, not for the other groups (ranges) of a sharded cluster.
 fn has_replay(line: &Line, panel: &PanelProps) -> bool {
     let is_win = |view: &EventView| matches!(view.event.kind, Kind::BecameLeader { .. });
-    panel.caps == Capabilities::LIVE
-        && line.event.as_ref().is_some_and(is_win)
-        && crate::model::replicas::current_replicas().range().is_none()
+    panel.caps == Capabilities::LIVE && line.event.as_ref().is_some_and(is_win)
 }
 
 /// The Figure 2 rule behind a line, or the event's general rule if the figure has none.

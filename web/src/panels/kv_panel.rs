@@ -7,6 +7,7 @@ mod results;
 
 pub use results::operations;
 
+use crate::base::handle::Handle;
 use crate::base::text::{UserError, t};
 use crate::model::action::{Action, Selection};
 use crate::model::cluster::Capabilities;
@@ -16,7 +17,6 @@ use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::ClusterView;
-use std::cell::RefCell;
 use std::rc::Rc;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
 use yew::prelude::*;
@@ -30,11 +30,12 @@ struct Form {
     value: NodeRef,
     expect: NodeRef,
     read: NodeRef,
+    draft: Handle<Draft>,
 }
 
 /// The form's contents, preserved while another tab is shown.
 #[derive(Clone)]
-struct Draft {
+pub struct Draft {
     op: String,
     client: u64,
     key: String,
@@ -42,18 +43,16 @@ struct Draft {
     expect: String,
 }
 
-thread_local! {
-    static DRAFT: RefCell<Draft> = RefCell::new(Draft {
-        op: "put".to_string(),
-        client: 1,
-        key: "x".to_string(),
-        value: "1".to_string(),
-        expect: String::new(),
-    });
-}
-
-fn update_draft(change: impl FnOnce(&mut Draft)) {
-    DRAFT.with_borrow_mut(change);
+impl Default for Draft {
+    fn default() -> Draft {
+        Draft {
+            op: "put".to_string(),
+            client: 1,
+            key: "x".to_string(),
+            value: "1".to_string(),
+            expect: String::new(),
+        }
+    }
 }
 
 /// The selected operation and client, with their change handlers.
@@ -74,23 +73,25 @@ impl Selectors {
 }
 
 #[hook]
-fn use_selectors(selection: Selection) -> Selectors {
-    let op = use_state(|| DRAFT.with_borrow(|draft| draft.op.clone()));
-    let client = use_state(|| DRAFT.with_borrow(|draft| draft.client));
+fn use_selectors(selection: Selection, draft: &Handle<Draft>) -> Selectors {
+    let op = use_state(|| draft.borrow().op.clone());
+    let client = use_state(|| draft.borrow().client);
     let on_op_change = {
+        let draft = draft.clone();
         let op = op.clone();
         Callback::from(move |event: yew::Event| {
             let chosen = event.target_unchecked_into::<HtmlSelectElement>().value();
-            update_draft(|draft| draft.op.clone_from(&chosen));
+            draft.borrow_mut().op.clone_from(&chosen);
             op.set(chosen);
         })
     };
     let on_client_change = {
+        let draft = draft.clone();
         let client = client.clone();
         Callback::from(move |event: yew::Event| {
             let chosen = event.target_unchecked_into::<HtmlSelectElement>().value();
             let chosen = chosen.parse().unwrap_or(1);
-            update_draft(|draft| draft.client = chosen);
+            draft.borrow_mut().client = chosen;
             client.set(chosen);
         })
     };
@@ -113,12 +114,15 @@ fn use_selectors(selection: Selection) -> Selectors {
 
 /// The form's inputs, restored from the draft whenever the form appears.
 #[hook]
-fn use_form(shown: bool) -> Rc<Form> {
-    let form = use_memo((), |()| Form::default());
+fn use_form(shown: bool, draft: &Handle<Draft>) -> Rc<Form> {
+    let form = use_memo((), |()| Form {
+        draft: draft.clone(),
+        ..Form::default()
+    });
     {
         let form = form.clone();
         use_effect_with(shown, move |_| {
-            let draft = DRAFT.with_borrow(Clone::clone);
+            let draft = form.draft.borrow().clone();
             let texts = [draft.key, draft.value, draft.expect];
             let fields = [&form.key, &form.value, &form.expect];
             for (field, text) in fields.into_iter().zip(texts) {
@@ -134,8 +138,8 @@ fn use_form(shown: bool) -> Rc<Form> {
 /// The Clients panel.
 #[function_component]
 pub fn KvPanel(props: &PanelProps) -> Html {
-    let form = use_form(!props.view.clients.is_empty());
-    let selected = use_selectors(props.selection);
+    let form = use_form(!props.view.clients.is_empty(), &props.draft);
+    let selected = use_selectors(props.selection, &props.draft);
     let error = use_state(|| None::<String>);
     if props.view.clients.is_empty() {
         return html! {
@@ -302,11 +306,10 @@ fn text(field: &NodeRef) -> String {
 }
 
 fn save_draft(form: &Form) {
-    update_draft(|draft| {
-        draft.key = text(&form.key);
-        draft.value = text(&form.value);
-        draft.expect = text(&form.expect);
-    });
+    let mut draft = form.draft.borrow_mut();
+    draft.key = text(&form.key);
+    draft.value = text(&form.value);
+    draft.expect = text(&form.expect);
 }
 
 /// Builds and validates a request from the form.

@@ -3,11 +3,13 @@
 //! Panels display what the core, the simulator or a live node reported, and compute no protocol
 //! state. They emit [`Action`]s, which only the app performs.
 
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::base::units::format_coarse;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::display::DisplayOptions;
+use crate::panels::kv_panel::Draft;
 use raftwerk_sim::TimelineMarker;
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
 use std::rc::Rc;
@@ -51,6 +53,12 @@ pub struct PanelProps {
     /// The node names from a figure in the paper, indexed by node ID minus one.
     #[prop_or_default]
     pub names: Rc<Vec<String>>,
+    /// The contents of the Clients form.
+    #[prop_or_default]
+    pub draft: Handle<Draft>,
+    /// The expanded run controls. They stay expanded across changes of the selection.
+    #[prop_or_default]
+    pub open_sections: Handle<Vec<&'static str>>,
     /// Receives the user's actions.
     pub dispatch: Callback<Action>,
 }

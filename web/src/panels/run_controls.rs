@@ -16,7 +16,6 @@ use crate::panels::panel::PanelProps;
 use links::LinkControls;
 use members::MemberControls;
 use raftwerk_wire::view::{RunSettings, Timeouts};
-use std::cell::RefCell;
 use timeouts::TimeoutControls;
 use web_sys::Element;
 use yew::prelude::*;
@@ -54,15 +53,15 @@ pub fn all(props: &PanelProps) -> Html {
     };
     html! {
         <div class="knobs">
-            { section("members", t!("knobs.members"), &members, html! {
-                <MemberControls {member_kinds} view={props.view.clone()} dispatch={dispatch.clone()} />
+            { section(props, "members", t!("knobs.members"), &members, html! {
+                <MemberControls {member_kinds} caps={props.caps} view={props.view.clone()} dispatch={dispatch.clone()} />
             }) }
-            { section("network", t!("knobs.network"), &settings.links.to_string(), html! { <>
+            { section(props, "network", t!("knobs.network"), &settings.links.to_string(), html! { <>
                 <LinkControls quality={settings.links} changed={settings.links_changed} dispatch={dispatch.clone()} />
                 { matrix(props, settings, &nodes.collect::<Vec<u64>>()) }
             </> }) }
             { timeout_warning(settings) }
-            { section("timeouts", t!("knobs.timeouts"), &settings.timeouts.to_string(), html! {
+            { section(props, "timeouts", t!("knobs.timeouts"), &settings.timeouts.to_string(), html! {
                 <TimeoutControls timeouts={settings.timeouts} changed={settings.timeouts_changed}
                     dispatch={dispatch.clone()} />
             }) }
@@ -85,22 +84,17 @@ pub fn of_link(props: &PanelProps, from: u64, to: u64) -> Html {
     }
 }
 
-thread_local! {
-    /// The expanded sections. They stay expanded across changes of the selection.
-    static OPEN: RefCell<Vec<&'static str>> = const { RefCell::new(Vec::new()) };
-}
-
 /// A collapsible section with a summary of its current values.
-fn section(id: &'static str, name: &str, summary: &str, content: Html) -> Html {
+fn section(props: &PanelProps, id: &'static str, name: &str, summary: &str, content: Html) -> Html {
+    let sections = props.open_sections.clone();
     let ontoggle = Callback::from(move |event: Event| {
         let details = event.target_dyn_into::<Element>();
         let is_open = details.is_some_and(|details| details.has_attribute("open"));
-        OPEN.with_borrow_mut(|open| {
-            open.retain(|other| *other != id);
-            open.extend(is_open.then_some(id));
-        });
+        let mut open = sections.borrow_mut();
+        open.retain(|other| *other != id);
+        open.extend(is_open.then_some(id));
     });
-    let open = OPEN.with_borrow(|open| open.contains(&id));
+    let open = props.open_sections.borrow().contains(&id);
     html! {
         <details id={format!("knobs-{id}")} {open} {ontoggle}>
             <summary><b>{ name }</b>{ " " }<span class="soft">{ summary }</span></summary>

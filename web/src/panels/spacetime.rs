@@ -13,16 +13,17 @@ mod scene;
 mod search;
 mod target;
 
+use crate::base::browser::document;
 use crate::base::text::t;
 use crate::model::action::{Action, Selection};
 use crate::widgets::shortcuts::dom::is_typing;
 use crate::widgets::size::use_size;
 pub use diagram::Diagram;
 use diagram::Elements;
+use gloo_events::EventListener;
 use scene::Line;
 use target::HitTarget;
 use wasm_bindgen::JsCast;
-use wasm_bindgen::prelude::Closure;
 use web_sys::{Element, HtmlElement, HtmlInputElement};
 use yew::prelude::*;
 
@@ -96,10 +97,10 @@ fn use_diagram(diagram: &Diagram, refs: &Refs) -> UseStateHandle<Vec<Line>> {
             diagram.open(elements, Callback::from(move |lines| list.set(lines)));
         }
         // Listen on the whole document, so that hovering in any other view highlights the diagram.
-        let on_pointer_over = {
+        let on_pointer_over = document().map(|document| {
             let diagram = diagram.clone();
             let frame = refs.frame.clone();
-            Closure::<dyn Fn(PointerEvent)>::new(move |event: PointerEvent| {
+            EventListener::new(&document, "pointerover", move |event| {
                 let target = event
                     .target()
                     .and_then(|target| target.dyn_into::<Element>().ok());
@@ -107,22 +108,15 @@ fn use_diagram(diagram: &Diagram, refs: &Refs) -> UseStateHandle<Vec<Line>> {
                 let is_inside = frame_element
                     .is_some_and(|frame_element| frame_element.contains(target.as_deref()));
                 if !is_inside {
-                    let hovered = target.as_ref().and_then(HitTarget::of);
+                    let hovered =
+                        target.and_then(|target| HitTarget::of(&target, &diagram.replicas()));
                     diagram.with(|state| state.set_hovered(hovered));
                 }
             })
-        };
-        let document = web_sys::window().and_then(|window| window.document());
-        let listener = on_pointer_over.as_ref().unchecked_ref();
-        if let Some(document) = &document {
-            let _ = document.add_event_listener_with_callback("pointerover", listener);
-        }
+        });
         let canvas = refs.canvas.cast();
         move || {
-            if let Some(document) = document {
-                let listener = on_pointer_over.as_ref().unchecked_ref();
-                let _ = document.remove_event_listener_with_callback("pointerover", listener);
-            }
+            drop(on_pointer_over);
             if let Some(canvas) = canvas {
                 diagram.close(&canvas);
             }
@@ -189,7 +183,7 @@ fn tools(props: &SpaceTimeProps, refs: &Refs) -> Html {
             if let Some(hit) = diagram.with(|state| state.next_hit(forward)).flatten() {
                 dispatch.emit(Action::Seek(hit.step));
                 dispatch.emit(Action::Select(Selection::Node(
-                    crate::model::replicas::current_replicas().node(hit.node),
+                    diagram.replicas().node(hit.node),
                 )));
             }
         }

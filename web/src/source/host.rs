@@ -3,6 +3,7 @@
 //! `cargo xtask play` serves the UI while the server is still compiling. The UI polls its own URL
 //! until the tag reports a cluster, so that it can offer Live mode without a reload.
 
+use crate::base::browser::document;
 use crate::base::text::t;
 use crate::source::live::http;
 use crate::source::live::requests::Request;
@@ -47,7 +48,7 @@ const MODES: [(Host, &str); 7] = [
 ];
 
 fn mode_tag() -> Option<Element> {
-    let document = web_sys::window()?.document()?;
+    let document = document()?;
     document
         .query_selector("meta[name=\"raftwerk-mode\"]")
         .ok()?

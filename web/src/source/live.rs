@@ -52,6 +52,7 @@ pub use status::STALE_AFTER;
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::cluster::SeekOutcome;
+use crate::model::replicas::Replicas;
 use aggregator::Aggregator;
 use clients::ClientTable;
 use clock::{PAGE_LOAD_TIME, page_load_unix_time};
@@ -59,7 +60,6 @@ use connection::MIN_RETRY_DELAY_MS;
 use cursor::Cursor;
 use gloo_timers::callback::{Interval, Timeout};
 use peer_streams::PeerStreams;
-use raftwerk_sim::TimelineMarker;
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::view::{ClientView, ClusterView, EventView};
 use recorded::Recorded;
@@ -216,12 +216,6 @@ impl Live {
         self.0.aggregator.borrow().events(self.now())
     }
 
-    /// The last faults up to the moment shown, newest last.
-    #[must_use]
-    pub fn faults(&self, limit: usize) -> Vec<TimelineMarker> {
-        overview::last_faults(self.0.aggregator.borrow().history(), self.now(), limit)
-    }
-
     /// Up to `limit` events that precede the time being viewed, newest last.
     #[must_use]
     pub fn last_events(&self, limit: usize) -> Vec<EventView> {
@@ -244,17 +238,18 @@ impl Live {
 
     /// The data for the timeline below the stage.
     #[must_use]
-    pub fn timeline_data(&self) -> LiveTimeline {
+    pub fn timeline_data(&self, replicas: &Replicas) -> LiveTimeline {
         let aggregator = self.0.aggregator.borrow();
         let cursor = self.0.cursor.get().paused_at;
         LiveTimeline {
             age: self.age(),
-            overview: overview::overview(aggregator.history(), self.latest_time()),
+            overview: overview::overview(aggregator.history(), replicas, self.latest_time()),
             cursor: cursor.map(|_| self.now()),
             recorded_at: self.recorded_at(),
             events_from: aggregator.history().events_from(),
             messages_from: aggregator.flights_from(),
         }
+        .by_node(replicas)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The menu beside a node, link or message: its name, its fields and its actions.
 
+use crate::base::browser::document;
 use crate::model::action::Action;
 use crate::widgets::shortcuts::{self, Shortcut};
 use yew::prelude::*;
@@ -181,9 +182,7 @@ fn move_focus(menu: &NodeRef, event: &KeyboardEvent, delta: i32) {
     if count == 0 {
         return;
     }
-    let focused = web_sys::window()
-        .and_then(|window| window.document())
-        .and_then(|document| document.active_element());
+    let focused = document().and_then(|document| document.active_element());
     let at = (0..count).find(|i| {
         let button = u32::try_from(*i).ok().and_then(|i| buttons.item(i));
         button.as_ref() == focused.as_ref().map(AsRef::as_ref)

@@ -231,7 +231,7 @@ fn node_menu(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content>
         ));
     }
     if caps.reconfigure {
-        let changes = membership::available_changes(view, id).into_iter();
+        let changes = membership::available_changes(view, id, caps).into_iter();
         items.extend(changes.map(|(label, actions)| Item::new(label, None, actions)));
     }
     Some(Content {
@@ -381,7 +381,7 @@ fn stage_menu(view: &ClusterView, caps: Capabilities) -> Content {
         items.push(Item::new(
             t!("stage.add_node"),
             None,
-            membership::add_node(view),
+            membership::add_node(view, caps),
         ));
     }
     let (crashed, not_crashed): (Vec<&NodeCard>, Vec<&NodeCard>) = view

@@ -3,8 +3,7 @@
 use super::geometry::{Contents, Geometry};
 use super::{Msg, Stage, clients, islands};
 use crate::base::browser::real_now;
-use wasm_bindgen::JsCast;
-use wasm_bindgen::prelude::Closure;
+use gloo_render::request_animation_frame;
 use yew::prelude::*;
 
 /// A larger stage is laid out at this size and then scaled up, text included.
@@ -49,7 +48,7 @@ impl Stage {
                 .replace((self.geometry.clone(), real_now()))
                 .is_some();
             if !was_sliding {
-                request_slide_frame(ctx);
+                self.request_slide_frame(ctx);
             }
         }
         self.final_geometry = Geometry::new(
@@ -66,8 +65,14 @@ impl Stage {
             .take_if(|(_, start)| real_now() - *start >= SLIDE_MS);
         self.blend();
         if self.slide.is_some() {
-            request_slide_frame(ctx);
+            self.request_slide_frame(ctx);
         }
+    }
+
+    fn request_slide_frame(&mut self, ctx: &Context<Self>) {
+        let link = ctx.link().clone();
+        let on_frame = move |_| link.send_message(Msg::Slide);
+        self.slide_frame = Some(request_animation_frame(on_frame));
     }
 
     /// Sets the on-screen layout from the slide's progress, with smoothstep easing.
@@ -79,13 +84,5 @@ impl Stage {
             }
             None => self.final_geometry.clone(),
         };
-    }
-}
-
-fn request_slide_frame(ctx: &Context<Stage>) {
-    let link = ctx.link().clone();
-    let callback = Closure::once_into_js(move || link.send_message(Msg::Slide));
-    if let Some(window) = web_sys::window() {
-        let _ = window.request_animation_frame(callback.unchecked_ref());
     }
 }

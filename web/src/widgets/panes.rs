@@ -3,9 +3,10 @@
 //! Sizes are CSS custom properties on the root element, and an attribute there lists the collapsed panes.
 //! Dragging therefore needs no Yew render. Both are saved in local storage.
 
+use crate::base::browser::{document, store, stored};
 use crate::base::text::t;
 use wasm_bindgen::JsCast;
-use web_sys::{Element, HtmlElement, PointerEvent, Storage};
+use web_sys::{Element, HtmlElement, PointerEvent};
 use yew::prelude::*;
 
 const STORAGE_KEY: &str = "raftwerk-cards";
@@ -66,7 +67,7 @@ impl Pane {
             Pane::Right => ".side-column",
             Pane::Logs => ".logs-card",
         };
-        let document = web_sys::window()?.document()?;
+        let document = document()?;
         document.query_selector(selector).ok()?
     }
 
@@ -83,7 +84,7 @@ impl Pane {
 
 /// Restores the pane sizes and collapsed panes from the last visit.
 pub fn restore() {
-    let stored = storage().and_then(|storage| storage.get_item(STORAGE_KEY).ok().flatten());
+    let stored = stored(STORAGE_KEY);
     // The stored form is `ID=PIXELS` or `ID=closed`, separated by spaces.
     for setting in stored.unwrap_or_default().split(' ') {
         let Some((id, value)) = setting.split_once('=') else {
@@ -112,18 +113,11 @@ fn save() {
             settings.push(format!("{}=closed", pane.id()));
         }
     }
-    if let Some(storage) = storage() {
-        // If storage fails, the next visit uses the default layout.
-        let _ = storage.set_item(STORAGE_KEY, &settings.join(" "));
-    }
-}
-
-fn storage() -> Option<Storage> {
-    web_sys::window().and_then(|window| window.local_storage().ok().flatten())
+    store(STORAGE_KEY, Some(&settings.join(" ")));
 }
 
 fn root() -> Option<HtmlElement> {
-    let document = web_sys::window()?.document()?;
+    let document = document()?;
     document.document_element()?.dyn_into().ok()
 }
 
@@ -164,7 +158,7 @@ fn set_closed(pane: Pane, closed: bool) {
 
 /// Expands a collapsed pane, because the user asked for its content.
 pub fn reveal(pane: Pane) {
-    let document = web_sys::window().and_then(|window| window.document());
+    let document = document();
     let closed = document.and_then(|document| {
         let button = format!(".edge.{} .fold[aria-expanded='false']", pane.id());
         document.query_selector(&button).ok().flatten()

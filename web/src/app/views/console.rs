@@ -2,15 +2,16 @@
 
 use super::workspace::Cards;
 use crate::app::{App, Tab};
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::model::action::{FaultSupport, LivePage};
 use crate::model::page::DataLocation;
 use crate::pages::console::failover_test::FailoverTest;
 use crate::pages::console::{Console, health};
-use crate::pages::data::Data;
+use crate::pages::data::{Data, Drafts};
 use crate::source::live::Live;
 use crate::source::live::replay::Player;
-use crate::source::live::stats::{self, Access, CachedStats};
+use crate::source::live::stats::{self, Access, CachedStats, Poller};
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -25,6 +26,8 @@ pub struct ConsoleState {
     pub shows_metrics: bool,
     /// The key prefix and key that the Data tab shows, or showed last.
     pub data_location: DataLocation,
+    drafts: Drafts,
+    pub poller: Handle<Poller>,
 }
 
 impl App {
@@ -61,13 +64,18 @@ impl App {
     /// The server's latest statistics. A recording has none.
     pub(in crate::app) fn cached_metrics(&self) -> Rc<CachedStats> {
         match self.live() {
-            Some(live) if live.recorded_at().is_none() => stats::poll(&live),
+            Some(live) if live.recorded_at().is_none() => {
+                self.console.poller.borrow().cached.clone()
+            }
             _ => Rc::default(),
         }
     }
 
     /// Applies the changes to the live console that need no user action.
     pub(in crate::app) fn refresh_console(&mut self) {
+        if let Some(live) = self.live().filter(|live| live.recorded_at().is_none()) {
+            stats::poll(&self.console.poller, &live);
+        }
         // A user without the root role may only see keys, and so stays on the Data tab.
         self.console.shows_data |= self.cached_metrics().access == Access::KeysOnly;
         // Close an automatic slow-motion replay once it has ended.
@@ -137,7 +145,7 @@ impl App {
         html! {
             <main class="data-page">
                 <Data location={self.console.data_location.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
-                    dispatch={self.callbacks.dispatch.clone()} />
+                    drafts={self.console.drafts.clone()} dispatch={self.callbacks.dispatch.clone()} />
             </main>
         }
     }
@@ -162,7 +170,7 @@ impl App {
                 <h1 class="visually-hidden">{ t!("console.metrics") }</h1>
                 { health::summary(&cached, undoable, dispatch) }
                 if allows_faults && status.total > 0 {
-                    <FailoverTest can_kill={self.faults() == FaultSupport::All} serving_node={status.serving_node} {past} {has_spare} {signed_out} {dispatch} />
+                    <FailoverTest can_kill={self.faults() == FaultSupport::All} serving_node={status.serving_node} {past} {has_spare} {signed_out} run={self.lock.load.clone()} {dispatch} />
                 }
                 <Console view={self.feed.view.clone()} live_timeline={self.feed.live_timeline.clone()} stats={cached} {dispatch} />
             </main>

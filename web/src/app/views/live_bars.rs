@@ -38,7 +38,7 @@ impl App {
             (t!("lock.unlock"), t!("lock.unlock_short"))
         };
         html! { <>
-            <Identity live={live.clone()} connected={(status.connected_nodes, status.total)} lang={text::language()} />
+            <Identity live={live.clone()} poller={self.console.poller.clone()} connected={(status.connected_nodes, status.total)} lang={text::language()} />
             if has_tabs {
                 <div class="segments pages" role="navigation" aria-label={t!("console.name")}>
                     { tab("tab-cluster", t!("console.cluster_tab"), LivePage::Cluster) }

@@ -19,7 +19,7 @@ impl App {
     pub(super) fn ranges_part(&self, section: Section) -> Html {
         let shared = self.shared.borrow();
         let scene = match &shared.live {
-            Some(live) => shared.remote.scene(live),
+            Some(live) => shared.remote.scene(live, &self.cached_metrics()),
             None => shared.sharded().scene(),
         };
         let is_editable = self

@@ -3,6 +3,7 @@
 use super::{authoritative_view, lists_member};
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::model::cluster::Capabilities;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{Action as SimAction, MAX_NODES};
 use raftwerk_wire::view::{ClusterView, NodeCondition};
@@ -62,16 +63,15 @@ pub fn propose_configuration(view: &ClusterView, voters: Vec<u64>, learners: Vec
 
 /// The ID for a new node. `None` if the cluster is full, or if the view shows one Raft group (a
 /// range) of a sharded cluster. Only the placement controller may add replicas to a range.
-fn next_node_id(view: &ClusterView) -> Option<u64> {
+fn next_node_id(view: &ClusterView, caps: Capabilities) -> Option<u64> {
     let last = view.nodes.iter().map(|card| card.id).max().unwrap_or(0);
-    let shows_range = crate::model::replicas::current_replicas().range().is_some();
-    (last < MAX_NODES && !shows_range).then_some(last + 1)
+    (last < MAX_NODES && !caps.is_range).then_some(last + 1)
 }
 
 /// Starts a new node and makes it a learner. Without a leader, it starts as a non-member.
 #[must_use]
-pub fn add_node(view: &ClusterView) -> Vec<Action> {
-    let Some(id) = next_node_id(view) else {
+pub fn add_node(view: &ClusterView, caps: Capabilities) -> Vec<Action> {
+    let Some(id) = next_node_id(view, caps) else {
         // Submit an invalid ID so that the simulator explains the rejection.
         return vec![Action::Intervene(SimAction::Join(MAX_NODES + 1))];
     };
@@ -89,7 +89,11 @@ pub fn add_node(view: &ClusterView) -> Vec<Action> {
 
 /// The membership changes available for a node, each as a button label and its actions.
 #[must_use]
-pub fn available_changes(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action>)> {
+pub fn available_changes(
+    view: &ClusterView,
+    id: u64,
+    caps: Capabilities,
+) -> Vec<(String, Vec<Action>)> {
     let (Some(config), Some(kind)) = (authoritative_view(view), member_kind(view, id)) else {
         return Vec::new();
     };
@@ -123,14 +127,14 @@ pub fn available_changes(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action
                 &with_node(learners, id),
             );
             let mut items = vec![demote, remove];
-            items.extend(replace(view, id));
+            items.extend(replace(view, id, caps));
             items
         }
     }
 }
 
 /// Offers to replace voter `id` with a learner, or else a non-member, or else a new node.
-fn replace(view: &ClusterView, id: u64) -> Option<(String, Vec<Action>)> {
+fn replace(view: &ClusterView, id: u64, caps: Capabilities) -> Option<(String, Vec<Action>)> {
     let config = authoritative_view(view)?;
     let find_running = |wanted: MemberKind| {
         let mut cards = view.nodes.iter().map(|card| card.id);
@@ -138,7 +142,7 @@ fn replace(view: &ClusterView, id: u64) -> Option<(String, Vec<Action>)> {
     };
     let existing =
         find_running(MemberKind::Learner).or_else(|| find_running(MemberKind::NonMember));
-    let new = existing.or_else(|| next_node_id(view))?;
+    let new = existing.or_else(|| next_node_id(view, caps))?;
     // A new node must be started before it is added. Without a leader, do not start it in vain.
     let join = existing
         .is_none()
@@ -202,7 +206,7 @@ mod tests {
     #[test]
     fn changes_depend_on_member_kind() {
         let view = four_nodes();
-        let changes_for = |id| available_changes(&view, id);
+        let changes_for = |id| available_changes(&view, id, Capabilities::SIMULATED);
         let menu_item = |label: &str, action| (label.to_string(), vec![action]);
         assert_eq!(
             changes_for(2),
@@ -227,20 +231,25 @@ mod tests {
             Action::Intervene(SimAction::Join(5)),
             reconfigure(&[1, 2], &[3, 5]),
         ];
-        assert_eq!(add_node(&view), new);
+        assert_eq!(add_node(&view, Capabilities::SIMULATED), new);
     }
 
     #[test]
     fn changes_need_a_leader() {
         let mut view = four_nodes();
         view.nodes[0].condition = NodeCondition::Frozen;
-        for (_, actions) in available_changes(&view, 2) {
+        for (_, actions) in available_changes(&view, 2, Capabilities::SIMULATED) {
             assert_eq!(
                 actions,
                 [Action::Toast(t!("members.no-leader").to_string())]
             );
         }
-        assert_eq!(add_node(&view)[0], Action::Intervene(SimAction::Join(5)));
-        assert!(matches!(&add_node(&view)[1], Action::Toast(text) if text.contains("S5")));
+        assert_eq!(
+            add_node(&view, Capabilities::SIMULATED)[0],
+            Action::Intervene(SimAction::Join(5))
+        );
+        assert!(
+            matches!(&add_node(&view, Capabilities::SIMULATED)[1], Action::Toast(text) if text.contains("S5"))
+        );
     }
 }

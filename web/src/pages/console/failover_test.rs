@@ -1,17 +1,18 @@
 //! The failover test: writes keys, kills the leader, measures how long writes were unavailable, and
 //! verifies that no acknowledged write was lost.
 
-mod load;
+pub mod load;
 
 use super::charts::line;
 use crate::base::browser::real_now;
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::base::units::{format_duration, grouped};
 use crate::model::action::Action;
 use crate::pages::console::identity::sign_in;
-use crate::source::live::stats;
+use crate::source::live::stats::CachedStats;
 use gloo_timers::callback::Interval;
-use load::{CURRENT_RUN, LEASE_MINUTES, LoadRun, PREFIX, Phase};
+use load::{LEASE_MINUTES, LoadRun, PREFIX, Phase};
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 
@@ -37,6 +38,8 @@ pub struct FailoverTestProps {
     pub has_spare: bool,
     /// Whether the cluster has users, and the viewer has not signed in.
     pub signed_out: bool,
+    /// The app owns the run, so that it continues while another tab of the console is shown.
+    pub run: Handle<LoadRun>,
     pub dispatch: Callback<Action>,
 }
 
@@ -70,17 +73,18 @@ impl Component for FailoverTest {
     }
 
     fn update(&mut self, ctx: &Context<FailoverTest>, msg: Msg) -> bool {
-        let (phase, leader) = CURRENT_RUN.with_borrow(|run| (run.phase.clone(), run.leader));
-        let is_busy = matches!(phase, Phase::Writing | Phase::Checking);
+        let run = &ctx.props().run;
+        let leader = run.borrow().leader;
+        let is_busy = matches!(run.borrow().phase, Phase::Writing | Phase::Checking);
         match (msg, leader) {
             // Redraw while the test runs, and once more after it ends.
             (Msg::Tick, _) => {
                 return std::mem::replace(&mut self.redraws_next_tick, is_busy) || is_busy;
             }
-            (Msg::ToggleLoad, _) if is_busy => stop_load(),
+            (Msg::ToggleLoad, _) if is_busy => stop_load(run),
             (Msg::ToggleLoad, _) => ctx.props().dispatch.emit(Action::StartLoad),
             (Msg::Kill, Some(leader)) => {
-                CURRENT_RUN.with_borrow_mut(|run| run.killed = Some(leader));
+                run.borrow_mut().killed = Some(leader);
                 ctx.props()
                     .dispatch
                     .emit(Action::Intervene(SimAction::Crash(leader)));
@@ -92,64 +96,62 @@ impl Component for FailoverTest {
     }
 
     fn view(&self, ctx: &Context<FailoverTest>) -> Html {
-        CURRENT_RUN.with_borrow(|run| {
-            let props = ctx.props();
-            let is_writing = run.phase == Phase::Writing;
-            // Each run allows one kill, and only before the leader has changed.
-            let is_ready = is_writing && run.leader.is_some() && run.killed.is_none() && run.outage.is_none();
-            let may_kill = is_ready && props.has_spare && !props.past;
-            let may_load = is_writing || (run.phase != Phase::Checking && !props.past && !props.signed_out);
-            let (result, hint) = status_text(run, props);
-            // `kept` means that every acknowledged write was read back, and `open` that there is no
-            // result yet.
-            let state = match &run.phase {
-                Phase::Checked { missing, .. } if missing.is_empty() => "kept",
-                Phase::Checked { .. } => "lost",
-                Phase::Failed(_) => "failed",
-                _ => "open",
-            };
-            html! {
-                <section id="drill" class="card" data-state={state} aria-label={t!("drill.name")}>
-                    <div>
-                        <div class="row">
-                            if props.signed_out { { sign_in(&props.dispatch) } }
-                            <button id="load" disabled={!may_load}
-                                onclick={ctx.link().callback(|_| Msg::ToggleLoad)}>
-                                { if is_writing { t!("drill.stop") } else { t!("drill.start") } }</button>
-                            if props.can_kill {
-                                <button id="kill" disabled={!may_kill} onclick={ctx.link().callback(|_| Msg::Kill)}>
-                                    { t!("drill.kill") }</button>
-                            }
-                            <a id="to-poll" href="poll" target="_blank" rel="noopener" title={t!("drill.poll_about")}>{ t!("drill.poll") }</a>
-                        </div>
-                        <p id="drill-result" role="status"><strong>{ result }</strong>{ " " }<span>{ hint }</span></p>
+        let run = &*ctx.props().run.borrow();
+        let props = ctx.props();
+        let is_writing = run.phase == Phase::Writing;
+        // Each run allows one kill, and only before the leader has changed.
+        let is_ready =
+            is_writing && run.leader.is_some() && run.killed.is_none() && run.outage.is_none();
+        let may_kill = is_ready && props.has_spare && !props.past;
+        let may_load =
+            is_writing || (run.phase != Phase::Checking && !props.past && !props.signed_out);
+        let (result, hint) = status_text(run, props);
+        // `kept` means that every acknowledged write was read back, and `open` that there is no
+        // result yet.
+        let state = match &run.phase {
+            Phase::Checked { missing, .. } if missing.is_empty() => "kept",
+            Phase::Checked { .. } => "lost",
+            Phase::Failed(_) => "failed",
+            _ => "open",
+        };
+        html! {
+            <section id="drill" class="card" data-state={state} aria-label={t!("drill.name")}>
+                <div>
+                    <div class="row">
+                        if props.signed_out { { sign_in(&props.dispatch) } }
+                        <button id="load" disabled={!may_load}
+                            onclick={ctx.link().callback(|_| Msg::ToggleLoad)}>
+                            { if is_writing { t!("drill.stop") } else { t!("drill.start") } }</button>
+                        if props.can_kill {
+                            <button id="kill" disabled={!may_kill} onclick={ctx.link().callback(|_| Msg::Kill)}>
+                                { t!("drill.kill") }</button>
+                        }
+                        <a id="to-poll" href="poll" target="_blank" rel="noopener" title={t!("drill.poll_about")}>{ t!("drill.poll") }</a>
                     </div>
-                    if !run.acknowledged.is_empty() { { throughput_chart(run) } }
-                </section>
-            }
-        })
+                    <p id="drill-result" role="status"><strong>{ result }</strong>{ " " }<span>{ hint }</span></p>
+                </div>
+                if !run.acknowledged.is_empty() { { throughput_chart(run) } }
+            </section>
+        }
     }
 }
 
 /// Starts writing test keys, unless a run is in progress.
-pub fn start_load() {
-    if !CURRENT_RUN.with_borrow(|run| matches!(run.phase, Phase::Writing | Phase::Checking)) {
-        load::begin(range_of_load());
+pub fn start_load(run: &Handle<LoadRun>, cached: &CachedStats) {
+    if !matches!(run.borrow().phase, Phase::Writing | Phase::Checking) {
+        load::begin(run.clone(), range_of_load(cached));
     }
 }
 
 /// Stops writing. The keys written so far are still verified and deleted.
-pub fn stop_load() {
-    CURRENT_RUN.with_borrow_mut(|run| {
-        if run.phase == Phase::Writing {
-            run.phase = Phase::Checking;
-        }
-    });
+pub fn stop_load(run: &Handle<LoadRun>) {
+    if run.borrow().phase == Phase::Writing {
+        run.borrow_mut().phase = Phase::Checking;
+    }
 }
 
 /// The range that owns the test keys, or `None` for `main`.
-fn range_of_load() -> Option<String> {
-    let cached = stats::cached_stats();
+fn range_of_load(cached: &CachedStats) -> Option<String> {
     // Skip the first range, `main`, which owns all keys outside the other ranges. A range with an
     // empty `to` has no upper bound.
     let mut ranges = cached.stats.as_ref()?.ranges.iter().skip(1);

@@ -1,13 +1,16 @@
 //! The cluster's name, user and current health, in the header and the tab title.
 
 use super::health::{Health, sentence};
+use crate::base::browser::document;
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::source::host::Host;
-use crate::source::live::{Live, stats};
+use crate::source::live::Live;
+use crate::source::live::stats::{self, CachedStats, Poller};
 use gloo_timers::callback::Interval;
 use wasm_bindgen_futures::JsFuture;
-use web_sys::{Document, Response};
+use web_sys::Response;
 use yew::prelude::*;
 
 /// The update interval in milliseconds. Unlike animation frames, timers also run in background tabs.
@@ -18,6 +21,7 @@ const NAME_DIGITS: usize = 8;
 #[derive(Properties, PartialEq)]
 pub struct IdentityProps {
     pub live: Live,
+    pub poller: Handle<Poller>,
     /// The number of nodes that report, and of all nodes.
     pub connected: (usize, usize),
     /// The current language, so that changing it redraws the text.
@@ -33,10 +37,9 @@ struct Summary {
 }
 
 impl Summary {
-    fn of(live: &Live) -> Summary {
-        let cached = stats::poll(live);
+    fn of(live: &Live, cached: &CachedStats) -> Summary {
         let is_lost = live.is_silent() || live.disconnected_for().is_some();
-        let health = match Health::of(&cached) {
+        let health = match Health::of(cached) {
             Health::Healthy | Health::Warning | Health::Degraded | Health::Critical
                 if is_lost && cached.error.is_some() =>
             {
@@ -77,13 +80,12 @@ impl Summary {
     }
 }
 
-fn document() -> Option<Document> {
-    web_sys::window()?.document()
-}
-
 #[function_component]
 pub fn Identity(props: &IdentityProps) -> Html {
-    let summary = Summary::of(&props.live);
+    let summary = Summary::of(&props.live, &props.poller.borrow().cached);
+    let poller = props.poller.clone();
+    let live = props.live.clone();
+    use_effect(move || stats::poll(&poller, &live));
     let redraw = use_force_update();
     use_effect_with((), |()| {
         let timer = Interval::new(INTERVAL, move || redraw.force_update());

@@ -3,7 +3,7 @@
 //! Saving changes only what was edited. The editor holds the stored text rather than the formatted text,
 //! and the key keeps its lease and its line endings (see `line_endings`).
 
-mod editor;
+pub mod editor;
 mod versions;
 
 use super::change::{Change, Conflict, Outcome};
@@ -113,7 +113,7 @@ impl Component for KeyDetails {
         let location = &ctx.props().location;
         let key = bytes::unescape_key(location.key.as_deref().unwrap_or_default());
         let mut item = KeyDetails {
-            draft: Draft::resume(&key, &location.prefix),
+            draft: Draft::resume(&ctx.props().drafts, &key, &location.prefix),
             focus: Some("#data-name"),
             key,
             ..KeyDetails::default()
@@ -122,9 +122,9 @@ impl Component for KeyDetails {
         item
     }
 
-    fn destroy(&mut self, _: &Context<KeyDetails>) {
+    fn destroy(&mut self, ctx: &Context<KeyDetails>) {
         if let Some(draft) = self.draft.take() {
-            draft.stash(&self.key);
+            draft.stash(&ctx.props().drafts, &self.key);
         }
     }
 

@@ -4,7 +4,7 @@
 //! only a flat key list, which is used as a fallback.
 
 use super::bytes::decode;
-use crate::base::browser::real_now;
+use crate::base::browser::{document, real_now};
 use crate::base::text::t;
 use crate::source::live::http::send_to_range;
 use crate::source::live::requests::{Reply, Request, describe_problem, encode_bytes, problem};
@@ -291,7 +291,7 @@ impl Query {
                 if !self.is_polled() {
                     return;
                 }
-                let document = web_sys::window().and_then(|window| window.document());
+                let document = document();
                 // Do not poll while the browser tab is hidden.
                 if !is_first && document.is_some_and(|document| document.hidden()) {
                     continue;

@@ -1,6 +1,7 @@
 //! Downloads files through the browser.
 
 use super::image::SvgImage;
+use crate::base::browser::document;
 use crate::base::text::{UserError, t};
 use js_sys::{Array, Uint8Array, encode_uri_component};
 use wasm_bindgen::{JsCast, JsValue};
@@ -55,8 +56,7 @@ pub fn png(name: &'static str, source: SvgImage) -> Result<(), UserError> {
 
 async fn rasterize(name: &str, image: &HtmlImageElement, source: &SvgImage) -> Result<(), JsValue> {
     JsFuture::from(image.decode()).await?;
-    let document = web_sys::window().and_then(|window| window.document());
-    let document = document.ok_or(JsValue::NULL)?;
+    let document = document().ok_or(JsValue::NULL)?;
     let canvas: HtmlCanvasElement = document.create_element("canvas")?.dyn_into()?;
     let width = PNG_SCALE * source.width;
     let height = PNG_SCALE * source.height;
@@ -70,8 +70,7 @@ async fn rasterize(name: &str, image: &HtmlImageElement, source: &SvgImage) -> R
 
 /// Downloads `url` by clicking a temporary link.
 fn download(name: &str, url: &str) -> Result<(), JsValue> {
-    let document = web_sys::window().and_then(|window| window.document());
-    let document = document.ok_or(JsValue::NULL)?;
+    let document = document().ok_or(JsValue::NULL)?;
     let link: HtmlAnchorElement = document.create_element("a")?.dyn_into()?;
     link.set_href(url);
     link.set_download(name);

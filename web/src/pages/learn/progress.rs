@@ -1,13 +1,13 @@
 //! The lessons that the reader has completed.
 
-use crate::base::browser::storage;
+use crate::base::browser::{store, stored};
 
 /// The local storage key for the completed lessons.
 const DONE_KEY: &str = "raftwerk-lessons";
 
 /// The IDs of the lessons completed in this browser.
 pub fn completed_ids() -> Vec<String> {
-    let stored = storage().and_then(|storage| storage.get_item(DONE_KEY).ok().flatten());
+    let stored = stored(DONE_KEY);
     let ids = stored.unwrap_or_default();
     ids.split_whitespace().map(str::to_string).collect()
 }
@@ -17,8 +17,6 @@ pub fn mark_completed(id: &str) {
     let mut ids = completed_ids();
     if !ids.iter().any(|done| done == id) {
         ids.push(id.to_string());
-        if let Some(storage) = storage() {
-            let _ = storage.set_item(DONE_KEY, &ids.join(" "));
-        }
+        store(DONE_KEY, Some(&ids.join(" ")));
     }
 }

@@ -11,6 +11,7 @@ mod sizes;
 mod slider;
 mod timeouts;
 
+use crate::base::browser::document;
 use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand, Selection};
 use crate::model::cluster::Capabilities;
@@ -25,11 +26,11 @@ use crate::source::simulated::Driver;
 use crate::stage::layout::Layout;
 use crate::stage::{SharedLayer, Stage};
 use crate::widgets::view_prop::ViewProp;
+use gloo_render::{AnimationFrame, request_animation_frame};
 use raftwerk_sim::scenario::{ScenarioFile, WITHOUT_MUTANT_SUFFIX};
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
 use wasm_bindgen::JsCast;
-use wasm_bindgen::prelude::Closure;
 use web_sys::Element;
 use yew::prelude::*;
 
@@ -39,7 +40,7 @@ const MAX_AUTO_SCROLL: f64 = 200.0;
 
 /// Renders every figure into its placeholder in the text.
 pub fn figures(lang: &'static str, reduced_motion: bool) -> Html {
-    let document = web_sys::window().and_then(|window| window.document());
+    let document = document();
     let cover = document
         .as_ref()
         .and_then(|document| document.get_element_by_id("cover"));
@@ -129,9 +130,8 @@ struct Chapter {
     layer: SharedLayer,
     layout: Rc<Layout>,
     dispatch: Callback<Action>,
-    on_frame: Closure<dyn FnMut(f64)>,
     /// The pending animation frame request.
-    requested_frame: Option<i32>,
+    requested_frame: Option<AnimationFrame>,
     /// The previous frame's timestamp.
     last_frame: Option<f64>,
 }
@@ -142,7 +142,6 @@ impl Component for Chapter {
 
     fn create(ctx: &Context<Self>) -> Chapter {
         let driver = Driver::of_lesson(&ctx.props().id);
-        let link = ctx.link().clone();
         let mut chapter = Chapter {
             driver: driver.expect("the story's lessons are valid"),
             free_play: FreePlay::default(),
@@ -151,8 +150,7 @@ impl Component for Chapter {
             full_view: Rc::default(),
             layer: SharedLayer::default(),
             layout: Rc::default(),
-            dispatch: link.callback(Msg::Act),
-            on_frame: Closure::new(move |time| link.send_message(Msg::Frame(time))),
+            dispatch: ctx.link().callback(Msg::Act),
             requested_frame: None,
             last_frame: None,
         };
@@ -172,9 +170,10 @@ impl Component for Chapter {
         // Keep exactly one frame request pending during playback.
         if !self.driver.playing() {
             self.last_frame = None;
-        } else if let (None, Some(window)) = (self.requested_frame, web_sys::window()) {
-            let on_frame = self.on_frame.as_ref().unchecked_ref();
-            self.requested_frame = window.request_animation_frame(on_frame).ok();
+        } else if self.requested_frame.is_none() {
+            let link = ctx.link().clone();
+            let on_frame = move |time| link.send_message(Msg::Frame(time));
+            self.requested_frame = Some(request_animation_frame(on_frame));
         }
         changed
     }
@@ -220,6 +219,8 @@ impl Component for Chapter {
             display: display.clone(),
             lookup: None,
             names: Rc::default(),
+            draft: Default::default(),
+            open_sections: Default::default(),
             dispatch: dispatch.clone(),
         };
         // The stage's `menu` and `nudge` props count key presses. The story has no keyboard
@@ -269,12 +270,6 @@ impl Component for Chapter {
         if max_scroll > 0.0 && (1.0..max_scroll).contains(&overflow()) {
             let align_to_top = false;
             placeholder.scroll_into_view_with_bool(align_to_top);
-        }
-    }
-
-    fn destroy(&mut self, _: &Context<Self>) {
-        if let (Some(requested_frame), Some(window)) = (self.requested_frame, web_sys::window()) {
-            let _ = window.cancel_animation_frame(requested_frame);
         }
     }
 }

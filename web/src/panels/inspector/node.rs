@@ -205,7 +205,7 @@ fn membership_buttons(props: &PanelProps, id: u64) -> Html {
     };
     html! {
         <div class="actions belongs" role="group" aria-label={t!("inspector.membership_actions", id)}>
-            { for membership::available_changes(&props.view, id).into_iter().map(button) }
+            { for membership::available_changes(&props.view, id, props.caps).into_iter().map(button) }
         </div>
     }
 }

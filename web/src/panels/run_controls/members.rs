@@ -3,6 +3,7 @@
 use super::choice::Dropdown;
 use crate::base::text::{self, t};
 use crate::model::action::Action;
+use crate::model::cluster::Capabilities;
 use crate::model::membership::{self, MemberKind};
 use raftwerk_wire::view::ClusterView;
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ pub struct MemberControlsProps {
     pub member_kinds: Vec<(u64, MemberKind)>,
     /// Used to find the leader.
     pub view: Rc<ClusterView>,
+    pub caps: Capabilities,
     /// Receives the membership change.
     pub dispatch: Callback<Action>,
 }
@@ -32,7 +34,9 @@ pub struct MemberControlsProps {
 impl PartialEq for MemberControlsProps {
     fn eq(&self, other: &MemberControlsProps) -> bool {
         let leader = |props: &MemberControlsProps| membership::leader(&props.view);
-        self.member_kinds == other.member_kinds && leader(self) == leader(other)
+        self.member_kinds == other.member_kinds
+            && self.caps == other.caps
+            && leader(self) == leader(other)
     }
 }
 
@@ -111,10 +115,11 @@ pub fn MemberControls(props: &MemberControlsProps) -> Html {
         })
     };
     let add = {
+        let caps = props.caps;
         let dispatch = props.dispatch.clone();
         let view = props.view.clone();
         Callback::from(move |_: MouseEvent| {
-            for action in membership::add_node(&view) {
+            for action in membership::add_node(&view, caps) {
                 dispatch.emit(action);
             }
         })

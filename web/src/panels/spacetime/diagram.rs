@@ -11,7 +11,9 @@ use super::search::Search;
 use super::target::{HitTarget, highlight};
 use crate::base::browser::real_now;
 use crate::model::action::Selection;
+use crate::model::replicas::Replicas;
 use crate::source::simulated::Driver;
+use crate::source::simulated::cluster::Playback;
 use raftwerk_sim::{History, MessageCache, Timeline};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -123,6 +125,7 @@ struct BranchData {
     messages: MessageCache,
     axis: Axis,
     timeline: Timeline,
+    replicas: Replicas,
     timeline_updated_at: f64,
     has_clients: bool,
     /// The number of events that had been played in the last frame.
@@ -147,6 +150,7 @@ impl BranchData {
             messages: MessageCache::new(history),
             axis: Axis::default(),
             timeline: history.timeline(),
+            replicas: Replicas::default(),
             timeline_updated_at: real_now(),
             has_clients: history.setup().clients > 0,
             position: history.position(),
@@ -160,6 +164,7 @@ impl BranchData {
             axis: &self.axis,
             messages: &self.messages,
             timeline: &self.timeline,
+            replicas: &self.replicas,
             has_clients: self.has_clients,
             start_time: self.axis.time(top - EDGE),
             end_time: self.axis.time(top + height + EDGE),
@@ -232,6 +237,12 @@ impl Diagram {
         }
     }
 
+    /// The replica mapping of the run that is drawn.
+    pub fn replicas(&self) -> Replicas {
+        let replicas = self.with(|state| Some(state.branch.as_ref()?.replicas.clone()));
+        replicas.flatten().unwrap_or_default()
+    }
+
     /// Runs a closure on the state if the diagram is mounted.
     pub fn with<T>(&self, update: impl FnOnce(&mut DiagramState) -> T) -> Option<T> {
         self.0.borrow_mut().as_mut().map(update)
@@ -265,6 +276,7 @@ impl DiagramState {
             self.follows_playhead = true;
             BranchData::new(history)
         });
+        branch.replicas = driver.replicas();
         // During playback, redraw the canvas less often and only move the overlay in between. The
         // difference is hard to see, because new events appear only at the playhead.
         let interval = if frame_ms_used > BUSY_FRAME_MS {
@@ -446,7 +458,9 @@ impl DiagramState {
             }
         }
         let hits_before = self.search.hits().len();
-        while real_now() - started_at < LOAD_BUDGET_MS && self.search.scan(history, BATCH_EVENTS) {}
+        while real_now() - started_at < LOAD_BUDGET_MS
+            && self.search.scan(history, &branch.replicas, BATCH_EVENTS)
+        {}
         if self.search.hits().len() != hits_before {
             self.needs_redraw = true;
             self.update_hit_count(branch);
@@ -485,7 +499,7 @@ impl DiagramState {
 
     fn draw(&mut self, branch: &BranchData) {
         let emphasis = Emphasis {
-            targets: [self.hovered, selected(self.selection)],
+            targets: [self.hovered, selected(self.selection, &branch.replicas)],
             search_hits: self.search.hits(),
         };
         let scene = branch.scene(self.top, (self.width, self.height), self.now);

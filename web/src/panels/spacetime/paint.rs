@@ -535,8 +535,7 @@ impl Painter {
                 let _ = context.set_line_dash(&js_sys::Array::new());
                 // Truncate to fit. The Events tab has the full text.
                 let max_chars = ((scene.width - MARGIN) / CHAR_WIDTH) as usize;
-                let text = crate::model::replicas::current_replicas()
-                    .mark_text(mark, &scene.timeline.lanes);
+                let text = scene.replicas.mark_text(mark, &scene.timeline.lanes);
                 let text: String = match text.char_indices().nth(max_chars) {
                     Some((end, _)) => format!("{}…", &text[..end]),
                     None => text,

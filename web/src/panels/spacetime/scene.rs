@@ -7,7 +7,7 @@ use crate::base::text::t;
 use crate::base::units::format_time;
 use crate::model::action::Selection;
 use crate::model::message::{Endpoints, Message};
-use crate::model::replicas;
+use crate::model::replicas::Replicas;
 use raftwerk_core::trace::{Event, Kind};
 use raftwerk_sim::{
     History, MessageCache, MessageInFlight, Timeline, TimelineMarker, TimelineMarkerKind,
@@ -52,6 +52,7 @@ pub struct Scene<'a> {
     pub messages: &'a MessageCache,
     /// Each node's roles over time, and the markers.
     pub timeline: &'a Timeline,
+    pub replicas: &'a Replicas,
     /// Whether there are clients, which share a lane.
     pub has_clients: bool,
     /// The times at the top and bottom edges.
@@ -101,8 +102,7 @@ fn affected_entries(event: &Event) -> Option<(u64, u64)> {
 
 /// Describes an event, including the contents of the first few entries that it affects.
 #[must_use]
-pub fn describe_event(history: &History, event: &EventView) -> String {
-    let replicas = replicas::current_replicas();
+pub fn describe_event(history: &History, replicas: &Replicas, event: &EventView) -> String {
     let mut text = explain(&replicas.event(event.clone()).event).what;
     if let Some((first, last)) = affected_entries(&event.event) {
         let node = event.event.node.0;
@@ -272,7 +272,7 @@ impl Scene<'_> {
         let mut selectors = Vec::new();
         // In a sharded cluster, the diagram shows one Raft group (a range) and uses the IDs of its
         // replicas. The other views use the IDs of the nodes that host those replicas.
-        let replicas = replicas::current_replicas();
+        let replicas = self.replicas;
         match target {
             HitTarget::Node(node) => {
                 selectors.push(format!(".node[data-node='{}']", replicas.node(node)));
@@ -317,7 +317,7 @@ impl Scene<'_> {
     /// Describes an item, with replica IDs translated to node names.
     #[must_use]
     pub fn describe(&self, history: &History, target: HitTarget) -> String {
-        let replicas = replicas::current_replicas();
+        let replicas = self.replicas;
         match target {
             HitTarget::Node(node) => format!("S{}", replicas.node(node)),
             HitTarget::Entry { node, index } => {
@@ -331,7 +331,7 @@ impl Scene<'_> {
                 )
             }
             HitTarget::Message(id) => match self.messages.get(id) {
-                Some(traced) => describe_message(traced),
+                Some(traced) => describe_message(traced, replicas),
                 None => String::new(),
             },
             HitTarget::Event(step) => {
@@ -346,7 +346,7 @@ impl Scene<'_> {
                 let events = self.messages.events().filter(|event| event.step == step);
                 let events = events.map(|event| {
                     let at = format_time(event.event.at.0);
-                    format!("{at}: {}", describe_event(history, event))
+                    format!("{at}: {}", describe_event(history, replicas, event))
                 });
                 let sentences: Vec<String> = mark.chain(events).take(MAX_SENTENCES).collect();
                 sentences.join(" ")
@@ -385,8 +385,7 @@ impl Scene<'_> {
 }
 
 /// Describes a message, with its send time and outcome.
-fn describe_message(traced: &TracedMessage) -> String {
-    let replicas = replicas::current_replicas();
+fn describe_message(traced: &TracedMessage, replicas: &Replicas) -> String {
     let mut message = Message::from(&traced.message);
     message.endpoints = match message.endpoints {
         Endpoints::None => Endpoints::None,
@@ -423,14 +422,12 @@ fn distance_to_segment((x, y): (f64, f64), from: (f64, f64), to: (f64, f64)) -> 
 
 /// The diagram item that corresponds to the app's selection.
 #[must_use]
-pub fn selected(selection: Selection) -> Option<HitTarget> {
+pub fn selected(selection: Selection, replicas: &Replicas) -> Option<HitTarget> {
     match selection {
         Selection::Message(id) => Some(HitTarget::Message(id)),
-        Selection::Node(node) => Some(HitTarget::Node(
-            replicas::current_replicas().replica_on(node),
-        )),
+        Selection::Node(node) => Some(HitTarget::Node(replicas.replica_on(node))),
         Selection::Entry { node, index } => Some(HitTarget::Entry {
-            node: replicas::current_replicas().replica_on(node),
+            node: replicas.replica_on(node),
             index,
         }),
         Selection::Nothing | Selection::Link(..) | Selection::Client(_) => None,

@@ -2,6 +2,7 @@
 
 use super::scene::describe_event;
 use crate::base::text::t;
+use crate::model::replicas::Replicas;
 use raftwerk_sim::History;
 use raftwerk_wire::explain::explain;
 
@@ -47,12 +48,11 @@ impl Search {
     }
 
     /// Scans up to `limit` more events. Returns false once the search is complete.
-    pub fn scan(&mut self, history: &History, limit: u64) -> bool {
+    pub fn scan(&mut self, history: &History, replicas: &Replicas, limit: u64) -> bool {
         let last = history.last_event();
         if self.words.is_empty() || self.last_scanned_id >= last {
             return false;
         }
-        let replicas = crate::model::replicas::current_replicas();
         for id in self.last_scanned_id + 1..=last.min(self.last_scanned_id + limit) {
             self.last_scanned_id = id;
             let Some(event) = history.event(id) else {
@@ -63,7 +63,7 @@ impl Search {
             let compared = explain(&replicas.event(event.clone()).event)
                 .compared
                 .unwrap_or_default();
-            let text = format!("{} {compared}", describe_event(history, &event));
+            let text = format!("{} {compared}", describe_event(history, replicas, &event));
             let text = text.to_ascii_lowercase();
             if self.words.iter().all(|word| text.contains(word)) {
                 let step = event.step;
@@ -138,7 +138,7 @@ mod tests {
         // Scan in small batches, as successive frames would.
         let found = |text: &str| {
             let mut search = Search::new(text);
-            while search.scan(&history, 7) {}
+            while search.scan(&history, &Replicas::default(), 7) {}
             search
         };
         let votes = found("VOTE s1");

@@ -1,6 +1,8 @@
 //! Items that appear in several views. Each view tags its elements with data attributes, so that
 //! hovering over an item in one view can highlight it in the others.
 
+use crate::base::browser::document;
+use crate::model::replicas::Replicas;
 use wasm_bindgen::JsCast;
 use web_sys::Element;
 
@@ -28,12 +30,11 @@ pub enum HitTarget {
 impl HitTarget {
     /// The item that an element, or its nearest tagged ancestor, represents.
     #[must_use]
-    pub fn of(element: &Element) -> Option<HitTarget> {
+    pub fn of(element: &Element, replicas: &Replicas) -> Option<HitTarget> {
         const TAGGED: &str = "[data-flight], [data-step], [data-entry], .node[data-node]";
         let found = element.closest(TAGGED).ok()??;
         let number = |name: &str| found.get_attribute(name)?.parse::<u64>().ok();
         // `data-log` and `data-node` hold node IDs, which `replica_on` translates to replica IDs.
-        let replicas = crate::model::replicas::current_replicas();
         let entry = || {
             let node = replicas.replica_on(number("data-log")?);
             let index = number("data-entry")?;
@@ -48,7 +49,7 @@ impl HitTarget {
 
 /// Highlights the elements that match a selector, and clears all other highlights.
 pub fn highlight(selector: &str) {
-    let document = web_sys::window().and_then(|window| window.document());
+    let document = document();
     let set_highlight = |selector: &str, on: bool| {
         let elements = document.as_ref()?.query_selector_all(selector).ok()?;
         for index in 0..elements.length() {

@@ -1,8 +1,10 @@
 //! Real nodes, or a recording of them, as a [`Cluster`].
 
+use super::overview::last_faults;
 use crate::model::action::{Action, FaultSupport};
 use crate::model::cluster::{Capabilities, Cluster, SeekOutcome, Undo};
 use crate::model::narration::is_narrated;
+use crate::model::replicas::Replicas;
 use crate::source::live::{Live, is_routine};
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::{Action as SimAction, TimelineMarker};
@@ -12,7 +14,10 @@ use std::rc::Rc;
 
 impl Cluster for Live {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::LIVE
+        Capabilities {
+            is_range: self.0.range.is_some(),
+            ..Capabilities::LIVE
+        }
     }
 
     fn supported_faults(&self) -> FaultSupport {
@@ -68,8 +73,9 @@ impl Cluster for Live {
         self.last_events(limit)
     }
 
-    fn recent_faults(&self, limit: usize) -> Vec<TimelineMarker> {
-        self.faults(limit)
+    fn recent_faults(&self, limit: usize, replicas: &Replicas) -> Vec<TimelineMarker> {
+        let aggregator = self.0.aggregator.borrow();
+        last_faults(aggregator.history(), replicas, self.now(), limit)
     }
 
     fn find_event(&self, id: u64) -> Option<EventView> {

@@ -5,7 +5,7 @@ use super::history::{LiveHistory, NodeHistory, RETENTION, State};
 use super::node::{Node, SILENCE_TIMEOUT};
 use crate::base::text::t;
 use crate::model::narration::node_list;
-use crate::model::replicas;
+use crate::model::replicas::Replicas;
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::{Cause, Kind, Role};
 use raftwerk_sim::TimelineMarkerKind;
@@ -103,7 +103,7 @@ pub struct Mark {
 
 /// Builds the overview of the history up to `now`.
 #[must_use]
-pub fn overview(history: &LiveHistory, now: u64) -> Overview {
+pub fn overview(history: &LiveHistory, replicas: &Replicas, now: u64) -> Overview {
     let oldest = history.complete_from().max(now.saturating_sub(RETENTION));
     let length = (now - oldest.min(now)).clamp(MIN_SPAN, RETENTION);
     let from = now.saturating_sub(length);
@@ -117,7 +117,7 @@ pub fn overview(history: &LiveHistory, now: u64) -> Overview {
             gaps: gaps(node_history, from),
         }
     };
-    let marks = marks(history).filter(|mark| mark.at >= from);
+    let marks = marks(history, replicas).filter(|mark| mark.at >= from);
     let mut marks = merge_link_changes(marks.collect());
     marks.drain(..marks.len().saturating_sub(MAX_MARKS));
     Overview {
@@ -148,22 +148,28 @@ fn merge_link_changes(mut marks: Vec<Mark>) -> Vec<Mark> {
 }
 
 /// All marks, grouped by node and not sorted by time.
-fn marks(history: &LiveHistory) -> impl Iterator<Item = Mark> + '_ {
+fn marks(history: &LiveHistory, replicas: &Replicas) -> impl Iterator<Item = Mark> {
     let nodes = history.nodes();
     let reported = nodes.flat_map(|(node, node_history)| {
-        fault_marks(node, node_history).chain(election_marks(node, node_history))
+        fault_marks(node, node_history, replicas).chain(election_marks(
+            node,
+            node_history,
+            replicas,
+        ))
     });
-    reported.chain(inferred_leader_failures(history))
+    reported.chain(inferred_leader_failures(history, replicas))
 }
 
 /// The last `limit` faults and recoveries up to `moment`, newest last, in the panels' format.
 #[must_use]
 pub fn last_faults(
     history: &LiveHistory,
+    replicas: &Replicas,
     moment: u64,
     limit: usize,
 ) -> Vec<raftwerk_sim::TimelineMarker> {
-    let faults = marks(history).filter(|mark| mark.kind != MarkKind::Election && mark.at <= moment);
+    let faults = marks(history, replicas)
+        .filter(|mark| mark.kind != MarkKind::Election && mark.at <= moment);
     let faults = merge_link_changes(faults.collect());
     let older = faults.len().saturating_sub(limit);
     let to_marker = |mark: Mark| raftwerk_sim::TimelineMarker {
@@ -179,7 +185,7 @@ pub fn last_faults(
 /// Infers leader failures from the followers' events. Without a supervisor, a crash is not
 /// reported, so the only evidence is the first follower in each term that lost contact with the
 /// leader.
-fn inferred_leader_failures(history: &LiveHistory) -> Vec<Mark> {
+fn inferred_leader_failures(history: &LiveHistory, replicas: &Replicas) -> Vec<Mark> {
     let mut earliest_by_term: BTreeMap<u64, Mark> = BTreeMap::new();
     for record in history
         .nodes()
@@ -214,7 +220,7 @@ fn inferred_leader_failures(history: &LiveHistory) -> Vec<Mark> {
             continue;
         }
         // In a range's Raft group, events carry replica IDs, which differ from node IDs.
-        let node_of = |replica: NodeId| NodeId(replicas::current_replicas().node(replica.0));
+        let node_of = |replica: NodeId| NodeId(replicas.node(replica.0));
         let text = t!(
             "live.leader_unreachable",
             leader = node_of(leader),
@@ -235,7 +241,9 @@ fn inferred_leader_failures(history: &LiveHistory) -> Vec<Mark> {
 /// such as single pre-votes are skipped, because a real cluster has too many of them.
 #[must_use]
 pub fn nearest_mark(history: &LiveHistory, moment: u64, backward: bool) -> Option<u64> {
-    let all = marks(history).map(|mark| mark.at);
+    // Only the times are used, so the names in the text do not matter.
+    let replicas = Replicas::default();
+    let all = marks(history, &replicas).map(|mark| mark.at);
     if backward {
         all.filter(|at| *at < moment).max()
     } else {
@@ -355,7 +363,11 @@ fn gaps(node_history: &NodeHistory, from: u64) -> Vec<(u64, u64)> {
 }
 
 /// Marks for changes to a node's process and links.
-fn fault_marks(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Mark> + '_ {
+fn fault_marks(
+    node: u64,
+    node_history: &NodeHistory,
+    replicas: &Replicas,
+) -> impl Iterator<Item = Mark> {
     // Skip the states that were recorded while the UI itself was disconnected. It could not observe
     // the node then, so they say nothing about the node's faults.
     let was_observed =
@@ -368,7 +380,7 @@ fn fault_marks(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Ma
         .clone()
         .zip(states.skip(1))
         .filter_map(move |(before, after)| {
-            let (kind, text) = change(node, before, after)?;
+            let (kind, text) = change(node, before, after, replicas)?;
             Some(Mark {
                 at: after.at,
                 kind,
@@ -379,11 +391,15 @@ fn fault_marks(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Ma
 }
 
 /// Describes the fault or recovery between two consecutive states of a node, if there is one.
-fn change(node: u64, before: &State, after: &State) -> Option<(MarkKind, String)> {
+fn change(
+    node: u64,
+    before: &State,
+    after: &State,
+    replicas: &Replicas,
+) -> Option<(MarkKind, String)> {
     use MarkKind::{Fault, Recovery};
     use NodeCondition::{Crashed, Frozen, Up};
     // In a range's Raft group, reports carry replica IDs. The text names their nodes.
-    let replicas = replicas::current_replicas();
     let node = replicas.node(node);
     let old = &before.node;
     let new = &after.node;
@@ -407,8 +423,12 @@ fn change(node: u64, before: &State, after: &State) -> Option<(MarkKind, String)
 }
 
 /// Marks for the elections that a node won.
-fn election_marks(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Mark> + '_ {
-    let node = replicas::current_replicas().node(node);
+fn election_marks(
+    node: u64,
+    node_history: &NodeHistory,
+    replicas: &Replicas,
+) -> impl Iterator<Item = Mark> {
+    let node = replicas.node(node);
     node_history.events().notable().filter_map(move |record| {
         let event = &record.event.event;
         matches!(event.kind, Kind::BecameLeader { .. }).then(|| Mark {

@@ -7,10 +7,10 @@ use super::browser_now;
 use super::reader::{Batch, Reader};
 use super::requests::encode;
 use crate::base::text::t;
+use gloo_events::EventListener;
 use std::cell::RefCell;
 use std::rc::Rc;
 use wasm_bindgen::JsCast;
-use wasm_bindgen::prelude::Closure;
 use web_sys::{MessageEvent, WebSocket};
 
 /// A socket that delivered data for this many microseconds counts as having worked.
@@ -32,9 +32,7 @@ pub enum SocketEvent {
 /// An open socket; closes when dropped.
 pub struct Socket {
     socket: WebSocket,
-    _open: Closure<dyn FnMut()>,
-    _text: Closure<dyn FnMut(MessageEvent)>,
-    _closed: Closure<dyn FnMut()>,
+    _listeners: [EventListener; 3],
 }
 
 impl Socket {
@@ -74,11 +72,12 @@ impl Socket {
                 let _ = socket.send_with_str("next");
             }
         };
-        let open = Closure::<dyn FnMut()>::new(request_batch.clone());
+        let request_first = request_batch.clone();
+        let open = EventListener::new(&socket, "open", move |_| request_first());
         let on_message = on_event.clone();
         let message_reader = reader.clone();
-        let text = Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
-            let Some(text) = event.data().as_string() else {
+        let text = EventListener::new(&socket, "message", move |event| {
+            let Some(text) = event.unchecked_ref::<MessageEvent>().data().as_string() else {
                 return;
             };
             let batch = message_reader.borrow_mut().read(&text, browser_now());
@@ -87,7 +86,8 @@ impl Socket {
             }
             on_message(SocketEvent::Message(batch));
         });
-        let closed = Closure::<dyn FnMut()>::new(move || {
+        // An error is always followed by a close.
+        let closed = EventListener::new(&socket, "close", move |_| {
             let first_message_at = reader.borrow().first_message_at;
             // A stream that closes before it has worked for a while counts as failed, so that the
             // caller backs off before reconnecting.
@@ -98,24 +98,15 @@ impl Socket {
                 _ => SocketEvent::Failed,
             });
         });
-        socket.set_onopen(Some(open.as_ref().unchecked_ref()));
-        socket.set_onmessage(Some(text.as_ref().unchecked_ref()));
-        // An error is always followed by a close.
-        socket.set_onclose(Some(closed.as_ref().unchecked_ref()));
         Ok(Socket {
             socket,
-            _open: open,
-            _text: text,
-            _closed: closed,
+            _listeners: [open, text, closed],
         })
     }
 }
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        self.socket.set_onopen(None);
-        self.socket.set_onmessage(None);
-        self.socket.set_onclose(None);
         // Closing a closed socket does nothing.
         let _ = self.socket.close();
     }

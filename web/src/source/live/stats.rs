@@ -1,6 +1,7 @@
 //! Polls the cluster's metrics once a second while they are shown, and fetches only the missing samples.
 
 use crate::base::browser::real_now;
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::base::units::format_coarse;
 use crate::source::host::Host;
@@ -8,7 +9,6 @@ use crate::source::live::http::send;
 use crate::source::live::requests::{Request, describe_problem};
 use crate::source::live::{Live, browser_now};
 use raftwerk_wire::metrics::{ClusterMetrics, HISTORY_SECONDS, MetricsSample};
-use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 /// The time between requests (milliseconds).
@@ -22,10 +22,12 @@ const OVERLAP_SECONDS: u64 = 4;
 /// Older metrics no longer describe the present (microseconds).
 const MAX_AGE: u64 = 5_000_000;
 
-thread_local! {
-    static CACHE: RefCell<Rc<CachedStats>> = RefCell::default();
+/// The latest statistics, and the schedule for fetching them.
+#[derive(Default)]
+pub struct Poller {
+    pub cached: Rc<CachedStats>,
     /// When the next request is due.
-    static NEXT_POLL: Cell<f64> = const { Cell::new(0.0) };
+    next_poll: f64,
 }
 
 /// What the user's credentials allow.
@@ -134,26 +136,21 @@ fn merge_samples(old: &[MetricsSample], new: &[MetricsSample], now: u64) -> Vec<
     all
 }
 
-/// The latest statistics.
-#[must_use]
-pub fn cached_stats() -> Rc<CachedStats> {
-    CACHE.with_borrow(Rc::clone)
-}
-
-/// Returns the latest statistics, and requests new ones if it is time.
-#[must_use]
-pub fn poll(live: &Live) -> Rc<CachedStats> {
+/// Requests new statistics if it is time.
+pub fn poll(poller: &Handle<Poller>, live: &Live) {
     // Poll a node even if its event stream is down. The node may have rejected the stream for lack
     // of permission, which only this request reveals.
-    if NEXT_POLL.get() <= real_now() && (Host::is_node() || live.status().connected_nodes > 0) {
+    if poller.borrow().next_poll <= real_now()
+        && (Host::is_node() || live.status().connected_nodes > 0)
+    {
         // Send no other request until `fetch` has finished and scheduled the next one.
-        NEXT_POLL.set(NEVER);
-        wasm_bindgen_futures::spawn_local(fetch(cached_stats()));
+        poller.borrow_mut().next_poll = NEVER;
+        wasm_bindgen_futures::spawn_local(fetch(poller.clone()));
     }
-    cached_stats()
 }
 
-async fn fetch(cached: Rc<CachedStats>) {
+async fn fetch(poller: Handle<Poller>) {
+    let cached = poller.borrow().cached.clone();
     let missing_seconds = browser_now().saturating_sub(cached.arrived) / 1_000_000;
     let request = Request {
         method: "GET",
@@ -190,7 +187,7 @@ async fn fetch(cached: Rc<CachedStats>) {
         }
         Err(err) => Err(t!("console.metrics_failed", why = err)),
     };
-    CACHE.set(Rc::new(match result {
+    let cached = Rc::new(match result {
         Ok(metrics) => cached.with_response(metrics, browser_now()),
         Err(problem) => CachedStats {
             error: Some(problem),
@@ -198,8 +195,8 @@ async fn fetch(cached: Rc<CachedStats>) {
             access,
             ..CachedStats::clone(&cached)
         },
-    }));
-    NEXT_POLL.set(next_poll);
+    });
+    poller.replace(Poller { cached, next_poll });
 }
 
 #[cfg(test)]

@@ -6,9 +6,10 @@ use crate::base::browser::real_now;
 use crate::base::text::UserError;
 use crate::model::action::Action;
 use crate::model::replicas::Replicas;
+use crate::source::live::Live;
 use crate::source::live::http::{RANGES, send};
 use crate::source::live::requests::{Request, describe_problem};
-use crate::source::live::{Live, stats};
+use crate::source::live::stats::CachedStats;
 use crate::source::ranges::Scene;
 use raftwerk_wire::ranges::{RangeChange, RangesView};
 use raftwerk_wire::view::NodeCondition;
@@ -53,7 +54,7 @@ pub struct Remote(Rc<RefCell<Responses>>);
 impl Remote {
     /// The scene at the time being viewed.
     #[must_use]
-    pub fn scene(&self, live: &Live) -> Scene {
+    pub fn scene(&self, live: &Live, cached: &CachedStats) -> Scene {
         let responses = self.0.borrow();
         let now = live.now();
         let shows_present = live.is_following();
@@ -73,7 +74,6 @@ impl Remote {
         };
         let view = view.unwrap_or_default();
         // Metrics have no history, so they are shown only for the present.
-        let cached = stats::poll(live);
         let current_stats = cached
             .stats
             .as_ref()

@@ -3,7 +3,7 @@
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport};
 use crate::model::cluster::{Capabilities, Cluster, EventPosition, SeekOutcome, Undo};
-use crate::model::replicas::{self, Replicas};
+use crate::model::replicas::Replicas;
 use crate::source::simulated::{Driver, Model};
 use raftwerk_sim::{Action as SimAction, BranchInfo, Timeline, TimelineMarker};
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
@@ -76,7 +76,7 @@ impl<M: Model> Playback for Driver<M> {
     }
 
     fn replicas(&self) -> Replicas {
-        self.replicas.clone()
+        self.replicas.as_of(&self.view)
     }
 
     fn requests(&self, until: u64, limit: usize) -> Vec<TimelineMarker> {
@@ -90,7 +90,10 @@ impl<M: Model> Playback for Driver<M> {
 
 impl<M: Model> Cluster for Driver<M> {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::SIMULATED
+        Capabilities {
+            is_range: self.replicas.range().is_some(),
+            ..Capabilities::SIMULATED
+        }
     }
 
     fn supported_faults(&self) -> FaultSupport {
@@ -138,8 +141,8 @@ impl<M: Model> Cluster for Driver<M> {
         self.history().recent_events(limit)
     }
 
-    fn recent_faults(&self, limit: usize) -> Vec<TimelineMarker> {
-        self.history().recent_faults(limit)
+    fn recent_faults(&self, limit: usize, replicas: &Replicas) -> Vec<TimelineMarker> {
+        replicas.marks(self.history().recent_faults(limit))
     }
 
     fn find_event(&self, id: u64) -> Option<EventView> {
@@ -158,8 +161,7 @@ impl<M: Model> Cluster for Driver<M> {
 
     fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String> {
         // The user acts on nodes, but a range's Raft group identifies its members by replica ID.
-        let replicas = replicas::current_replicas();
-        let action = replicas.translate_action(action)?;
+        let action = self.replicas().translate_action(action)?;
         Ok(M::intervene(self, action)?)
     }
 

@@ -221,8 +221,7 @@ impl Driver {
         }
         self.clamp_playhead();
         self.refresh();
-        let replicas = crate::model::replicas::current_replicas();
-        outcome.map_err(|err| UserError::new(replicas.error_text(err)))?;
+        outcome.map_err(|err| UserError::new(self.replicas.error_text(err)))?;
         Ok((self.history.branch() != undo_point.branch).then_some(undo_point))
     }
 }

@@ -5,12 +5,12 @@
 //! response names the leader that sent it, which is how the workload detects a leader change.
 
 use crate::base::browser::real_now;
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::source::live::http::send_with;
 use crate::source::live::requests::{Reply, Request, describe_problem, encode};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, ListPage};
 use raftwerk_wire::ranges::HEADER_RANGE;
-use std::cell::RefCell;
 use wasm_bindgen_futures::JsFuture;
 
 /// The test keys' prefix. The dot sorts before letters and digits, and so outside most ranges.
@@ -28,11 +28,6 @@ pub const LEASE_MINUTES: u64 = 5;
 /// How many times a read is attempted, and the delay between attempts.
 const MAX_READ_ATTEMPTS: usize = 20;
 const READ_RETRY_DELAY_MS: f64 = 500.0;
-
-thread_local! {
-    /// Global, so that the test continues while another tab of the console is shown.
-    pub static CURRENT_RUN: RefCell<LoadRun> = RefCell::default();
-}
 
 /// The progress of a failover test.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -114,18 +109,20 @@ impl LoadRun {
 }
 
 /// Starts a test. `range` owns the keys under [`PREFIX`], or is `None` for `main`.
-pub fn begin(range: Option<String>) {
-    CURRENT_RUN.set(LoadRun {
+pub fn begin(state: Handle<LoadRun>, range: Option<String>) {
+    state.replace(LoadRun {
         phase: Phase::Writing,
         ..LoadRun::default()
     });
     wasm_bindgen_futures::spawn_local(async move {
-        let phase = Load { range }.run().await.unwrap_or_else(Phase::Failed);
-        CURRENT_RUN.with_borrow_mut(|run| run.phase = phase);
+        let load = Load { state, range };
+        let phase = load.run().await.unwrap_or_else(Phase::Failed);
+        load.state.borrow_mut().phase = phase;
     });
 }
 
 struct Load {
+    state: Handle<LoadRun>,
     range: Option<String>,
 }
 
@@ -144,11 +141,9 @@ impl Load {
             .map_err(start_error)?;
         let prefix = format!("{PREFIX}{lease}/");
         self.write(&prefix, &lease, &session).await;
-        let count = CURRENT_RUN.with_borrow_mut(|run| {
-            run.phase = Phase::Checking;
-            run.ended = Some(real_now());
-            run.acknowledged.len()
-        });
+        self.state.borrow_mut().phase = Phase::Checking;
+        self.state.borrow_mut().ended = Some(real_now());
+        let count = self.state.borrow().acknowledged.len();
         let missing = self.read_back(&prefix, count).await;
         // Revoking the lease deletes the keys. A 404 means that it had expired, so missing keys
         // prove nothing.
@@ -176,7 +171,7 @@ impl Load {
         let started_at = real_now();
         let mut number = 1_usize;
         let mut sent = started_at;
-        while CURRENT_RUN.with_borrow(|run| run.should_continue(started_at, real_now())) {
+        while self.state.borrow().should_continue(started_at, real_now()) {
             let path = format!("kv/{prefix}{number}?lease={lease}");
             let value = number.to_string();
             // The session and sequence number let the cluster apply a retried write only once.
@@ -184,7 +179,9 @@ impl Load {
             match self.send("PUT", path, Some(value.clone()), &headers).await {
                 Ok(reply) if reply.status == 200 => {
                     let leader = reply.node.and_then(|node| node.parse().ok());
-                    CURRENT_RUN.with_borrow_mut(|run| run.acknowledge(sent, real_now(), leader));
+                    self.state
+                        .borrow_mut()
+                        .acknowledge(sent, real_now(), leader);
                     // Only sleep if there is time left. On a busy page, even a timer with no delay
                     // takes a whole frame.
                     if real_now() < sent + WRITE_INTERVAL_MS {
@@ -196,7 +193,7 @@ impl Load {
                 other => {
                     let is_final = other.as_ref().is_ok_and(|reply| reply.status < 500);
                     let err = other.map_or_else(|err| err, |reply| describe_problem(&reply));
-                    CURRENT_RUN.with_borrow_mut(|run| run.last_error = Some(err));
+                    self.state.borrow_mut().last_error = Some(err);
                     if is_final {
                         return;
                     }

@@ -2,13 +2,13 @@
 
 use super::{EditKind, KeyDetails, Msg, callback_for};
 use crate::base::browser::can_copy;
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::pages::data::change::{Conflict, Outcome};
 use crate::pages::data::query::Entry;
 use crate::pages::data::{button, bytes, json, line_endings, value};
 use crate::pages::export::save;
-use std::cell::RefCell;
 use std::rc::Rc;
 use web_sys::{HtmlInputElement, HtmlTextAreaElement};
 use yew::prelude::*;
@@ -16,10 +16,8 @@ use yew::prelude::*;
 /// The maximum number of stashed drafts.
 const MAX_DRAFTS: usize = 16;
 
-thread_local! {
-    /// Stashed drafts by key, oldest first. They outlive the editor, which closes on any navigation.
-    static DRAFTS: RefCell<Vec<(Vec<u8>, Draft)>> = const { RefCell::new(Vec::new()) };
-}
+/// Stashed drafts by key, oldest first. They outlive the editor, which closes on any navigation.
+pub type Drafts = Handle<Vec<(Vec<u8>, Draft)>>;
 
 /// Unsaved edits.
 pub struct Draft {
@@ -46,23 +44,21 @@ impl Draft {
     }
 
     /// Takes a key's stashed draft. A new key always gets a draft, initially named after the prefix.
-    pub fn resume(key: &[u8], prefix: &str) -> Option<Draft> {
-        let stashed = DRAFTS.with_borrow_mut(|drafts| {
-            let index = drafts.iter().position(|(draft_key, _)| draft_key == key)?;
-            Some(drafts.remove(index).1)
-        });
+    pub fn resume(drafts: &Drafts, key: &[u8], prefix: &str) -> Option<Draft> {
+        let mut drafts = drafts.borrow_mut();
+        let index = drafts.iter().position(|(draft_key, _)| draft_key == key);
+        let stashed = index.map(|index| drafts.remove(index).1);
         stashed.or_else(|| key.is_empty().then(|| Draft::of(None, prefix.to_string())))
     }
 
     /// Stashes the draft if it has edits.
-    pub fn stash(self, key: &[u8]) {
+    pub fn stash(self, drafts: &Drafts, key: &[u8]) {
         if self.text != self.original() {
-            DRAFTS.with_borrow_mut(|drafts| {
-                if drafts.len() == MAX_DRAFTS {
-                    drafts.remove(0);
-                }
-                drafts.push((key.to_vec(), self));
-            });
+            let mut drafts = drafts.borrow_mut();
+            if drafts.len() == MAX_DRAFTS {
+                drafts.remove(0);
+            }
+            drafts.push((key.to_vec(), self));
         }
     }
 

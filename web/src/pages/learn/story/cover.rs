@@ -10,12 +10,11 @@ use crate::source::simulated::Driver;
 use crate::stage::layout::Layout;
 use crate::stage::{SharedLayer, Stage};
 use crate::widgets::view_prop::ViewProp;
+use gloo_render::{AnimationFrame, request_animation_frame};
 use gloo_timers::callback::Interval;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::view::{ClusterView, NodeCondition};
 use std::rc::Rc;
-use wasm_bindgen::JsCast;
-use wasm_bindgen::prelude::Closure;
 use web_sys::Element;
 use yew::prelude::*;
 
@@ -50,8 +49,7 @@ pub struct Cover {
     layer: SharedLayer,
     layout: Rc<Layout>,
     dispatch: Callback<Action>,
-    on_frame: Closure<dyn FnMut(f64)>,
-    requested_frame: Option<i32>,
+    requested_frame: Option<AnimationFrame>,
     last_frame: f64,
     _poll: Interval,
 }
@@ -67,7 +65,6 @@ impl Component for Cover {
         let mut driver = Driver::new(setup);
         driver.skip_first_election();
         driver.set_speed(SPEED);
-        let frame_link = ctx.link().clone();
         let poll_link = ctx.link().clone();
         let mut cover = Cover {
             driver,
@@ -76,7 +73,6 @@ impl Component for Cover {
             layer: SharedLayer::default(),
             layout: Rc::default(),
             dispatch: ctx.link().callback(Msg::Act),
-            on_frame: Closure::new(move |time| frame_link.send_message(Msg::Frame(time))),
             requested_frame: None,
             last_frame: 0.0,
             _poll: Interval::new(POLL_INTERVAL_MS, move || poll_link.send_message(Msg::Poll)),
@@ -123,9 +119,9 @@ impl Component for Cover {
             && self.driver.playing()
             && is_on_screen(&ctx.props().placeholder)
         {
-            let on_frame = self.on_frame.as_ref().unchecked_ref();
-            self.requested_frame =
-                web_sys::window().and_then(|window| window.request_animation_frame(on_frame).ok());
+            let link = ctx.link().clone();
+            let on_frame = move |time| link.send_message(Msg::Frame(time));
+            self.requested_frame = Some(request_animation_frame(on_frame));
         }
         changed
     }
@@ -160,12 +156,6 @@ impl Component for Cover {
                     { if self.driver.playing() { t!("common.pause") } else { t!("common.play") } }</button>
             </figcaption>
         </> }
-    }
-
-    fn destroy(&mut self, _: &Context<Self>) {
-        if let (Some(frame), Some(window)) = (self.requested_frame, web_sys::window()) {
-            let _ = window.cancel_animation_frame(frame);
-        }
     }
 }
 

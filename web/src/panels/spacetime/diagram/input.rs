@@ -85,7 +85,7 @@ impl DiagramState {
         };
         // In a sharded cluster, the diagram uses the IDs of one Raft group's replicas, but the
         // selection uses the IDs of the nodes that host them.
-        let node_of = |replica| crate::model::replicas::current_replicas().node(replica);
+        let node_of = |replica| branch.replicas.node(replica);
         let select = |selection| vec![Action::Play(false), Action::Select(selection)];
         match target {
             HitTarget::Message(id) => {

@@ -149,7 +149,7 @@ fn late_ui_shows_earlier_leaders_and_events() {
     let before_page_load = 0;
     aggregator.backfill(rebuild(recorded, NOW + SECOND), before_page_load, NOW);
     assert_eq!(aggregator.history().complete_from(), NOW - 299 * SECOND);
-    let timeline: Overview = overview(aggregator.history(), NOW + SECOND);
+    let timeline: Overview = overview(aggregator.history(), &Default::default(), NOW + SECOND);
     let led_term = |index: usize| leader_spans(&timeline.lanes[0])[index].0;
     assert_eq!((led_term(0), led_term(1)), (2, 3));
     assert_eq!(timeline.marks.len(), 2, "one mark per election");
@@ -174,7 +174,7 @@ fn peers_reveal_leadership_before_a_restart() {
         report_item(0, 1, NEXT_BOOT, ReportKind::View(Box::default())),
     ]);
     let aggregator = rebuild(recorded, NOW);
-    let timeline = overview(aggregator.history(), NOW);
+    let timeline = overview(aggregator.history(), &Default::default(), NOW);
     // S1 led term 5 from 300 s ago until 100 s ago.
     assert_eq!(leader_spans(&timeline.lanes[0]), [(5, 300, 100)]);
     // S1's own reports are missing from the start of the history until its restart.
@@ -214,7 +214,7 @@ fn supervisor_process_states_are_backfilled() {
         (at(150), at(98)),
         (NodeCondition::Crashed, NodeCondition::Up)
     );
-    let marks = overview(aggregator.history(), NOW).marks;
+    let marks = overview(aggregator.history(), &Default::default(), NOW).marks;
     let marks: Vec<&str> = marks.iter().map(|mark| mark.text.as_str()).collect();
     assert_eq!(marks, ["S1 crashed", "S1 was started"]);
 }
@@ -254,7 +254,7 @@ fn election_during_disconnect_is_backfilled() {
         event_item(30, 1, 2, became_leader()),
     ];
     aggregator.backfill(rebuild(recording(items), NOW), NOW - 50 * SECOND, NOW);
-    let marks = overview(aggregator.history(), NOW).marks;
+    let marks = overview(aggregator.history(), &Default::default(), NOW).marks;
     let marks: Vec<&str> = marks.iter().map(|mark| mark.text.as_str()).collect();
     let leader_lost = "S2, the leader, is unreachable from S1";
     assert_eq!(marks, [leader_lost, "S1 leads in term 2"]);
@@ -272,6 +272,6 @@ fn a_failover_without_a_timeout_marks_the_lost_leader() {
         recording(vec![state_item(50, 1, Role::Follower, 1, Some(2)), early]),
         NOW,
     );
-    let marks = overview(aggregator.history(), NOW).marks;
+    let marks = overview(aggregator.history(), &Default::default(), NOW).marks;
     assert_eq!(marks[0].text, "S2, the leader, is unreachable from S1");
 }

@@ -175,7 +175,7 @@ fn timeline_shows_roles_faults_and_gaps() {
         9 * SECOND,
         relayed(0, 9 * SECOND, state_report(2, Role::Follower, 1)),
     );
-    let timeline = overview(aggregator.history(), 20 * SECOND);
+    let timeline = overview(aggregator.history(), &Default::default(), 20 * SECOND);
     let states: Vec<SpanState> = timeline.lanes[0]
         .spans
         .iter()
@@ -282,7 +282,7 @@ fn timeline_keeps_every_recent_leadership() {
         now - aggregator.history().complete_from() >= RETENTION - 2 * SECOND,
         "all ten minutes"
     );
-    let timeline = overview(aggregator.history(), now);
+    let timeline = overview(aggregator.history(), &Default::default(), now);
     let leaderships = timeline.lanes[0].spans.iter();
     let leaderships = leaderships.filter(|span| span.state == SpanState::Leader);
     let terms: Vec<u64> = leaderships.map(|span| span.term).collect();

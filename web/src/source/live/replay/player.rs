@@ -7,6 +7,7 @@ use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport};
 use crate::model::cluster::{Capabilities, Cluster, SeekOutcome, Undo};
 use crate::model::narration::is_narrated;
+use crate::model::replicas::Replicas;
 use raftwerk_core::trace::Kind;
 use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::view::{ClientView, ClusterView, EventView};
@@ -187,7 +188,7 @@ impl Cluster for Player {
         events[done.saturating_sub(limit)..done].to_vec()
     }
 
-    fn recent_faults(&self, limit: usize) -> Vec<TimelineMarker> {
+    fn recent_faults(&self, limit: usize, _: &Replicas) -> Vec<TimelineMarker> {
         let mut marks = self.replay.timeline_markers();
         marks.retain(|mark| mark.position <= self.position);
         marks.split_off(marks.len().saturating_sub(limit))

@@ -214,7 +214,7 @@ fn narration() -> Vec<String> {
     let lines = narrate(&Sources {
         view: &player.full_view(),
         events: &player.listed_events(),
-        actions: &player.recent_faults(usize::MAX),
+        actions: &player.recent_faults(usize::MAX, &Default::default()),
         writes: &[],
         is_notable: &|event| player.is_notable(event),
         position_at: &|time| time,
