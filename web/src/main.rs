@@ -2,21 +2,13 @@
 //!
 //! It renders the same view types for simulated and real nodes, and never computes protocol state.
 //!
-//! | Module | Role |
-//! |---|---|
-//! | `app` | Owns the state, performs actions and lays out the page |
-//! | `playground` | Drives the simulated cluster and its history |
-//! | `live` | Connects to a real cluster, and holds the console |
-//! | `stage` | Draws the nodes, clients and messages |
-//! | `panels` | Show logs, events and node details beside the stage |
-//! | `ranges` | Shows key ranges and their replicas |
-//! | `learn` | The story, lessons and challenges |
-//! | `widgets` | Components that several views share |
-//! | `export` | Saves a run as an image, a table or a file |
-//! | `text` | The message catalog |
+//! The modules are layers, and each uses only those before it: `base`, `model`, `source`,
+//! `widgets`, `stage`, `panels`, `pages`, `app`. See `ARCHITECTURE.md`.
 
 mod app;
 mod base;
+#[cfg(test)]
+mod layers;
 mod model;
 mod pages;
 mod panels;
