@@ -187,21 +187,14 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     browser.find("a#to-poll[href='poll']").await?;
     browser.ensure_no_console_errors().await?;
 
-    // Once authentication is enabled, an anonymous user gets metrics but no keys or user names.
+    // Once authentication is enabled, the supervisor's console needs a login, like that of a node.
     browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     cli(&url, &["access", "enable"])?;
-    browser.wait_for_text("#signed-out", "Sign in").await?;
-    browser.find("#drill .sign-in + #load:disabled").await?;
-    wait_for_chart_data(&browser, "#curve-requests").await?;
-    let stats = "return fetch('v1/figures').then(answer => answer.text())";
-    let stats = browser.script(stats).await?.to_string();
-    ensure!(stats.contains("seconds") && !stats.contains("web1") && !stats.contains("root"));
-    // Basic authentication for root:secret, as the browser would send after prompting for it.
-    let headers = json!({"headers": {"Authorization": "Basic cm9vdDpzZWNyZXQ="}});
-    browser.devtools("Network.enable", json!({})).await?;
-    browser
-        .devtools("Network.setExtraHTTPHeaders", headers)
-        .await?;
+    browser.click("#sign-in-again").await?;
+    crate::sign_in::sign_in(&browser, "root", "secret").await?;
+    // The node count comes from the event stream.
+    browser.find("#live-status").await?;
+    browser.find("#sign-out").await?;
     browser.wait_for_text("#leases", "alive/<b>web1").await?;
     browser.wait_for_text("#users", "root").await
 }

@@ -10,7 +10,7 @@ use std::net::TcpStream;
 /// Contains characters that are special in URLs and in Basic authentication.
 const PASSWORD: &str = "p%41:ß @/#";
 
-async fn sign_in(browser: &Browser, user: &str, password: &str) -> Result<()> {
+pub async fn sign_in(browser: &Browser, user: &str, password: &str) -> Result<()> {
     browser.find("[data-state=form] #sign-in:enabled").await?;
     browser
         .script(&format!(

@@ -160,9 +160,6 @@ impl App {
         // The number of voters that can still fail without costing the cluster its quorum.
         let spare_voters = cached.current().and_then(|stats| stats.spare_voters);
         let has_spare = spare_voters.is_some_and(|count| count > 0);
-        // The server sets `hidden` for a caller without the root role. The failover test then asks
-        // the user to sign in.
-        let signed_out = cached.stats.as_ref().is_some_and(|stats| stats.hidden);
         // The health summary offers to undo injected faults only if it is given the cluster view.
         let undoable = (allows_faults && !past).then_some(&*self.feed.view);
         html! { <>
@@ -170,7 +167,7 @@ impl App {
                 <h1 class="visually-hidden">{ t!("console.metrics") }</h1>
                 { health::summary(&cached, undoable, dispatch) }
                 if allows_faults && status.total > 0 {
-                    <FailoverTest can_kill={self.faults() == FaultSupport::All} serving_node={status.serving_node} {past} {has_spare} {signed_out} run={self.lock.load.clone()} {dispatch} />
+                    <FailoverTest can_kill={self.faults() == FaultSupport::All} serving_node={status.serving_node} {past} {has_spare} run={self.lock.load.clone()} {dispatch} />
                 }
                 <Console view={self.feed.view.clone()} live_timeline={self.feed.live_timeline.clone()} stats={cached} {dispatch} />
             </main>

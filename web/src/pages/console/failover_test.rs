@@ -9,7 +9,6 @@ use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::base::units::{format_duration, grouped};
 use crate::model::action::Action;
-use crate::pages::console::identity::sign_in;
 use crate::source::live::stats::CachedStats;
 use gloo_timers::callback::Interval;
 use load::{LEASE_MINUTES, LoadRun, PREFIX, Phase};
@@ -36,8 +35,6 @@ pub struct FailoverTestProps {
     pub past: bool,
     /// Whether the cluster still has a quorum without its leader.
     pub has_spare: bool,
-    /// Whether the cluster has users, and the viewer has not signed in.
-    pub signed_out: bool,
     /// The app owns the run, so that it continues while another tab of the console is shown.
     pub run: Handle<LoadRun>,
     pub dispatch: Callback<Action>,
@@ -103,8 +100,7 @@ impl Component for FailoverTest {
         let is_ready =
             is_writing && run.leader.is_some() && run.killed.is_none() && run.outage.is_none();
         let may_kill = is_ready && props.has_spare && !props.past;
-        let may_load =
-            is_writing || (run.phase != Phase::Checking && !props.past && !props.signed_out);
+        let may_load = is_writing || (run.phase != Phase::Checking && !props.past);
         let (result, hint) = status_text(run, props);
         // `kept` means that every acknowledged write was read back, and `open` that there is no
         // result yet.
@@ -118,7 +114,6 @@ impl Component for FailoverTest {
             <section id="drill" class="card" data-state={state} aria-label={t!("drill.name")}>
                 <div>
                     <div class="row">
-                        if props.signed_out { { sign_in(&props.dispatch) } }
                         <button id="load" disabled={!may_load}
                             onclick={ctx.link().callback(|_| Msg::ToggleLoad)}>
                             { if is_writing { t!("drill.stop") } else { t!("drill.start") } }</button>
@@ -198,7 +193,6 @@ fn status_text(run: &LoadRun, props: &FailoverTestProps) -> (String, String) {
         }
         (Phase::Checking, _) => t!("drill.verifying").to_string(),
         _ if props.past => t!("live.read_only").to_string(),
-        (Phase::Idle, _) if props.signed_out => t!("drill.sign_in").to_string(),
         (Phase::Idle, _) if props.can_kill => t!("drill.about", prefix = PREFIX),
         (Phase::Idle, _) => t!("drill.about", prefix = PREFIX) + " " + t!("drill.kill_yourself"),
         _ if run.outage.is_some() => t!("drill.verify_soon").to_string(),

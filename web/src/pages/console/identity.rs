@@ -4,13 +4,10 @@ use super::health::{Health, sentence};
 use crate::base::browser::document;
 use crate::base::handle::Handle;
 use crate::base::text::t;
-use crate::model::action::Action;
 use crate::source::host::Host;
 use crate::source::live::Live;
 use crate::source::live::stats::{self, CachedStats, Poller};
 use gloo_timers::callback::Interval;
-use wasm_bindgen_futures::JsFuture;
-use web_sys::Response;
 use yew::prelude::*;
 
 /// The update interval in milliseconds. Unlike animation frames, timers also run in background tabs.
@@ -107,8 +104,8 @@ pub fn Identity(props: &IdentityProps) -> Html {
     let (count, all) = props.connected;
     // Reports and health arrive separately, so they can disagree briefly, as in "Healthy, 1 of 3 up".
     let is_unsettled = summary.health == Health::Healthy && count < all;
-    let can_sign_out =
-        Host::is_node() && (summary.user.is_some() || summary.health == Health::SignedIn);
+    let can_sign_out = Host::current() == Host::Cluster
+        && (summary.user.is_some() || summary.health == Health::SignedIn);
     html! {
         <p id="identity" data-health={format!("{:?}", summary.health)} title={summary.problem.clone()}>
             <span class="state">
@@ -125,25 +122,4 @@ pub fn Identity(props: &IdentityProps) -> Html {
             </span>
         </p>
     }
-}
-
-/// A button that sends a request that needs authentication. The browser then prompts for a password, and
-/// sends it with all later requests.
-pub fn sign_in(dispatch: &Callback<Action>) -> Html {
-    let dispatch = dispatch.clone();
-    let onclick = Callback::from(move |_| {
-        // Call `fetch` directly, because the usual request timeout would close the browser's
-        // password dialog.
-        let request = web_sys::window().map(|window| window.fetch_with_str("v1/access"));
-        let (Some(request), dispatch) = (request, dispatch.clone()) else {
-            return;
-        };
-        wasm_bindgen_futures::spawn_local(async move {
-            let result = JsFuture::from(request).await;
-            if result.is_ok_and(|result| Response::from(result).status() == 403) {
-                dispatch.emit(Action::Toast(t!("console.not_root").to_string()));
-            }
-        });
-    });
-    html! { <button class="sign-in" {onclick}>{ t!("console.sign_in") }</button> }
 }

@@ -6,7 +6,6 @@ use crate::base::text::t;
 use crate::base::units::{DASH, format_size, grouped};
 use crate::model::action::Action;
 use crate::model::page::DataLocation;
-use crate::pages::console::identity::sign_in;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::metrics::{
@@ -215,22 +214,13 @@ pub fn lists(props: &ConsoleProps, metrics: &ClusterMetrics) -> Html {
         (false, 0) => t!("settings.off").to_string(),
         (false, count) => t!("console.users_not_enabled", count = grouped(count)),
     };
-    // The server hides leases, watchers and users from a viewer who has not signed in.
-    let signed_out = html! { <>
-        <p class="soft">{ t!("console.sign_in_for_lists") }</p>
-        { sign_in(&props.dispatch) }
-    </> };
     html! {
         <div class="lists">
             { ranges(props, &metrics.ranges) }
             { alarms(metrics) }
-            if metrics.hidden {
-                { list("signed-out", t!("console.hidden_lists"), String::new(), signed_out) }
-            } else {
-                { list("leases", "Leases", at_least(metrics.lease_count), leases) }
-                { list("watchers", t!("console.watchers"), grouped(watches), watched) }
-                { list("users", t!("console.users"), user_summary, users) }
-            }
+            { list("leases", "Leases", at_least(metrics.lease_count), leases) }
+            { list("watchers", t!("console.watchers"), grouped(watches), watched) }
+            { list("users", t!("console.users"), user_summary, users) }
         </div>
     }
 }

@@ -203,8 +203,8 @@ async fn fetch(
         init.set_signal(Some(&abort.signal()));
     }
     let headers = Headers::new()?;
-    // A node has a sign-in form. This keeps the browser's own dialog from blocking the request.
-    if Host::is_node() {
+    // A cluster has a sign-in form. This keeps the browser's own dialog from blocking the request.
+    if Host::current() == Host::Cluster {
         headers.set("x-requested-with", "XMLHttpRequest")?;
     }
     for (name, value) in extra_headers {

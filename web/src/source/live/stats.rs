@@ -138,10 +138,13 @@ fn merge_samples(old: &[MetricsSample], new: &[MetricsSample], now: u64) -> Vec<
 
 /// Requests new statistics if it is time.
 pub fn poll(poller: &Handle<Poller>, live: &Live) {
-    // Poll a node even if its event stream is down. The node may have rejected the stream for lack
+    // Poll even if the event stream is down. The server may have rejected the stream for lack
     // of permission, which only this request reveals.
+    let status = live.status();
+    let may_be_rejected = Host::current() == Host::Cluster
+        && (status.total == 0 || live.disconnected_for().is_some());
     if poller.borrow().next_poll <= real_now()
-        && (Host::is_node() || live.status().connected_nodes > 0)
+        && (Host::is_node() || may_be_rejected || status.connected_nodes > 0)
     {
         // Send no other request until `fetch` has finished and scheduled the next one.
         poller.borrow_mut().next_poll = NEVER;
