@@ -1,13 +1,17 @@
 //! Checks that a style sheet cannot affect elements outside its view or component.
 //!
 //! Each sheet starts with `/* scope: .root #other */`. Every selector must require one of those roots,
-//! and a root belongs to one sheet.
+//! and a root belongs to one sheet. Sheets also share one scale of font sizes and breakpoints.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The sheets that style the whole page, and so are not checked.
 const GLOBAL: [&str; 2] = ["style.css", "print.css"];
+
+/// The window sizes at which the layout may change. Container queries depend on their content instead.
+const WIDTHS: [&str; 5] = ["640px", "768px", "900px", "1100px", "1366px"];
+const HEIGHTS: [&str; 5] = ["560px", "720px", "760px", "800px", "1000px"];
 
 /// Splits text into pairs of a prefix and the contents of the brackets that follow it.
 fn groups(text: &str, open: char, close: char) -> Vec<(&str, &str)> {
@@ -83,6 +87,30 @@ fn leaks(css: &str, roots: &[&str]) -> Vec<String> {
     found
 }
 
+/// The font declarations and media queries that have a size of their own.
+fn off_scale(css: &str) -> Vec<&str> {
+    let is_unlisted = |condition: &str| {
+        let size = condition.rsplit(' ').next().unwrap();
+        condition.contains("width") && !WIDTHS.contains(&size)
+            || condition.contains("height") && !HEIGHTS.contains(&size)
+    };
+    let is_off_scale = |part: &&str| {
+        // A line height may follow the slash.
+        let size = part.split('/').next().unwrap();
+        let is_font = part.starts_with("font:") || part.starts_with("font-size:");
+        is_font && size.contains("px") && !size.contains("clamp(")
+            || part.starts_with("@media") && part.split(')').any(is_unlisted)
+    };
+    let parts = css.split(['{', '}', ';', '\n']).map(str::trim);
+    parts.filter(is_off_scale).collect()
+}
+
+#[test]
+fn sizes_outside_the_scale_are_found() {
+    let css = "@media (width < 641px) { a { font-size: 9px; font: var(--font-s)/20px serif } }";
+    assert_eq!(off_scale(css), ["@media (width < 641px)", "font-size: 9px"]);
+}
+
 #[test]
 fn unscoped_selectors_are_found() {
     let css = "/* a, b { */ .story .cover, :where(.story) p { b {} } @keyframes k { to {} } \
@@ -104,10 +132,14 @@ fn every_style_sheet_stays_in_its_scope() {
     {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap();
-        if path.extension().is_none_or(|extension| extension != "css") || GLOBAL.contains(&name) {
+        if path.extension().is_none_or(|extension| extension != "css") {
             continue;
         }
         let css = std::fs::read_to_string(&path).unwrap();
+        assert_eq!(off_scale(&css), [""; 0], "{name} must use the shared scale");
+        if GLOBAL.contains(&name) {
+            continue;
+        }
         let Some((scope, _)) = css
             .strip_prefix("/* scope:")
             .and_then(|rest| rest.split_once("*/"))

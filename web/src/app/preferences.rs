@@ -20,7 +20,7 @@ pub struct Preferences {
 impl Preferences {
     /// Applies the stored preferences, and subscribes to the browser's.
     pub fn load(ctx: &Context<App>) -> Preferences {
-        let narrow = Media::watch("(max-width: 767px)", ctx.link().callback(Msg::Narrow));
+        let narrow = Media::watch("(width < 768px)", ctx.link().callback(Msg::Narrow));
         let motion = Media::watch(
             "(prefers-reduced-motion: reduce)",
             ctx.link().callback(Msg::ReducedMotion),
