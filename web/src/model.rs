@@ -13,6 +13,7 @@ pub mod headline;
 pub mod lessons;
 pub mod membership;
 pub mod message;
+pub mod names;
 pub mod narration;
 pub mod nodes;
 pub mod page;

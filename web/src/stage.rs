@@ -31,7 +31,7 @@ use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::display::{DisplayOptions, Mention};
-use crate::model::headline::{Headline, Repair, Tried};
+use crate::model::headline::{Headline, Repair, Suggestion, Tried};
 use crate::model::request::Draft;
 use crate::model::{message, nodes};
 use crate::widgets::size::SizeWatch;
@@ -89,6 +89,9 @@ pub struct StageProps {
     pub caps: Capabilities,
     /// Whether to show the action bar.
     pub actions: bool,
+    /// The default key of Write and Read, if a live range is shown.
+    #[prop_or_default]
+    pub range_key: Option<String>,
     /// Whether tapping a node crashes or restarts it, instead of opening its menu.
     #[prop_or_default]
     pub tap_crashes: bool,
@@ -125,7 +128,7 @@ impl StageProps {
     }
 
     fn has_action_bar(&self) -> bool {
-        self.actions && self.faults != FaultSupport::None && !self.view.nodes.is_empty()
+        self.actions && !self.view.nodes.is_empty()
     }
 }
 
@@ -218,7 +221,7 @@ impl Component for Stage {
             menu_takes_focus: true,
             gesture: Gesture::default(),
             long_press: None,
-            draft: Draft::default(),
+            draft: Draft::with_key(ctx.props().range_key.clone()),
             tried: Tried::default(),
             was_picking: false,
             is_layer_stale: false,
@@ -250,8 +253,8 @@ impl Component for Stage {
             self.open_selection_menu(props);
         }
         // Another kind of cluster has another default key, so reset the key and value fields.
-        if props.caps.demo_key != old.caps.demo_key {
-            self.draft = Draft::default();
+        if props.caps.demo_key != old.caps.demo_key || props.range_key != old.range_key {
+            self.draft = Draft::with_key(props.range_key.clone());
         }
         // Close a menu that no longer matches the selection, the cluster or the input mode.
         if let Some((target, _)) = self.menu {
@@ -333,20 +336,21 @@ impl Component for Stage {
                 .highlights(&Mention::Majority)
                 .then_some("names-majority"),
         );
-        // Do not suggest a crash where crashing a node is not allowed.
+        // Do not suggest a fault that is not allowed.
         let tried = Tried {
             crash: self.tried.crash || !action_bar::can_crash(props),
-            ..self.tried
+            partition: self.tried.partition || props.faults == FaultSupport::None,
         };
         let headline = props
             .summary
             .as_ref()
             .map(|view| Headline::of(view, props.caps.is_live(), &props.repair, tried));
-        let shows_advice = display.suggestions && props.has_action_bar() && !props.past;
-        let suggestion = headline
-            .as_ref()
-            .and_then(|headline| headline.suggestion)
-            .filter(|_| shows_advice);
+        let suggestion = headline.as_ref().and_then(|headline| headline.suggestion);
+        let is_feasible =
+            props.faults != FaultSupport::None || suggestion == Some(Suggestion::Write);
+        let shows_advice =
+            display.suggestions && props.has_action_bar() && !props.past && is_feasible;
+        let suggestion = suggestion.filter(|_| shows_advice);
         html! {
             <div {class} lang={display.lang} style={format!("--scale:{:.2}", self.scale)}>
                 if let Some(headline) = &headline { { heading(props, headline, shows_advice) } }

@@ -327,7 +327,7 @@ async fn the_lock_guards_client_writes_and_the_load() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_production_console_has_no_demo_controls() -> Result<()> {
+async fn a_production_console_has_no_fault_controls() -> Result<()> {
     let address = format!("127.0.0.1:{}", free_port()?);
     let url = format!("http://{address}");
     let line = format!(
@@ -345,7 +345,7 @@ async fn a_production_console_has_no_demo_controls() -> Result<()> {
         .click("#curves .segments button:nth-child(2)")
         .await?;
     browser.wait_for_text("#curve-store .axis", "2:00").await?;
-    // There is no failover test (`#drill`), and there are no controls for faults or test clients.
+    // There is no failover test (`#drill`), and there are no controls for faults.
     ensure!(
         browser
             .script("return !document.querySelector('#drill')")
@@ -356,12 +356,12 @@ async fn a_production_console_has_no_demo_controls() -> Result<()> {
     browser.find(".logs-card .log-row").await?;
     browser.click(".node .body").await?;
     browser.find("#inspector").await?;
-    let demo = "return [...document.querySelectorAll('.action-bar, .menu, #tab-clients, \
-        #inspector .actions button')].map(one => one.textContent)";
-    let demo = browser.script(demo).await?;
-    ensure!(demo == json!([]), "{demo}");
-    // The W (write) shortcut opens the Data tab instead of a test client's form.
-    browser.press("w").await?;
-    browser.find(".data").await?;
+    let buttons = "return [...document.querySelectorAll('.action-bar button, #inspector .actions button')]\
+        .map(one => one.textContent)";
+    let buttons = browser.script(buttons).await?;
+    ensure!(
+        buttons == json!(["Write", "Read", "Transfer leadership"]),
+        "{buttons}"
+    );
     browser.ensure_no_console_errors().await
 }

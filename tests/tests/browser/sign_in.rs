@@ -75,6 +75,15 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         .wait_for_text("#live-notice", "require the root role")
         .await?;
     browser.wait_for_text("#data-keys", "Basel").await?;
+    browser
+        .wait_for("return /^Signed in · [0-9a-f]+ · ada · /.test(document.title)")
+        .await?;
+    nodes.kill(1);
+    browser
+        .find(&format!("#other-consoles a[href$=':{}']", ports[1]))
+        .await?;
+    nodes.restart(1);
+    browser.wait_for_text("#identity", "Signed in").await?;
     browser.click("#sign-out").await?;
     browser
         .wait_for("return document.title.startsWith('Sign in')")

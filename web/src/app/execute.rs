@@ -215,9 +215,18 @@ impl App {
 
     /// Injects a fault or sends a client request. A live cluster may then replay it in slow motion.
     fn intervene(&mut self, ctx: &Context<Self>, action: &SimAction) {
+        if let SimAction::Request { op, .. } = action
+            && self.feed.replicas.excludes(op.key())
+        {
+            let text = t!(
+                "live.key_outside_range",
+                name = self.feed.replicas.range().unwrap_or_default()
+            );
+            return self.show_toast(ctx, text, None);
+        }
         let outcome = self.shared.borrow_mut().cluster_mut().intervene(action);
         if outcome.is_ok() {
-            self.replay_automatically(ctx, action);
+            self.capture_replay(ctx, action);
         }
         self.show_outcome(ctx, outcome.map_err(UserError::new));
     }

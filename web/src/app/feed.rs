@@ -180,6 +180,7 @@ impl Feed {
             hide_scripted_messages(shared, &mut actions);
         }
         let lines = narration::narrate(&Sources {
+            is_sampled: shared.live.is_some() && shared.replay.is_none(),
             view: &self.snapshot.view,
             events: &self.snapshot.events,
             actions: &actions,

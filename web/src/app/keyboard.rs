@@ -8,7 +8,7 @@ use super::{App, Tab};
 use crate::app::keyboard::resolve::{KeyCommand, KeyContext, resolve_key};
 use crate::base::browser::{self, document};
 use crate::base::text::t;
-use crate::model::action::{Action, FaultSupport, LessonCommand, LivePage, Selection};
+use crate::model::action::{Action, LessonCommand, Selection};
 use crate::model::partition;
 use crate::widgets::shortcuts::{self, dom};
 use gloo_events::{EventListener, EventListenerOptions};
@@ -113,12 +113,10 @@ impl App {
             }
             // The Ranges view has its own key field.
             KeyCommand::FocusRequestForm(_) if self.router.shows_ranges => self.focus_range_key(),
-            // A cluster that accepts no faults, such as a production cluster, has no demo clients
-            // either. Open the key browser instead.
             KeyCommand::FocusRequestForm(_) | KeyCommand::FocusReadMode
-                if self.faults() == FaultSupport::None =>
+                if self.shows_recording() =>
             {
-                self.open_live_page(ctx, LivePage::Data)
+                self.show_toast(ctx, t!("live.read_only").to_string(), None);
             }
             KeyCommand::FocusRequestForm(_) | KeyCommand::FocusReadMode
                 if self.feed.view.clients.is_empty() =>

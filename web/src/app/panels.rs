@@ -187,7 +187,14 @@ impl App {
     pub fn pane(&self, tab: Tab) -> Html {
         let props = self.props();
         match tab {
-            Tab::Feed => html! { <NarrationFeed lines={self.feed.lines.clone()} panel={props} /> },
+            Tab::Feed => {
+                let replays = self
+                    .live()
+                    .into_iter()
+                    .flat_map(|live| live.request_replays());
+                let recorded_requests = Vec::from_iter(replays.map(|(ended, _)| ended));
+                html! { <NarrationFeed lines={self.feed.lines.clone()} {recorded_requests} panel={props} /> }
+            }
             Tab::Figure2 => html! { <Figure2Panel ..props /> },
             Tab::Inspect => html! { <Inspector ..props /> },
             Tab::Checks => html! { <Checks ..props /> },

@@ -6,9 +6,9 @@ use crate::base::browser::{store, stored};
 use crate::base::text::{UserError, t};
 use crate::model::action::{Action, Contents, FaultSupport, LivePage, ReplayAction, Selection};
 use crate::pages::export::save;
-use crate::source::live::Live;
 use crate::source::live::replay::capture::is_replayed;
 use crate::source::live::replay::{AtEnd, Player, Replay, ReplayError};
+use crate::source::live::{Live, browser_now};
 use raftwerk_sim::Action as SimAction;
 use std::rc::Rc;
 use wasm_bindgen_futures::spawn_local;
@@ -49,7 +49,24 @@ impl App {
 
     pub(super) fn control_replay(&mut self, ctx: &Context<Self>, action: ReplayAction) {
         match action {
-            ReplayAction::Election(position) => self.replay_election(ctx, position),
+            ReplayAction::Election(position) => self.load_replay(ctx, move |live| async move {
+                live.replay_election(position).await
+            }),
+            ReplayAction::Write(index) => {
+                self.load_replay(
+                    ctx,
+                    move |live| async move { live.replay_write(index).await },
+                )
+            }
+            ReplayAction::Request(position) => {
+                let mut kept = self
+                    .live()
+                    .into_iter()
+                    .flat_map(|live| live.request_replays());
+                if let Some((_, replay)) = kept.find(|(ended, _)| *ended == position) {
+                    self.show_replay(replay, AtEnd::Pause);
+                }
+            }
             ReplayAction::Repeat => {
                 if let Some(replay) = self.replays.last.clone() {
                     self.show_replay(replay, AtEnd::Pause);
@@ -78,8 +95,11 @@ impl App {
         files::fetch(EXAMPLE, self.callbacks.file.clone());
     }
 
-    /// Loads the election that was won at `position`, and replays it in slow motion.
-    fn replay_election(&mut self, ctx: &Context<Self>, position: u64) {
+    /// Loads a replay that the user has requested, and plays it.
+    fn load_replay<F>(&mut self, ctx: &Context<Self>, load: impl FnOnce(Live) -> F)
+    where
+        F: Future<Output = Result<Rc<Replay>, ReplayError>> + 'static,
+    {
         let Some(live) = self.live().filter(|live| live.range().is_none()) else {
             return self.show_toast(ctx, t!("replay.only_main").to_string(), None);
         };
@@ -87,9 +107,10 @@ impl App {
         self.replays.latest_request += 1;
         let request = self.replays.latest_request;
         let link = ctx.link().clone();
+        let loading = load(live);
         spawn_local(async move {
-            let replay = live.replay_election(position).await;
-            link.send_message(Msg::Replay(request, AtEnd::Pause, replay.map(Rc::new)));
+            let replay = loading.await;
+            link.send_message(Msg::Replay(request, AtEnd::Pause, replay));
         });
     }
 
@@ -102,20 +123,30 @@ impl App {
             .unwrap_or(self.faults() == FaultSupport::All)
     }
 
-    /// Loads and plays the slow-motion replay of an action that was just sent to the live cluster,
-    /// if automatic replays are on.
-    pub(super) fn replay_automatically(&mut self, ctx: &Context<Self>, action: &SimAction) {
-        let is_wanted = self.replays_automatically() && is_replayed(action) && self.shows_cluster();
-        let Some(live) = self.live().filter(|_| is_wanted) else {
+    /// Loads the replay of an action that was just sent to the live cluster, and plays it if automatic
+    /// replays are on. A request is loaded in any case, so that the feed can offer it later.
+    pub(super) fn capture_replay(&mut self, ctx: &Context<Self>, action: &SimAction) {
+        let plays = self.replays_automatically() && self.shows_cluster();
+        let is_wanted =
+            is_replayed(action) && (plays || matches!(action, SimAction::Request { .. }));
+        let Some(live) = self
+            .live()
+            .filter(|live| is_wanted && live.range().is_none())
+        else {
             return;
         };
+        // Otherwise "Replay again" would pass off the previous replay as this action's.
+        self.replays.last = None;
+        let started = browser_now();
         self.replays.latest_request += 1;
         let request = self.replays.latest_request;
         let link = ctx.link().clone();
         let action = action.clone();
         spawn_local(async move {
-            if let Some(replay) = live.replay_action(&action).await {
-                link.send_message(Msg::Replay(request, AtEnd::Close, replay.map(Rc::new)));
+            if let Some(replay) = live.replay_action(&action, started).await
+                && plays
+            {
+                link.send_message(Msg::Replay(request, AtEnd::Close, replay));
             }
         });
     }
@@ -137,9 +168,8 @@ impl App {
         }
         match replay {
             Ok(replay) => self.show_replay(replay, at_end),
-            // Do not report that an automatic replay failed, because the user's action succeeded.
-            // Such failures are normal: requests to a range or to a busy node are not recorded.
-            Err(_) if is_automatic => {}
+            // This is normal: requests to a range or to a busy node are not recorded.
+            Err(ReplayError::NotRecorded) if is_automatic => {}
             Err(err) => self.show_toast(ctx, err.to_string(), None),
         }
     }
@@ -250,10 +280,10 @@ impl App {
         }
     }
 
-    /// The checkbox in Settings, for a cluster that accepts requests and faults from the stage.
+    /// The checkbox in Settings, for a running cluster that has replays.
     pub(super) fn replay_setting(&self) -> Option<Html> {
         self.live()
-            .filter(|_| self.faults() != FaultSupport::None)?;
+            .filter(|live| live.range().is_none() && !self.shows_recording())?;
         let is_on = self.replays_automatically();
         let onchange = self
             .callbacks

@@ -2,7 +2,7 @@
 
 use super::views::View;
 use super::{App, Tab};
-use crate::model::action::{FaultSupport, Selection};
+use crate::model::action::Selection;
 use crate::model::display::DisplayOptions;
 use crate::model::headline::repair::Repair;
 use crate::source::live::replay::Replay;
@@ -60,7 +60,8 @@ impl App {
                 caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu={self.stage.menu_requests}
                 layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} nudge={self.stage.nudge}
                 layer={self.shared.borrow().layer.clone()} large={matches!(view, View::Presentation | View::Check)}
-                actions={is_free_play && self.phone_replay().is_none()} present={self.feed.present.clone().map(ViewProp)}
+                range_key={self.feed.replicas.demo_key(self.caps().demo_key)}
+                actions={is_free_play && !self.shows_recording() && self.phone_replay().is_none()} present={self.feed.present.clone().map(ViewProp)}
                 faults={self.faults()} picked={self.stage.partition_side.clone()} dispatch={&self.callbacks.dispatch} />
         }
     }
@@ -79,9 +80,10 @@ impl App {
                     ..basic
                 };
             }
-            // A cluster that accepts no faults, such as a production cluster, has no demo client.
             View::Console => DisplayOptions {
-                clients: self.faults() != FaultSupport::None
+                members: self.cached_metrics().health_log.names.clone(),
+                wide_cells: true,
+                clients: !self.shows_recording()
                     && self.phone_replay().is_none_or(|replay| replay.is_request()),
                 ..basic
             },

@@ -3,6 +3,7 @@
 //! Components never modify state. They emit an [`Action`], which the app applies to the simulator or
 //! to the live cluster.
 
+use crate::base::text::t;
 use crate::model::page::DisplayMode;
 use raftwerk_core::Switches;
 use raftwerk_sim::{Action as SimAction, Op};
@@ -23,17 +24,16 @@ impl FaultSupport {
     /// Why the action cannot work on this cluster, if it cannot.
     #[must_use]
     pub fn rejects(self, action: &Action) -> Option<&'static str> {
-        use SimAction::{Crash, Freeze, Restart, Thaw};
+        use SimAction::{Crash, Freeze, Request, Restart, Thaw, Transfer};
         match (self, action) {
+            (_, Action::Intervene(Request { .. } | Transfer { .. })) => None,
             (FaultSupport::None, Action::Intervene(_) | Action::PickPartitionSide(Some(_))) => {
-                Some(
-                    "Test requests and faults require --enable-chaos and the main range. To edit keys, use Data.",
-                )
+                Some(t!("effect.needs_chaos"))
             }
             (
                 FaultSupport::Network,
                 Action::Intervene(Crash(_) | Restart(_) | Freeze(_) | Thaw(_)),
-            ) => Some("Only raftwerk play can stop and start node processes."),
+            ) => Some(t!("effect.needs_play")),
             _ => None,
         }
     }
@@ -67,6 +67,10 @@ pub enum LivePage {
 pub enum ReplayAction {
     /// Replays the election that was won at this position on the timeline.
     Election(u64),
+    /// Replays the committed write at this log index.
+    Write(u64),
+    /// Replays the user's request that ended at this position on the timeline.
+    Request(u64),
     /// Shows the last replay again.
     Repeat,
     /// Opens the recorded failover that comes with the web UI.

@@ -9,6 +9,7 @@ pub mod mentions;
 pub use mentions::Mention;
 
 use crate::model::action::Action;
+use crate::model::names::MemberNames;
 use raftwerk_sim::scenario::ScenarioFile;
 use raftwerk_wire::view::{ItemView, NodeCard, NodeCondition};
 use std::rc::Rc;
@@ -41,6 +42,10 @@ pub struct DisplayOptions {
     pub challenge: Option<Arc<ScenarioFile>>,
     /// The key whose value the nodes show. With `None`, each shows its most recently modified key.
     pub key: Option<Rc<str>>,
+    /// The names of a live cluster's members.
+    pub members: MemberNames,
+    /// Whether log cells widen for labels as long as those of real keys.
+    pub wide_cells: bool,
     /// The elements to highlight.
     pub highlighted: Rc<Vec<Mention>>,
     /// The current language, so that changing it redraws the text.
@@ -62,6 +67,8 @@ impl Default for DisplayOptions {
             votes: false,
             challenge: None,
             key: None,
+            members: MemberNames::default(),
+            wide_cells: false,
             highlighted: Rc::default(),
             lang: crate::base::text::language(),
         }

@@ -40,6 +40,8 @@ pub struct Sources<'a> {
     /// The cluster now, with its logs.
     pub view: &'a ClusterView,
     pub events: &'a [EventView],
+    /// Whether `events` is a sample, so that its oldest event says nothing about what is missing.
+    pub is_sampled: bool,
     /// Faults and client requests.
     pub actions: &'a [TimelineMarker],
     /// Recent writes, including those that no log contains any more.
@@ -90,6 +92,7 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
     // missing. An action or result from that period would appear without its events. Drop those
     // items, unless there are too few events to fill the feed.
     if let Some(oldest) = sources.events.first()
+        && !sources.is_sampled
         && oldest.id > 1
         && sources.events.len() >= MAX_LINES
     {

@@ -38,6 +38,8 @@ pub struct Replicas {
     known: Vec<Replica>,
     /// The nodes that a live cluster reports as alive. Empty in a simulation.
     pub reachable: Vec<u64>,
+    /// A live range's start key, and its end key or an empty string. `None` in a simulation.
+    pub live_bounds: Option<(String, String)>,
     /// The highest replica ID at the moment shown; see [`Replicas::as_of`].
     highest_id: Option<u64>,
 }
@@ -64,6 +66,26 @@ impl Replicas {
     #[must_use]
     pub fn range(&self) -> Option<&str> {
         self.range.as_deref()
+    }
+
+    /// Whether a key lies outside the live range that is shown.
+    #[must_use]
+    pub fn excludes(&self, key: &str) -> bool {
+        self.live_bounds
+            .as_ref()
+            .is_some_and(|(from, to)| key < from.as_str() || !to.is_empty() && key >= to.as_str())
+    }
+
+    /// A key of the live range that ends in `suffix`, and so is unlikely to exist. Empty if none fits.
+    #[must_use]
+    pub fn demo_key(&self, suffix: &str) -> Option<String> {
+        let (from, _) = self.live_bounds.as_ref()?;
+        let keys = [format!("{from}{suffix}"), format!("{from}!{suffix}")];
+        Some(
+            keys.into_iter()
+                .find(|key| !self.excludes(key))
+                .unwrap_or_default(),
+        )
     }
 
     /// Records the new and retired replicas in a range map.
@@ -269,8 +291,18 @@ impl Replicas {
             is_expected && card.condition == NodeCondition::Unknown && card.view.is_none()
         };
         let is_loading = cluster.nodes.iter().any(is_awaited);
+        // The clients of a live cluster address nodes already.
+        let live_clients = self
+            .live_bounds
+            .is_some()
+            .then(|| (cluster.clients.clone(), cluster.client_flights.clone()));
         ids::retain_members(cluster, if is_loading { &[] } else { &visible });
         ids::rewrite_view(cluster, self);
+        if let Some((clients, mut flights)) = live_clients {
+            flights.retain(|flight| cluster.nodes.iter().any(|card| card.id == flight.node));
+            cluster.clients = clients;
+            cluster.client_flights = flights;
+        }
         cluster.nodes.sort_by_key(|card| card.id);
         view
     }

@@ -46,6 +46,14 @@ pub struct Draft {
 
 impl Draft {
     #[must_use]
+    pub fn with_key(key: Option<String>) -> Draft {
+        Draft {
+            key,
+            ..Draft::default()
+        }
+    }
+
+    #[must_use]
     pub fn key(&self, caps: Capabilities) -> String {
         self.key
             .clone()

@@ -23,7 +23,6 @@ use crate::base::text::t;
 use crate::model::action::Action;
 use crate::source::live::stats::CachedStats;
 use crate::source::live::timeline_data::LiveTimeline;
-use raftwerk_wire::metrics::NodeMetrics;
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -126,7 +125,7 @@ fn note(props: &ConsoleProps) -> Option<String> {
 }
 
 /// The address of a node's console. Addresses come from the cluster, so other schemes are not linked.
-fn console_url(node: &NodeMetrics) -> Option<String> {
-    let is_web = node.url.starts_with("http://") || node.url.starts_with("https://");
-    is_web.then(|| node.url.clone())
+fn console_url(url: &str) -> Option<String> {
+    let is_web = url.starts_with("http://") || url.starts_with("https://");
+    is_web.then(|| url.to_string())
 }

@@ -17,6 +17,8 @@ use yew::prelude::*;
 #[derive(Properties, PartialEq)]
 pub struct FeedProps {
     pub lines: Rc<Vec<Line>>,
+    /// The positions of the results that have a replay.
+    pub recorded_requests: Vec<u64>,
     pub panel: PanelProps,
 }
 
@@ -49,8 +51,8 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
                     <time>{ panel.caps.timestamp(panel.view.now, line.time) }</time>
                     <span>{ emphasize_nodes(&line.text) }</span>
                 </button>
-                if has_replay(line, panel) {
-                    <button class="replay-election" onclick={panel.on_click(Action::Replay(ReplayAction::Election(line.position)))}>
+                if let Some(replay) = replay_of(line, props) {
+                    <button class="replay-election" onclick={panel.on_click(Action::Replay(replay))}>
                         { t!("replay.play") }</button>
                 } else if let Some(onclick) = toggle {
                     <button class="ask-why" aria-expanded={is_open.to_string()} {onclick}>{ t!("narration.why") }</button>
@@ -66,17 +68,23 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
     };
     html! {
         <section class="feed" aria-label={t!("panel.feed")}>
-            if props.lines.is_empty() { <p class="soft">{ t!("events.none") }</p> }
+            if props.lines.is_empty() { <p class="soft">{ if panel.caps.is_live() { t!("events.none_live") } else { t!("events.none") } }</p> }
             <ol>{ for props.lines.iter().enumerate().map(item) }</ol>
         </section>
     }
 }
 
-/// Whether the line is a live election that can be replayed. Nodes record elections only for the
-/// `main` Raft group, not for the other groups (ranges) of a sharded cluster.
-fn has_replay(line: &Line, panel: &PanelProps) -> bool {
-    let is_win = |view: &EventView| matches!(view.event.kind, Kind::BecameLeader { .. });
-    panel.caps == Capabilities::LIVE && line.event.as_ref().is_some_and(is_win)
+/// The replay of a live election or request. Nodes record only the `main` Raft group, not the ranges.
+fn replay_of(line: &Line, props: &FeedProps) -> Option<ReplayAction> {
+    match &line.event {
+        _ if props.panel.caps != Capabilities::LIVE => None,
+        Some(view) => matches!(view.event.kind, Kind::BecameLeader { .. })
+            .then_some(ReplayAction::Election(line.position)),
+        None => props
+            .recorded_requests
+            .contains(&line.position)
+            .then_some(ReplayAction::Request(line.position)),
+    }
 }
 
 /// The Figure 2 rule behind a line, or the event's general rule if the figure has none.

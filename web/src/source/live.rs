@@ -17,7 +17,7 @@
 //! | `backfill` | The history that the nodes recorded before the UI connected |
 //! | `recorded` | History loaded from a file, without a cluster |
 //! | `cursor`, `overview`, `timeline_data` | The time being viewed, and the timeline's data |
-//! | `stats` | Polls the cluster's metrics once a second |
+//! | `stats`, `health_log` | Polls the cluster's metrics once a second, and keeps the faults that they report |
 //! | `replay` | An election, a write or a fault in slow motion |
 //! | `actions`, `clients`, `requests` | Client operations and faults that the UI sends |
 
@@ -30,6 +30,7 @@ mod cluster;
 mod connection;
 mod cursor;
 mod flights;
+pub mod health_log;
 mod history;
 pub mod http;
 mod node;
@@ -87,6 +88,9 @@ struct Inner {
     /// The time being viewed.
     cursor: Cell<Cursor>,
     clients: RefCell<ClientTable>,
+    /// The replays of the user's last requests, each with the time of its response. They outlive the
+    /// nodes that recorded them.
+    request_replays: RefCell<VecDeque<(u64, Rc<replay::Replay>)>>,
     /// The fault injection requests to send, with one list per user action. The list at the front
     /// is being sent.
     pending_faults: RefCell<VecDeque<Vec<Chaos>>>,
@@ -236,6 +240,11 @@ impl Live {
             .map(|record| (*record.event).clone())
     }
 
+    /// Sets the faults that the feed and the timeline show.
+    pub fn set_health(&self, health: Rc<health_log::HealthLog>) {
+        self.0.aggregator.borrow_mut().set_health(health);
+    }
+
     /// The data for the timeline below the stage.
     #[must_use]
     pub fn timeline_data(&self, replicas: &Replicas) -> LiveTimeline {
@@ -261,6 +270,7 @@ impl Inner {
             range: None,
             cursor: Cell::default(),
             clients: RefCell::default(),
+            request_replays: RefCell::default(),
             pending_faults: RefCell::default(),
             socket: RefCell::default(),
             serving_node: Cell::default(),

@@ -1,6 +1,6 @@
-//! The controls below the cluster: a key and value, Write, Read, Crash, Partition and Heal.
+//! The controls below the cluster: a key and value, Write, Read, and either the faults or a leadership transfer.
 
-use super::{Msg, Stage, StageProps};
+use super::{Msg, Stage, StageProps, menus};
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::headline::Suggestion;
@@ -13,6 +13,8 @@ use yew::prelude::*;
 
 /// The widest that a field grows, in characters.
 const MAX_FIELD_WIDTH: usize = 7;
+/// The same without the fault buttons.
+const MAX_WIDE_FIELD_WIDTH: usize = 14;
 
 impl Stage {
     pub(super) fn action_bar(&self, ctx: &Context<Self>, suggestion: Option<Suggestion>) -> Html {
@@ -27,7 +29,7 @@ impl Stage {
                 } else {
                     if !props.target_view().clients.is_empty() { { self.request_controls(ctx, suggestion) } }
                     if props.present.is_some() { <small id="acts-on-present">{ t!("replay.acts_on_present") }</small> }
-                    { fault_buttons(ctx, suggestion) }
+                    if props.faults == FaultSupport::None { { transfer_button(ctx) } } else { { fault_buttons(ctx, suggestion) } }
                 }
             </div>
         }
@@ -40,11 +42,15 @@ impl Stage {
         let Some(node) = nodes::likely_leader(props.target_view()) else {
             return html! {};
         };
+        let max_width = match props.faults {
+            FaultSupport::None => MAX_WIDE_FIELD_WIDTH,
+            _ => MAX_FIELD_WIDTH,
+        };
         let field = |name: &'static str,
                      label: &'static str,
                      value: String,
                      edit: fn(String) -> Msg| {
-            let width = value.chars().count().clamp(1, MAX_FIELD_WIDTH);
+            let width = value.chars().count().clamp(1, max_width);
             let oninput = link.callback(move |event: InputEvent| {
                 edit(event.target_unchecked_into::<HtmlInputElement>().value())
             });
@@ -85,6 +91,29 @@ fn button(
     let disabled = actions.is_empty();
     let onclick = ctx.link().callback(move |_| Msg::Press(actions.clone()));
     html! { <button data-action={id} class={is_primary.then_some("primary")} {disabled} {onclick}>{ label }</button> }
+}
+
+/// Causes an election without a fault. The leader chooses its successor.
+fn transfer_button(ctx: &Context<Stage>) -> Html {
+    let view = ctx.props().target_view();
+    let has_successor = view
+        .nodes
+        .iter()
+        .any(|card| menus::transfer_to(view, card.id).is_some());
+    let leader = nodes::newest_leader(view).filter(|_| has_successor);
+    let transfer = leader.map(|leader| {
+        Action::Intervene(SimAction::Transfer {
+            node: leader.id,
+            to: None,
+        })
+    });
+    button(
+        ctx,
+        "transfer",
+        t!("stage.transfer_leadership"),
+        false,
+        Vec::from_iter(transfer),
+    )
 }
 
 /// The Crash, Partition and Heal buttons. The suggested button is highlighted.

@@ -25,6 +25,8 @@ const INNER_TERM_RADIUS: f64 = 23.0;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NodeModel {
     pub id: u64,
+    /// Its member name, if that differs from its ID.
+    pub name: Option<String>,
     pub condition: NodeCondition,
     /// `None` if it has crashed or has never reported.
     pub role: Option<Role>,
@@ -61,6 +63,7 @@ impl NodeModel {
     pub fn of(card: &NodeCard, is_live: bool, display: &DisplayOptions) -> NodeModel {
         let mut model = NodeModel {
             id: card.id,
+            name: display.members.get(card.id).map(str::to_string),
             condition: card.condition,
             shows_term: display.terms,
             is_highlighted: display.highlights(&Mention::Node(card.id)),
@@ -163,6 +166,11 @@ impl NodeModel {
             LabelSize::Hidden => return Label::without_term(String::new()),
         };
         let fits = |text: &String| text.chars().count() <= max_chars;
+        // The shape also shows the role, but only the label can show the name.
+        if let Some(name) = &self.name {
+            let full = Some(format!("{name}, {status}")).filter(fits);
+            return Label::without_term(full.unwrap_or_else(|| truncate(name, max_chars)));
+        }
         if let Some(text) = status_and_detail.filter(fits).or(detail.filter(fits)) {
             return Label::without_term(text);
         }
@@ -189,6 +197,7 @@ impl NodeModel {
         );
         let parts = [
             Some(format!("S{}", self.id)),
+            self.name.clone(),
             Some(self.status().to_string()),
             self.vote_count(),
             self.term_text(),

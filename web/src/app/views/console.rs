@@ -31,13 +31,13 @@ pub struct ConsoleState {
 }
 
 impl App {
-    /// The tabs of the side card. A cluster that accepts no faults, such as a production cluster,
-    /// has no demo clients and so no Clients tab.
+    /// The tabs of the side card. A recording has no clients.
     pub fn console_tabs(&self) -> &'static [Tab] {
         use Tab::{Clients, Events, Feed, Figure2, Inspect};
-        match self.faults() {
-            FaultSupport::None => &[Feed, Figure2, Inspect, Events],
-            _ => &[Feed, Figure2, Inspect, Events, Clients],
+        if self.shows_recording() {
+            &[Feed, Figure2, Inspect, Events]
+        } else {
+            &[Feed, Figure2, Inspect, Events, Clients]
         }
     }
 
@@ -75,6 +75,7 @@ impl App {
     pub(in crate::app) fn refresh_console(&mut self) {
         if let Some(live) = self.live().filter(|live| live.recorded_at().is_none()) {
             stats::poll(&self.console.poller, &live);
+            live.set_health(self.cached_metrics().health_log.clone());
         }
         // A user without the root role may only see keys, and so stays on the Data tab.
         self.console.shows_data |= self.cached_metrics().access == Access::KeysOnly;

@@ -7,11 +7,13 @@ use crate::base::units::{format_coarse, format_duration};
 use crate::model::action::{Action, LivePage, Mode};
 use crate::pages::console::identity::Identity;
 use crate::pages::console::other_nodes::{automatic_switch, other_consoles};
+use crate::source::host::Host;
 use crate::source::live::Live;
 use crate::source::live::stats::Access;
 use crate::widgets::playback_controls::{self, Labels};
 use crate::widgets::shortcuts::{self, Shortcut};
 use crate::widgets::timeline::TimelineBar;
+use raftwerk_wire::ranges::MAIN;
 use yew::prelude::*;
 
 impl App {
@@ -62,9 +64,17 @@ impl App {
         let metrics = self.cached_metrics();
         let status = live.status();
         // The node that served this page, if the connection to it is lost.
-        let lost_node = status
-            .serving_node
-            .filter(|_| live.disconnected_for().is_some());
+        let lost_node = if metrics.access == Access::KeysOnly || live.range().is_some() {
+            // There is no stream, or it may come from another node's replica.
+            metrics
+                .info
+                .node
+                .filter(|_| metrics.is_unreachable && Host::is_node())
+        } else {
+            status
+                .serving_node
+                .filter(|_| live.disconnected_for().is_some())
+        };
         let content = match (metrics.access, lost_node) {
             (Access::Expired, _) => {
                 // The server responds to a reload with its sign-in form.
@@ -74,13 +84,12 @@ impl App {
                     <button id="sign-in-again" class="primary" onclick={reload}>{ t!("console.sign_in_again") }</button>
                 </> }
             }
-            // This user may not list the nodes, so there is no name to show and no link to offer.
-            (Access::KeysOnly, _) if metrics.is_unreachable => {
+            (Access::KeysOnly, None) if metrics.is_unreachable => {
                 t!("console.unnamed_server_lost").into()
             }
-            (Access::KeysOnly, _) => t!("console.keys_only").into(),
-            (Access::Root, Some(node)) => html! { <>
-                { t!("console.server_lost", node) }
+            (Access::KeysOnly, None) => t!("console.keys_only").into(),
+            (_, Some(node)) => html! { <>
+                { t!("console.server_lost", node = metrics.health_log.names.label(node)) }
                 // Link to the other nodes' consoles, and go to one of them after a countdown.
                 { other_consoles(&metrics, node) }
                 if !self.has_work_in_progress() { { automatic_switch(&metrics, node) } }
@@ -88,6 +97,12 @@ impl App {
             _ if live.is_saved_replay() && self.replays.shows_bundled_recording => {
                 t!("replay.on_site").into()
             }
+            // Data shows the keys of all ranges.
+            _ if live.range().is_some() && self.live_page() == LivePage::Data => return html! {},
+            _ if live.range().is_some() => html! { <>
+                { status.message }{ " " }
+                <button id="show-main" onclick={self.callbacks.dispatch.reform(|_| Action::ShowGroup(MAIN.to_string()))}>{ t!("live.show_main") }</button>
+            </> },
             _ if status.message.is_empty() => return html! {},
             _ => status.message.into(),
         };

@@ -44,6 +44,7 @@ impl Run {
         let max_events = 400;
         let max_actions = 9;
         narrate(&Sources {
+            is_sampled: false,
             view: &history.view(history.now()),
             events: &history.recent_events(max_events),
             actions: &[

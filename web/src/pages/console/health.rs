@@ -2,6 +2,7 @@
 
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::source::live::health_log::sentence;
 use crate::source::live::stats::{Access, CachedStats};
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
@@ -58,19 +59,6 @@ impl Health {
             Health::SignedIn => t!("health.signed_in"),
             Health::SignedOut => t!("health.signed_out"),
         }
-    }
-}
-
-/// Formats a problem as a sentence. The server's message is in English and may call the node "it"
-/// or "its", which is replaced with the node's name.
-#[must_use]
-pub fn sentence(problem: &HealthProblem) -> String {
-    let message = problem.message.trim_end_matches('.');
-    match (problem.node, message.split_once(' ')) {
-        (Some(node), Some(("it", rest))) => format!("S{node} {rest}."),
-        (Some(node), Some(("its", rest))) => format!("S{node}'s {rest}."),
-        (Some(node), _) => format!("S{node}: {message}."),
-        (None, _) => format!("{message}."),
     }
 }
 

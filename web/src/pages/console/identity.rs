@@ -1,11 +1,12 @@
 //! The cluster's name, user and current health, in the header and the tab title.
 
-use super::health::{Health, sentence};
+use super::health::Health;
 use crate::base::browser::document;
 use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::source::host::Host;
 use crate::source::live::Live;
+use crate::source::live::health_log::sentence;
 use crate::source::live::stats::{self, CachedStats, Poller};
 use gloo_timers::callback::Interval;
 use yew::prelude::*;
@@ -45,11 +46,8 @@ impl Summary {
             health => health,
         };
         Summary {
-            cluster: cached
-                .stats
-                .as_ref()
-                .and_then(|metrics| metrics.cluster.clone()),
-            user: cached.user().map(str::to_string),
+            cluster: cached.info.cluster.clone(),
+            user: cached.info.user.clone(),
             health,
             problem: cached
                 .current()

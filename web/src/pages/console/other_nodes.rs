@@ -6,10 +6,10 @@
 
 use super::console_url;
 use crate::base::text::t;
+use crate::source::live::health_log::NODE_UNREACHABLE;
 use crate::source::live::http::responds;
-use crate::source::live::stats::CachedStats;
+use crate::source::live::stats::{CachedStats, MemberAddress};
 use raftwerk_wire::client::health::HealthProblem;
-use raftwerk_wire::metrics::NodeMetrics;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -20,8 +20,6 @@ use yew::prelude::*;
 const COUNTDOWN_SECONDS: u32 = 5;
 /// The pause between two searches for a node that responds.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(3);
-/// The kind of health problem that a server reports for a member that does not respond.
-const NODE_UNREACHABLE: &str = "node_unreachable";
 
 /// Another node and the URL of its console.
 #[derive(Clone, PartialEq)]
@@ -32,9 +30,9 @@ struct OtherNode {
 
 impl OtherNode {
     fn all_except(lost_node: u64, cached: &CachedStats) -> Vec<OtherNode> {
-        let nodes = cached.stats.iter().flat_map(|metrics| &metrics.nodes);
-        let other = |node: &NodeMetrics| {
-            let url = console_url(node)?.trim_end_matches('/').to_string();
+        let nodes = cached.info.members.iter();
+        let other = |node: &MemberAddress| {
+            let url = console_url(&node.url)?.trim_end_matches('/').to_string();
             Some(OtherNode { id: node.id, url })
         };
         nodes
@@ -58,10 +56,13 @@ impl OtherNode {
 
 /// Links to the consoles of the nodes that `lost_node` last reached.
 pub fn other_consoles(cached: &CachedStats, lost_node: u64) -> Option<Html> {
-    let problems = &cached.stats.as_ref()?.problems;
+    let problems = cached
+        .stats
+        .as_ref()
+        .map_or(&[][..], |metrics| &metrics.problems);
     let nodes = without_unresponsive(OtherNode::all_except(lost_node, cached), problems);
     let link = |node: &OtherNode| {
-        html! { <a href={node.url.clone()}>{ t!("console.open_other_node", node = node.id) }</a> }
+        html! { <a href={node.url.clone()}>{ t!("console.open_other_node", node = cached.health_log.names.label(node.id)) }</a> }
     };
     (!nodes.is_empty())
         .then(|| html! { <span id="other-consoles">{ for nodes.iter().map(link) }</span> })

@@ -1,11 +1,11 @@
 //! The table of nodes, and the lists of alarms, ranges, leases, watchers and users.
 
-use super::health::sentence;
 use super::{ConsoleProps, console_url};
 use crate::base::text::t;
 use crate::base::units::{DASH, format_size, grouped};
 use crate::model::action::Action;
 use crate::model::page::DataLocation;
+use crate::source::live::health_log::sentence;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::metrics::{
@@ -72,7 +72,7 @@ pub fn nodes(props: &ConsoleProps) -> Option<Html> {
         let address = text(node.url.trim_start_matches("http://").to_string());
         let cells = [
             role.into(),
-            match console_url(node) {
+            match console_url(&node.url) {
                 Some(href) => html! { <a {href} title={t!("console.open_node")}>{ address }</a> },
                 None => address,
             },
@@ -86,7 +86,11 @@ pub fn nodes(props: &ConsoleProps) -> Option<Html> {
             bytes(node.disk_free),
             bytes(node.memory),
         ];
-        row(class, format!("S{}", card.id).into(), &cells)
+        row(
+            class,
+            props.stats.health_log.names.label(card.id).into(),
+            &cells,
+        )
     };
     let headers = [
         t!("console.node"),

@@ -4,6 +4,8 @@
 use super::fact;
 use crate::base::palette::term_class;
 use crate::base::text::t;
+use crate::model::action::{Action, ReplayAction};
+use crate::model::cluster::Capabilities;
 use crate::panels::panel::{PanelProps, node_link, report_age};
 use raftwerk_wire::view::{EntryView, NodeCard, NodeCondition};
 use yew::prelude::*;
@@ -29,11 +31,19 @@ pub fn pane(props: &PanelProps, node: u64, index: u64) -> Html {
             </p>
         </> };
     };
+    let holder = props.card(node).and_then(|card| card.view.as_ref());
+    let has_replay = props.caps == Capabilities::LIVE
+        && entry.kind == "command"
+        && holder.is_some_and(|view| view.commit >= index);
     html! { <>
         <div class="head">
             <span class={classes!("badge", "small", term_class(entry.term))}>{ entry.term }</span>
             <h2>{ t!("inspector.entry", index) }</h2>
             <span class="soft">{ t!("inspector.on_s_node", node) }</span>
+            if has_replay {
+                <button id="replay-write" class="replay-election" onclick={props.on_click(Action::Replay(ReplayAction::Write(index)))}>
+                    { t!("replay.write") }</button>
+            }
         </div>
         <dl class="facts wide">
             { fact(t!("inspector.content"), entry.text.clone()) }

@@ -108,6 +108,7 @@ fn header(props: &PanelProps, card: &NodeCard, view: &NodeView) -> Html {
                 { format!("S{}", card.id) }</span>
             <div>
                 <h2 class="headline">{ line }</h2>
+                if let Some(name) = props.display.members.get(card.id) { <p translate="no">{ name }</p> }
                 if card.condition == NodeCondition::Frozen {
                     <p class="soft">{ t!("inspector.frozen") }</p>
                 }

@@ -1,13 +1,16 @@
 //! The columns and rows of the logs, and how large they are.
 
 use crate::model::display::DisplayOptions;
-use raftwerk_wire::view::{ClusterView, NodeView};
+use raftwerk_wire::view::{ClusterView, CommandView, EntryView, NodeView};
 use std::ops::RangeInclusive;
 
 /// The preferred distance between columns, and the distance in a panel below `NARROW_WIDTH`.
 const PITCH: f64 = 57.0;
 const NARROW_PITCH: f64 = 54.0;
 const NARROW_WIDTH: f64 = 300.0;
+/// The distance for labels of over `SHORT_LABEL_CHARS` characters, such as `city=Basel`.
+const WIDE_PITCH: f64 = 90.0;
+const SHORT_LABEL_CHARS: usize = 6;
 /// A lesson's columns shrink this far before its logs scroll: with labels, and with terms only.
 const MIN_PITCH: f64 = 47.0;
 const MIN_TERM_PITCH: f64 = 22.0;
@@ -59,8 +62,12 @@ impl Grid {
             .clamp(1.0, 2.0);
         // Reserve 4 pixels for a commitIndex marker to the right of the last column.
         let width = (width - 4.0).max(NARROW_PITCH);
+        let is_long = |entry: &EntryView| matches!(&entry.command, Some(CommandView::Write(label)) if label.chars().count() > SHORT_LABEL_CHARS);
+        let is_wide = display.wide_cells && nodes().flat_map(|node| &node.log.entries).any(is_long);
         // The pitch is the distance between columns.
-        let preferred_pitch = if width < NARROW_WIDTH {
+        let preferred_pitch = if is_wide {
+            width / (width / (WIDE_PITCH * scale)).floor().max(1.0)
+        } else if width < NARROW_WIDTH {
             NARROW_PITCH
         } else {
             PITCH * scale

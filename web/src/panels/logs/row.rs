@@ -10,6 +10,7 @@ use crate::model::action::{Action, Selection};
 use crate::model::display::Mention;
 use crate::model::entry::{self, CommittedLog, Status};
 use crate::panels::panel::{PanelProps, report_age};
+use crate::source::live::STALE_AFTER;
 use crate::stage::node::{CROWN, condition_attribute};
 use crate::widgets::cell;
 use raftwerk_core::trace::Role;
@@ -234,11 +235,30 @@ impl Rows<'_> {
         </> }
     }
 
+    /// The last index of a live node that is in contact with its leader. Nodes report at different
+    /// moments, which under load are hundreds of entries apart.
+    fn replicated_index(&self, card: &NodeCard, node: &NodeView) -> Option<u64> {
+        let is_reporting = self.props.caps.is_live()
+            && card.condition == NodeCondition::Up
+            && card.age <= 2 * STALE_AFTER;
+        let leader = self.leader.filter(|_| is_reporting)?;
+        if leader.id == node.id {
+            return Some(node.log.last);
+        }
+        let peer = leader.peers.iter().find(|peer| peer.id == node.id)?;
+        let silence = leader.clock.saturating_sub(peer.last_contact?);
+        (silence <= STALE_AFTER).then_some(peer.matched.max(node.log.last))
+    }
+
     /// A note for a log that ends left of the visible columns, where an empty row would look like data loss.
     fn scrolled_away_note(&self, card: &NodeCard, node: &NodeView) -> Option<Html> {
         let left = self.grid.index_at(self.offset);
         let last = node.log.last;
         (1..left).contains(&last).then(|| {
+            if let Some(last) = self.replicated_index(card, node) {
+                let class = classes!("earlier", "replicating", term_class(node.term));
+                return html! { <span {class} style={self.grid.column_style(left)}>{ t!("logs.replicating", last) }</span> };
+            }
             let text = match self.props.caps.is_live() {
                 true => t!("logs.last_report", last, age = format_coarse(card.age)),
                 false => t!("logs.ends_at", last),

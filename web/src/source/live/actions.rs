@@ -9,7 +9,7 @@ use std::rc::Rc;
 const MAX_FAULTS: usize = 64;
 
 impl Live {
-    /// Starts a client operation or queues a fault. Later failures are reported through `notice`.
+    /// Starts a client operation or a transfer, or queues a fault. Later failures go to `notice`.
     ///
     /// # Errors
     /// A message for the user if the action cannot be started.
@@ -17,8 +17,14 @@ impl Live {
         if !self.is_following() {
             return Err(t!("live.read_only").to_string());
         }
-        if self.0.range.is_some() {
-            return Err(t!("live.only_main").to_string());
+        if let SimAction::Transfer { to, .. } = *action {
+            let inner = self.0.clone();
+            wasm_bindgen_futures::spawn_local(async move {
+                if let Err(err) = http::transfer(inner.range.as_deref(), to).await {
+                    inner.notice.emit(err);
+                }
+            });
+            return Ok(());
         }
         if let SimAction::Request { client, node, op } = action {
             return self.start_operation(*client, *node, op);

@@ -8,6 +8,7 @@
 
 use super::backfill;
 use super::flights::{Flights, Link};
+use super::health_log::HealthLog;
 use super::history::{Gap, LiveHistory, RETENTION};
 use super::node::{CardOptions, Node, card, shifted, signed, violation};
 use super::shared_view::SharedView;
@@ -17,6 +18,7 @@ use raftwerk_wire::partitions::find_partitions;
 use raftwerk_wire::recording::{EventPriority, priority};
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
 
 /// How many recent events of each priority the UI's panels list.
 const SHOWN_EVENTS: usize = 80;
@@ -234,13 +236,10 @@ impl Aggregator {
         self.security_warning = security_warning;
     }
 
-    /// Marks a node as unreachable after its stream closed.
+    /// Marks a node as disconnected after its stream closed.
     pub fn on_stream_closed(&mut self, now: u64, id: u64) {
         let at = self.unique_time(now);
-        if let Some(node) = self.node_or_insert(id) {
-            node.connected = false;
-            node.is_unreachable = true;
-        }
+        self.set_connected(id, false);
         self.record_state(at, id);
     }
 
@@ -258,9 +257,6 @@ impl Aggregator {
     fn set_connected(&mut self, id: u64, connected: bool) {
         if let Some(node) = self.node_or_insert(id) {
             node.connected = connected;
-            if connected {
-                node.is_unreachable = false;
-            }
         }
     }
 
@@ -454,6 +450,10 @@ impl Aggregator {
     #[must_use]
     pub fn events(&self, moment: u64) -> Vec<EventView> {
         self.history.events(moment, SHOWN_EVENTS)
+    }
+
+    pub fn set_health(&mut self, health: Rc<HealthLog>) {
+        self.history.health = health;
     }
 
     /// What was received in the last minutes.

@@ -7,11 +7,13 @@
 
 mod events;
 
+use super::health_log::HealthLog;
 use super::node::Node;
 pub use events::is_routine;
 use events::{EventLog, EventRecord, LEVELS, closest};
 use raftwerk_wire::view::{EventView, NodeCondition};
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 
 /// Ten minutes, in microseconds.
 pub const RETENTION: u64 = 600_000_000;
@@ -72,6 +74,8 @@ pub struct NodeHistory {
 /// The retained history of all nodes.
 #[derive(Default)]
 pub struct LiveHistory {
+    /// The faults that the server reports. They name nodes, even if a range is observed.
+    pub health: Rc<HealthLog>,
     nodes: BTreeMap<u64, NodeHistory>,
     /// When the first state of any node was recorded.
     first_state_at: Option<u64>,

@@ -46,6 +46,7 @@ impl From<HttpError> for String {
 
 /// The fault injection endpoint.
 const CHAOS: &str = "v1/chaos?everywhere=true";
+const TRANSFER: &str = "v1/cluster/transfer";
 /// The endpoint that lists and changes ranges.
 pub const RANGES: &str = "v1/ranges";
 
@@ -121,6 +122,23 @@ pub async fn fault(fault: &Chaos) -> Result<(), String> {
     match reply.status {
         200..=299 => Ok(()),
         403 => Err(t!("effect.chaos_disabled").to_string()),
+        _ => Err(describe_problem(&reply)),
+    }
+}
+
+/// Transfers the leadership of `range` or `main` to the node `to`, or to any other voter.
+///
+/// # Errors
+/// A message for the user if the request failed or was rejected.
+pub async fn transfer(range: Option<&str>, to: Option<u64>) -> Result<(), String> {
+    let request = Request {
+        method: "POST",
+        path: TRANSFER.to_string(),
+        body: to.map(|node| format!(r#"{{"to":{node}}}"#)),
+    };
+    let reply = send_to_range(&request, range).await?;
+    match reply.status {
+        200..=299 => Ok(()),
         _ => Err(describe_problem(&reply)),
     }
 }
@@ -211,7 +229,7 @@ async fn fetch(
         headers.set(name, value)?;
     }
     if let Some(body) = body {
-        let content_type = if request.path == CHAOS || request.path == RANGES {
+        let content_type = if [CHAOS, RANGES, TRANSFER].contains(&request.path.as_str()) {
             "application/json"
         } else {
             "application/octet-stream"

@@ -16,8 +16,6 @@ pub struct Node {
     pub process: Option<NodeCondition>,
     /// Whether the node's report stream is connected.
     pub connected: bool,
-    /// Whether its stream failed while the server that hosts the UI was reachable.
-    pub is_unreachable: bool,
     /// The last state that it reported.
     pub view: Option<SharedView>,
     /// When it reported that state.
@@ -64,7 +62,7 @@ impl Node {
     /// Whether two states differ only in routine progress, such as timers.
     #[must_use]
     pub fn is_similar(&self, other: &Node) -> bool {
-        let state = |node: &Node| (node.boot, node.process, node.connected, node.is_unreachable);
+        let state = |node: &Node| (node.boot, node.process, node.connected);
         state(self) == state(other)
             && self.cuts == other.cuts
             && match (&self.view, &other.view) {

@@ -1,13 +1,14 @@
 //! Summarizes the history for the timeline: each node's role over time, gaps in its reports, and
 //! marks for elections and faults. Gaps are never interpolated.
 
+mod faults;
+
 use super::history::{LiveHistory, NodeHistory, RETENTION, State};
 use super::node::{Node, SILENCE_TIMEOUT};
 use crate::base::text::t;
 use crate::model::narration::node_list;
 use crate::model::replicas::Replicas;
-use raftwerk_core::NodeId;
-use raftwerk_core::trace::{Cause, Kind, Role};
+use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::TimelineMarkerKind;
 use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
@@ -147,17 +148,14 @@ fn merge_link_changes(mut marks: Vec<Mark>) -> Vec<Mark> {
     marks
 }
 
-/// All marks, grouped by node and not sorted by time.
+/// All marks, not sorted by time.
 fn marks(history: &LiveHistory, replicas: &Replicas) -> impl Iterator<Item = Mark> {
-    let nodes = history.nodes();
-    let reported = nodes.flat_map(|(node, node_history)| {
-        fault_marks(node, node_history, replicas).chain(election_marks(
-            node,
-            node_history,
-            replicas,
-        ))
-    });
-    reported.chain(inferred_leader_failures(history, replicas))
+    let elections = history
+        .nodes()
+        .flat_map(|(node, node_history)| election_marks(node, node_history, replicas));
+    faults::marks(history, replicas)
+        .into_iter()
+        .chain(elections)
 }
 
 /// The last `limit` faults and recoveries up to `moment`, newest last, in the panels' format.
@@ -180,61 +178,6 @@ pub fn last_faults(
         action: None,
     };
     faults.into_iter().skip(older).map(to_marker).collect()
-}
-
-/// Infers leader failures from the followers' events. Without a supervisor, a crash is not
-/// reported, so the only evidence is the first follower in each term that lost contact with the
-/// leader.
-fn inferred_leader_failures(history: &LiveHistory, replicas: &Replicas) -> Vec<Mark> {
-    let mut earliest_by_term: BTreeMap<u64, Mark> = BTreeMap::new();
-    for record in history
-        .nodes()
-        .flat_map(|(_, node_history)| node_history.events().notable())
-    {
-        let at = record.at;
-        let event = &record.event.event;
-        let leader = match (&event.kind, &event.cause) {
-            (
-                Kind::ElectionTimedOut {
-                    leader: Some(leader),
-                    ..
-                },
-                _,
-            ) => *leader,
-            // `Cause::Link` means that the connection to that node closed. If it was the leader,
-            // followers start a pre-vote without waiting for a timeout.
-            (Kind::StartedPreVote { .. }, Cause::Link(leader)) => *leader,
-            _ => continue,
-        };
-        // Skip a failure that already has a mark: the supervisor reports the leader's process
-        // state, or the leader's report stream has closed.
-        let leader_state = history.state_at(leader.0, at);
-        let is_reported =
-            leader_state.is_some_and(|node| node.process.is_some() || node.is_unreachable);
-        let term = event.term.0;
-        if is_reported
-            || earliest_by_term
-                .get(&term)
-                .is_some_and(|mark| mark.at <= at)
-        {
-            continue;
-        }
-        // In a range's Raft group, events carry replica IDs, which differ from node IDs.
-        let node_of = |replica: NodeId| NodeId(replicas.node(replica.0));
-        let text = t!(
-            "live.leader_unreachable",
-            leader = node_of(leader),
-            node = node_of(event.node)
-        );
-        let mark = Mark {
-            at,
-            kind: MarkKind::Fault,
-            text,
-            is_link_change: false,
-        };
-        earliest_by_term.insert(term, mark);
-    }
-    earliest_by_term.into_values().collect()
 }
 
 /// The time of the nearest mark before or after `moment`. Unlike in a simulated run, minor events
@@ -363,15 +306,14 @@ fn gaps(node_history: &NodeHistory, from: u64) -> Vec<(u64, u64)> {
 }
 
 /// Marks for changes to a node's process and links.
-fn fault_marks(
+fn injected_marks(
     node: u64,
     node_history: &NodeHistory,
     replicas: &Replicas,
 ) -> impl Iterator<Item = Mark> {
     // Skip the states that were recorded while the UI itself was disconnected. It could not observe
     // the node then, so they say nothing about the node's faults.
-    let was_observed =
-        |node: &Node| node.connected || node.process.is_some() || node.is_unreachable;
+    let was_observed = |node: &Node| node.connected || node.process.is_some();
     let states = node_history
         .states()
         .iter()
@@ -408,8 +350,6 @@ fn change(
         (Some(Up | Frozen), Some(Crashed)) => (Fault, t!("live.crashed", node)),
         (Some(Up), Some(Frozen)) => (Fault, t!("live.frozen", node)),
         (Some(Frozen), Some(Up)) => (Recovery, t!("live.resumed", node)),
-        _ if new.is_unreachable && !old.is_unreachable => (Fault, t!("live.unresponsive", node)),
-        _ if old.is_unreachable && !new.is_unreachable => (Recovery, t!("live.responsive", node)),
         // A new process starts without cuts.
         _ if old.cuts == new.cuts || old.boot != new.boot => return None,
         _ if new.cuts.is_empty() => (Recovery, t!("live.links_restored", node)),

@@ -38,13 +38,13 @@ use pacing::FLIGHT;
 use raftwerk_core::Time;
 use raftwerk_core::trace::{Cause, IgnoreReason, Kind};
 use raftwerk_wire::observe::ReportKind;
-use raftwerk_wire::recording::{ClusterRecording, ReplaySubject};
+use raftwerk_wire::recording::{ClusterRecording, ReplaySubject, is_heartbeat};
 use raftwerk_wire::view::{
     AppendRejection, ClusterView, EventView, InFlightMessage, MessageView, NodeCondition,
 };
 use scope::Scope;
 use state::{ClusterState, RecordedData};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The most steps that a replay shows.
@@ -57,6 +57,8 @@ pub enum ReplayError {
     Unavailable,
     /// The recording does not contain the subject.
     NotRecorded,
+    /// The same for a write, which is recorded less reliably than an election.
+    WriteNotRecorded,
     /// It has more steps or processes than the limits allow.
     TooLarge,
 }
@@ -66,6 +68,7 @@ impl fmt::Display for ReplayError {
         f.write_str(match self {
             ReplayError::Unavailable => t!("replay.unavailable"),
             ReplayError::NotRecorded => t!("replay.not_recorded"),
+            ReplayError::WriteNotRecorded => t!("replay.write_not_recorded"),
             ReplayError::TooLarge => t!("replay.too_large"),
         })
     }
@@ -287,7 +290,45 @@ impl Replay {
                 content,
             });
         }
+        if self.scope.is_followers_only() {
+            let known = BTreeSet::from_iter(arrivals.values().copied());
+            let unmatched = (0..self.steps.len()).filter(|index| !known.contains(index));
+            flights.extend(unmatched.filter_map(|index| self.received_append(index)));
+        }
         flights
+    }
+
+    /// The AppendEntries that arrived at a step and had an effect, from its receiver's recording alone.
+    fn received_append(&self, arrival: usize) -> Option<InFlightMessage> {
+        let ((from, boot), serial) = self.steps[arrival].received()?;
+        let effects = || order::effects(&self.steps, arrival);
+        effects().find(|event| !is_heartbeat(&event.kind))?;
+        let (term, last, entries) = effects().find_map(|event| match event.kind {
+            Kind::AcceptedAppend { last, new, .. } => Some((event.term.0, last.0, new)),
+            _ => None,
+        })?;
+        let last_entry = self
+            .recorded_data
+            .entry(from, last, term)
+            .cloned()
+            .map(Box::new);
+        let due = self.positions[arrival];
+        Some(InFlightMessage {
+            id: flight_id(from, boot, serial),
+            from,
+            to: self.steps[arrival].node,
+            sent: due.saturating_sub(FLIGHT),
+            due: Some(due),
+            held: false,
+            lost: false,
+            content: MessageView {
+                kind: "Append".to_string(),
+                term,
+                entries,
+                last_entry,
+                ..MessageView::default()
+            },
+        })
     }
 
     /// Infers the last log index in the AppendEntries request at step `sent`, which may never have

@@ -50,10 +50,10 @@ pub fn faults_for_action(action: &SimAction, members: &[u64]) -> Result<Vec<Chao
         | SimAction::ResumeDisk(_)
         | SimAction::CompleteWrite(_)
         | SimAction::Heartbeat(_) => Err(t!("effect.no_disk_faults").to_string()),
-        SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => {
-            Err(t!("effect.use_cli").to_string())
+        SimAction::Reconfigure { .. } => Err(t!("effect.use_cli").to_string()),
+        SimAction::Request { .. } | SimAction::Transfer { .. } => {
+            Err(t!("effect.not_a_fault").into())
         }
-        SimAction::Request { .. } => Err(t!("effect.not_a_fault").into()),
         SimAction::CutOff(group) => {
             let inside = |id: &u64| group.contains(id);
             let across = members
@@ -85,7 +85,8 @@ pub fn executor_description(action: &SimAction) -> String {
         SimAction::Partition(_) | SimAction::CutOff(_) => t!("effect.partition").into(),
         SimAction::Heal => t!("effect.heal").into(),
         SimAction::Request { node, op, .. } => t!("effect.request", node, op),
-        SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => t!("effect.use_cli").into(),
+        SimAction::Transfer { node, .. } => t!("effect.transfer", node),
+        SimAction::Reconfigure { .. } => t!("effect.use_cli").into(),
         SimAction::Drop(_)
         | SimAction::Deliver(_)
         | SimAction::Duplicate(_)

@@ -5,10 +5,12 @@ use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::base::units::format_coarse;
 use crate::source::host::Host;
+use crate::source::live::health_log::HealthLog;
 use crate::source::live::http::send;
 use crate::source::live::requests::{Request, describe_problem};
 use crate::source::live::{Live, browser_now};
 use raftwerk_wire::metrics::{ClusterMetrics, HISTORY_SECONDS, MetricsSample};
+use serde::Deserialize;
 use std::rc::Rc;
 
 /// The time between requests (milliseconds).
@@ -42,11 +44,29 @@ pub enum Access {
     Expired,
 }
 
+/// What any user may know about the cluster. The fields are those of `GET /v1/cluster`.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct ClusterInfo {
+    pub cluster: Option<String>,
+    pub user: Option<String>,
+    /// The node that responded.
+    pub node: Option<u64>,
+    pub members: Vec<MemberAddress>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub struct MemberAddress {
+    pub id: u64,
+    pub url: String,
+}
+
 /// The accumulated metrics responses.
 #[derive(Clone, Debug, Default)]
 pub struct CachedStats {
     /// The last response, merged with the samples of earlier ones.
     pub stats: Option<ClusterMetrics>,
+    pub info: ClusterInfo,
+    pub health_log: Rc<HealthLog>,
     /// Why the last request failed.
     pub error: Option<String>,
     /// Whether the last request got no response at all.
@@ -59,16 +79,6 @@ pub struct CachedStats {
 }
 
 impl CachedStats {
-    /// The signed-in user.
-    #[must_use]
-    pub fn user(&self) -> Option<&str> {
-        self.stats
-            .as_ref()?
-            .user
-            .as_deref()
-            .filter(|_| self.access == Access::Root)
-    }
-
     /// The statistics, unless they are too old to describe the present.
     #[must_use]
     pub fn current(&self) -> Option<&ClusterMetrics> {
@@ -90,8 +100,13 @@ impl CachedStats {
         (age > MAX_AGE).then(|| format_coarse(age))
     }
 
-    /// Returns the cache updated with a new response.
-    fn with_response(&self, mut new: ClusterMetrics, arrived: u64) -> CachedStats {
+    /// Returns the cache updated with a new response from `node`.
+    fn with_response(
+        &self,
+        mut new: ClusterMetrics,
+        node: Option<u64>,
+        arrived: u64,
+    ) -> CachedStats {
         // The browser's clock minus the cluster's, in microseconds. `taken` is in milliseconds.
         let mut offset = (arrived as i64).wrapping_sub(new.taken.wrapping_mul(1_000) as i64);
         if let Some(old) = &self.stats {
@@ -109,7 +124,18 @@ impl CachedStats {
                 }
             }
         }
+        let members = new.nodes.iter().map(|member| MemberAddress {
+            id: member.id,
+            url: member.url.clone(),
+        });
         CachedStats {
+            info: ClusterInfo {
+                cluster: new.cluster.clone(),
+                user: new.user.clone(),
+                node,
+                members: members.collect(),
+            },
+            health_log: Rc::new(self.health_log.with_response(&new, offset)),
             stats: Some(new),
             error: None,
             is_unreachable: false,
@@ -167,6 +193,11 @@ async fn fetch(poller: Handle<Poller>) {
     let mut next_poll = real_now() + POLL_INTERVAL;
     let response = send(&request).await;
     let is_unreachable = response.is_err();
+    let node = response
+        .as_ref()
+        .ok()
+        .and_then(|reply| reply.node.as_ref()?.parse().ok());
+    let mut info = cached.info.clone();
     let result = match response {
         Ok(reply) if reply.status == 200 => {
             serde_json::from_str(&reply.body).map_err(|_| t!("live.other_version").to_string())
@@ -176,10 +207,12 @@ async fn fetch(poller: Handle<Poller>) {
                 // Only a new sign-in helps, which reloads the page.
                 401 => {
                     access = Access::Expired;
+                    info.user = None;
                     next_poll = NEVER;
                 }
                 403 => {
                     access = Access::KeysOnly;
+                    info = fetch_info().await.unwrap_or(info);
                     next_poll = real_now() + LOGIN_CHECK_INTERVAL;
                 }
                 // The server is too old to have this route.
@@ -191,8 +224,9 @@ async fn fetch(poller: Handle<Poller>) {
         Err(err) => Err(t!("console.metrics_failed", why = err)),
     };
     let cached = Rc::new(match result {
-        Ok(metrics) => cached.with_response(metrics, browser_now()),
+        Ok(metrics) => cached.with_response(metrics, node, browser_now()),
         Err(problem) => CachedStats {
+            info,
             error: Some(problem),
             is_unreachable,
             access,
@@ -200,6 +234,15 @@ async fn fetch(poller: Handle<Poller>) {
         },
     });
     poller.replace(Poller { cached, next_poll });
+}
+
+async fn fetch_info() -> Option<ClusterInfo> {
+    let request = Request {
+        method: "GET",
+        path: "v1/cluster".to_string(),
+        body: None,
+    };
+    serde_json::from_str(&send(&request).await.ok()?.body).ok()
 }
 
 #[cfg(test)]

@@ -275,3 +275,44 @@ fn a_failover_without_a_timeout_marks_the_lost_leader() {
     let marks = overview(aggregator.history(), &Default::default(), NOW).marks;
     assert_eq!(marks[0].text, "S2, the leader, is unreachable from S1");
 }
+
+#[test]
+fn only_a_lost_leader_is_marked_and_before_the_election() {
+    let timeout = || Kind::ElectionTimedOut {
+        waited: raftwerk_core::Span(1),
+        leader: Some(NodeId(2)),
+    };
+    // S1 wakes from a pause and returns to S2. Later, S2 really fails.
+    let items = vec![
+        event_item(50, 1, 1, timeout()),
+        state_item(48, 1, Role::Follower, 1, Some(2)),
+        event_item(31, 1, 1, timeout()),
+        event_item(30, 1, 2, became_leader()),
+    ];
+    let mut aggregator = rebuild(recording(items), NOW);
+    let marks =
+        |aggregator: &Aggregator| overview(aggregator.history(), &Default::default(), NOW).marks;
+    assert_eq!(marks(&aggregator)[0].at, NOW - 31 * SECOND);
+
+    // By the server's clock, the outage began just after the election.
+    let outage = raftwerk_wire::metrics::Outage {
+        node: 2,
+        peer: None,
+        start: NOW - 30 * SECOND + 1_000,
+        end: Some(NOW - SECOND),
+    };
+    let health = crate::source::live::health_log::HealthLog {
+        outages: Some(vec![outage]),
+        ..Default::default()
+    };
+    aggregator.set_health(health.into());
+    let texts = Vec::from_iter(marks(&aggregator).into_iter().map(|mark| mark.text));
+    assert_eq!(
+        texts,
+        [
+            "S2 stopped responding",
+            "S1 leads in term 2",
+            "S2 is responding again"
+        ]
+    );
+}

@@ -5,8 +5,11 @@ use crate::source::live::{Live, browser_now, http};
 use raftwerk_core::trace::Kind;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::observe::{ReportKind, SupervisorEvent};
-use raftwerk_wire::recording::{ClusterRecording, ReplaySubject, ReplayTarget, Window};
+use raftwerk_wire::recording::{
+    ClusterRecording, MAX_STATE_INTERVAL, ReplaySubject, ReplayTarget, Window,
+};
 use raftwerk_wire::view::{CommandView, EventView};
+use std::rc::Rc;
 use std::time::Duration;
 use yew::platform::time::sleep;
 
@@ -21,8 +24,32 @@ const MAX_ELECTION_WAIT: u64 = 20_000_000;
 /// How much of the recording before and after an election is fetched.
 const BEFORE_ELECTION: u64 = 4_000_000;
 const AFTER_ELECTION: u64 = 1_500_000;
-/// Ages count from when the server gets the request, which the UI knows only roughly.
-const REQUEST_DELAY: u64 = 400_000;
+/// A write precedes the first state that shows it as committed by at most this much.
+const BEFORE_COMMIT: u64 = MAX_STATE_INTERVAL + 5_000_000;
+const AFTER_COMMIT: u64 = 1_500_000;
+/// Ages count from when the server gets the request. The first attempt allows for a usual delay, and
+/// the second for any.
+const REQUEST_DELAYS: [u64; 2] = [1_000_000, http::TIMEOUT_MS as u64 * 1_000];
+/// How far off the estimate of a node's clock may be.
+const CLOCK_ERROR: u64 = 500_000;
+/// How many of the user's requests keep their replay.
+const KEPT_REQUESTS: usize = 10;
+
+/// A part of a recording, and the age at which the requested period starts.
+struct Excerpt {
+    recording: ClusterRecording,
+    age: u64,
+}
+
+impl Excerpt {
+    fn replay(mut self, subject: ReplaySubject) -> Result<Rc<Replay>, ReplayError> {
+        self.recording.replay = Some(ReplayTarget {
+            subject,
+            age: self.age,
+        });
+        Replay::new(self.recording).map(Rc::new)
+    }
+}
 
 /// Whether an action is followed by an automatic replay.
 pub fn is_replayed(action: &SimAction) -> bool {
@@ -38,7 +65,7 @@ pub fn is_replayed(action: &SimAction) -> bool {
 
 impl Live {
     /// Replays the election that was won at a position of the timeline.
-    pub async fn replay_election(&self, position: u64) -> Result<Replay, ReplayError> {
+    pub async fn replay_election(&self, position: u64) -> Result<Rc<Replay>, ReplayError> {
         // Depending on where the user clicked, `position` is the time at which the event was
         // reported (`step`) or the time at which it happened.
         let win = self
@@ -46,54 +73,148 @@ impl Live {
             .into_iter()
             .find(|win| [win.step, win.event.at.0].contains(&position));
         let win = win.ok_or(ReplayError::NotRecorded)?.event;
-        let age = self.latest_time().saturating_sub(win.at.0);
-        let window = Window {
-            max_age: age + BEFORE_ELECTION,
-            min_age: age.saturating_sub(AFTER_ELECTION),
-        };
-        let recording = match &self.0.recorded {
-            Some(recorded) => recorded.excerpt(window),
-            None => fetch(window).await?,
-        };
-        prepare(
-            recording,
-            ReplaySubject::Election { term: win.term.0 },
-            window,
-        )
+        let excerpt = self
+            .excerpt(
+                win.at.0.saturating_sub(BEFORE_ELECTION),
+                win.at.0.saturating_add(AFTER_ELECTION),
+            )
+            .await?;
+        excerpt.replay(ReplaySubject::Election { term: win.term.0 })
     }
 
-    /// Waits for the outcome of a fault or client request that has just been started, and prepares
-    /// its replay. Returns `None` for a request that failed.
-    pub async fn replay_action(&self, action: &SimAction) -> Option<Result<Replay, ReplayError>> {
-        let started = browser_now();
-        match action {
-            SimAction::Request { client, .. } => self.wait_for_success(*client).await?,
-            _ => self.wait_for_election(started).await,
+    /// Replays the committed write at a log index, whichever client sent it.
+    pub async fn replay_write(&self, index: u64) -> Result<Rc<Replay>, ReplayError> {
+        let subject = ReplaySubject::Write { index };
+        let mut kept = self.request_replays().into_iter();
+        if let Some((_, replay)) = kept.find(|(_, replay)| replay.scope.subject == subject) {
+            return Ok(replay);
         }
-        sleep(SETTLE_TIME).await;
-        let window = Window {
-            max_age: browser_now() - started + REQUEST_DELAY,
-            min_age: 0,
-        };
-        Some(fetch(window).await.and_then(|recording| {
-            let subject = match action {
-                SimAction::Request {
-                    node,
-                    op: Op::Get { .. },
-                    ..
-                } => ReplaySubject::Read { node: *node },
-                SimAction::Request { op, .. } => ReplaySubject::Write {
-                    index: find_write(&recording, &op.label()).ok_or(ReplayError::NotRecorded)?,
-                },
-                _ => ReplaySubject::Fault,
-            };
-            prepare(recording, subject, window)
-        }))
+        let seen_at = self
+            .first_seen_committed(index)
+            .ok_or(ReplayError::NotRecorded)?;
+        let excerpt = self
+            .excerpt(
+                seen_at.saturating_sub(BEFORE_COMMIT),
+                seen_at + AFTER_COMMIT,
+            )
+            .await?;
+        excerpt.replay(subject).map_err(|err| match err {
+            ReplayError::NotRecorded => ReplayError::WriteNotRecorded,
+            err => err,
+        })
     }
 
-    /// Waits for the client's pending request, which has a timeout. Returns `None` unless it
-    /// succeeded.
-    async fn wait_for_success(&self, client: u64) -> Option<()> {
+    fn first_seen_committed(&self, index: u64) -> Option<u64> {
+        let aggregator = self.0.aggregator.borrow();
+        let states = aggregator
+            .history()
+            .nodes()
+            .flat_map(|(_, history)| history.states());
+        states
+            .filter(|state| {
+                state
+                    .node
+                    .reported_state()
+                    .is_some_and(|view| view.commit >= index)
+            })
+            .map(|state| state.at)
+            .min()
+    }
+
+    /// The replays of the user's last requests, each with the time of its response.
+    pub fn request_replays(&self) -> Vec<(u64, Rc<Replay>)> {
+        self.0.request_replays.borrow().iter().cloned().collect()
+    }
+
+    /// Waits for the outcome of a fault or client request that was `started` just now, and prepares
+    /// its replay. Returns `None` for a request that failed.
+    pub async fn replay_action(
+        &self,
+        action: &SimAction,
+        started: u64,
+    ) -> Option<Result<Rc<Replay>, ReplayError>> {
+        let SimAction::Request { client, node, op } = action else {
+            self.wait_for_election(started).await;
+            sleep(SETTLE_TIME).await;
+            let excerpt = self.excerpt(started, browser_now()).await;
+            return Some(excerpt.and_then(|excerpt| excerpt.replay(ReplaySubject::Fault)));
+        };
+        let ended = self.wait_for_success(*client).await?;
+        sleep(SETTLE_TIME).await;
+        let replay = self
+            .excerpt(started, browser_now())
+            .await
+            .and_then(|excerpt| {
+                let subject = match op {
+                    Op::Get { .. } => ReplaySubject::Read { node: *node },
+                    _ => ReplaySubject::Write {
+                        index: find_write(&excerpt.recording, &op.label())
+                            .ok_or(ReplayError::NotRecorded)?,
+                    },
+                };
+                excerpt.replay(subject)
+            });
+        if let Ok(replay) = &replay {
+            let mut kept = self.0.request_replays.borrow_mut();
+            kept.push_front((ended, Rc::clone(replay)));
+            kept.truncate(KEPT_REQUESTS);
+        }
+        Some(replay)
+    }
+
+    /// What was recorded between two times on the timeline clock.
+    async fn excerpt(&self, from: u64, to: u64) -> Result<Excerpt, ReplayError> {
+        let window = |delay: u64| {
+            let now = self.latest_time();
+            Window {
+                max_age: now.saturating_sub(from) + delay,
+                min_age: now.saturating_sub(to),
+            }
+        };
+        if let Some(recorded) = &self.0.recorded {
+            let window = window(0);
+            return Ok(Excerpt {
+                recording: recorded.excerpt(window),
+                age: window.max_age,
+            });
+        }
+        for delay in REQUEST_DELAYS {
+            let window = window(delay);
+            if let Some(recording) = http::fetch_history(Some(window)).await {
+                let age = self.latest_end(&recording).saturating_sub(from);
+                if age <= window.max_age {
+                    return Ok(Excerpt { recording, age });
+                }
+            }
+        }
+        Err(ReplayError::Unavailable)
+    }
+
+    /// The latest time at which a recording that has just arrived may have been taken.
+    fn latest_end(&self, recording: &ClusterRecording) -> u64 {
+        let now = browser_now();
+        let aggregator = self.0.aggregator.borrow();
+        let estimates = recording.items.iter().filter_map(|item| {
+            let SupervisorEvent::Node(report) = &item.item else {
+                return None;
+            };
+            let node = aggregator.history().state_at(report.node, now)?;
+            let offset = node.clock_offset.filter(|_| node.boot == report.boot)?;
+            Some(
+                report
+                    .clock
+                    .saturating_add_signed(offset)
+                    .saturating_add(item.age),
+            )
+        });
+        estimates
+            .max()
+            .map_or(now, |end| end.saturating_add(CLOCK_ERROR).min(now))
+    }
+
+    /// Waits for the client's pending request, which has a timeout. Returns the time of its
+    /// response, if it succeeded.
+    async fn wait_for_success(&self, client: u64) -> Option<u64> {
         loop {
             sleep(POLL_INTERVAL).await;
             let client = self
@@ -101,7 +222,8 @@ impl Live {
                 .into_iter()
                 .find(|other| other.id == client)?;
             if client.current.is_none() {
-                return (client.done.last()?.outcome.as_deref() == Some("ok")).then_some(());
+                let op = client.done.last()?;
+                return op.ended.filter(|_| op.outcome.as_deref() == Some("ok"));
             }
         }
     }
@@ -109,6 +231,11 @@ impl Live {
     /// Waits until a node wins an election, or until terms stop rising. Pre-votes do not extend the wait,
     /// because a node without a quorum repeats them forever.
     async fn wait_for_election(&self, since: u64) {
+        // The request that injects the fault may itself be slow. It has a timeout.
+        while !self.0.pending_faults.borrow().is_empty() {
+            sleep(POLL_INTERVAL).await;
+        }
+        let injected = browser_now();
         let latest = |is_kind: fn(&Kind) -> bool| {
             let events = self.notable_events(is_kind);
             let times = events.iter().map(|event| event.step);
@@ -116,8 +243,8 @@ impl Live {
         };
         while latest(is_win).is_none() {
             let campaign = latest(|kind| matches!(kind, Kind::StartedElection { .. }));
-            let deadline = campaign.unwrap_or(since) + ELECTION_WAIT;
-            if browser_now() >= deadline.min(since + MAX_ELECTION_WAIT) {
+            let deadline = campaign.unwrap_or(injected) + ELECTION_WAIT;
+            if browser_now() >= deadline.min(injected + MAX_ELECTION_WAIT) {
                 return;
             }
             sleep(POLL_INTERVAL).await;
@@ -140,22 +267,6 @@ impl Live {
 
 fn is_win(kind: &Kind) -> bool {
     matches!(kind, Kind::BecameLeader { .. })
-}
-
-async fn fetch(window: Window) -> Result<ClusterRecording, ReplayError> {
-    http::fetch_history(Some(window))
-        .await
-        .ok_or(ReplayError::Unavailable)
-}
-
-fn prepare(
-    mut recording: ClusterRecording,
-    subject: ReplaySubject,
-    window: Window,
-) -> Result<Replay, ReplayError> {
-    let age = window.max_age;
-    recording.replay = Some(ReplayTarget { subject, age });
-    Replay::new(recording)
 }
 
 /// The index of the last entry with this label, in any recorded log. Nodes and the UI derive labels

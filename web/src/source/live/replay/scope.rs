@@ -80,9 +80,16 @@ impl Scope {
         match target.subject {
             ReplaySubject::Election { term } => search.election(term),
             ReplaySubject::Fault => search.fault(),
-            ReplaySubject::Write { index } => search.write(index),
+            ReplaySubject::Write { index } => search
+                .write(index)
+                .or_else(|| search.write_on_followers(index)),
             ReplaySubject::Read { node } => search.read(node),
         }
+    }
+
+    /// Whether it is a write whose leader's recording is missing, so that nothing could be measured.
+    pub fn is_followers_only(&self) -> bool {
+        matches!(self.subject, ReplaySubject::Write { .. }) && self.phases.is_empty()
     }
 
     /// The total time of the phases.
@@ -370,14 +377,37 @@ impl Search<'_> {
 
     /// The write at log index `index`, from its append to its commit.
     fn write(&self, index: u64) -> Option<Scope> {
-        let appended = self.find_event(
-            self.first,
-            |event| matches!(event.kind, Kind::AppendedCommand { id, .. } if id.index.0 == index),
-        )?;
-        let commit = self.commit(appended, index)?;
+        let appends = |event: &Event| matches!(event.kind, Kind::AppendedCommand { id, .. } if id.index.0 == index);
+        // A deposed leader may have appended another entry at this index, which it never commits.
+        let (appended, commit) = (self.first..self.steps.len())
+            .filter(|step| self.steps[*step].event().is_some_and(appends))
+            .find_map(|step| Some((step, self.commit(step, index)?)))?;
         let phases = vec![self.phase(PhaseKind::Replication, appended, commit)];
         let subject = ReplaySubject::Write { index };
         Some(self.scope(subject, appended, self.last_catch_up(commit), phases))
+    }
+
+    /// The write at `index` as the followers saw it, from its first arrival until they apply it.
+    fn write_on_followers(&self, index: u64) -> Option<Scope> {
+        let commit = self.find_event(self.first, |event| matches!(event.kind, Kind::Committed { from, to, .. } if from.0 < index && index <= to.0))?;
+        let term = self.steps[commit].event()?.term;
+        let stored = self.find_event(self.first, |event| match event.kind {
+            Kind::AcceptedAppend { last, new, .. } => {
+                event.term == term && index <= last.0 && last.0 - index < new as u64
+            }
+            _ => false,
+        })?;
+        let arrival = (self.first..stored).rfind(|earlier| {
+            let step = &self.steps[*earlier];
+            step.node == self.steps[stored].node && step.received().is_some()
+        });
+        let last = self.last_catch_up(commit).max(stored);
+        Some(self.scope(
+            ReplaySubject::Write { index },
+            arrival.unwrap_or(stored),
+            last,
+            Vec::new(),
+        ))
     }
 
     /// The first read on `node`, from being queued to being served.

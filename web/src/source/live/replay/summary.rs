@@ -36,6 +36,9 @@ impl Replay {
                 t!("replay.election_took_at_least", term, time)
             }
             ReplaySubject::Election { term } => t!("replay.election_took", term, time),
+            ReplaySubject::Write { .. } if self.scope.is_followers_only() => {
+                t!("replay.write_on_followers").to_string()
+            }
             ReplaySubject::Write { .. } => t!("replay.write_took", time),
             ReplaySubject::Read { node } => t!("replay.read_took", node, time),
             ReplaySubject::Fault => match &self.steps[0].kind {

@@ -212,6 +212,7 @@ fn narration() -> Vec<String> {
     let mut player = Player::new(replay, AtEnd::Pause, Vec::new());
     player.navigate(&Action::End);
     let lines = narrate(&Sources {
+        is_sampled: false,
         view: &player.full_view(),
         events: &player.listed_events(),
         actions: &player.recent_faults(usize::MAX, &Default::default()),
@@ -412,4 +413,23 @@ fn extreme_values_and_missing_subjects_are_handled() {
         Replay::new(too_many_processes).err(),
         Some(ReplayError::TooLarge)
     );
+}
+
+#[test]
+fn an_entry_is_replayed_without_its_leaders_recording() {
+    let election = Replay::new(failover()).unwrap();
+    let (_, leader) = leaders(&election);
+    let index = election.view(election.length()).committed;
+    let mut recording = failover();
+    remove(&mut recording, |report| report.node == leader);
+    recording.replay.as_mut().unwrap().subject = ReplaySubject::Write { index };
+    let replay = Replay::new(recording).unwrap();
+    assert_eq!(replay.title(), "The write, as the followers saw it");
+    assert!(
+        replay
+            .flights
+            .iter()
+            .any(|flight| flight.from == leader && flight.content.entries == 1)
+    );
+    assert_eq!(replay.view(replay.length()).committed, index);
 }

@@ -1,0 +1,137 @@
+//! The faults that the server's health model reports, each with its start and end.
+//!
+//! The server dates the outages of nodes and links. Any other problem is dated by the first and the last
+//! response that lists it.
+
+use crate::model::names::MemberNames;
+use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
+use raftwerk_wire::metrics::{ClusterMetrics, MAX_LISTED, Outage};
+
+/// The kind of health problem that a server reports for a member that does not respond.
+pub const NODE_UNREACHABLE: &str = "node_unreachable";
+/// The problems that outages, elections and restarts already describe.
+const COVERED: [&str; 5] = [
+    NODE_UNREACHABLE,
+    PEER_UNREACHABLE,
+    "no_leader",
+    "not_ready",
+    "range_unavailable",
+];
+
+/// Times are microseconds on the timeline clock.
+#[derive(Clone, Debug, Default)]
+pub struct HealthLog {
+    /// `None` for a recording, and until the server has reported them.
+    pub outages: Option<Vec<Outage>>,
+    /// The last [`MAX_LISTED`] other problems.
+    pub problems: Vec<ProblemPeriod>,
+    pub names: MemberNames,
+}
+
+#[derive(Clone, Debug)]
+pub struct ProblemPeriod {
+    pub problem: HealthProblem,
+    /// `None` if it began before the page was opened.
+    pub start: Option<u64>,
+    pub end: Option<u64>,
+}
+
+impl HealthLog {
+    /// Returns the log updated with a response. `clock_offset` converts Unix time to the timeline clock.
+    #[must_use]
+    pub fn with_response(&self, metrics: &ClusterMetrics, clock_offset: i64) -> HealthLog {
+        let local = |unix_ms: u64| {
+            unix_ms
+                .saturating_mul(1_000)
+                .saturating_add_signed(clock_offset)
+        };
+        let convert = |outage: &Outage| Outage {
+            start: local(outage.start),
+            end: outage.end.map(local),
+            ..*outage
+        };
+        let names = metrics
+            .nodes
+            .iter()
+            .filter_map(|node| Some((node.id, node.name.as_deref()?)));
+        HealthLog {
+            outages: metrics
+                .outages
+                .as_ref()
+                .map(|all| all.iter().map(convert).collect()),
+            problems: self.updated_problems(&metrics.problems, local(metrics.taken)),
+            names: MemberNames::new(names),
+        }
+    }
+
+    fn updated_problems(&self, current: &[HealthProblem], now: u64) -> Vec<ProblemPeriod> {
+        let is_same = |a: &HealthProblem, b: &HealthProblem| a.kind == b.kind && a.node == b.node;
+        let mut periods = self.problems.clone();
+        for period in periods.iter_mut().filter(|period| period.end.is_none()) {
+            // A node that does not respond reports no problems, but may still have them.
+            let may_persist = current.iter().any(|problem| {
+                is_same(problem, &period.problem)
+                    || problem.kind == NODE_UNREACHABLE && problem.node == period.problem.node
+            });
+            period.end = (!may_persist).then_some(now);
+        }
+        let is_fault = |problem: &&HealthProblem| {
+            problem.severity != Severity::Warning && !COVERED.contains(&problem.kind.as_str())
+        };
+        for problem in current.iter().filter(is_fault).take(MAX_LISTED) {
+            if !periods
+                .iter()
+                .any(|period| period.end.is_none() && is_same(problem, &period.problem))
+            {
+                periods.push(ProblemPeriod {
+                    problem: problem.clone(),
+                    start: self.outages.is_some().then_some(now),
+                    end: None,
+                });
+            }
+        }
+        periods.split_off(periods.len().saturating_sub(MAX_LISTED))
+    }
+}
+
+/// Formats a problem as a sentence. The server's message is in English and may call the node "it"
+/// or "its", which is replaced with the node's name.
+#[must_use]
+pub fn sentence(problem: &HealthProblem) -> String {
+    let message = problem.message.trim_end_matches('.');
+    match (problem.node, message.split_once(' ')) {
+        (Some(node), Some(("it", rest))) => format!("S{node} {rest}."),
+        (Some(node), Some(("its", rest))) => format!("S{node}'s {rest}."),
+        (Some(node), _) => format!("S{node}: {message}."),
+        (None, _) => format!("{message}."),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_problem_lasts_until_its_node_reports_otherwise() {
+        let responses = [
+            None,
+            Some("disk_full"),
+            Some(NODE_UNREACHABLE),
+            Some("disk_full"),
+            None,
+        ];
+        let mut log = HealthLog::default();
+        for (taken, kind) in (0..).zip(responses) {
+            let problem = kind.map(|kind| Severity::Degraded.problem(kind, "", "").on(2));
+            let metrics = ClusterMetrics {
+                taken,
+                problems: Vec::from_iter(problem),
+                outages: Some(Vec::new()),
+                ..ClusterMetrics::default()
+            };
+            log = log.with_response(&metrics, 0);
+        }
+        let periods = log.problems.iter().map(|period| (period.start, period.end));
+        assert_eq!(Vec::from_iter(periods), [(Some(1_000), Some(4_000))]);
+    }
+}
