@@ -4,12 +4,14 @@
 mod check;
 mod console;
 mod data;
+mod faults;
 mod first_visit;
 mod harness;
 mod history;
 mod live;
 mod load;
 mod nodes;
+mod own_nodes;
 mod page;
 mod playground;
 mod poll;

@@ -1,0 +1,117 @@
+//! The feed, checked against known faults of real processes that have no supervisor.
+
+use crate::history::leader;
+use anyhow::{Result, ensure};
+use raftwerk_launcher::{Cluster, Signal};
+use raftwerk_tests::{Browser, Viewport, binary, until};
+use serde_json::{Value, json};
+
+/// With these timeouts, a busy host causes no faults of its own.
+const FLAGS: [&str; 5] = [
+    "--enable-chaos",
+    "--election-ms-min",
+    "2000",
+    "--election-ms-max",
+    "3000",
+];
+
+#[derive(Clone, Copy)]
+enum Fault {
+    Kill,
+    Freeze,
+    CutOff,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Victim {
+    Leader,
+    Follower,
+}
+
+async fn chaos(browser: &Browser, fault: Value) -> Result<()> {
+    let script = format!(
+        "return fetch('v1/chaos?everywhere=true', {{method: 'POST', body: '{fault}'}}).then(r => r.text())"
+    );
+    let error = browser.script(&script).await?;
+    ensure!(error == "", "{error}");
+    Ok(())
+}
+
+/// Waits until the feed lists exactly these faults, recoveries and later elections, oldest first.
+async fn wait_for_feed(browser: &Browser, expected: &[String]) -> Result<()> {
+    let script = format!(
+        "const rows = [...document.querySelectorAll('.feed li:is(.fault, :has(.replay-election))')].reverse() \
+            .map(row => row.matches('.fault') ? row.querySelector('.sentence span').textContent : 'election'); \
+         return rows.slice(rows.findIndex(row => row !== 'election')).join('|') === '{}'",
+        expected.join("|")
+    );
+    browser.wait_for(&script).await.map(drop)
+}
+
+async fn check(fault: Fault, victim: Victim) -> Result<()> {
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let mut nodes = Cluster::start(&binary()?.to_string_lossy(), 3, &FLAGS);
+    let first = until("a leader", async || Ok(leader(&nodes.url(1)).ok())).await?;
+    let serving = first % 3 + 1;
+    let node = match victim {
+        Victim::Leader => first,
+        Victim::Follower => serving % 3 + 1,
+    };
+    browser.goto(&nodes.url(serving)).await?;
+    browser.wait_for_text("#identity", "Healthy").await?;
+    browser.wait_for_text("#live-status", "3 of 3").await?;
+
+    match fault {
+        Fault::Kill => nodes.kill(node),
+        Fault::Freeze => nodes.signal(node, Signal::STOP),
+        Fault::CutOff => chaos(&browser, json!({"fault": "partition", "groups": [[node]]})).await?,
+    }
+    let mut expected = vec![format!("S{node} stopped responding.")];
+    if victim == Victim::Leader {
+        expected.push("election".to_string());
+    }
+    wait_for_feed(&browser, &expected).await?;
+
+    match fault {
+        Fault::Kill => nodes.restart(node),
+        Fault::Freeze => nodes.signal(node, Signal::CONT),
+        Fault::CutOff => chaos(&browser, json!({"fault": "heal"})).await?,
+    }
+    expected.push(format!("S{node} is responding again."));
+    browser.wait_for_text("#identity", "Healthy").await?;
+    wait_for_feed(&browser, &expected).await?;
+
+    // A console that is opened afterwards agrees, even on the node that failed.
+    browser.goto(&nodes.url(node)).await?;
+    wait_for_feed(&browser, &expected).await
+}
+
+#[tokio::test]
+async fn killed_leader_is_reported() -> Result<()> {
+    check(Fault::Kill, Victim::Leader).await
+}
+
+#[tokio::test]
+async fn killed_follower_is_reported() -> Result<()> {
+    check(Fault::Kill, Victim::Follower).await
+}
+
+#[tokio::test]
+async fn frozen_leader_is_reported() -> Result<()> {
+    check(Fault::Freeze, Victim::Leader).await
+}
+
+#[tokio::test]
+async fn frozen_follower_is_reported() -> Result<()> {
+    check(Fault::Freeze, Victim::Follower).await
+}
+
+#[tokio::test]
+async fn cut_off_leader_is_reported() -> Result<()> {
+    check(Fault::CutOff, Victim::Leader).await
+}
+
+#[tokio::test]
+async fn cut_off_follower_is_reported() -> Result<()> {
+    check(Fault::CutOff, Victim::Follower).await
+}

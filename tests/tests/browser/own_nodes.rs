@@ -1,0 +1,120 @@
+//! The stage of a cluster that was started as in the README, without fault injection.
+
+use anyhow::Result;
+use raftwerk_tests::{Browser, Raftwerk, Viewport, cli, free_port, until};
+
+const REQUEST_REPLAY: &str = ".feed li.newest .replay-election";
+
+/// Starts the nodes `alpha`, `beta` and `gamma`, and opens the console of `alpha`, which leads.
+async fn open() -> Result<(Vec<Raftwerk>, String, Browser)> {
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let first = free_port()?;
+    let url = format!("http://127.0.0.1:{first}");
+    let mut nodes = Vec::new();
+    for flags in [
+        format!("--name alpha --listen :{first} --bootstrap"),
+        format!("--name beta --listen :{} --join :{first}", free_port()?),
+        format!("--name gamma --listen :{} --join :{first}", free_port()?),
+    ] {
+        let line = format!(
+            "node --data {{dir}}/data --election-ms-min 2000 --election-ms-max 3000 {flags}"
+        );
+        nodes.push(Raftwerk::start(&Vec::from_iter(line.split(' ')))?);
+    }
+    until("three voters", async || {
+        let members = cli(&url, &["member", "list"]).ok();
+        Ok(members.filter(|members| members.matches("voter").count() == 3))
+    })
+    .await?;
+    browser.goto(&url).await?;
+    browser.wait_for_text("#live-status", "3 of 3").await?;
+    Ok((nodes, url, browser))
+}
+
+async fn replay_cell(browser: &Browser, text: &str) -> Result<()> {
+    browser
+        .click(&format!(".cell.committed[data-log='2'][title*='{text}']"))
+        .await?;
+    browser.click("#replay-write").await
+}
+
+async fn expect_replay(browser: &Browser, title: &str) -> Result<()> {
+    browser.wait_for_text("#replay-title", title).await?;
+    browser.click("#replay-close").await
+}
+
+#[tokio::test]
+async fn writes_and_a_failover_are_replayed_after_the_serving_leader_dies() -> Result<()> {
+    let (mut nodes, url, browser) = open().await?;
+    browser
+        .wait_for_text("[data-label='1']", "alpha, leader")
+        .await?;
+    browser.click("[data-action=write]").await?;
+    browser.click("#confirm").await?;
+    browser.find(".client[data-outcome=ok]").await?;
+    browser.click(REQUEST_REPLAY).await?;
+    expect_replay(&browser, "The write committed").await?;
+
+    cli(&url, &["put", "city", "Basel"])?;
+    browser
+        .wait_for(
+            "const label = document.querySelector('.cell[title*=Basel] > span'); \
+        return !!label && label.scrollWidth <= label.clientWidth",
+        )
+        .await?;
+    replay_cell(&browser, "Basel").await?;
+    expect_replay(&browser, "The write committed").await?;
+
+    nodes[0].process().kill()?;
+    browser
+        .wait_for(&format!("return location.origin !== '{url}'"))
+        .await?;
+    browser
+        .wait_for_text(".feed", "S1 (alpha) stopped responding")
+        .await?;
+    browser.click(".feed .replay-election").await?;
+    expect_replay(&browser, "Failover took").await?;
+    replay_cell(&browser, "Basel").await?;
+    expect_replay(&browser, "as the followers saw it").await
+}
+
+#[tokio::test]
+async fn a_slow_request_does_not_cancel_a_replay() -> Result<()> {
+    let (_nodes, _, browser) = open().await?;
+    browser.script("const send = fetch; window.fetch = (path, init) => \
+        new Promise(done => setTimeout(done, path.includes('v1/past') ? 2500 : 0)).then(() => send(path, init))").await?;
+    browser.click("[data-action=read]").await?;
+    browser.find(".client[data-outcome=ok]").await?;
+    browser.click(REQUEST_REPLAY).await?;
+    expect_replay(&browser, "read").await
+}
+
+#[tokio::test]
+async fn a_ranges_stage_writes_its_own_keys_and_transfers_its_leadership() -> Result<()> {
+    let (_nodes, url, browser) = open().await?;
+    cli(&url, &["range", "add", "users", "--prefix", "users/"])?;
+    browser
+        .goto(&format!("{url}/?mode=live&group=users"))
+        .await?;
+    let leader = "document.querySelector('[data-node][data-role=leader]')?.dataset.node";
+    browser.wait_for(&format!("return !!{leader}")).await?;
+    browser.click("[data-action=write]").await?;
+    browser.click("#confirm").await?;
+    browser.find(".cell.committed[title*='users/_rw']").await?;
+    browser.find(".client[data-outcome=ok]").await?;
+    let first = browser.script(&format!("return {leader}")).await?;
+    browser.click("[data-action=transfer]").await?;
+    browser
+        .wait_for(&format!("return ({leader} ?? {first}) !== {first}"))
+        .await?;
+
+    let has_no_banner = "return !document.querySelector('#show-main')";
+    browser.click("#tab-data").await?;
+    browser.wait_for(has_no_banner).await?;
+    browser.click("#tab-cluster").await?;
+    browser.click("#show-main").await?;
+    browser
+        .wait_for("return document.querySelector('.action-bar [name=key]')?.value === '_rw'")
+        .await
+        .map(drop)
+}
