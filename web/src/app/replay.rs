@@ -182,6 +182,15 @@ impl App {
             // closes.
             let _ = live.seek(&Action::End);
             clients = live.clients();
+            // A client shows only the result of the request that is replayed.
+            let mut kept = live.request_replays().into_iter();
+            let ended = kept
+                .find(|(_, other)| Rc::ptr_eq(other, &replay))
+                .map(|(ended, _)| ended);
+            for client in &mut clients {
+                client.current = None;
+                client.done.retain(|op| op.ended == ended);
+            }
         }
         self.replays.last = Some(Rc::clone(&replay));
         self.stage.selection = Selection::Nothing;

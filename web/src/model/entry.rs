@@ -5,6 +5,9 @@ use crate::model::display::DisplayOptions;
 use raftwerk_wire::view::{ClusterView, CommandView, EntryView, NodeCard, NodeCondition, NodeView};
 use std::collections::BTreeMap;
 
+/// How a node describes a change to the cluster's own settings, which has no short form.
+const SETTINGS_TEXT: &str = "change settings";
+
 /// An entry's short label, such as `x=1`, `no-op` or `config`.
 #[must_use]
 pub fn label(entry: &EntryView) -> &str {
@@ -14,6 +17,7 @@ pub fn label(entry: &EntryView) -> &str {
         (Some(CommandView::Configuration(members)), _) if members.is_joint() => t!("entry.joint"),
         (None, "noop") => "no-op",
         (Some(CommandView::Configuration(_)), _) | (None, "members") => t!("entry.config"),
+        (None, _) if entry.text == SETTINGS_TEXT => t!("entry.settings"),
         (None, _) => &entry.text,
     }
 }
@@ -36,7 +40,9 @@ pub fn labeled_copy<'a>(entry: &'a EntryView, nodes: &'a [NodeCard]) -> &'a Entr
 /// Whether this entry is a client write, as opposed to an internal entry of Raft or the store.
 #[must_use]
 pub fn is_write(entry: &EntryView) -> bool {
-    entry.kind == "command" && entry.command != Some(CommandView::Session)
+    entry.kind == "command"
+        && entry.command != Some(CommandView::Session)
+        && entry.text != SETTINGS_TEXT
 }
 
 /// Whether an entry is committed, from the point of view of the node that stores it.

@@ -9,7 +9,7 @@ const PITCH: f64 = 57.0;
 const NARROW_PITCH: f64 = 54.0;
 const NARROW_WIDTH: f64 = 300.0;
 /// The distance for labels of over `SHORT_LABEL_CHARS` characters, such as `city=Basel`.
-const WIDE_PITCH: f64 = 90.0;
+const WIDE_PITCH: f64 = 86.0;
 const SHORT_LABEL_CHARS: usize = 6;
 /// A lesson's columns shrink this far before its logs scroll: with labels, and with terms only.
 const MIN_PITCH: f64 = 47.0;

@@ -18,6 +18,8 @@ use web_sys::{AbortController, Headers, RequestInit, Response};
 
 /// The request timeout. It is slightly longer than the supervisor's, whose error is more specific.
 pub const TIMEOUT_MS: u32 = 7_000;
+/// A recording is large, and a busy node encodes it at low priority.
+const HISTORY_TIMEOUT_MS: u32 = 30_000;
 
 /// The reason why a request got no response.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -101,7 +103,9 @@ pub async fn fetch_history(window: Option<Window>) -> Option<ClusterRecording> {
         path: format!("v1/past{query}"),
         body: None,
     };
-    let reply = send(&request).await.ok()?;
+    let reply = send_within(HISTORY_TIMEOUT_MS, &request, &[], None)
+        .await
+        .ok()?;
     serde_json::from_str(&reply.body).ok()
 }
 
@@ -189,13 +193,22 @@ pub async fn send_with(
     headers: &[(&str, &str)],
     body: Option<&[u8]>,
 ) -> Result<Reply, HttpError> {
+    send_within(TIMEOUT_MS, request, headers, body).await
+}
+
+async fn send_within(
+    timeout_ms: u32,
+    request: &Request,
+    headers: &[(&str, &str)],
+    body: Option<&[u8]>,
+) -> Result<Reply, HttpError> {
     if let Some(rejection) = request.local_rejection() {
         return Ok(rejection);
     }
     let abort = AbortController::new().ok();
     let timer = abort
         .clone()
-        .map(|abort| gloo_timers::callback::Timeout::new(TIMEOUT_MS, move || abort.abort()));
+        .map(|abort| gloo_timers::callback::Timeout::new(timeout_ms, move || abort.abort()));
     let result = fetch(request, headers, body, abort.as_ref()).await;
     drop(timer);
     result.map_err(|error| {

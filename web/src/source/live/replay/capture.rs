@@ -27,9 +27,10 @@ const AFTER_ELECTION: u64 = 1_500_000;
 /// A write precedes the first state that shows it as committed by at most this much.
 const BEFORE_COMMIT: u64 = MAX_STATE_INTERVAL + 5_000_000;
 const AFTER_COMMIT: u64 = 1_500_000;
-/// Ages count from when the server gets the request. The first attempt allows for a usual delay, and
-/// the second for any.
-const REQUEST_DELAYS: [u64; 2] = [1_000_000, http::TIMEOUT_MS as u64 * 1_000];
+/// Ages count from when the server gets the request. The first attempt allows for this delay, and each
+/// further one adds the time that the earlier ones took.
+const REQUEST_DELAY: u64 = 2_000_000;
+const FETCH_ATTEMPTS: usize = 3;
 /// How far off the estimate of a node's clock may be.
 const CLOCK_ERROR: u64 = 500_000;
 /// How many of the user's requests keep their replay.
@@ -178,8 +179,9 @@ impl Live {
                 age: window.max_age,
             });
         }
-        for delay in REQUEST_DELAYS {
-            let window = window(delay);
+        let first_attempt = browser_now();
+        for _ in 0..FETCH_ATTEMPTS {
+            let window = window(REQUEST_DELAY + browser_now() - first_attempt);
             if let Some(recording) = http::fetch_history(Some(window)).await {
                 let age = self.latest_end(&recording).saturating_sub(from);
                 if age <= window.max_age {

@@ -39,15 +39,7 @@ pub struct Player {
 }
 
 impl Player {
-    pub fn new(replay: Rc<Replay>, at_end: AtEnd, mut clients: Vec<ClientView>) -> Player {
-        // The clients' operations are shown only in the replay of a write or a read.
-        if !replay.is_request() {
-            for client in &mut clients {
-                client.current = None;
-                client.done.clear();
-                client.leader = None;
-            }
-        }
+    pub fn new(replay: Rc<Replay>, at_end: AtEnd, clients: Vec<ClientView>) -> Player {
         Player {
             replay,
             position: 0,
