@@ -159,6 +159,10 @@ impl Cluster {
     async fn series(&self, id: u64, name: &str, labels: &str) -> Option<Option<u64>> {
         let prefix = format!("raftwerk_{name}{{node=\"{id}\"{labels}}} ");
         let response = self.client(id).try_get("/metrics").await.ok()?;
+        // A node that waits to join has no metrics yet.
+        if response.status == 503 {
+            return None;
+        }
         let text = str::from_utf8(&response.body).unwrap();
         let value = text.lines().find_map(|line| line.strip_prefix(&prefix));
         Some(value.map(|value| value.parse().unwrap()))
