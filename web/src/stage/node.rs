@@ -166,10 +166,11 @@ impl NodeModel {
             LabelSize::Hidden => return Label::without_term(String::new()),
         };
         let fits = |text: &String| text.chars().count() <= max_chars;
-        // The shape also shows the role, but only the label can show the name.
+        // The node itself shows its role and term, so the name may displace those, but not a detail.
         if let Some(name) = &self.name {
-            let full = Some(format!("{name}, {status}")).filter(fits);
-            return Label::without_term(full.unwrap_or_else(|| truncate(name, max_chars)));
+            let full = format!("{name}, {}", detail.as_deref().unwrap_or(status));
+            let text = Some(full).filter(fits).or(detail.filter(fits));
+            return Label::without_term(text.unwrap_or_else(|| truncate(name, max_chars)));
         }
         if let Some(text) = status_and_detail.filter(fits).or(detail.filter(fits)) {
             return Label::without_term(text);

@@ -6,6 +6,7 @@ use crate::base::palette::term_class;
 use crate::base::text::t;
 use crate::model::action::{Action, ReplayAction};
 use crate::model::cluster::Capabilities;
+use crate::model::entry::is_write;
 use crate::panels::panel::{PanelProps, node_link, report_age};
 use raftwerk_wire::view::{EntryView, NodeCard, NodeCondition};
 use yew::prelude::*;
@@ -33,7 +34,7 @@ pub fn pane(props: &PanelProps, node: u64, index: u64) -> Html {
     };
     let holder = props.card(node).and_then(|card| card.view.as_ref());
     let has_replay = props.caps == Capabilities::LIVE
-        && entry.kind == "command"
+        && is_write(entry)
         && holder.is_some_and(|view| view.commit >= index);
     html! { <>
         <div class="head">
