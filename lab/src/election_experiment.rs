@@ -132,7 +132,7 @@ pub fn trial(series: Series, assumptions: Assumptions, seed: u64) -> Option<u64>
         run_until(&mut world, until)
     }
     assert_eq!(leader(&world), Some(1), "S1 must lead until it crashes");
-    let crash = world.act_at(&Action::Crash(1), until);
+    let crash = world.main_mut().act_at(&Action::Crash(1), until);
     crash.expect("a running node can crash");
     let crashed_at = world.now();
     while leader(&world).is_none() {
@@ -143,6 +143,7 @@ pub fn trial(series: Series, assumptions: Assumptions, seed: u64) -> Option<u64>
     }
     // Sending RequestVote before the fsync breaks a checked rule on purpose.
     let violation = world
+        .main()
         .violation()
         .filter(|_| !assumptions.requests_before_fsync);
     assert!(violation.is_none(), "trial {seed}: {violation:?}");
@@ -220,7 +221,7 @@ fn elect_first_leader(world: &mut World) {
             attempts += 1;
             assert!(attempts < 1_000, "S1 failed to win an election");
             // S1 may lose the first elections to another server.
-            let _ = world.act(&Action::TimeOut(1));
+            let _ = world.main_mut().act(&Action::TimeOut(1));
             run_until(world, world.now() + 40_000);
         }
         world.step();
@@ -243,7 +244,7 @@ fn make_logs_differ(world: &mut World) {
             from: follower,
             to: 1,
         };
-        world.act(&cut).expect("links can be cut");
+        world.main_mut().act(&cut).expect("links can be cut");
         // Each write uses its own client, because the last two writes never complete.
         let client = follower - 1;
         put(world, client);
@@ -258,8 +259,8 @@ fn make_logs_differ(world: &mut World) {
     let last_client = 4;
     put(world, last_client);
     drain_messages(world);
-    let last = |node| world.raft(node).map(|raft| raft.view().last());
-    let lengths: Vec<_> = (2..=world.setup().nodes).map(last).collect();
+    let last = |node| world.main().raft(node).map(|raft| raft.view().last());
+    let lengths: Vec<_> = (2..=world.main().setup().nodes).map(last).collect();
     let is_increasing = lengths.windows(2).all(|pair| pair[0] < pair[1]);
     assert!(
         is_increasing,
@@ -278,14 +279,15 @@ fn put(world: &mut World, client: u64) {
         op,
     };
     world
+        .main_mut()
         .act(&request)
         .expect("an idle client can send a request");
 }
 
 fn await_response(world: &mut World, client: u64) {
     let until = world.now() + 10_000_000;
-    while !world.is_idle(client) && world.now() < until && world.step() {}
-    assert!(world.is_idle(client), "the client got no response");
+    while !world.main().is_idle(client) && world.now() < until && world.step() {}
+    assert!(world.main().is_idle(client), "the client got no response");
 }
 
 /// Runs long enough for in-flight messages and their responses to arrive.
@@ -300,10 +302,10 @@ fn run_until(world: &mut World, until: u64) {
 /// Runs up to `until`, delivering the leader's messages immediately.
 fn synchronize_heartbeats(world: &mut World, until: u64) {
     while world.next_time().is_some_and(|next| next <= until) && world.step() {
-        for packet in world.peer_messages() {
+        for packet in world.main().peer_messages() {
             let is_from_leader = packet.from == 1;
             if is_from_leader {
-                let delivered = world.act(&Action::Deliver(packet.id));
+                let delivered = world.main_mut().act(&Action::Deliver(packet.id));
                 delivered.expect("the message is in flight");
             }
         }
@@ -313,12 +315,12 @@ fn synchronize_heartbeats(world: &mut World, until: u64) {
 /// The running leader of the newest term.
 fn leader(world: &World) -> Option<u64> {
     let is_leader = |node: &u64| {
-        let status = world.node_status(*node);
+        let status = world.main().node_status(*node);
         status.is_some_and(|(role, _, condition)| {
             role == Role::Leader && condition == raftwerk_wire::view::NodeCondition::Up
         })
     };
-    let term = |node: &u64| world.node_status(*node).map(|(_, term, _)| term);
+    let term = |node: &u64| world.main().node_status(*node).map(|(_, term, _)| term);
     (1..=5).filter(is_leader).max_by_key(term)
 }
 
@@ -363,8 +365,8 @@ mod tests {
                 run_until(&mut world, until)
             }
             // `set` is the time at which the election timer was last reset.
-            let reset_time = |node| Some(world.raft(node)?.view().election()?.set);
-            let followers = 2..=world.setup().nodes;
+            let reset_time = |node| Some(world.main().raft(node)?.view().election()?.set);
+            let followers = 2..=world.main().setup().nodes;
             followers
                 .map(reset_time)
                 .collect::<std::collections::BTreeSet<_>>()

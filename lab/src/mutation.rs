@@ -199,10 +199,11 @@ impl Mutant {
         // The violations before a panic still count.
         let _ = catch_panic(|| {
             let world = world.insert(World::new(&setup));
-            while world.events() < steps && world.step() {}
-            world.check_everything();
+            while world.main().events() < steps && world.step() {}
+            world.main_mut().check_everything();
         });
         world?
+            .main()
             .failed_checks()
             .into_iter()
             .find(|check| SAFETY_CHECKS.contains(check))

@@ -84,7 +84,10 @@ impl Script {
             Driver::Ticks(opening) => runner.generate_ticks(opening, steps),
             Driver::Scenario(play) => runner.in_main(play),
             Driver::Events => runner.in_main(|world| {
-                while world.events() < steps && world.violation().is_none() && world.step() {}
+                while world.main().events() < steps
+                    && world.main().violation().is_none()
+                    && world.step()
+                {}
             }),
         })
     }
@@ -156,7 +159,7 @@ impl<'a> Runner<'a> {
         let names = Vec::from_iter(enabled.clone().map(|plugin| plugin.name));
         let mut world = World::recorded(&script.setup, names.contains(&"trace"));
         if script.disabled_checkers.contains(&"invariants") {
-            world.mute_checks();
+            world.main_mut().mute_checks();
         }
         let mut cx = match script.profile.is_cluster() {
             true => Context::new(clusters::start(world), seed),
@@ -195,20 +198,20 @@ impl<'a> Runner<'a> {
             if self.script.heals {
                 self.in_main(heal)?;
             }
-            self.in_main(World::check_everything)?;
+            self.in_main(|world| world.main_mut().check_everything())?;
         }
         // In reverse, so that the checkers at the start of the list see the workloads' last requests.
         let mut plugins = self.plugins.iter_mut().rev();
         plugins.try_for_each(|(_, plugin)| plugin.finish(&mut self.cx))
     }
 
-    /// Runs `work` on the world of `main`, and returns any violation as an error.
+    /// Runs `work` on the world, and returns any violation in `main` as an error.
     fn in_main(&mut self, work: impl FnOnce(&mut World)) -> Result<(), CheckError> {
-        self.cx.cluster.with_group(MAIN, |world| {
-            work(world);
-            world
-                .violation()
-                .map_or(Ok(()), |violation| Err(violation.detail.clone().into()))
-        })
+        let world = self.cx.cluster.world_mut();
+        work(world);
+        world
+            .main()
+            .violation()
+            .map_or(Ok(()), |violation| Err(violation.detail.clone().into()))
     }
 }

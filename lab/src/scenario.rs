@@ -19,8 +19,8 @@ struct Checkers {
 
 impl Checkers {
     fn observe(&mut self, world: &mut World) {
-        self.history.after_event(world);
-        self.trace.observe(world);
+        self.history.after_event(world.main());
+        self.trace.observe(&mut world.main_mut());
     }
 }
 
@@ -76,6 +76,7 @@ fn play(
         let step = player.step();
         match directive? {
             Directive::Act(at, action) => world
+                .main_mut()
                 .act_at(&action, at)
                 .map_err(|err| format!("step {step}: {}: {err}", CommandText(&action)))?,
             Directive::Step => {
@@ -102,13 +103,13 @@ fn play(
         }
         checkers.observe(world);
         check_step(world, step)?;
-        if world.events() > MAX_EVENTS {
+        if world.main().events() > MAX_EVENTS {
             return Err(format!("step {step}: more than {MAX_EVENTS} events").into());
         }
     }
-    match linear::check(&checkers.history.history(world), Limit::DEFAULT) {
+    match linear::check(&checkers.history.history(world.main()), Limit::DEFAULT) {
         Verdict::Linearizable => {}
-        Verdict::NotLinearizable(found) => world.report_history(found.to_string()),
+        Verdict::NotLinearizable(found) => world.main_mut().report_history(found.to_string()),
         Verdict::GaveUp { .. } => return Err("the linearizability check is inconclusive".into()),
     }
     check_step(world, player.step())
@@ -116,7 +117,7 @@ fn play(
 
 /// Returns the world's violation, if any, as an error for this step.
 fn check_step(world: &World, step: usize) -> Result<(), CheckError> {
-    match world.violation() {
+    match world.main().violation() {
         None => Ok(()),
         Some(violation) => {
             Err(format!("step {step}: {}: {}", violation.check, violation.detail).into())

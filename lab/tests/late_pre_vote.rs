@@ -66,7 +66,10 @@ pub fn play(setup: &Setup) -> World {
     let mut world = World::traced(setup);
     for (at, action) in actions {
         run_to(&mut world, at);
-        world.act_at(&action, at).expect("the action is possible");
+        world
+            .main_mut()
+            .act_at(&action, at)
+            .expect("the action is possible");
     }
     run_to(&mut world, 200_000);
     world
@@ -81,7 +84,7 @@ fn run_to(world: &mut World, until: u64) {
 #[test]
 fn a_node_that_votes_during_pre_vote_does_not_campaign() {
     let world = play(&setup());
-    assert_eq!(world.violation(), None);
-    assert_eq!(world.newest_leader(), Some(2));
-    assert_eq!(world.counts().elections, 1);
+    assert_eq!(world.main().violation(), None);
+    assert_eq!(world.main().newest_leader(), Some(2));
+    assert_eq!(world.main().counts().elections, 1);
 }

@@ -149,7 +149,7 @@ fn voting_and_then_campaigning_creates_two_leases() {
         rule,
         nodes: all_nodes,
     });
-    let failed = late_pre_vote::play(&setup).failed_checks();
+    let failed = late_pre_vote::play(&setup).main().failed_checks();
     // "Silence kept" is the name of the quiet period check.
     for check in ["Silence kept", "One lease at a time"] {
         assert!(failed.contains(&check), "{check} holds; broken: {failed:?}");

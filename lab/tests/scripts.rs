@@ -170,9 +170,9 @@ impl Plugin for KeyLoss {
             let client = 4;
             let replica = 1;
             // A label that starts with `#` keeps the command out of the recorded history.
-            cx.cluster.with_group(range_group, |world| {
-                world.submit(client, replica, "#", delete)
-            });
+            cx.cluster
+                .group_mut(range_group)
+                .submit(client, replica, "#", delete);
         }
         Ok(())
     }

@@ -23,7 +23,7 @@ fn assert_link_replays(run: &Run) {
     );
     // Most violations recur during the replay. One that is found only by the checks after a run does
     // not, and the replay must then have reached the end of the run.
-    if let Some(violation) = history.world().violation() {
+    if let Some(violation) = history.world().main().violation() {
         let claimed = (claim.check.as_str(), &claim.detail);
         assert_eq!((violation.check, &violation.detail), claimed);
     } else {
@@ -41,9 +41,12 @@ fn assert_link_replays(run: &Run) {
 fn checkers_do_not_change_a_run() {
     for setup in (0..10).map(Setup::random) {
         let mut world = World::new(&setup);
-        while world.events() < 3_000 && world.step() {}
+        while world.main().events() < 3_000 && world.step() {}
         heal(&mut world);
-        assert_eq!(Script::classic(setup).generate(3_000).hash, world.hash());
+        assert_eq!(
+            Script::classic(setup).generate(3_000).hash,
+            world.main().hash()
+        );
     }
 }
 

@@ -63,7 +63,7 @@ fn main() {
         history.end(),
         history.end() as f64 / play_seconds,
         history.now() / 1_000_000,
-        history.world().committed(),
+        history.world().main().committed(),
     );
     println!(
         "memory {:.1} MB resident, {:.1} MB estimated; seek p50 {} us, p95 {} us, worst {} us",

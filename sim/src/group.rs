@@ -1,5 +1,6 @@
 //! One Raft group of a world: the hosts of its replicas, its clients, its checks and its journal.
 
+mod access;
 mod queries;
 mod view;
 
@@ -8,7 +9,7 @@ use crate::clients::{Client, Env};
 use crate::machine::Machine;
 use crate::node::{Node, NodeMut};
 use crate::{CallEvent, Setup, TimedAction};
-use std::ops::{Deref, DerefMut};
+pub use access::GroupMut;
 use std::sync::Arc;
 pub use view::GroupView;
 
@@ -102,35 +103,5 @@ impl Group {
     /// Checks that the committed entries from `index` on are still on a quorum of disks.
     pub(crate) fn check_disks_from(&mut self, index: u64) {
         self.checks.on_disk_truncated(&self.nodes, index);
-    }
-}
-
-/// All groups of a world, in order of creation. Dereferences to the selected one.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Groups {
-    pub all: Vec<Group>,
-    pub selected: usize,
-}
-
-impl Groups {
-    /// The index of the newest group with this number.
-    pub fn current(&self, number: u32) -> Option<usize> {
-        self.all.iter().rposition(|group| group.number == number)
-    }
-}
-
-impl Deref for Groups {
-    type Target = Group;
-
-    #[inline]
-    fn deref(&self) -> &Group {
-        &self.all[self.selected]
-    }
-}
-
-impl DerefMut for Groups {
-    #[inline]
-    fn deref_mut(&mut self) -> &mut Group {
-        &mut self.all[self.selected]
     }
 }

@@ -29,10 +29,10 @@ pub fn heal(world: &mut World) {
     // it also recovers if only a bare majority of the nodes runs.
     let before_healing = world.clone();
     heal_all(world);
-    if world.violation().is_none()
+    if world.main().violation().is_none()
         && let Some(detail) = majority::failure(before_healing)
     {
-        world.report_stuck(detail);
+        world.main_mut().report_stuck(detail);
     }
 }
 
@@ -41,13 +41,13 @@ fn heal_all(world: &mut World) {
     if !autopilot::replaces_failed_voter(world) {
         return;
     }
-    let _ = world.act(&Action::StopFaults);
+    let _ = world.main_mut().act(&Action::StopFaults);
     let is_healthy =
         becomes_idle(world) && removed::learn_of_removal(world) && restore_voters(world);
     // With `paper_log`, clients have no sessions and do not retry a write at another node, so the
     // test write is tried at each node in turn. Otherwise it is enough to start at node 1.
-    let contact_nodes = if world.setup().paper_log {
-        world.present().collect()
+    let contact_nodes = if world.main().setup().paper_log {
+        world.main().present().collect()
     } else {
         vec![1]
     };
@@ -65,22 +65,28 @@ fn heal_all(world: &mut World) {
 /// consensus must have ended (pitfall M9), and the leader must be a voter (pitfall M6).
 fn becomes_idle(world: &mut World) -> bool {
     let is_idle = |world: &mut World| {
-        if !world.has_no_pending_requests() || !world.applied_everywhere(world.committed()) {
+        if !world.main().has_no_pending_requests()
+            || !world.main().applied_everywhere(world.main().committed())
+        {
             return false;
         }
-        let members = world.members();
-        !members.is_joint() && world.leaders().all(|leader| members.is_voter(leader))
+        let members = world.main().members();
+        !members.is_joint()
+            && world
+                .main()
+                .leaders()
+                .all(|leader| members.is_voter(leader))
     };
     if run_until(world, is_idle) {
         return true;
     }
     // The wait has failed. Only the first violation is kept, so try the most specific one first.
-    if world.applied_everywhere(world.committed()) {
-        world.report_open_requests();
+    if world.main().applied_everywhere(world.main().committed()) {
+        world.main_mut().report_open_requests();
     }
-    let committed = world.committed();
-    let members = world.members();
-    let leaders: Vec<NodeId> = world.leaders().collect();
+    let committed = world.main().committed();
+    let members = world.main().members();
+    let leaders: Vec<NodeId> = world.main().leaders().collect();
     let message = match leaders.iter().find(|leader| !members.is_voter(**leader)) {
         _ if members.is_joint() => format!("the joint membership {members:?} was not left"),
         Some(leader) => format!("no voter took over from {leader}"),
@@ -92,37 +98,43 @@ fn becomes_idle(world: &mut World) -> bool {
 
 /// Restores the voters: all nodes or, with automatic membership management, its target number.
 fn restore_voters(world: &mut World) -> bool {
-    if world.setup().autopilot.is_some() {
+    if world.main().setup().autopilot.is_some() {
         return autopilot::reaches_target(world) && becomes_idle(world);
     }
     all_are_voters(world) || readmit(world)
 }
 
 fn all_are_voters(world: &World) -> bool {
-    let members = world.members();
+    let members = world.main().members();
     if members.is_empty() {
         // Nothing is committed, so the members are the initial ones, unless a disk was wiped since.
-        let initial = world.setup().initial_members();
-        return world.present().all(|node| initial.contains(NodeId(node)));
+        let initial = world.main().setup().initial_members();
+        return world
+            .main()
+            .present()
+            .all(|node| initial.contains(NodeId(node)));
     }
-    let all = world.present().all(|node| members.is_voter(NodeId(node)));
-    all && members.voters.len() == world.present().count()
+    let all = world
+        .main()
+        .present()
+        .all(|node| members.is_voter(NodeId(node)));
+    all && members.voters.len() == world.main().present().count()
 }
 
 /// Makes every node a voter again, and waits until the group is idle.
 fn readmit(world: &mut World) -> bool {
-    let nodes: Vec<u64> = world.present().collect();
+    let nodes: Vec<u64> = world.main().present().collect();
     let mut retry_at = world.now();
     let done = run_until(world, |world| {
         // Request the change at most once per heartbeat interval.
-        let leader = world.leaders().next();
+        let leader = world.main().leaders().next();
         // The leader rejects the request during another change, or before its first commit. It is
         // then sent again.
         if let Some(NodeId(node)) = leader
             && world.now() >= retry_at
             && !all_are_voters(world)
         {
-            retry_at = world.now() + world.setup().timing.heartbeat.0;
+            retry_at = world.now() + world.main().setup().timing.heartbeat.0;
             let voters = nodes.clone();
             let learners = Vec::new();
             let change = Action::Reconfigure {
@@ -130,7 +142,7 @@ fn readmit(world: &mut World) -> bool {
                 voters,
                 learners,
             };
-            let _ = world.act(&change);
+            let _ = world.main_mut().act(&change);
         }
         all_are_voters(world)
     });
@@ -147,10 +159,10 @@ fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
     let mut responses_at_request: Option<u64> = None;
     let is_acknowledged = run_until(world, |world| {
         let client = 1;
-        if !world.is_idle(client) {
+        if !world.main().is_idle(client) {
             return false;
         }
-        let responses = world.counts().answered;
+        let responses = world.main().counts().answered;
         if responses_at_request.is_some_and(|before| responses > before) {
             return true;
         }
@@ -158,7 +170,11 @@ fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
         let value = "yes".to_string();
         let op = Op::Put { key, value };
         let node = nodes.next().expect("`nodes` is not empty");
-        if world.act(&Action::Request { client, node, op }).is_ok() {
+        if world
+            .main_mut()
+            .act(&Action::Request { client, node, op })
+            .is_ok()
+        {
             responses_at_request = Some(responses);
         }
         false
@@ -172,15 +188,15 @@ fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
 /// Runs until a condition holds. Returns false after a timeout or a violation.
 fn run_until(world: &mut World, mut holds: impl FnMut(&mut World) -> bool) -> bool {
     let deadline = world.now() + step_timeout(world);
-    let max_events = world.events() + HEALING_EVENTS;
+    let max_events = world.main().events() + HEALING_EVENTS;
     loop {
-        if world.violation().is_some() {
+        if world.main().violation().is_some() {
             return false;
         }
         if holds(world) {
             return true;
         }
-        let is_timed_out = world.now() > deadline || world.events() > max_events;
+        let is_timed_out = world.now() > deadline || world.main().events() > max_events;
         if is_timed_out || !world.step() {
             return false;
         }
@@ -190,19 +206,19 @@ fn run_until(world: &mut World, mut holds: impl FnMut(&mut World) -> bool) -> bo
 /// The timeout of one liveness check, in microseconds. It is longer if a node has yet to catch up:
 /// each entry that the slowest node has not applied adds a round trip and an fsync.
 fn step_timeout(world: &World) -> u64 {
-    let setup = world.setup();
+    let setup = world.main().setup();
     let mut time_per_entry = 2 * setup.network.delay_max + setup.disk.sync_max;
     // If this run limits the work per apply batch, each entry may need a batch of its own.
     if setup.as_server && ApplyLimiter::of(setup).is_some() {
         time_per_entry += setup.host.apply_max;
     }
-    HEALING_TIME + world.max_apply_lag() * time_per_entry
+    HEALING_TIME + world.main().max_apply_lag() * time_per_entry
 }
 
 fn report_timeout(world: &mut World, problem: &str) {
     let seconds = HEALING_TIME / 1_000_000;
     let events = HEALING_EVENTS;
-    world.report_stuck(format!(
+    world.main_mut().report_stuck(format!(
         "{problem} within {seconds} s (plus the time to catch up) and {events} events of healing"
     ));
 }

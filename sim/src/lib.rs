@@ -4,7 +4,7 @@
 //! simulator implements no Raft or store logic of its own.
 //!
 //! To run a world, create a [`Setup`], then call `World::new(&setup)` and `step()` as often as
-//! needed; `violation()` returns the check that failed, if any. To explore a run interactively, use
+//! needed; `main().violation()` returns any failed check. To explore a run interactively, use
 //! [`History`], which adds stepping back, seeking and branches. [`state_hashes`] lets you compare a
 //! seed's run across platforms, event by event.
 //!
@@ -91,7 +91,7 @@ pub use checks::statements;
 pub use checks::{ModelChange, SAFETY_CHECKS, Violation};
 pub use clients::{FinishedOperation, OperationOutcome};
 pub use faults::FaultCounts;
-pub use group::{Group, GroupView};
+pub use group::{Group, GroupMut, GroupView};
 pub use heal::{HEALING_EVENTS, HEALING_TIME, heal};
 pub use history::{
     BranchInfo, History, HistoryError, MAX_POSITION, MessageCache, MessageInFlight, MessageOutcome,

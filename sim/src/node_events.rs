@@ -22,7 +22,7 @@ pub enum NodeEvent {
     Applied(Payload, CommandResult),
     /// The replica reported whether it knows a leader.
     KnowsLeader(bool),
-    /// The replica replied to the [`World::call`](crate::World::call) with this number.
+    /// The replica replied to the [`GroupMut::call`](crate::GroupMut::call) with this number.
     Replied(u64, Reply),
 }
 

@@ -28,7 +28,7 @@ pub use event::Event;
 pub use start::RANGES;
 pub use writers::{AckedWrite, Route};
 
-use crate::{Action, GroupView, Op, Platform, Purpose, Run, Setup, Stream, World};
+use crate::{Action, GroupMut, GroupView, Op, Platform, Purpose, Run, Setup, Stream, World};
 use callers::MachineState;
 use raftwerk_core::Members;
 use raftwerk_kv::Store;
@@ -113,7 +113,7 @@ impl Cluster {
     /// Wraps a new world without changing it. Before the first tick, call [`World::run_processes`].
     #[must_use]
     pub fn of(world: World) -> Cluster {
-        let setup = world.initial_setup.clone();
+        let setup = world.main().initial_setup.clone();
         Cluster {
             world,
             machines: (1..=setup.nodes).map(MachineState::new).collect(),
@@ -228,9 +228,9 @@ impl Cluster {
     /// # Panics
     /// If there is no such group.
     pub fn send_request(&mut self, group: u32, client: u64, node: u64, op: Op) -> bool {
-        self.with_group(group, |world| {
-            world.act(&Action::Request { client, node, op }).is_ok()
-        })
+        self.group_mut(group)
+            .act(&Action::Request { client, node, op })
+            .is_ok()
     }
 
     /// A copy of a Raft group's store, saved after the last key migration step at or before log
@@ -254,21 +254,21 @@ impl Cluster {
     #[must_use]
     pub fn groups(&self) -> std::ops::Range<u32> {
         // A forced recovery creates a second group with the same number, so count only the newest.
-        let groups = self.world.groups.all.iter();
+        let groups = self.world.groups.iter();
         let count = groups.filter(|group| group.replaced_at.is_none()).count();
         0..count as u32
     }
 
     /// All groups, including those that a recovery has replaced.
     pub fn incarnations(&self) -> impl Iterator<Item = GroupView<'_>> {
-        (0..self.world.groups.all.len()).map(|index| self.world.group_at(index))
+        (0..self.world.groups.len()).map(|index| self.world.group_at(index))
     }
 
     /// The cluster as the last leader of `main` sees it or, while it is down, the running node with
     /// the newest map.
     #[must_use]
     pub fn view(&self) -> &RangesView {
-        let leader = self.world.newest_leader();
+        let leader = self.world.main().newest_leader();
         // Prefer a running node, then the leader, then the newest map.
         let rank = |machine: &&MachineState| {
             let generation = self.view_of(machine.id).map.generation;
@@ -294,17 +294,22 @@ impl Cluster {
     /// If there is no such group.
     #[must_use]
     pub fn group(&self, group: u32) -> GroupView<'_> {
-        self.world
-            .group_at(self.world.groups.current(group).expect("the group exists"))
+        self.world.group_at(
+            self.world
+                .current_group_index(group)
+                .expect("the group exists"),
+        )
     }
 
-    /// Runs `change` on the world, whose methods then address this Raft group.
-    ///
-    /// # Panics
-    /// If there is no such group.
-    pub fn with_group<T>(&mut self, group: u32, change: impl FnOnce(&mut World) -> T) -> T {
+    /// Like [`Cluster::group`], with mutable access.
+    pub fn group_mut(&mut self, group: u32) -> GroupMut<'_> {
         let index = self.group(group).index;
-        self.world.in_group(index, change)
+        self.world.group_at_mut(index)
+    }
+
+    /// The world that the cluster runs in.
+    pub fn world_mut(&mut self) -> &mut World {
+        &mut self.world
     }
 
     /// A group's recorded actions, as a run that replays without the other groups.

@@ -27,11 +27,11 @@ impl Run {
                 run_to(world, action.at);
             }
             previous_time = Some(action.at);
-            if world.violation().is_some() {
+            if world.main().violation().is_some() {
                 return;
             }
             // An action that is no longer possible is skipped.
-            let _ = world.act_at(&action.action, action.at);
+            let _ = world.main_mut().act_at(&action.action, action.at);
         }
         // If the run goes on to end all faults, stop at the time of that action.
         let Some(heal) = healing.first() else {
@@ -40,7 +40,7 @@ impl Run {
         if previous_time != Some(heal.at) {
             run_to(world, heal.at);
         }
-        if world.violation().is_none() {
+        if world.main().violation().is_none() {
             // In the original run, the clock may have reached `heal.at` through a random fault that
             // had no effect. Such a fault is not recorded, so advance the clock here.
             world.now = world.now.max(heal.at);
@@ -50,9 +50,9 @@ impl Run {
 
 /// Runs all events up to `time`. Stops early after a violation or `MAX_EVENTS` events.
 fn run_to(world: &mut World, time: u64) {
-    let limit = world.events() + MAX_EVENTS;
+    let limit = world.main().events() + MAX_EVENTS;
     let is_due = |world: &World| world.next_time().is_some_and(|next| next <= time);
-    while world.violation().is_none() && world.events() < limit && is_due(world) {
+    while world.main().violation().is_none() && world.main().events() < limit && is_due(world) {
         world.step();
     }
 }

@@ -55,7 +55,7 @@ impl Run {
     /// Converts a world's journal into a run. Random faults and operations become explicit actions.
     #[must_use]
     pub fn of(world: &World) -> Run {
-        Run::of_group(world.selected())
+        Run::of_group(world.main())
     }
 
     /// Converts one Raft group's recorded actions into a run that needs no fault plan or workload.

@@ -75,7 +75,7 @@ pub struct Setup {
     #[serde(default)]
     pub paper_log: bool,
     /// Whether the nodes use the real server's options, and report their events to external
-    /// checkers ([`World::take_node_events`](crate::World::take_node_events)).
+    /// checkers ([`GroupMut::take_node_events`](crate::GroupMut::take_node_events)).
     #[serde(default)]
     pub as_server: bool,
     /// Set only in a sharded [`Cluster`](crate::ranges::Cluster): the number of availability zones

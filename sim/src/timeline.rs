@@ -141,9 +141,9 @@ impl Recorder {
         copy.timeline.lanes.retain(|lane| !lane.spans.is_empty());
         // Only a single Raft group has commits, elections and violations to track.
         if let Some(world) = world.as_world() {
-            copy.committed = world.committed();
-            copy.elections = world.counts().elections;
-            copy.has_violation = world.violation().is_some();
+            copy.committed = world.main().committed();
+            copy.elections = world.main().counts().elections;
+            copy.has_violation = world.main().violation().is_some();
         }
         copy
     }
@@ -180,10 +180,10 @@ impl Recorder {
         };
         // Only a single Raft group has writes, elections, commits and violations to track.
         self.writes.record(world);
-        let committed = world.committed();
-        let elections = world.counts().elections;
+        let committed = world.main().committed();
+        let elections = world.main().counts().elections;
         if elections > self.elections {
-            let leader = world.newest_leader().unwrap_or_default();
+            let leader = world.main().newest_leader().unwrap_or_default();
             self.add_mark(world, MarkSubject::Leader(leader));
             self.elections = elections;
         }
@@ -193,7 +193,7 @@ impl Recorder {
             }
             self.committed = committed;
         }
-        if let Some(violation) = world.violation()
+        if let Some(violation) = world.main().violation()
             && !self.has_violation
         {
             self.has_violation = true;

@@ -23,7 +23,7 @@ pub fn state_hashes_digest(seed: u64, events: u64) -> u64 {
 
 fn for_each_hash(seed: u64, events: u64, mut visit: impl FnMut(u64)) {
     let mut world = World::new(&Setup::random(seed));
-    while world.events() < events && world.step() {
-        visit(world.hash());
+    while world.main().events() < events && world.step() {
+        visit(world.main().hash());
     }
 }

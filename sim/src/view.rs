@@ -3,11 +3,11 @@
 //! This module only shows state and computes no protocol state. A crashed node shows what its disk
 //! holds, because nothing else remains.
 
+use crate::GroupView;
 use crate::checks::Violation;
 use crate::network::{self, Content, Endpoint};
 use crate::node::NodeRef;
 use crate::operations::{self, client, client_outline};
-use crate::world::World;
 use raftwerk_core::{NodeId, Time};
 use raftwerk_wire::partitions::find_partitions;
 use raftwerk_wire::view::{
@@ -36,10 +36,10 @@ const BEFORE_FIRST_MESSAGE: u64 = 0;
 /// How many entries of each log are shown.
 const SHOWN_ENTRIES: usize = 64;
 
-impl World {
+impl GroupView<'_> {
     /// The full view for the web UI. `now` is the playhead time.
     #[must_use]
-    pub fn view(&self, now: u64) -> ClusterView {
+    pub fn view(self, now: u64) -> ClusterView {
         let with_fields = |_id| true;
         let (flights, client_flights) = self.in_flight_messages(BEFORE_FIRST_MESSAGE, with_fields);
         ClusterView {
@@ -59,7 +59,7 @@ impl World {
     /// entries, keys, checks or earlier operations, and only the message with the ID `message`
     /// includes its fields.
     #[must_use]
-    pub fn stage(&self, now: u64, message: Option<u64>) -> ClusterView {
+    pub fn stage(self, now: u64, message: Option<u64>) -> ClusterView {
         let with_fields = |id| message == Some(id);
         let (flights, client_flights) = self.in_flight_messages(BEFORE_FIRST_MESSAGE, with_fields);
         ClusterView {
@@ -76,8 +76,8 @@ impl World {
 
     /// In-flight messages between nodes, oldest first.
     #[must_use]
-    pub fn peer_messages(&self) -> Vec<PeerMessage> {
-        let envelopes = self.network.in_flight(self.index).into_iter();
+    pub fn peer_messages(self) -> Vec<PeerMessage> {
+        let envelopes = self.world.network.in_flight(self.index).into_iter();
         let peers = envelopes.filter_map(|envelope| match (&envelope.content, envelope.from) {
             (Content::Peer(message), Endpoint::Node(from)) => Some(PeerMessage {
                 id: envelope.id,
@@ -92,11 +92,11 @@ impl World {
     }
 
     /// The fields that the full view and the reduced view have in common.
-    fn shared_view(&self, now: u64) -> ClusterView {
+    fn shared_view(self, now: u64) -> ClusterView {
         ClusterView {
             now,
             cuts: self.cuts(),
-            clogs: self.network.clogged(),
+            clogs: self.world.network.clogged(),
             groups: self.partitions(),
             violation: self
                 .violation()
@@ -109,13 +109,13 @@ impl World {
 
     /// In-flight messages with IDs above `after`. `with_fields` selects which include their fields.
     pub(crate) fn in_flight_messages(
-        &self,
+        self,
         after: u64,
         with_fields: impl Fn(u64) -> bool,
     ) -> (Vec<InFlightMessage>, Vec<InFlightClientMessage>) {
         let mut peers = Vec::new();
         let mut clients = Vec::new();
-        let envelopes = self.network.in_flight(self.index).into_iter();
+        let envelopes = self.world.network.in_flight(self.index).into_iter();
         for envelope in envelopes.filter(|envelope| envelope.id > after) {
             let with_fields = with_fields(envelope.id);
             match (&envelope.content, envelope.from, envelope.to) {
@@ -126,7 +126,7 @@ impl World {
                     sent: envelope.sent,
                     due: envelope.arrival_time(),
                     held: envelope.is_held(),
-                    lost: envelope.lost || self.network.blocks(envelope),
+                    lost: envelope.lost || self.world.network.blocks(envelope),
                     content: if with_fields {
                         MessageView::from(message)
                     } else {
@@ -147,7 +147,7 @@ impl World {
                         sent: envelope.sent,
                         due: envelope.arrival_time(),
                         held: envelope.is_held(),
-                        lost: envelope.lost || self.network.blocks(envelope),
+                        lost: envelope.lost || self.world.network.blocks(envelope),
                         content,
                     }));
                 }
@@ -168,7 +168,7 @@ impl World {
     }
 
     /// The sets of nodes that can reach each other, and whether each has a quorum.
-    fn partitions(&self) -> Vec<PartitionView> {
+    fn partitions(self) -> Vec<PartitionView> {
         let nodes: Vec<u64> = (1..=self.setup.nodes).collect();
         let is_running = |id: &u64| self.nodes[*id as usize - 1].condition == NodeCondition::Up;
         let running: Vec<u64> = nodes.iter().copied().filter(is_running).collect();
@@ -187,7 +187,7 @@ impl World {
 
     /// The voters and, during joint consensus, the outgoing voters, as known to the node with the
     /// newest log.
-    fn voters(&self) -> (Vec<u64>, Vec<u64>) {
+    fn voters(self) -> (Vec<u64>, Vec<u64>) {
         let rafts = self.replicas().filter_map(|node| node.raft());
         let newest = rafts.max_by_key(|raft| raft.view().last());
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();

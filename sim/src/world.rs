@@ -98,7 +98,7 @@ mod tolerance;
 use crate::action::Action;
 use crate::checks::Check;
 use crate::faults::{FaultCounts, Faults};
-use crate::group::{Group, GroupView, Groups};
+use crate::group::{Group, GroupMut, GroupView};
 use crate::machine::Machine;
 use crate::network::{ClientRequest, Content, Endpoint, Envelope, Network};
 use crate::node::{Node, NodeMut, NodeRef};
@@ -108,7 +108,6 @@ use observers::Observers;
 use platform::Platforms;
 use raftwerk_wire::view::EventView;
 use sharding::Sharding;
-use std::ops::{Deref, DerefMut};
 
 pub use admission::MemberRegistry;
 pub use calls::{CallEvent, LockInput};
@@ -120,7 +119,7 @@ pub(crate) use sharding::Notice;
 
 /// The position of `main` among the groups. It stores the routing table, and has a replica on every
 /// machine.
-const MAIN_INDEX: usize = 0;
+pub(crate) const MAIN_INDEX: usize = 0;
 
 /// The ID of a trace event. Each input, write and message is labeled with the trace event that
 /// caused it, so that the web UI can show chains of cause and effect.
@@ -131,15 +130,15 @@ pub(crate) const NO_CAUSE: TraceEventId = 0;
 
 /// The state of a simulated cluster, advanced one event at a time. Cheap to clone.
 ///
-/// Its methods address the *selected* [`Group`], to which it dereferences. That is `main` by
-/// default. An action on a node of `main` affects the whole machine.
+/// To read or change a Raft group, name it: see [`World::main`] and [`World::main_mut`].
 #[derive(Clone, Debug)]
 pub struct World {
     pub(crate) now: u64,
     /// The computers. Machine `n` runs node `n` of `main`, the first Raft group, and any replicas
     /// of further groups.
     pub(crate) machines: Vec<Machine>,
-    pub(crate) groups: Groups,
+    /// All Raft groups, in order of creation.
+    pub(crate) groups: Vec<Group>,
     pub(crate) sharding: Sharding,
     platforms: Platforms,
     observers: Observers,
@@ -157,22 +156,6 @@ pub struct World {
     pub(crate) trace_count: u64,
     /// Injected faults by class, excluding those that the network and the nodes count.
     injected: FaultCounts,
-}
-
-impl Deref for World {
-    type Target = Group;
-
-    #[inline]
-    fn deref(&self) -> &Group {
-        &self.groups
-    }
-}
-
-impl DerefMut for World {
-    #[inline]
-    fn deref_mut(&mut self) -> &mut Group {
-        &mut self.groups
-    }
 }
 
 impl World {
@@ -202,7 +185,7 @@ impl World {
             machines: (1..=setup.nodes)
                 .map(|id| Machine::new(setup, id))
                 .collect(),
-            groups: Groups::default(),
+            groups: Vec::new(),
             sharding: Sharding::default(),
             platforms: Platforms::default(),
             observers: Observers::default(),
@@ -216,75 +199,27 @@ impl World {
             injected: FaultCounts::default(),
         };
         world.add_group(setup);
-        (1..=setup.nodes).for_each(|id| world.add_node(Node::new(setup, id)));
-        for node_index in 0..world.nodes.len() {
-            if world.nodes[node_index].is_present() {
-                world.boot(node_index);
+        let mut main = world.main_mut();
+        (1..=setup.nodes).for_each(|id| main.add_node(Node::new(setup, id)));
+        for node_index in 0..main.nodes.len() {
+            if main.nodes[node_index].is_present() {
+                main.boot(node_index);
             }
         }
-        (0..world.clients.len()).for_each(|client_index| world.schedule_client(client_index));
-        world.schedule_faults();
+        (0..main.clients.len()).for_each(|client_index| main.schedule_client(client_index));
+        main.schedule_faults();
         world
     }
 
     /// Adds a group without replicas, and returns its index.
     fn add_group(&mut self, setup: &Setup) -> usize {
-        let index = self.groups.all.len();
-        self.groups.all.push(Group::new(index, setup, self.now));
+        let index = self.groups.len();
+        self.groups.push(Group::new(index, setup, self.now));
         // The event queue holds one deadline (a *slot*) for each client, and one for the fault
         // plan.
         self.queue.add_group(setup.clients as usize + 1);
         self.network.add_group(setup.seed, setup.clients);
         index
-    }
-
-    /// Adds a replica to the selected group, with its queue slot and network endpoint.
-    fn add_node(&mut self, node: Node) {
-        let group = &mut *self.groups;
-        self.queue.insert_slot(group.index, group.nodes.len());
-        self.network
-            .add_replica(group.index, group.setup.seed, node.machine_id);
-        group.nodes.push(node);
-    }
-
-    /// Runs `work` with the Raft group at this index *selected*: the world's methods and fields
-    /// then address that group.
-    pub(crate) fn in_group<T>(&mut self, index: usize, work: impl FnOnce(&mut World) -> T) -> T {
-        let before = std::mem::replace(&mut self.groups.selected, index);
-        let result = work(self);
-        self.groups.selected = before;
-        result
-    }
-
-    pub(crate) fn group_at(&self, index: usize) -> GroupView<'_> {
-        GroupView {
-            world: self,
-            group: &self.groups.all[index],
-        }
-    }
-
-    /// The selected group.
-    #[must_use]
-    pub fn selected(&self) -> GroupView<'_> {
-        self.group_at(self.groups.selected)
-    }
-
-    pub(crate) fn replicas(&self) -> impl Iterator<Item = NodeRef<'_>> {
-        self.selected().replicas()
-    }
-
-    pub(crate) fn node(&self, node_index: usize) -> NodeRef<'_> {
-        self.nodes[node_index].with_process(&self.machines)
-    }
-
-    pub(crate) fn node_mut(&mut self, node_index: usize) -> NodeMut<'_> {
-        self.groups.borrow_node(node_index, &mut self.machines)
-    }
-
-    /// Sends a message within the selected group.
-    pub(crate) fn transmit(&mut self, from: Endpoint, to: Endpoint, content: Content) {
-        let route = (self.index, from, to);
-        self.network.send(&mut self.queue, self.now, route, content);
     }
 
     /// Processes one event. Returns false if the queue is empty.
@@ -315,8 +250,9 @@ impl World {
             }
             // A deadline of one of the group's nodes or clients, or of its fault plan.
             Next::Slot(group, slot) => {
-                self.event_in(group, |world| world.fire_slot(slot));
-                self.groups.all[group]
+                self.group_at_mut(group)
+                    .run_event(|group| group.fire_slot(slot));
+                self.groups[group]
                     .nodes
                     .get(slot)
                     .map(|node| node.machine_id)
@@ -324,7 +260,7 @@ impl World {
             // One iteration of a server process's event loop.
             Next::Process(machine) => {
                 self.queue.pop_process(machine);
-                self.in_group(MAIN_INDEX, |world| world.run_process(machine));
+                self.run_process(machine);
                 Some(machine)
             }
         };
@@ -340,7 +276,7 @@ impl World {
     fn deliver(&mut self, envelope: Option<Envelope>) -> Option<u64> {
         let Some(envelope) = envelope else {
             // The delayed arrival still counts as an event.
-            self.event_in(MAIN_INDEX, |_| {});
+            self.main_mut().run_event(|_| {});
             return None;
         };
         let (_, receiver) = self.network.link_of(&envelope);
@@ -348,33 +284,17 @@ impl World {
             // Each Raft group counts its events. A packet between server processes belongs to no
             // group, so it is not counted.
             Content::Packet(_) => {
-                self.in_group(MAIN_INDEX, |world| world.on_packet(envelope));
+                self.on_packet(envelope);
                 self.drop_cancelled_arrivals();
             }
-            _ => self.event_in(envelope.group, |world| world.arrive(envelope)),
+            _ => self
+                .group_at_mut(envelope.group)
+                .run_event(|group| group.arrive(envelope)),
         }
         match receiver {
             Endpoint::Node(machine) => Some(machine),
             Endpoint::Client(_) => None,
         }
-    }
-
-    /// Runs `event`, and counts it as one event of the group at this index.
-    fn event_in(&mut self, group: usize, event: impl FnOnce(&mut World)) {
-        self.in_group(group, |world| {
-            world.begin_event(world.now);
-            event(world);
-            world.end_event();
-        });
-    }
-
-    /// Starts a new event at `time`.
-    fn begin_event(&mut self, time: u64) {
-        self.now = self.now.max(time);
-        self.events += 1;
-        self.checks.event = self.events;
-        self.checks.now = self.now;
-        self.step_events.clear();
     }
 
     /// Removes cancelled events from the front of the queue.
@@ -384,10 +304,60 @@ impl World {
             .drop_cancelled_arrivals(|message_slot, seq| network.is_in_flight(message_slot, seq));
     }
 
+    /// Drops per-step data to make retained copies smaller.
+    pub(crate) fn drop_step_data(&mut self) {
+        self.step_events = Vec::new();
+        self.network.slots_without_cause = Vec::new();
+    }
+}
+
+impl GroupMut<'_> {
+    /// Adds a replica to the group, with its queue slot and network endpoint.
+    fn add_node(&mut self, node: Node) {
+        let group = &mut self.world.groups[self.index];
+        self.world.queue.insert_slot(group.index, group.nodes.len());
+        self.world
+            .network
+            .add_replica(group.index, group.setup.seed, node.machine_id);
+        group.nodes.push(node);
+    }
+
+    pub(crate) fn node(&self, node_index: usize) -> NodeRef<'_> {
+        self.nodes[node_index].with_process(&self.world.machines)
+    }
+
+    pub(crate) fn node_mut(&mut self, node_index: usize) -> NodeMut<'_> {
+        self.world.groups[self.index].borrow_node(node_index, &mut self.world.machines)
+    }
+
+    /// Sends a message within the group.
+    pub(crate) fn transmit(&mut self, from: Endpoint, to: Endpoint, content: Content) {
+        let route = (self.index, from, to);
+        self.world
+            .network
+            .send(&mut self.world.queue, self.world.now, route, content);
+    }
+
+    /// Runs `event`, and counts it as one event of the group.
+    fn run_event(&mut self, event: impl FnOnce(&mut Self)) {
+        self.begin_event(self.world.now);
+        event(self);
+        self.end_event();
+    }
+
+    /// Starts a new event at `time`.
+    fn begin_event(&mut self, time: u64) {
+        self.world.now = self.world.now.max(time);
+        self.events += 1;
+        self.checks.event = self.events;
+        self.checks.now = self.world.now;
+        self.world.step_events.clear();
+    }
+
     /// Ends an event and notifies the observers.
     fn end_event(&mut self) {
         self.notify_observers();
-        self.drop_cancelled_arrivals();
+        self.world.drop_cancelled_arrivals();
     }
 
     /// Handles a due *slot*, the queue entry that holds one owner's next deadline. A group's slots
@@ -397,7 +367,7 @@ impl World {
         let clients = self.clients.len();
         if slot < nodes {
             // Clear the slot until it is rescheduled, or it would fire forever.
-            self.queue.set(self.groups.selected, slot, NEVER);
+            self.world.queue.set(self.index, slot, NEVER);
             self.on_node_due(slot);
         } else if slot < nodes + clients {
             self.on_client_due(slot - nodes);
@@ -410,7 +380,8 @@ impl World {
         let Content::Reply(reply) = envelope.content else {
             return;
         };
-        let (client, mut env) = self.groups.client_and_env(client_index, self.now);
+        let (client, mut env) =
+            self.world.groups[self.index].client_and_env(client_index, self.world.now);
         if let Some((node, request)) = client.handle_reply(&mut env, reply) {
             self.send_request(client_index, node, request);
         }
@@ -420,7 +391,8 @@ impl World {
     /// Handles a client's deadline. A new random operation is recorded as an action, so that a
     /// replay needs no workload.
     fn on_client_due(&mut self, client_index: usize) {
-        let (client, mut env) = self.groups.client_and_env(client_index, self.now);
+        let (client, mut env) =
+            self.world.groups[self.index].client_and_env(client_index, self.world.now);
         let starts_operation = client.current.is_none();
         let next_request = client.on_deadline(&mut env);
         if starts_operation
@@ -444,26 +416,27 @@ impl World {
         self.transmit(from, to, Content::Request(request));
         // No trace event causes a client's request. Without this label, the request would get the
         // cause of the next message that a node sends.
-        self.network.set_cause_of_new_messages(NO_CAUSE);
+        self.world.network.set_cause_of_new_messages(NO_CAUSE);
     }
 
     pub(crate) fn schedule_client(&mut self, client_index: usize) {
         // A group's deadlines in the event queue are ordered: nodes, clients, then the fault plan.
         let slot = self.nodes.len() + client_index;
         let due = self.clients[client_index].due();
-        self.queue.set(self.groups.selected, slot, due);
+        self.world.queue.set(self.index, slot, due);
     }
 
     pub(crate) fn schedule_faults(&mut self) {
         let slot = self.nodes.len() + self.clients.len();
-        self.queue
-            .set(self.groups.selected, slot, self.faults.due());
+        self.world
+            .queue
+            .set(self.index, slot, self.world.faults.due());
     }
 
     /// Rechecks every log and disk in full. Call this at the end of a run.
     pub fn check_everything(&mut self) {
-        let group = &mut *self.groups;
-        group.checks.recheck_all(&group.nodes, &self.machines);
+        let group = &mut self.world.groups[self.index];
+        group.checks.recheck_all(&group.nodes, &self.world.machines);
     }
 
     /// Reports requests that are still pending although the cluster is idle.
@@ -474,11 +447,5 @@ impl World {
     /// Reports that the cluster makes no progress although there are no faults.
     pub fn report_stuck(&mut self, detail: String) {
         self.checks.fail(Check::Progress, detail);
-    }
-
-    /// Drops per-step data to make retained copies smaller.
-    pub(crate) fn drop_step_data(&mut self) {
-        self.step_events = Vec::new();
-        self.network.slots_without_cause = Vec::new();
     }
 }

@@ -18,11 +18,17 @@ fn run_micros(world: &mut World, micros: u64) {
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
     }
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 fn voters(world: &World) -> Vec<u64> {
-    world.members().voters.iter().map(|node| node.0).collect()
+    world
+        .main()
+        .members()
+        .voters
+        .iter()
+        .map(|node| node.0)
+        .collect()
 }
 
 #[test]
@@ -32,15 +38,15 @@ fn failed_voters_are_replaced_while_there_are_spares() {
         run_micros(&mut world, 4_000_000);
         assert_eq!(voters(&world), [1, 2, 3]);
         // Times are in microseconds. The autopilot demotes the dead voter and promotes a spare.
-        world.act(&Action::Crash(victim)).unwrap();
+        world.main_mut().act(&Action::Crash(victim)).unwrap();
         run_micros(&mut world, 12_000_000);
         let current = voters(&world);
         assert_eq!(current.len(), 3);
         assert!(!current.contains(&victim), "{current:?}");
-        assert!(world.members().learners.contains(&NodeId(victim)));
+        assert!(world.main().members().learners.contains(&NodeId(victim)));
         // The next failed voter is replaced, too.
         let second = current.into_iter().find(|node| *node <= 3).unwrap();
-        world.act(&Action::Crash(second)).unwrap();
+        world.main_mut().act(&Action::Crash(second)).unwrap();
         run_micros(&mut world, 12_000_000);
         let current = voters(&world);
         assert!(
@@ -49,11 +55,11 @@ fn failed_voters_are_replaced_while_there_are_spares() {
         );
         // No spare is left: the next node that dies stays a voter.
         let third = current[0];
-        world.act(&Action::Crash(third)).unwrap();
+        world.main_mut().act(&Action::Crash(third)).unwrap();
         run_micros(&mut world, 20_000_000);
         assert_eq!(voters(&world), current);
         heal(&mut world);
-        assert_eq!(world.violation(), None);
+        assert_eq!(world.main().violation(), None);
     }
 }
 
@@ -85,8 +91,8 @@ fn healing_detects_unreplaced_voter() {
     let mut world = World::new(&setup);
     run_micros(&mut world, 2_000_000);
     heal(&mut world);
-    assert_eq!(world.violation(), None);
-    assert!(!world.members().is_voter(NodeId(2)));
+    assert_eq!(world.main().violation(), None);
+    assert!(!world.main().members().is_voter(NodeId(2)));
 
     // With a policy that waits 50 minutes, S2 stays a voter, which healing must report.
     let slow_policy = Policy {
@@ -98,6 +104,7 @@ fn healing_detects_unreplaced_voter() {
     run_micros(&mut world, 2_000_000);
     heal(&mut world);
     let detail = &world
+        .main()
         .violation()
         .expect("healing reports the dead voter")
         .detail;

@@ -6,7 +6,7 @@ use raftwerk_sim::{Action, Setup, World};
 fn run_millis(world: &mut World, millis: u64) {
     let until = world.now() + millis * 1_000;
     while world.next_time().is_some_and(|next| next <= until) && world.step() {}
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 /// A cluster with the server's timeouts in one data center, and its leader.
@@ -20,12 +20,17 @@ fn cluster(seed: u64, lease_reads: bool) -> (World, u64) {
     setup.switches.lease_reads = lease_reads;
     let mut world = World::new(&setup);
     run_millis(&mut world, 4_000);
-    let leader = world.newest_leader().expect("a leader was elected");
+    let leader = world.main().newest_leader().expect("a leader was elected");
     (world, leader)
 }
 
 fn term(world: &World, node: u64) -> Term {
-    world.raft(node).expect("the node is running").view().term()
+    world
+        .main()
+        .raft(node)
+        .expect("the node is running")
+        .view()
+        .term()
 }
 
 /// The followers learn that the leader's process has stopped, so they need not wait for an election
@@ -35,17 +40,21 @@ fn failover_takes_under_100_ms_without_leases() {
     for (seed, lease_reads) in (0..40).flat_map(|seed| [(seed, false), (seed, true)]) {
         let (mut world, leader) = cluster(seed, lease_reads);
         let crashed = world.now();
-        let committed = world.committed();
-        world.act(&Action::Crash(leader)).unwrap();
+        let committed = world.main().committed();
+        world.main_mut().act(&Action::Crash(leader)).unwrap();
         run_millis(&mut world, 10);
-        (1..=world.setup().nodes).for_each(|node| world.hint_stopped(node, leader));
+        (1..=world.main().setup().nodes)
+            .for_each(|node| world.main_mut().hint_stopped(node, leader));
         // Run until the new leader commits its first entry.
-        while world.committed() == committed && world.now() < crashed + 5_000_000 && world.step() {}
+        while world.main().committed() == committed
+            && world.now() < crashed + 5_000_000
+            && world.step()
+        {}
         let millis = (world.now() - crashed) / 1_000;
         // A lease lasts a little less than the minimum election timeout of 500 ms.
         let expected = if lease_reads { 450..5_000 } else { 0..100 };
         assert!(expected.contains(&millis), "seed {seed}: {millis} ms");
-        assert_eq!(world.violation(), None);
+        assert_eq!(world.main().violation(), None);
     }
 }
 
@@ -58,13 +67,13 @@ fn one_broken_link_does_not_depose_the_leader() {
         let before = term(&world, leader);
         // Cut one direction, then both, while the follower keeps suspecting its leader.
         for (from, to) in [(follower, leader), (leader, follower)] {
-            world.act(&Action::Cut { from, to }).unwrap();
+            world.main_mut().act(&Action::Cut { from, to }).unwrap();
             for _ in 0..30 {
-                world.hint_stopped(follower, leader);
+                world.main_mut().hint_stopped(follower, leader);
                 run_millis(&mut world, 70);
             }
         }
-        assert_eq!(world.newest_leader(), Some(leader), "seed {seed}");
+        assert_eq!(world.main().newest_leader(), Some(leader), "seed {seed}");
         assert_eq!(term(&world, follower), before, "seed {seed}");
     }
 }

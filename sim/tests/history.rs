@@ -100,7 +100,11 @@ fn follower_commit_is_caused_by_leader() {
         )
         .unwrap();
     history.run_until(now + 300_000, MAX_EVENTS);
-    let leader = history.world().newest_leader().expect("there is a leader");
+    let leader = history
+        .world()
+        .main()
+        .newest_leader()
+        .expect("there is a leader");
     let follower = history.recent_events(400).into_iter().rev().find(|event| {
         let commits = matches!(
             event.event.kind,
@@ -358,10 +362,10 @@ fn idle_history_stays_within_memory_budget() {
     let mut history = History::new(Setup::playground(5, 1).with_paper_rules());
     let no_time_limit = u64::MAX;
     history.run_until(no_time_limit, 1_000);
-    let initial_world_bytes = history.world().memory_estimate();
+    let initial_world_bytes = history.world().main().memory_estimate();
     for _ in 0..25 {
         assert_eq!(history.run_until(no_time_limit, MAX_EVENTS), MAX_EVENTS);
-        assert!(history.world().memory_estimate() < 2 * initial_world_bytes);
+        assert!(history.world().main().memory_estimate() < 2 * initial_world_bytes);
         // 32 MiB of world copies, 1 MiB of slack, and four bytes per event.
         let allowed = (33 << 20) + 4 * history.position();
         assert!(history.memory_estimate() < allowed, "{allowed}");

@@ -37,7 +37,7 @@ fn play_if_valid(changed: Value) -> bool {
     }
     let mut world = World::new(&setup);
     for _ in 0..STEPS {
-        if !world.step() || world.violation().is_some() {
+        if !world.step() || world.main().violation().is_some() {
             break;
         }
     }

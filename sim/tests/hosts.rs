@@ -20,7 +20,7 @@ const CLIENT_1: u64 = 1;
 const ANY_PLAYHEAD: u64 = 0;
 
 fn node(world: &World, id: u64) -> NodeView {
-    let view = world.view(world.now());
+    let view = world.main().view(world.now());
     let card = view.nodes.into_iter().find(|card| card.id == id);
     card.and_then(|card| card.view).expect("the node exists")
 }
@@ -30,9 +30,9 @@ fn run_micros(world: &mut World, micros: u64) {
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
     }
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 fn act(world: &mut World, action: Action) {
-    world.act(&action).expect("the action is valid");
+    world.main_mut().act(&action).expect("the action is valid");
 }

@@ -74,10 +74,13 @@ fn headless_hash(file: Arc<ScenarioFile>) -> u64 {
             .next(&world)
             .expect("the scenario's expectations hold")
         {
-            Directive::Act(at, action) => world.act_at(&action, at).expect("the action is valid"),
+            Directive::Act(at, action) => world
+                .main_mut()
+                .act_at(&action, at)
+                .expect("the action is valid"),
             Directive::Step => assert!(world.step()),
             Directive::Fork(_) => {}
-            Directive::End => return world.hash(),
+            Directive::End => return world.main().hash(),
         }
     }
 }

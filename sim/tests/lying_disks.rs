@@ -10,7 +10,10 @@ fn power_cut(nodes: u64, volatile_syncs: u32) -> World {
     setup.disk.volatile_syncs = volatile_syncs;
     let mut world = World::new(&setup);
     run_micros(&mut world, 2_000_000);
-    let node = world.newest_leader().expect("an election has been won");
+    let node = world
+        .main()
+        .newest_leader()
+        .expect("an election has been won");
     let op = Op::Put {
         key: "x".into(),
         value: "1".into(),
@@ -20,19 +23,21 @@ fn power_cut(nodes: u64, volatile_syncs: u32) -> World {
         node,
         op,
     };
-    world.act(&request).expect("the client is idle");
-    while !world.is_idle(1) && world.step() {}
-    let done = world.view(0).clients[0].done.clone();
+    world.main_mut().act(&request).expect("the client is idle");
+    while !world.main().is_idle(1) && world.step() {}
+    let done = world.main().view(0).clients[0].done.clone();
     let outcome = done.last().and_then(|done| done.outcome.clone());
     assert_eq!(outcome.as_deref(), Some("ok"), "the write is acknowledged");
-    assert_eq!(world.violation(), None, "so far nothing is wrong");
+    assert_eq!(world.main().violation(), None, "so far nothing is wrong");
     for node in 1..=nodes {
         world
+            .main_mut()
             .act(&Action::Crash(node))
             .expect("the node is running");
     }
     for node in 1..=nodes {
         world
+            .main_mut()
             .act(&Action::Restart(node))
             .expect("the node has crashed");
     }
@@ -49,7 +54,7 @@ fn run_micros(world: &mut World, micros: u64) {
 
 /// Whether any node has the key in its store.
 fn survives(world: &World) -> bool {
-    let view = world.view(world.now());
+    let view = world.main().view(world.now());
     let stores = view.nodes.iter().filter_map(|card| card.view.as_ref());
     stores.map(|view| view.store.keys).any(|keys| keys > 0)
 }
@@ -60,7 +65,7 @@ fn correct_disks_survive_power_cut() {
         let volatile_syncs = 0;
         let world = power_cut(nodes, volatile_syncs);
         assert!(survives(&world), "{nodes} nodes");
-        assert_eq!(world.violation(), None, "{nodes} nodes");
+        assert_eq!(world.main().violation(), None, "{nodes} nodes");
     }
 }
 
@@ -72,7 +77,7 @@ fn volatile_cache_loses_acknowledged_write() {
         let volatile_syncs = 2;
         let world = power_cut(nodes, volatile_syncs);
         assert!(!survives(&world), "{nodes} nodes");
-        let violation = world.violation().expect("a committed entry is gone");
+        let violation = world.main().violation().expect("a committed entry is gone");
         assert_eq!(violation.check, "Leader completeness", "{nodes} nodes");
     }
 }
@@ -84,13 +89,13 @@ fn deep_volatile_cache_is_detected() {
     let volatile_syncs = 64;
     let world = power_cut(nodes, volatile_syncs);
     assert!(!survives(&world));
-    assert!(world.violation().is_some());
+    assert!(world.main().violation().is_some());
 }
 
 #[test]
 fn volatile_cache_is_deterministic() {
     let nodes = 3;
-    let hash_with_volatile_syncs = |count| power_cut(nodes, count).hash();
+    let hash_with_volatile_syncs = |count| power_cut(nodes, count).main().hash();
     assert_eq!(hash_with_volatile_syncs(2), hash_with_volatile_syncs(2));
     assert_ne!(hash_with_volatile_syncs(2), hash_with_volatile_syncs(0));
 }

@@ -7,6 +7,7 @@ fn stable_cluster(nodes: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(nodes, 11));
     run_micros(&mut world, 2_000_000);
     let leader = world
+        .main()
         .newest_leader()
         .expect("a leader is elected within 2 s");
     (world, leader)
@@ -20,7 +21,7 @@ fn run_until(world: &mut World, until: u64) {
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
     }
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 fn reconfigure(node: u64, voters: &[u64], learners: &[u64]) -> Action {
@@ -36,21 +37,25 @@ fn leader_transfers_leadership_on_request() {
     let (mut world, leader) = stable_cluster(3);
     let to = leader % 3 + 1;
     let transfer = |node, to| Action::Transfer { node, to };
-    let hash = world.hash();
+    let hash = world.main().hash();
     for (action, expected) in [
         (transfer(to, None), "it is not the leader; try S"),
         (transfer(leader, Some(9)), "There is no S9"),
         (transfer(0, None), "There is no S0"),
     ] {
-        let message = world.act(&action).unwrap_err().to_string();
+        let message = world.main_mut().act(&action).unwrap_err().to_string();
         assert!(message.contains(expected), "{message}");
     }
-    assert_eq!(world.hash(), hash, "a rejected action must change nothing");
-    world.act(&transfer(leader, Some(to))).unwrap();
+    assert_eq!(
+        world.main().hash(),
+        hash,
+        "a rejected action must change nothing"
+    );
+    world.main_mut().act(&transfer(leader, Some(to))).unwrap();
     run_micros(&mut world, 500_000);
-    assert_eq!(world.newest_leader(), Some(to));
+    assert_eq!(world.main().newest_leader(), Some(to));
     assert!(
-        world.has_no_pending_requests(),
+        world.main().has_no_pending_requests(),
         "the transfer request is resolved"
     );
 }
@@ -59,8 +64,9 @@ fn leader_transfers_leadership_on_request() {
 fn members_are_removed_demoted_and_readmitted() {
     let (mut world, leader) = stable_cluster(5);
     let followers: Vec<u64> = (1..=5).filter(|node| *node != leader).collect();
-    let voters = |world: &World| world.members().voters;
+    let voters = |world: &World| world.main().members().voters;
     let message = world
+        .main_mut()
         .act(&reconfigure(leader, &[], &[1]))
         .unwrap_err()
         .to_string();
@@ -68,32 +74,40 @@ fn members_are_removed_demoted_and_readmitted() {
     // Removing two voters at once requires joint consensus.
     let three = [leader, followers[0], followers[1]];
     world
+        .main_mut()
         .act(&reconfigure(leader, &three, &followers[2..3]))
         .unwrap();
     let message = world
+        .main_mut()
         .act(&reconfigure(leader, &three, &[]))
         .unwrap_err()
         .to_string();
     assert!(message.contains("in progress"), "{message}");
     run_micros(&mut world, 2_000_000);
     assert_eq!(voters(&world).len(), 3);
-    assert_eq!(world.members().learners, [NodeId(followers[2])]);
+    assert_eq!(world.main().members().learners, [NodeId(followers[2])]);
     // The leader itself is removed: the others continue without it.
-    world.act(&reconfigure(leader, &three[1..], &[])).unwrap();
+    world
+        .main_mut()
+        .act(&reconfigure(leader, &three[1..], &[]))
+        .unwrap();
     run_micros(&mut world, 2_000_000);
     assert_eq!(voters(&world).len(), 2);
-    let next = world.newest_leader().unwrap();
+    let next = world.main().newest_leader().unwrap();
     assert!(three[1..].contains(&next));
     let key = "x".to_string();
     let value = "1".to_string();
     let client = 1;
     let node = leader;
     let op = Op::Put { key, value };
-    world.act(&Action::Request { client, node, op }).unwrap();
+    world
+        .main_mut()
+        .act(&Action::Request { client, node, op })
+        .unwrap();
     run_micros(&mut world, 2_000_000);
-    assert_eq!(world.counts().answered, 1);
+    assert_eq!(world.main().counts().answered, 1);
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
     assert_eq!(voters(&world).len(), 5, "healing makes every node a voter");
 }
 
@@ -116,11 +130,11 @@ fn random_admin_requests_change_leaders_and_members() {
         let mut world = World::new(&setup);
         for tick in 1..=200 {
             run_until(&mut world, 100_000 * tick);
-            seen.insert(world.members());
+            seen.insert(world.main().members());
         }
         heal(&mut world);
-        assert_eq!(world.violation(), None, "seed {seed}");
-        elections += world.counts().elections;
+        assert_eq!(world.main().violation(), None, "seed {seed}");
+        elections += world.main().counts().elections;
     }
     assert!(elections > 25, "{elections}");
     assert!(seen.len() > 50, "{}", seen.len());
@@ -137,23 +151,30 @@ fn majority_makes_progress_after_lost_promotion() {
         ..Setup::playground(4, 11)
     });
     run_micros(&mut world, 2_000_000);
-    let first = world.newest_leader().unwrap();
-    world.act(&Action::Isolate(first)).unwrap();
-    world.act(&reconfigure(first, &[1, 2, 3, 4], &[])).unwrap();
+    let first = world.main().newest_leader().unwrap();
+    world.main_mut().act(&Action::Isolate(first)).unwrap();
+    world
+        .main_mut()
+        .act(&reconfigure(first, &[1, 2, 3, 4], &[]))
+        .unwrap();
     let second = loop {
         assert!(world.step() && world.now() < 10_000_000);
-        if let Some(leader) = world.newest_leader().filter(|leader| *leader != first) {
+        if let Some(leader) = world
+            .main()
+            .newest_leader()
+            .filter(|leader| *leader != first)
+        {
             break leader;
         }
     };
     // The remaining voter. Isolating it lets the second leader replicate only to the learner, S4.
     let third = (1..=3).find(|id| ![first, second].contains(id)).unwrap();
-    world.act(&Action::Isolate(third)).unwrap();
+    world.main_mut().act(&Action::Isolate(third)).unwrap();
     run_micros(&mut world, 1_000_000);
-    world.act(&Action::Crash(second)).unwrap();
-    let last = |id: u64| world.raft(id).unwrap().view().last();
+    world.main_mut().act(&Action::Crash(second)).unwrap();
+    let last = |id: u64| world.main().raft(id).unwrap().view().last();
     // The learner S4 now has the newest log of the running nodes.
     assert!(last(third) < last(first) && last(first) < last(4));
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }

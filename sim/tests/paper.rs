@@ -10,13 +10,13 @@ use raftwerk_wire::view::{EntryView, OperationView};
 fn act_and_run_millis(world: &mut World, commands: &[&str], millis: u64) {
     for command in commands {
         let action = Action::parse(command).expect("the command parses");
-        world.act(&action).expect("the action is valid");
+        world.main_mut().act(&action).expect("the action is valid");
     }
     let until = world.now() + millis * 1_000;
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
     }
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 /// Three nodes, led by S1.
@@ -27,7 +27,7 @@ fn cluster() -> World {
 }
 
 fn logs(world: &World) -> Vec<Vec<EntryView>> {
-    let nodes = world.view(world.now()).nodes.into_iter();
+    let nodes = world.main().view(world.now()).nodes.into_iter();
     let logs = nodes.map(|node| node.view.expect("the node has a view").log.entries);
     logs.collect()
 }
@@ -38,7 +38,7 @@ fn texts(world: &World, node: usize) -> Vec<String> {
 }
 
 fn last_operation(world: &World) -> OperationView {
-    let mut client = world.view(world.now()).clients.swap_remove(0);
+    let mut client = world.main().view(world.now()).clients.swap_remove(0);
     client.done.pop().expect("an operation has ended")
 }
 
@@ -62,7 +62,13 @@ fn follower_commits_entries_as_it_catches_up() {
         world.step();
         assert!(world.now() < 2_000_000, "S3 never caught up");
     }
-    let follower = world.view(world.now()).nodes.swap_remove(2).view.unwrap();
+    let follower = world
+        .main()
+        .view(world.now())
+        .nodes
+        .swap_remove(2)
+        .view
+        .unwrap();
     assert_eq!(follower.commit, 2);
 }
 
@@ -101,12 +107,12 @@ fn random_runs_pass_every_check() {
         let mut setup = Setup::random(seed);
         setup.paper_log = true;
         let mut world = World::new(&setup);
-        while world.events() < 4_000 && world.violation().is_none() && world.step() {}
-        if world.violation().is_none() {
+        while world.main().events() < 4_000 && world.main().violation().is_none() && world.step() {}
+        if world.main().violation().is_none() {
             heal(&mut world);
         }
-        world.check_everything();
-        assert_eq!(world.violation(), None, "seed {seed}");
+        world.main_mut().check_everything();
+        assert_eq!(world.main().violation(), None, "seed {seed}");
     }
 }
 

@@ -5,13 +5,13 @@ use raftwerk_sim::{Setup, World, heal};
 /// Runs a random world for this many events with faults, then heals it.
 pub fn random_run(seed: u64, steps: u64) -> World {
     let mut world = World::new(&Setup::random(seed));
-    while world.events() < steps && world.violation().is_none() && world.step() {}
-    if world.violation().is_none() {
+    while world.main().events() < steps && world.main().violation().is_none() && world.step() {}
+    if world.main().violation().is_none() {
         heal(&mut world);
     }
-    world.check_everything();
+    world.main_mut().check_everything();
     assert_eq!(
-        world.violation(),
+        world.main().violation(),
         None,
         "cargo xtask sim --profile classic --seed {seed} --steps {steps}"
     );

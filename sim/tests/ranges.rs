@@ -43,7 +43,6 @@ fn messages_to_uncreated_replica_are_harmless() {
     run_until(&mut cluster, |cluster| {
         cluster
             .group(GROUP_OF_R)
-            .to_world()
             .peer_messages()
             .iter()
             .any(|message| message.to == 4)
@@ -60,13 +59,13 @@ fn replica_is_destroyed_during_snapshot_transfer() {
     let mut cluster = loaded_cluster();
     cluster.act_when_idle(vec![move_to_4()]);
     run_until(&mut cluster, |cluster| {
-        !cluster.group(GROUP_OF_R).to_world().chunks().is_empty()
+        !cluster.group(GROUP_OF_R).chunks().is_empty()
     });
     ticks(&mut cluster, 3);
     // Freeze node 4 while chunks are in flight. The move to the unresponsive node is cancelled,
     // which retires its replica. The queued chunks arrive when node 4 resumes.
     run_until(&mut cluster, |cluster| {
-        !cluster.group(GROUP_OF_R).to_world().chunks().is_empty()
+        !cluster.group(GROUP_OF_R).chunks().is_empty()
     });
     act(&mut cluster, Event::Freeze(4));
     run_until(&mut cluster, |cluster| {
@@ -272,20 +271,26 @@ fn failed_transfer_is_retried_after_target_responds() {
     let mut view = cluster.view().clone();
     view.map.ranges[0].preferred = 2;
     world
+        .main_mut()
         .act(&Action::Transfer {
             node: 1,
             to: Some(2),
         })
         .unwrap();
     let request = world
+        .main()
         .peer_messages()
         .into_iter()
         .find(|message| message.kind == "TimeoutNow");
-    world.act(&Action::Drop(request.unwrap().id)).unwrap();
+    world
+        .main_mut()
+        .act(&Action::Drop(request.unwrap().id))
+        .unwrap();
     // What the replica placement logic would tell replica 1 to do next, given a report of its
     // current state. This is `None` while the failed transfer is still running.
     let next_step = |world: &raftwerk_sim::World| {
         let raft = world
+            .main()
             .raft(1)
             .filter(|raft| raft.view().transfer().is_none())?;
         // The version of the routing table that the leader reports to know.
@@ -294,7 +299,7 @@ fn failed_transfer_is_retried_after_target_responds() {
             GROUP_OF_R,
             generation,
             raft,
-            world.store(1)?,
+            world.main().store(1)?,
         )?)
     };
     // Placement must ask for the transfer again, and the second attempt must succeed.
@@ -302,12 +307,13 @@ fn failed_transfer_is_retried_after_target_responds() {
         (0..1_000).any(|_| world.step() && next_step(&world) == Some(ReconfigureStep::Transfer(2)))
     );
     world
+        .main_mut()
         .act(&Action::Transfer {
             node: 1,
             to: Some(2),
         })
         .unwrap();
-    assert!((0..100).any(|_| world.step() && world.newest_leader() == Some(2)));
+    assert!((0..100).any(|_| world.step() && world.main().newest_leader() == Some(2)));
 }
 
 #[test]
@@ -373,15 +379,18 @@ fn main_run_fits_in_link_after_many_map_changes() {
 
 /// Asserts that replaying `run` alone reproduces the state of Raft group `group` in `cluster`.
 ///
-/// `World::hash` differs between the two, because it covers absolute times, and sequence numbers
+/// `GroupView::hash` differs between the two, because it covers absolute times, and sequence numbers
 /// that the groups of a cluster share. So this compares the parts of the state one by one.
 #[track_caller]
 fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
     let history = History::of_run(run);
-    let original = cluster.group(group).to_world();
+    let original = cluster.group(group);
     // The replay starts at time 0, but the original group started `run.until` before now. Each
     // world is paired with its start time, so that the times in both can be compared.
-    let worlds = [(history.world(), 0), (&original, cluster.now() - run.until)];
+    let worlds = [
+        (history.world().main(), 0),
+        (original, cluster.now() - run.until),
+    ];
     for id in 1..=original.setup().nodes {
         let [replayed, expected] = worlds.map(|(world, start)| {
             let core = world.raft(id).map(|raft| {
@@ -400,8 +409,9 @@ fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
     }
     let [replayed, expected] = worlds.map(|(world, start)| {
         let messages = world.messages().map(|(.., message)| hash(message));
-        let operations = (1..=world.setup().clients).filter_map(|id| world.last_operation(id));
-        let operations = operations.map(|op| (op.started - start, op.ended - start, &op.outcome));
+        let operations =
+            (1..=world.setup().clients).filter_map(move |id| world.last_operation(id).cloned());
+        let operations = operations.map(|op| (op.started - start, op.ended - start, op.outcome));
         // Compare all counters except the number of events.
         let counts = Counts {
             events: 0,

@@ -22,7 +22,7 @@ fn play(file: Arc<ScenarioFile>) -> (History, usize) {
     let (mut lesson, mut history) = Lesson::begin(file).expect("the lesson starts");
     let first = lesson.view(&history, "en");
     assert_eq!(first.caption_number.0, 1, "{}", first.id);
-    assert_eq!(history.world().violation(), None, "{}", first.id);
+    assert_eq!(history.world().main().violation(), None, "{}", first.id);
     while play_to_next_stop(&mut lesson, &mut history) {}
     let last = lesson.view(&history, "en");
     assert_eq!(last.status, LessonStatus::Finished, "{}", last.id);
@@ -34,7 +34,7 @@ fn each_mutant_violates_safety_in_a_short_run() {
     for file in rules() {
         let id = &file.id;
         let (mut history, captions) = play(file.clone());
-        let violation = history.world().violation().expect(id);
+        let violation = history.world().main().violation().expect(id);
         assert!(SAFETY_CHECKS.contains(&violation.check), "{id}");
         let events = history.recent_events(usize::MAX);
         let highest_term = events.iter().map(|event| event.event.term.0).max();
@@ -55,7 +55,7 @@ fn the_same_run_is_safe_without_the_mutant() {
         let without_mutant = file.without_mutant().expect("the file was validated");
         let (history, _) = play(Arc::new(without_mutant));
         assert_eq!(history.setup().describe_mutant(), None);
-        assert_eq!(history.world().violation(), None, "{}", file.id);
+        assert_eq!(history.world().main().violation(), None, "{}", file.id);
     }
 }
 

@@ -18,7 +18,7 @@ fn run_micros(world: &mut World, micros: u64) {
     let until = world.now() + micros;
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
-        assert_eq!(world.violation(), None);
+        assert_eq!(world.main().violation(), None);
     }
 }
 
@@ -29,11 +29,12 @@ fn write(world: &mut World, node: u64, count: u64) {
         let op = Op::Put { key, value };
         let client = 1;
         world
+            .main_mut()
             .act(&Action::Request { client, node, op })
             .expect("the action is valid");
         run_micros(world, 200_000);
         // Client 1 has finished the write, and got a response.
-        assert!(world.is_idle(1) && !world.last_had_no_response(1));
+        assert!(world.main().is_idle(1) && !world.main().last_had_no_response(1));
     }
 }
 
@@ -49,9 +50,10 @@ fn node(view: &ClusterView, id: u64) -> &NodeView {
 fn cluster_with_lagging_follower(seed: u64) -> (World, u64, u64) {
     let mut world = World::new(&setup(seed));
     run_micros(&mut world, 2_000_000);
-    let leader = world.newest_leader().expect("a leader is elected");
+    let leader = world.main().newest_leader().expect("a leader is elected");
     let follower = leader % 3 + 1;
     world
+        .main_mut()
         .act(&Action::Isolate(follower))
         .expect("the action is valid");
     write(&mut world, leader, 40);
@@ -60,7 +62,7 @@ fn cluster_with_lagging_follower(seed: u64) -> (World, u64, u64) {
 
 /// The IDs of in-flight chunks.
 fn chunks(world: &World) -> Vec<u64> {
-    let flights = world.view(world.now()).flights;
+    let flights = world.main().view(world.now()).flights;
     let chunks = flights
         .iter()
         .filter(|flight| flight.content.kind == "SnapshotChunk");
@@ -70,7 +72,7 @@ fn chunks(world: &World) -> Vec<u64> {
 #[test]
 fn log_is_compacted_to_retained_entries() {
     let (world, leader, _) = cluster_with_lagging_follower(1);
-    let view = world.view(world.now());
+    let view = world.main().view(world.now());
     let leader_view = node(&view, leader);
     let snapshot = leader_view
         .snapshot
@@ -80,21 +82,22 @@ fn log_is_compacted_to_retained_entries() {
     assert!(leader_view.first > 1 && leader_view.first + 4 == snapshot.last + 1);
     // A snapshot is due every ten entries, and may lag slightly.
     assert!(leader_view.log.last - snapshot.last <= 12);
-    assert_eq!(world.counts().installs, 0);
-    assert!(world.counts().snapshots >= 3);
+    assert_eq!(world.main().counts().installs, 0);
+    assert!(world.main().counts().snapshots >= 3);
 }
 
 #[test]
 fn lagging_follower_catches_up_from_snapshot() {
     let (mut world, leader, follower) = cluster_with_lagging_follower(2);
     world
+        .main_mut()
         .act(&Action::Reconnect(follower))
         .expect("the action is valid");
     run_micros(&mut world, 3_000_000);
-    let view = world.view(world.now());
+    let view = world.main().view(world.now());
     let leader_view = node(&view, leader);
     let follower_view = node(&view, follower);
-    assert_eq!(world.counts().installs, 1);
+    assert_eq!(world.main().counts().installs, 1);
     assert_eq!(follower_view.store.digest, leader_view.store.digest);
     assert_eq!(
         (follower_view.commit, follower_view.applied),
@@ -103,24 +106,28 @@ fn lagging_follower_catches_up_from_snapshot() {
     assert!(follower_view.first > 1);
     // It restarts from the received snapshot, and can lead.
     world
+        .main_mut()
         .act(&Action::Crash(follower))
         .expect("the action is valid");
     world
+        .main_mut()
         .act(&Action::Restart(follower))
         .expect("the action is valid");
     run_micros(&mut world, 1_000_000);
     world
+        .main_mut()
         .act(&Action::Isolate(leader))
         .expect("the action is valid");
     run_micros(&mut world, 1_000_000);
     world
+        .main_mut()
         .act(&Action::Reconnect(leader))
         .expect("the action is valid");
     run_micros(&mut world, 2_000_000);
-    let new_leader = world.newest_leader().expect("a leader is elected");
+    let new_leader = world.main().newest_leader().expect("a leader is elected");
     write(&mut world, new_leader, 3);
-    world.check_everything();
-    assert_eq!(world.violation(), None);
+    world.main_mut().check_everything();
+    assert_eq!(world.main().violation(), None);
 }
 
 /// Each lost snapshot chunk is sent again exactly once, and no other chunk is (pitfall S7).
@@ -130,11 +137,12 @@ fn only_lost_chunks_are_resent() {
     let sent = |lose: bool| {
         let (mut world, _, follower) = cluster_with_lagging_follower(3);
         world
+            .main_mut()
             .act(&Action::Reconnect(follower))
             .expect("the action is valid");
         let mut seen = Vec::new();
         let mut lost = 0;
-        while world.counts().installs == 0 {
+        while world.main().counts().installs == 0 {
             assert!(world.step());
             for id in chunks(&world) {
                 if seen.contains(&id) {
@@ -142,7 +150,10 @@ fn only_lost_chunks_are_resent() {
                 }
                 seen.push(id);
                 if lose && seen.len() % 3 == 0 {
-                    world.act(&Action::Drop(id)).expect("the action is valid");
+                    world
+                        .main_mut()
+                        .act(&Action::Drop(id))
+                        .expect("the action is valid");
                     lost += 1;
                 }
             }
@@ -165,11 +176,12 @@ fn only_lost_chunks_are_resent() {
 fn interrupted_stream_resumes() {
     let (mut world, _, follower) = cluster_with_lagging_follower(4);
     world
+        .main_mut()
         .act(&Action::Reconnect(follower))
         .expect("the action is valid");
     let mut seen = Vec::new();
     let mut has_interrupted = false;
-    while world.counts().installs == 0 {
+    while world.main().counts().installs == 0 {
         assert!(world.step());
         let new: Vec<u64> = chunks(&world)
             .into_iter()
@@ -180,12 +192,14 @@ fn interrupted_stream_resumes() {
         if seen.len() == 6 && !has_interrupted {
             has_interrupted = true;
             world
+                .main_mut()
                 .act(&Action::Isolate(follower))
                 .expect("the action is valid");
             // Long enough for the sender to give up.
             run_micros(&mut world, 2_000_000);
             assert!(chunks(&world).is_empty());
             world
+                .main_mut()
                 .act(&Action::Reconnect(follower))
                 .expect("the action is valid");
         }
@@ -197,7 +211,7 @@ fn interrupted_stream_resumes() {
 #[test]
 fn random_runs_take_send_and_install_snapshots() {
     let counts: Vec<Counts> = (0..30)
-        .map(|seed| random_run(seed, 6_000).counts())
+        .map(|seed| random_run(seed, 6_000).main().counts())
         .collect();
     let taken: u64 = counts.iter().map(|counts| counts.snapshots).sum();
     let installed: u64 = counts.iter().map(|counts| counts.installs).sum();

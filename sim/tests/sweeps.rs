@@ -19,7 +19,7 @@ use random::random_run;
 fn x6_random_runs_inject_every_fault_class() {
     let mut all = FaultCounts::default();
     for seed in 0..400 {
-        all.add(&random_run(seed, 6_000).injected());
+        all.add(&random_run(seed, 6_000).main().injected());
     }
     for (class, count) in all.by_class() {
         assert!(count > 0, "{class} was never injected");
@@ -32,17 +32,21 @@ fn false_hints_during_random_faults_violate_no_invariant() {
     for seed in 0..100 {
         let mut world = World::new(&Setup::random(seed));
         let mut rng = Rng::new(seed);
-        while world.events() < 5_000 && world.violation().is_none() && world.step() {
+        while world.main().events() < 5_000 && world.main().violation().is_none() && world.step() {
             // After about one event in 50, give the hint to about three quarters of the nodes.
-            if let Some(leader) = world.newest_leader().filter(|_| rng.between(0, 50) == 0) {
-                let nodes = (1..=world.setup().nodes).filter(|_| rng.between(0, 4) > 0);
-                nodes.for_each(|node| world.hint_stopped(node, leader));
+            if let Some(leader) = world
+                .main()
+                .newest_leader()
+                .filter(|_| rng.between(0, 50) == 0)
+            {
+                let nodes = (1..=world.main().setup().nodes).filter(|_| rng.between(0, 4) > 0);
+                nodes.for_each(|node| world.main_mut().hint_stopped(node, leader));
             }
         }
-        if world.violation().is_none() {
+        if world.main().violation().is_none() {
             heal(&mut world);
         }
-        world.check_everything();
-        assert_eq!(world.violation(), None, "seed {seed}");
+        world.main_mut().check_everything();
+        assert_eq!(world.main().violation(), None, "seed {seed}");
     }
 }

@@ -7,7 +7,10 @@ use raftwerk_wire::view::{ClusterView, InFlightClientMessage};
 fn stable_cluster(nodes: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(nodes, 11));
     while world.now() < 2_000_000 && world.step() {}
-    let leader = world.newest_leader().expect("an election has been won");
+    let leader = world
+        .main()
+        .newest_leader()
+        .expect("an election has been won");
     (world, leader)
 }
 
@@ -17,7 +20,7 @@ fn send_request(world: &mut World, node: u64, op: Op) {
         node,
         op,
     };
-    world.act(&action).expect("the client is idle");
+    world.main_mut().act(&action).expect("the client is idle");
 }
 
 fn put() -> Op {
@@ -28,7 +31,7 @@ fn put() -> Op {
 }
 
 fn view(world: &World) -> ClusterView {
-    world.view(world.now())
+    world.main().view(world.now())
 }
 
 fn field<'a>(message: &'a InFlightClientMessage, name: &str) -> Option<&'a str> {
@@ -46,7 +49,7 @@ fn until_idle(world: &mut World) -> Vec<InFlightClientMessage> {
                 seen.push(message);
             }
         }
-        if world.is_idle(1) || !world.step() {
+        if world.main().is_idle(1) || !world.step() {
             return seen;
         }
     }
@@ -115,10 +118,11 @@ fn client_updates_leader_hint() {
     until_idle(&mut world);
     assert_eq!(presumed_leader(&world), Some(leader));
     world
+        .main_mut()
         .act(&Action::Crash(leader))
         .expect("the node is running");
     send_request(&mut world, leader, put());
-    let due = world.now() + world.setup().client_timeouts.attempt;
+    let due = world.now() + world.main().setup().client_timeouts.attempt;
     while world.next_time().is_some_and(|next| next < due) {
         world.step();
         assert_eq!(
@@ -147,20 +151,23 @@ fn client_messages_can_be_dropped_delivered_and_duplicated() {
     send_request(&mut world, leader, put());
     let first = view(&world).client_flights[0].id;
     world
+        .main_mut()
         .act(&Action::Drop(first))
         .expect("the message is in flight");
     assert!(view(&world).client_flights.is_empty());
-    assert!(world.act(&Action::Drop(first)).is_err());
+    assert!(world.main_mut().act(&Action::Drop(first)).is_err());
     let flights = until_idle(&mut world);
     assert!(flights.iter().any(|message| message.content.kind == "Put"));
 
     send_request(&mut world, leader, put());
     let id = view(&world).client_flights[0].id;
     world
+        .main_mut()
         .act(&Action::Duplicate(id))
         .expect("the message is in flight");
     assert_eq!(view(&world).client_flights.len(), 2);
     world
+        .main_mut()
         .act(&Action::Deliver(id))
         .expect("the message is in flight");
     assert_eq!(world.next_time(), Some(world.now()));
@@ -175,7 +182,7 @@ fn client_messages_can_be_dropped_delivered_and_duplicated() {
             .map(|node| node.store.revision),
         Some(3)
     );
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 /// The cheap view that the animation draws in every frame (`stage`) equals the full view with its
@@ -191,16 +198,16 @@ fn stage_view_is_subset_of_full_view() {
             continue;
         }
         let full_view = view(&world);
-        let stage_view = world.stage(world.now(), None);
+        let stage_view = world.main().stage(world.now(), None);
         assert!(
             stage_view == reduce_to_stage(full_view),
             "event {}",
-            world.events()
+            world.main().events()
         );
     }
-    while world.view(0).flights.is_empty() && world.step() {}
+    while world.main().view(0).flights.is_empty() && world.step() {}
     let chosen = view(&world).flights[0].clone();
-    let stage_view = world.stage(world.now(), Some(chosen.id));
+    let stage_view = world.main().stage(world.now(), Some(chosen.id));
     assert_eq!(
         stage_view.flights[0], chosen,
         "the selected message includes its fields"

@@ -10,6 +10,7 @@ fn stable_cluster(nodes: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(nodes, 11));
     while world.now() < 2_000_000 && world.step() {}
     let leader = world
+        .main()
         .newest_leader()
         .expect("two seconds are enough for an election");
     (world, leader)
@@ -20,11 +21,11 @@ fn run_micros(world: &mut World, micros: u64) {
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
     }
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 fn view(world: &World) -> ClusterView {
-    world.view(world.now())
+    world.main().view(world.now())
 }
 
 fn put(key: &str, value: &str) -> Op {
@@ -44,13 +45,14 @@ fn get(key: &str, mode: ReadMode) -> Op {
 /// Runs an operation of client 1 to its end.
 fn send_request(world: &mut World, node: u64, op: Op) -> OperationView {
     world
+        .main_mut()
         .act(&Action::Request {
             client: 1,
             node,
             op,
         })
         .expect("the client is idle");
-    while !world.is_idle(1) && world.step() {}
+    while !world.main().is_idle(1) && world.step() {}
     view(world).clients[0]
         .done
         .last()
@@ -85,7 +87,7 @@ fn tracing_does_not_change_a_run() {
     let mut traced_world = World::traced(&setup);
     for _ in 0..5_000 {
         assert_eq!(untraced.step(), traced_world.step());
-        assert_eq!(untraced.hash(), traced_world.hash());
+        assert_eq!(untraced.main().hash(), traced_world.main().hash());
     }
 }
 
@@ -94,7 +96,7 @@ fn short_random_runs_pass_and_make_progress() {
     let mut commits = 0;
     let mut elections = 0;
     for seed in 0..30 {
-        let counts = random_run(seed, 4_000).counts();
+        let counts = random_run(seed, 4_000).main().counts();
         commits += counts.commits;
         elections += counts.elections;
     }
@@ -140,15 +142,23 @@ fn invalid_actions_change_nothing() {
         node: leader,
         op: put("x", "1"),
     };
-    world.act(&action).unwrap();
-    let hash = world.hash();
+    world.main_mut().act(&action).unwrap();
+    let hash = world.main().hash();
     assert_eq!(
-        world.act(&action).unwrap_err().to_string(),
+        world.main_mut().act(&action).unwrap_err().to_string(),
         "Client 1 is still waiting for the response to put x=1."
     );
-    let message = world.act(&Action::Crash(4)).unwrap_err().to_string();
+    let message = world
+        .main_mut()
+        .act(&Action::Crash(4))
+        .unwrap_err()
+        .to_string();
     assert_eq!(message, "There is no S4; the nodes are S1 to S3.");
-    let message = world.act(&Action::Restart(leader)).unwrap_err().to_string();
+    let message = world
+        .main_mut()
+        .act(&Action::Restart(leader))
+        .unwrap_err()
+        .to_string();
     assert_eq!(message, format!("S{leader} has not crashed."));
     let action = Action::Request {
         client: 2,
@@ -157,14 +167,23 @@ fn invalid_actions_change_nothing() {
     };
     assert!(
         world
+            .main_mut()
             .act(&action)
             .unwrap_err()
             .to_string()
             .contains("key is empty")
     );
-    let message = world.act(&Action::TimeOut(leader)).unwrap_err().to_string();
+    let message = world
+        .main_mut()
+        .act(&Action::TimeOut(leader))
+        .unwrap_err()
+        .to_string();
     assert!(message.contains("is the leader"));
-    assert_eq!(world.hash(), hash, "a rejected action must change nothing");
+    assert_eq!(
+        world.main().hash(),
+        hash,
+        "a rejected action must change nothing"
+    );
 }
 
 #[test]
@@ -178,12 +197,12 @@ fn write_outcome_is_unknown_without_quorum() {
     );
     let others: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
     for node in &others {
-        world.act(&Action::Crash(*node)).unwrap();
+        world.main_mut().act(&Action::Crash(*node)).unwrap();
     }
     let result = send_request(&mut world, leader, put("x", "1"));
     assert_eq!(result.outcome.as_deref(), Some("unknown"), "{result:?}");
     for node in &others {
-        world.act(&Action::Restart(*node)).unwrap();
+        world.main_mut().act(&Action::Restart(*node)).unwrap();
     }
     run_micros(&mut world, 3_000_000);
     assert_eq!(
@@ -206,14 +225,14 @@ fn crash_loses_only_unsynced_writes() {
         node: 1,
         op: put("x", "1"),
     };
-    world.act(&action).unwrap();
+    world.main_mut().act(&action).unwrap();
     // Entry 4 is the write, after the membership, the no-op and the session.
     while view(&world).nodes[0].view.as_ref().unwrap().log.last < 4 {
         assert!(world.step());
     }
     let before = view(&world).nodes[0].view.clone().unwrap();
     assert_eq!((before.disk.durable, before.disk.writing), (3, 1));
-    world.act(&Action::Crash(1)).unwrap();
+    world.main_mut().act(&Action::Crash(1)).unwrap();
     let after = view(&world).nodes[0].clone();
     assert_eq!(after.condition, NodeCondition::Crashed);
     assert_eq!(
@@ -221,7 +240,7 @@ fn crash_loses_only_unsynced_writes() {
         3,
         "the unsynced entry is lost"
     );
-    world.act(&Action::Restart(1)).unwrap();
+    world.main_mut().act(&Action::Restart(1)).unwrap();
     run_micros(&mut world, 10_000_000);
     let done = view(&world).clients[0].done.clone();
     assert_eq!(
@@ -234,11 +253,11 @@ fn crash_loses_only_unsynced_writes() {
 #[test]
 fn frozen_leader_is_replaced_then_follows() {
     let (mut world, leader) = stable_cluster(5);
-    world.act(&Action::Freeze(leader)).unwrap();
+    world.main_mut().act(&Action::Freeze(leader)).unwrap();
     run_micros(&mut world, 3_000_000);
-    let next = world.newest_leader().unwrap();
+    let next = world.main().newest_leader().unwrap();
     assert_ne!(next, leader);
-    world.act(&Action::Thaw(leader)).unwrap();
+    world.main_mut().act(&Action::Thaw(leader)).unwrap();
     run_micros(&mut world, 1_000_000);
     let thawed = view(&world).nodes[leader as usize - 1]
         .view
@@ -252,6 +271,7 @@ fn only_majority_side_of_partition_makes_progress() {
     let (mut world, leader) = stable_cluster(5);
     let other = leader % 5 + 1;
     world
+        .main_mut()
         .act(&Action::Partition(vec![vec![leader, other]]))
         .unwrap();
     let groups = view(&world).groups;
@@ -259,8 +279,8 @@ fn only_majority_side_of_partition_makes_progress() {
     // The first group holds the three nodes that the action did not list.
     assert!(groups[0].quorum && !groups[1].quorum);
     run_micros(&mut world, 3_000_000);
-    assert!(![leader, other].contains(&world.newest_leader().unwrap()));
-    world.act(&Action::Heal).unwrap();
+    assert!(![leader, other].contains(&world.main().newest_leader().unwrap()));
+    world.main_mut().act(&Action::Heal).unwrap();
     assert!(view(&world).groups.is_empty());
     run_micros(&mut world, 2_000_000);
     assert_eq!(
@@ -274,7 +294,10 @@ fn only_majority_side_of_partition_makes_progress() {
 #[test]
 fn one_way_cut_blocks_one_direction() {
     let (mut world, _) = stable_cluster(3);
-    world.act(&Action::Cut { from: 1, to: 2 }).unwrap();
+    world
+        .main_mut()
+        .act(&Action::Cut { from: 1, to: 2 })
+        .unwrap();
     assert_eq!(view(&world).cuts, vec![(1, 2)]);
     for _ in 0..200 {
         world.step();
@@ -307,12 +330,12 @@ fn messages_can_be_dropped_delivered_and_duplicated() {
     let flights = view(&world).flights;
     let first = flights[0].id;
     let second = flights[1].id;
-    world.act(&Action::Duplicate(first)).unwrap();
+    world.main_mut().act(&Action::Duplicate(first)).unwrap();
     assert_eq!(view(&world).flights.len(), flights.len() + 1);
-    world.act(&Action::Drop(first)).unwrap();
+    world.main_mut().act(&Action::Drop(first)).unwrap();
     assert!(view(&world).flights.iter().all(|flight| flight.id != first));
-    assert!(world.act(&Action::Drop(first)).is_err());
-    world.act(&Action::Deliver(second)).unwrap();
+    assert!(world.main_mut().act(&Action::Drop(first)).is_err());
+    world.main_mut().act(&Action::Deliver(second)).unwrap();
     let due = view(&world)
         .flights
         .iter()
@@ -345,7 +368,7 @@ fn healing_reports_lack_of_progress() {
     let mut world = World::new(&setup);
     heal(&mut world);
     assert_eq!(
-        world.violation().map(|violation| violation.check),
+        world.main().violation().map(|violation| violation.check),
         Some("Progress after healing")
     );
 }

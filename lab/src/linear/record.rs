@@ -1,12 +1,12 @@
 //! Records client operations and their responses, for [`check`](super::check).
 //!
-//! Recording does not change the world.
+//! Recording does not change the group.
 
 #[cfg(test)]
 use super::Observation;
 use super::{Action, Operation, Outcome, Response};
 use raftwerk_kv::CommandResult;
-use raftwerk_sim::{FinishedOperation, GroupView, Op, OperationOutcome, World};
+use raftwerk_sim::{FinishedOperation, GroupView, Op, OperationOutcome};
 
 /// The operations recorded so far.
 #[derive(Clone, Debug, Default)]
@@ -23,10 +23,10 @@ impl Recorder {
     ///
     /// # Panics
     /// If a write's response has the wrong type.
-    pub fn after_event(&mut self, world: &World) {
-        self.newest.resize(world.setup().clients as usize, None);
+    pub fn after_event(&mut self, group: GroupView) {
+        self.newest.resize(group.setup().clients as usize, None);
         for (newest, client) in self.newest.iter_mut().zip(1..) {
-            let Some(finished) = world.last_operation(client) else {
+            let Some(finished) = group.last_operation(client) else {
                 continue;
             };
             // An operation is new if its times differ from those of the last one recorded.
@@ -34,8 +34,8 @@ impl Recorder {
             if *newest != times {
                 *newest = times;
                 // For a read, this is the applied index at which it was served. Keys can migrate
-                // between Raft groups, and `group_history` checks who owned the key at that index.
-                let index = world.read_at(client);
+                // between Raft groups, and `history` checks who owned the key at that index.
+                let index = group.read_at(client);
                 self.history
                     .extend(operation(client, finished).map(|operation| (operation, index)));
             }
@@ -44,14 +44,9 @@ impl Recorder {
 
     /// All operations. Pending operations have an unknown outcome.
     #[must_use]
-    pub fn history(&self, world: &World) -> Vec<Operation> {
-        self.group_history(world.selected())
-    }
-
-    /// Like [`history`](Self::history), for any Raft group.
-    pub(crate) fn group_history(&self, world: GroupView) -> Vec<Operation> {
-        let pending = (1..=world.setup().clients).filter_map(|client| {
-            let (op, called) = world.pending_operation(client)?;
+    pub fn history(&self, group: GroupView) -> Vec<Operation> {
+        let pending = (1..=group.setup().clients).filter_map(|client| {
+            let (op, called) = group.pending_operation(client)?;
             Some(Operation {
                 client,
                 key: op.key().as_bytes().into(),
@@ -63,7 +58,7 @@ impl Recorder {
         // Keep every write. Keep a read only if this Raft group owned the key when it served the read.
         // Otherwise a real server would have redirected the client.
         let served = self.history.iter().filter(|(operation, read_index)| {
-            operation.action != Action::Get || world.serves(&operation.key, *read_index)
+            operation.action != Action::Get || group.serves(&operation.key, *read_index)
         });
         served
             .map(|(operation, _)| operation.clone())

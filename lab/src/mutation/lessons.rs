@@ -102,14 +102,14 @@ impl Lesson {
         let mut recorder = Recorder::default();
         let mut failed = Vec::new();
         let stopped = play_to_end(&mut world, Player::new(Arc::new(file)), |world| {
-            recorder.after_event(world);
+            recorder.after_event(world.main());
             let known = failed.len();
-            let new = world.failed_checks().into_iter().skip(known);
-            failed.extend(new.map(|check| (check, world.events())));
+            let new = world.main().failed_checks().into_iter().skip(known);
+            failed.extend(new.map(|check| (check, world.main().events())));
         });
-        let verdict = linear::check(&recorder.history(&world), Limit::default());
+        let verdict = linear::check(&recorder.history(world.main()), Limit::default());
         if matches!(verdict, Verdict::NotLinearizable(_)) {
-            failed.push((LINEARIZABILITY, world.events()));
+            failed.push((LINEARIZABILITY, world.main().events()));
         }
         Run {
             failed,
@@ -146,7 +146,7 @@ fn play_to_end(
     after_event(world);
     loop {
         match player.next(world)? {
-            Directive::Act(at, action) => world.act_at(&action, at)?,
+            Directive::Act(at, action) => world.main_mut().act_at(&action, at)?,
             Directive::Step if world.step() => {}
             Directive::Step => return Err("there are no more events".into()),
             Directive::Fork(fork) => {

@@ -249,7 +249,7 @@ impl Hosts {
     fn send(&self, world: &mut World, from: HostId, to: HostId, message: discovery::Message) {
         // The machine of a host that has just got its ID may not exist yet.
         if let (Some(sender), Some(receiver)) = (self.hosts.get(&from), self.hosts.get(&to))
-            && world.node_status(receiver.machine).is_some()
+            && world.main().node_status(receiver.machine).is_some()
         {
             world.send(
                 sender.machine,
@@ -315,7 +315,7 @@ impl Platform for Hosts {
 
     fn receive(&mut self, world: &mut World, from: u64, to: u64, message: &dyn Any) -> bool {
         // A paused process drops the message, but does not exit.
-        if matches!(world.node_status(to), Some((.., Frozen))) {
+        if matches!(world.main().node_status(to), Some((.., Frozen))) {
             return true;
         }
         if let Some(message) = message.downcast_ref() {

@@ -183,7 +183,8 @@ impl Context {
     ) -> Option<u64> {
         let id = self.register(replica, &request, TIMEOUT);
         self.cluster
-            .with_group(group, |world| world.call(replica, id, request))
+            .group_mut(group)
+            .call(replica, id, request)
             .then_some(id)
     }
 
@@ -212,7 +213,9 @@ impl Context {
         let range = cluster.map().group(group);
         let is_recovering = range.is_some_and(|range| awaits_keys(cluster, range));
         !is_recovering
-            && cluster.with_group(group, |world| world.begin_call(replica, id, call, deadline))
+            && cluster
+                .group_mut(group)
+                .begin_call(replica, id, call, deadline)
     }
 
     /// Replaces the responses and events of the previous tick, and delivers the delayed calls that are due.
@@ -237,19 +240,13 @@ impl Context {
         }
         // Collect what the replicas have reported, and then the calls that their nodes have failed.
         for group in self.cluster.groups() {
-            for (replica, event, store) in self
-                .cluster
-                .with_group(group, |world| world.take_node_events())
-            {
+            for (replica, event, store) in self.cluster.group_mut(group).take_node_events() {
                 match event {
                     NodeEvent::Replied(id, reply) => self.on_reply(id, replica, reply, store)?,
                     event => self.clients.observe((group, replica), event, store),
                 }
             }
-            for event in self
-                .cluster
-                .with_group(group, |world| world.take_call_events())
-            {
+            for event in self.cluster.group_mut(group).take_call_events() {
                 match event {
                     CallEvent::Ended(id, result) => self.on_failure(id, &result),
                     CallEvent::Lock(id, step) => drop(self.clients.lock_steps.insert(id, step)),

@@ -36,8 +36,7 @@ impl Plugin for Hints {
                 let is_leader_down = view.raft(leader).is_none();
                 // One hint in four is lost.
                 if (is_leader_down || sends_false_hints) && self.rng.below(4) > 0 {
-                    cx.cluster
-                        .with_group(group, |world| world.hint_stopped(replica, leader));
+                    cx.cluster.group_mut(group).hint_stopped(replica, leader);
                     cx.count(
                         if is_leader_down {
                             "hints.true"
@@ -79,7 +78,8 @@ impl Plugin for Transfers {
                     .filter(|replica| *replica != node);
                 let result = cx
                     .cluster
-                    .with_group(group, |world| world.act(&Action::Transfer { node, to }));
+                    .group_mut(group)
+                    .act(&Action::Transfer { node, to });
                 cx.count("transfers.requested", result.is_ok().into());
             }
         }

@@ -171,7 +171,9 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
 fn request_transfer(cx: &mut Context, to: Option<u64>) {
     let node = leader(cx);
     cx.cluster
-        .with_group(MAIN, |world| world.act(&Action::Transfer { node, to }).ok());
+        .group_mut(MAIN)
+        .act(&Action::Transfer { node, to })
+        .ok();
 }
 
 /// Checks that leases survive a whole TTL without a leader. Their clients could not renew them
@@ -183,8 +185,7 @@ fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), CheckError
     leases.retain(|lease| cx.expected.leases.time_left(*lease) > TTL / 2);
     cx.perform(Event::Crash(leader(cx)));
     for (node, _) in Vec::from_iter(cx.cluster.nodes()) {
-        cx.cluster
-            .with_group(MAIN, |world| world.act(&Action::Isolate(node)).ok());
+        cx.cluster.group_mut(MAIN).act(&Action::Isolate(node)).ok();
     }
     sleep(cx, TTL)?;
     cx.cluster.heal();

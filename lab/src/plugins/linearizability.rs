@@ -31,13 +31,13 @@ struct Recovery {
 impl Plugin for Linearizability {
     fn install(&mut self, cx: &mut Context) {
         let recorders = self.recorders.clone();
-        cx.observe(move |world| {
-            let group = world.selected().incarnation();
+        cx.observe(move |group| {
+            let group = group.as_view();
             recorders
                 .borrow_mut()
-                .entry(group)
+                .entry(group.incarnation())
                 .or_default()
-                .after_event(world);
+                .after_event(group);
         });
     }
 
@@ -60,7 +60,7 @@ impl Plugin for Linearizability {
         let mut history = Vec::new();
         for group in cx.cluster.incarnations() {
             if let Some(recorder) = self.recorders.borrow().get(&group.incarnation()) {
-                history.extend(recorder.group_history(group));
+                history.extend(recorder.history(group));
             }
         }
         // Recovering a range that has lost its quorum may discard acknowledged writes. So for the
@@ -76,7 +76,8 @@ impl Plugin for Linearizability {
             Verdict::NotLinearizable(violation) => {
                 let owner = cx.cluster.map().group_of(&violation.key);
                 cx.cluster
-                    .with_group(owner, |world| world.report_history(violation.to_string()));
+                    .group_mut(owner)
+                    .report_history(violation.to_string());
             }
             Verdict::GaveUp { key, states } => {
                 let key = show_bytes(&key);
@@ -113,10 +114,8 @@ mod tests {
         let mut cx = Context::new(Cluster::of(World::new(&setup)), 1);
         let mut checker = Linearizability::default();
         checker.install(&mut cx);
-        cx.cluster.with_group(
-            MAIN,
-            |world| while world.events() < 6_000 && world.step() {},
-        );
+        let world = cx.cluster.world_mut();
+        while world.main().events() < 6_000 && world.step() {}
         tamper(&mut checker);
         checker.finish(&mut cx).unwrap();
         let violation = cx

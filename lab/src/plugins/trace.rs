@@ -7,7 +7,7 @@ use crate::runner::{CheckError, Context, Plugin};
 use crate::trace_validation::Machine;
 use raftwerk_core::trace::Kind;
 use raftwerk_node::node::MAIN;
-use raftwerk_sim::World;
+use raftwerk_sim::GroupMut;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -23,7 +23,7 @@ impl Plugin for Trace {
             has_wal: cx.has_plugin("wal"),
             ..Validator::default()
         });
-        cx.observe(move |world| validator.borrow_mut().observe(world));
+        cx.observe(move |group| validator.borrow_mut().observe(group));
     }
 
     fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
@@ -47,26 +47,27 @@ pub struct Validator {
 }
 
 impl Validator {
-    /// Validates the selected group's new events. The world must be traced.
-    pub fn observe(&mut self, world: &mut World) {
-        let Some(newest) = world.last_step_events().last() else {
+    /// Validates the group's new events. The world must be traced.
+    pub fn observe(&mut self, group: &mut GroupMut) {
+        let Some(newest) = group.world.last_step_events().last() else {
             return;
         };
         let last_seen = std::mem::replace(&mut self.last_event, newest.id);
         // A group that a recovery has replaced is not validated.
-        let (group, recoveries) = world.selected().incarnation();
-        if recoveries > 0 || (group == MAIN && self.skips_main) || world.violation().is_some() {
+        let (number, recoveries) = group.as_view().incarnation();
+        if recoveries > 0 || (number == MAIN && self.skips_main) || group.violation().is_some() {
             return;
         }
-        let setup = world.setup();
+        let setup = group.setup();
         // As in the paper, logs may start empty. Otherwise entry 1 holds the initial membership.
         let start = match setup.paper_log {
             true => Machine::with_empty_logs,
             false => Machine::new,
         };
         let new = || start(&setup.initial_members()).with_quiet_period(setup.quiet_period());
-        let machine = self.groups.entry(group).or_insert_with(new);
-        let mut events = world
+        let machine = self.groups.entry(number).or_insert_with(new);
+        let mut events = group
+            .world
             .last_step_events()
             .iter()
             .filter(|traced| traced.id > last_seen);
@@ -75,20 +76,20 @@ impl Validator {
             // With lease reads, a node must not vote for a while after it hears from its leader.
             // The node measures that period with its own drifting clock, so convert the event's
             // time.
-            event.at = world.local_time(event.node.0, event.at);
+            event.at = group.local_time(event.node.0, event.at);
             machine.accept(&event).map(|()| {
                 // A node that starts from the real WAL restores its commit index without a trace
                 // event, so tell the reference machine about it.
                 if self.has_wal
                     && matches!(event.kind, Kind::Booted { .. })
-                    && let Some(raft) = world.raft(event.node.0)
+                    && let Some(raft) = group.as_view().raft(event.node.0)
                 {
                     machine.started_from_wal(event.node, raft.view().commit());
                 }
             })
         });
         if let Err(rejection) = result {
-            world.report_refinement(rejection.to_string());
+            group.report_refinement(rejection.to_string());
         }
     }
 }
@@ -96,18 +97,18 @@ impl Validator {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_sim::Setup;
+    use raftwerk_sim::{Setup, World};
 
     #[test]
     fn a_trace_without_its_first_election_is_rejected() {
         let mut world = World::traced(&Setup::random(1));
         let mut validator = Validator::default();
         // The validator sees the nodes start, and then misses the first 3,000 events.
-        validator.observe(&mut world);
-        while world.events() < 3_000 && world.step() {}
-        world.observe(move |world| validator.observe(world));
-        while world.events() < 6_000 && world.step() {}
-        let violation = world.violation().unwrap();
+        validator.observe(&mut world.main_mut());
+        while world.main().events() < 3_000 && world.step() {}
+        world.observe(move |group| validator.observe(group));
+        while world.main().events() < 6_000 && world.step() {}
+        let violation = world.main().violation().unwrap();
         assert_eq!(violation.check, "Refinement of Figure 2");
         // The message cites a section of the paper, such as "(P5.2)".
         assert!(violation.detail.contains("(P"), "{violation:?}");

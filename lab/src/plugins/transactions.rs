@@ -40,9 +40,9 @@ impl Plugin for Transactions {
                     .store(node)
                     .map_or(1, |store| store.revision());
                 let command = self.command(cx.seed, revision, cx.clients.next_id());
-                cx.cluster.with_group(MAIN, |world| {
-                    world.submit(client, node, "#transaction", command)
-                });
+                cx.cluster
+                    .group_mut(MAIN)
+                    .submit(client, node, "#transaction", command);
             }
         }
         Ok(())

@@ -12,7 +12,7 @@ use raftwerk_node::forward::{Executor, RetryWindow};
 use raftwerk_node::node::Call;
 use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
-use raftwerk_sim::{Stream, World};
+use raftwerk_sim::{GroupView, Stream};
 use raftwerk_wire::access::{AccessError, PermissionType};
 
 const USER: &str = "ada";
@@ -230,10 +230,9 @@ impl Users {
 /// revision of those settings. The written value is `write_id`.
 fn authorize(cx: &mut Context, node: u64, write_id: usize) -> Option<(Command, u64)> {
     let put = Command::put(KEY, write_id.to_string());
-    cx.cluster.with_group(MAIN, |world| {
-        let revision = world.store(node).and(world.settings_of(node))?.revision;
-        is_allowed(world, node, |permissions| permissions.command(&put)).then_some((put, revision))
-    })
+    let group = cx.cluster.group(MAIN);
+    let revision = group.store(node).and(group.settings_of(node))?.revision;
+    is_allowed(group, node, |permissions| permissions.command(&put)).then_some((put, revision))
 }
 
 /// Whether the user has permission after `epoch` permission changes. The changes alternately grant
@@ -272,12 +271,12 @@ fn revocations() -> [Change; 4] {
 
 /// Whether the user passes `check` under a running node's settings.
 pub fn is_allowed(
-    world: &World,
+    group: GroupView,
     node: u64,
     check: impl Fn(Permissions) -> Result<(), AccessError>,
 ) -> bool {
     is_allowed_by(
-        &world.settings_of(node).expect("the node is running").access,
+        &group.settings_of(node).expect("the node is running").access,
         check,
     )
 }

@@ -21,7 +21,7 @@ use disk::{Disk, Failure};
 use raftwerk_node::node::NodeConfig;
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{HostAction, Platform, Stream, World};
+use raftwerk_sim::{GroupMut, HostAction, Platform, Stream, World};
 use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
 
@@ -124,30 +124,32 @@ struct Disks {
 }
 
 impl Disks {
-    /// Runs an operation on a machine's disk. Returns false if the process exits.
+    /// Runs an operation on a machine's disk. Returns false if the process exits. A violation is
+    /// reported in `group`.
     fn run(
         &mut self,
-        world: &mut World,
+        mut group: GroupMut,
         machine: u64,
         operation: impl FnOnce(&mut Disk, &mut World, &mut Counters) -> Result<(), Failure>,
     ) -> bool {
         let disk = self
             .disks
             .entry(machine)
-            .or_insert_with(|| Disk::new(world, machine, self.seed));
-        match operation(disk, world, &mut self.counters) {
+            .or_insert_with(|| Disk::new(group.world, machine, self.seed));
+        match operation(disk, group.world, &mut self.counters) {
             Ok(()) => return true,
             // An injected fault: the process exits, and its supervisor restarts it.
             Err(Failure::Io(_)) if disk.has_fault() => {
                 self.counters.add("wal.io_errors", 1);
-                self.restarts.push((world.now() + RESTART_DELAY, machine));
+                self.restarts
+                    .push((group.world.now() + RESTART_DELAY, machine));
             }
             // Any other failure is a bug, which `report_files` records as a violation.
             Err(Failure::Io(err)) => {
-                world.report_files(format!("node {machine} fails on a healthy disk: {err}"))
+                group.report_files(format!("node {machine} fails on a healthy disk: {err}"))
             }
             Err(Failure::Violation(detail)) => {
-                world.report_files(format!("node {machine} {detail}"))
+                group.report_files(format!("node {machine} {detail}"))
             }
         }
         false
@@ -156,14 +158,15 @@ impl Disks {
 
 impl Platform for Disks {
     fn start_process(&mut self, world: &mut World, machine: u64, _: &mut NodeConfig) -> bool {
-        let has_started = self.run(world, machine, Disk::open);
+        let has_started = self.run(world.main_mut(), machine, Disk::open);
         self.counters
             .add("wal.failed_starts", (!has_started).into());
         has_started
     }
 
     fn start_replica(&mut self, world: &mut World, machine: u64, group: u32, replica: u64) -> bool {
-        self.run(world, machine, |disk, world, counters| {
+        let owner = world.group_of(group, replica);
+        self.run(owner, machine, |disk, world, counters| {
             disk.load(world, group, replica, counters)
         })
     }
@@ -175,17 +178,19 @@ impl Platform for Disks {
         range: &KeyRange,
         step: ReplicaStep,
     ) -> bool {
-        self.run(world, machine, |disk, _, counters| {
+        self.run(world.main_mut(), machine, |disk, _, counters| {
             disk.replica_step(range, step, counters)
         })
     }
 
     fn before_sync(&mut self, world: &mut World, machine: u64) -> bool {
-        self.run(world, machine, Disk::flush)
+        self.run(world.main_mut(), machine, Disk::flush)
     }
 
     fn after_event(&mut self, world: &mut World, machine: u64) -> bool {
-        self.run(world, machine, |disk, world, _| disk.follow(world))
+        self.run(world.main_mut(), machine, |disk, world, _| {
+            disk.follow(world)
+        })
     }
 
     fn before_crash(&mut self, world: &mut World, machine: u64) {

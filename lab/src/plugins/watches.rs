@@ -9,7 +9,7 @@ use super::clients::Observation;
 use super::users::AccessHistory;
 use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_node::node::MAIN;
-use raftwerk_sim::{NodeEvent, World};
+use raftwerk_sim::{GroupView, NodeEvent};
 use raftwerk_wire::view::NodeCondition::Up;
 use std::collections::{BTreeMap, BTreeSet};
 use watchers::Watchers;
@@ -57,10 +57,10 @@ impl Plugin for Watches {
                 state.access.observe(observation);
                 state.observe_leader(observation, cx.cluster.now());
             }
-            cx.cluster.with_group(group, |world| {
-                state.check_isolated(world)?;
-                state.watchers.tick(world, &state.access)
-            })?;
+            state.check_isolated(cx.cluster.group(group))?;
+            state
+                .watchers
+                .tick(&mut cx.cluster.group_mut(group), &state.access)?;
             // Count two situations separately for `main`, so that tests can require them there.
             for (name, count) in std::mem::take(&mut state.watchers.counters).iter() {
                 match (group, name) {
@@ -92,30 +92,30 @@ impl GroupWatches {
     }
 
     /// Checks that no replica still claims to know a leader long after it was cut off from all peers.
-    fn check_isolated(&mut self, world: &World) -> Result<(), CheckError> {
-        let setup = world.setup();
+    fn check_isolated(&mut self, group: GroupView) -> Result<(), CheckError> {
+        let setup = group.setup();
         let timeout = ELECTION_TIMEOUTS * setup.timing.election_max.0 + 2 * setup.host.apply_max;
         self.isolated.clear();
         for (&replica, since) in &mut self.last_contact {
             // A sole voter leads without hearing from anyone.
-            let needs_peers = world.raft(replica).is_some_and(|raft| {
+            let needs_peers = group.raft(replica).is_some_and(|raft| {
                 raft.view()
                     .membership()
                     .is_some_and(|membership| membership.members.voters != [raft.view().id()])
             });
             let is_reachable =
-                (1..=setup.nodes).any(|peer| peer != replica && world.reaches(peer, replica));
+                (1..=setup.nodes).any(|peer| peer != replica && group.reaches(peer, replica));
             // Without CheckQuorum, an isolated leader never steps down.
             let keeps_leading =
-                !setup.switches.check_quorum && world.leaders().any(|leader| leader.0 == replica);
+                !setup.switches.check_quorum && group.leaders().any(|leader| leader.0 == replica);
             // Restart the timer while the replica can still have a leader, or is not running.
             if is_reachable
                 || keeps_leading
                 || !needs_peers
-                || !matches!(world.node_status(replica), Some((.., Up)))
+                || !matches!(group.node_status(replica), Some((.., Up)))
             {
-                *since = world.now();
-            } else if world.now() > *since + timeout {
+                *since = group.world.now();
+            } else if group.world.now() > *since + timeout {
                 return Err(format!(
                     "a watch stays open at an isolated replica: S{replica} of group {}",
                     setup.group

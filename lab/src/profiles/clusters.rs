@@ -155,7 +155,7 @@ fn with_migrations(setup: Setup) -> Setup {
 /// Starts the nodes of a new world.
 pub fn start(mut world: World) -> Cluster {
     world.run_processes();
-    let keys: &[&str] = if world.setup().has_migrations {
+    let keys: &[&str] = if world.main().setup().has_migrations {
         &KEYS
     } else {
         &[]

@@ -2,9 +2,8 @@
 
 use super::CheckError;
 use crate::plugins::{backups::Backup, clients::Clients, ledger::ExpectedState};
-use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{Action, HostAction, World};
+use raftwerk_sim::{Action, GroupMut, HostAction};
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
 use std::collections::BTreeMap;
 
@@ -100,10 +99,9 @@ impl Context {
         self.plugins.contains(&name)
     }
 
-    /// Adds an observer of every event. See [`World::observe`].
-    pub fn observe(&mut self, observer: impl FnMut(&mut World) + 'static) {
-        self.cluster
-            .with_group(MAIN, |world| world.observe(observer));
+    /// Adds an observer of every event. See [`raftwerk_sim::World::observe`].
+    pub fn observe(&mut self, observer: impl FnMut(&mut GroupMut) + 'static) {
+        self.cluster.world_mut().observe(observer);
     }
 
     /// Adds to a coverage counter.
@@ -219,7 +217,7 @@ impl Context {
     }
 }
 
-/// The counter name under which [`World::injected`] counts the same fault in a single group. These
+/// The counter name under which `GroupView::injected` counts the same fault in a single group. These
 /// names appear in the JSON output, and must not change.
 fn fault_class(action: &Event) -> Option<&'static str> {
     Some(match action {

@@ -64,11 +64,7 @@ impl Outcome {
         if let Some(run) = &run {
             script.load(run);
         }
-        for (class, count) in cx
-            .cluster
-            .with_group(MAIN, |world| world.injected())
-            .by_class()
-        {
+        for (class, count) in cx.cluster.group(MAIN).injected().by_class() {
             cx.count(class, count);
         }
         let mut expected = script.expected.iter();

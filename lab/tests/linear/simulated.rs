@@ -12,10 +12,10 @@ fn random_histories_are_linearizable() {
     for seed in 1..=40 {
         let mut world = World::new(&Setup::random(seed));
         let mut recorder = Recorder::default();
-        while world.events() < 10_000 && world.step() {
-            recorder.after_event(&world);
+        while world.main().events() < 10_000 && world.step() {
+            recorder.after_event(world.main());
         }
-        let history = recorder.history(&world);
+        let history = recorder.history(world.main());
         operations += history.len();
         let is_unknown = |outcome: &Outcome| *outcome == Outcome::Unknown;
         unknown += history
@@ -40,21 +40,21 @@ fn run_for(world: &mut World, recorder: &mut Recorder, micros: u64) {
     let until = world.now() + micros;
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
-        recorder.after_event(world);
+        recorder.after_event(world.main());
     }
 }
 
 /// Sends an operation to the leader, and runs until it completes.
 fn execute(world: &mut World, recorder: &mut Recorder, op: Op) {
-    let node = world.newest_leader().expect("a leader is elected");
+    let node = world.main().newest_leader().expect("a leader is elected");
     let request = Action::Request {
         client: 1,
         node,
         op,
     };
-    world.act(&request).expect("the client is idle");
-    while !world.is_idle(1) && world.step() {
-        recorder.after_event(world);
+    world.main_mut().act(&request).expect("the client is idle");
+    while !world.main().is_idle(1) && world.step() {
+        recorder.after_event(world.main());
     }
 }
 
@@ -76,9 +76,13 @@ fn a_write_lost_by_lying_disks_is_detected() {
     execute(&mut world, &mut recorder, put);
     for node in 1..=3 {
         world
+            .main_mut()
             .act(&Action::Crash(node))
             .expect("the node is running");
-        world.act(&Action::Restart(node)).expect("the node is down");
+        world
+            .main_mut()
+            .act(&Action::Restart(node))
+            .expect("the node is down");
     }
     run_for(&mut world, &mut recorder, 3_000_000);
     let get = Op::Get {
@@ -86,7 +90,7 @@ fn a_write_lost_by_lying_disks_is_detected() {
         mode: ReadMode::Leader,
     };
     execute(&mut world, &mut recorder, get);
-    match check(&recorder.history(&world), Limit::default()) {
+    match check(&recorder.history(world.main()), Limit::default()) {
         Verdict::NotLinearizable(violation) => {
             assert_eq!(violation.operation, 1);
             let report = "read nothing. But the longest order that explains the other responses leaves x at 1";

@@ -10,7 +10,7 @@ use raftwerk_sim::{Action, Op, Setup, World};
 pub fn trace(world: &mut World, events: u64) -> Vec<Event> {
     let mut trace: Vec<Event> = Vec::new();
     collect_events(world, &mut trace);
-    while world.events() < events && world.step() {
+    while world.main().events() < events && world.step() {
         collect_events(world, &mut trace);
     }
     trace
@@ -131,13 +131,16 @@ fn restart_without_synced_entries_is_rejected() {
         setup.disk.volatile_syncs = 2;
         let mut world = World::traced(&setup);
         let mut trace = trace(&mut world, 400);
-        let node = world.newest_leader().expect("a leader is elected");
+        let node = world.main().newest_leader().expect("a leader is elected");
         let op = Op::Put {
             key: "x".into(),
             value: "1".into(),
         };
         let mut act = |world: &mut World, action| {
-            world.act(&action).expect("the action is possible");
+            world
+                .main_mut()
+                .act(&action)
+                .expect("the action is possible");
             collect_events(world, &mut trace);
         };
         act(
@@ -148,7 +151,7 @@ fn restart_without_synced_entries_is_rejected() {
                 op,
             },
         );
-        while !world.is_idle(1) && world.step() {
+        while !world.main().is_idle(1) && world.step() {
             trace.extend(
                 world
                     .last_step_events()
@@ -157,9 +160,13 @@ fn restart_without_synced_entries_is_rejected() {
             );
         }
         world
+            .main_mut()
             .act(&Action::Crash(node))
             .expect("the node is running");
-        world.act(&Action::Restart(node)).expect("the node is down");
+        world
+            .main_mut()
+            .act(&Action::Restart(node))
+            .expect("the node is down");
         collect_events(&world, &mut trace);
         let rejection = validate(&setup, &trace).expect_err("a synced entry was lost");
         assert_eq!(rejection.number, trace.len() - 1, "{rejection}");

@@ -36,7 +36,7 @@ fn stable_cluster_with_seed(seed: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(3, seed));
     // Durations are in simulated microseconds.
     run(&mut world, 2_000_000);
-    let leader = world.newest_leader().unwrap();
+    let leader = world.main().newest_leader().unwrap();
     for value in ["1", "2"] {
         send_request(
             &mut world,
@@ -48,7 +48,7 @@ fn stable_cluster_with_seed(seed: u64) -> (World, u64) {
         );
         run(&mut world, 400_000);
     }
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
     (world, leader)
 }
 
@@ -57,6 +57,7 @@ const CLIENT: u64 = 1;
 
 fn send_request(world: &mut World, node: u64, op: Op) {
     world
+        .main_mut()
         .act(&Action::Request {
             client: CLIENT,
             node,
@@ -79,6 +80,7 @@ fn failing_checks(world: &mut World, micros: u64) -> BTreeSet<&'static str> {
     loop {
         found.extend(
             world
+                .main_mut()
                 .checks
                 .violation
                 .take()
@@ -102,10 +104,10 @@ fn followers(leader: u64) -> impl Iterator<Item = u64> {
 /// Isolates the leader, then erases the other nodes' logs and votes and lowers their terms by
 /// `term_decrease`.
 fn erase_followers(world: &mut World, leader: u64, term_decrease: u64) {
-    world.act(&Action::Isolate(leader)).unwrap();
+    world.main_mut().act(&Action::Isolate(leader)).unwrap();
     for node in followers(leader) {
-        world.act(&Action::Crash(node)).unwrap();
-        world.nodes[node as usize - 1]
+        world.main_mut().act(&Action::Crash(node)).unwrap();
+        world.main_mut().nodes[node as usize - 1]
             .disk
             .forge(|hard_state, entries| {
                 hard_state.term = Term(hard_state.term.0 - term_decrease);
@@ -113,7 +115,7 @@ fn erase_followers(world: &mut World, leader: u64, term_decrease: u64) {
                 // Keep only the initial membership.
                 entries.truncate(1);
             });
-        world.act(&Action::Restart(node)).unwrap();
+        world.main_mut().act(&Action::Restart(node)).unwrap();
     }
 }
 
@@ -152,15 +154,17 @@ fn detects_leader_missing_committed_entries() {
 fn detects_entry_changed_on_disk() {
     let (mut world, leader) = stable_cluster();
     let node = a_follower(leader);
-    world.act(&Action::Crash(node)).unwrap();
-    world.nodes[node as usize - 1].disk.forge(|_, entries| {
-        let last = entries.len() - 1;
-        let bytes = Request::from(Command::put("x", "forged")).encode();
-        entries.get_mut(last).unwrap().body = EntryBody::Command(bytes.into());
-    });
-    world.act(&Action::Restart(node)).unwrap();
+    world.main_mut().act(&Action::Crash(node)).unwrap();
+    world.main_mut().nodes[node as usize - 1]
+        .disk
+        .forge(|_, entries| {
+            let last = entries.len() - 1;
+            let bytes = Request::from(Command::put("x", "forged")).encode();
+            entries.get_mut(last).unwrap().body = EntryBody::Command(bytes.into());
+        });
+    world.main_mut().act(&Action::Restart(node)).unwrap();
     assert_eq!(
-        world.violation().map(|violation| violation.check),
+        world.main().violation().map(|violation| violation.check),
         Some(check_name(Check::LogMatching))
     );
 }
@@ -170,13 +174,13 @@ fn detects_inconsistent_disk() {
     // A follower restarts with log entries whose term is above its currentTerm.
     let (mut world, leader) = stable_cluster();
     let node = a_follower(leader);
-    world.act(&Action::Crash(node)).unwrap();
-    world.nodes[node as usize - 1]
+    world.main_mut().act(&Action::Crash(node)).unwrap();
+    world.main_mut().nodes[node as usize - 1]
         .disk
         .forge(|hard_state, _| hard_state.term = Term(0));
-    world.act(&Action::Restart(node)).unwrap();
+    world.main_mut().act(&Action::Restart(node)).unwrap();
     assert_eq!(
-        world.violation().map(|violation| violation.check),
+        world.main().violation().map(|violation| violation.check),
         Some(check_name(Check::Node))
     );
 }
@@ -186,13 +190,13 @@ fn detects_committed_entry_lost_from_disks() {
     let (mut world, leader) = stable_cluster();
     // Both followers' disks lose all but their first two entries, and with them committed writes.
     for node in followers(leader) {
-        world.nodes[node as usize - 1]
+        world.main_mut().nodes[node as usize - 1]
             .disk
             .forge(|_, entries| entries.truncate(2));
     }
-    world.check_everything();
+    world.main_mut().check_everything();
     assert_eq!(
-        world.violation().map(|violation| violation.check),
+        world.main().violation().map(|violation| violation.check),
         Some(check_name(Check::MajorityOnDisk))
     );
 }
@@ -201,10 +205,10 @@ fn detects_committed_entry_lost_from_disks() {
 fn detects_diverged_state_machine() {
     let (mut world, leader) = stable_cluster();
     let node = a_follower(leader);
-    world.act(&Action::Crash(node)).unwrap();
-    world.act(&Action::Restart(node)).unwrap();
+    world.main_mut().act(&Action::Crash(node)).unwrap();
+    world.main_mut().act(&Action::Restart(node)).unwrap();
     // Restart the follower's replica with a store that has applied an entry that is not in the log.
-    let replica = world.node(node as usize - 1).replica().unwrap();
+    let replica = world.main().replica(node).unwrap().replica().unwrap();
     let mut store = replica.store().clone();
     let index = 1;
     let timestamp = 0;
@@ -214,7 +218,10 @@ fn detects_diverged_state_machine() {
     let now = world.now();
     let group = 0;
     let start = raftwerk_node::node::Input::Start(group, replica.into());
-    world.node_mut(node as usize - 1).send_input(now, start);
+    world
+        .main_mut()
+        .node_mut(node as usize - 1)
+        .send_input(now, start);
     let found = failing_checks(&mut world, 1_000_000);
     assert!(found.contains(check_name(Check::SameState)), "{found:?}");
 }
@@ -225,7 +232,7 @@ fn detects_diverged_state_machine() {
 fn detects_invalid_state_transitions() {
     let failures_after = |change: fn(&mut super::NodeSummary)| {
         let (mut world, leader) = stable_cluster();
-        change(&mut world.nodes[leader as usize - 1].summary);
+        change(&mut world.main_mut().nodes[leader as usize - 1].summary);
         failing_checks(&mut world, 200_000)
     };
     // The commit index and the term seem to go back, and the vote seems to change within a term.
@@ -238,8 +245,8 @@ fn detects_invalid_state_transitions() {
     // Commit rule: pretend that the leader is one term ahead of its entries and has just advanced
     // its commit index.
     let (mut world, leader) = stable_cluster();
-    let summary = world.nodes[leader as usize - 1].summary;
-    let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
+    let summary = world.main().nodes[leader as usize - 1].summary;
+    let raft = world.main().raft(leader).cloned().unwrap();
     let after = super::NodeSummary {
         term: summary.term + 1,
         ..summary
@@ -248,13 +255,12 @@ fn detects_invalid_state_transitions() {
         commit: summary.commit - 1,
         ..after
     };
-    // `World` derefs to its Raft group. Deref once, to borrow two of its fields together.
-    let group = &mut *world;
+    let group = &mut world.groups[crate::world::MAIN_INDEX];
     group
         .checks
         .on_commit_advanced(&group.nodes, leader, &raft, &before, &after);
     assert_eq!(
-        world.violation().map(|violation| violation.check),
+        world.main().violation().map(|violation| violation.check),
         Some(check_name(Check::CommitRule))
     );
     // Leader Append-Only: pretend that the leader's log was one entry longer before.
@@ -269,7 +275,7 @@ fn detects_invalid_state_transitions() {
 #[test]
 fn detects_message_sent_before_durable() {
     let (world, leader) = stable_cluster();
-    let node = world.node(leader as usize - 1);
+    let node = world.main().replica(leader).unwrap();
     let raft = node.raft().cloned().unwrap();
     let to_follower = |body| Message {
         cluster: ClusterId(1),
@@ -324,7 +330,7 @@ fn detects_message_sent_before_durable() {
 #[test]
 fn detects_second_vote_in_term() {
     let (world, leader) = stable_cluster();
-    let node = world.node(leader as usize - 1);
+    let node = world.main().replica(leader).unwrap();
     let raft = node.raft().cloned().unwrap();
     let mut disk = node.disk.clone();
     let mut checks = Checks::default();
@@ -375,7 +381,7 @@ fn detects_truncation_of_committed_entry() {
             ..empty_write()
         };
         let no_cause = 0;
-        world.nodes[node as usize - 1]
+        world.main_mut().nodes[node as usize - 1]
             .disk
             .submit(truncation, no_cause);
     }
@@ -432,7 +438,7 @@ fn detects_stalled_cluster() {
     world.network.model.delay_max = 60_000_000;
     heal(&mut world);
     assert_eq!(
-        world.violation().map(|violation| violation.check),
+        world.main().violation().map(|violation| violation.check),
         Some(check_name(Check::Progress))
     );
 }

@@ -6,7 +6,7 @@
 //! records are corrupt. A running node notices nothing, because it reads its log only at startup.
 //!
 //! The hard state is overwritten in place and stored twice. If neither copy is readable, the node
-//! must not start under its ID (`World::fail_start`). Rewriting any record repairs it.
+//! must not start under its ID (`GroupMut::fail_start`). Rewriting any record repairs it.
 //!
 //! A node verifies a snapshot's hash before loading it. A corrupt snapshot loses the compacted log
 //! prefix, which makes the remaining entries useless, so they are dropped too. The node is then

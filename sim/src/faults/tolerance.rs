@@ -18,7 +18,7 @@
 //! later.
 //!
 //! A node whose currentTerm and votedFor are corrupt cannot know how it voted, so its next start
-//! wipes its disk and retires its ID (`World::fail_start`). The node counts as abstaining from the
+//! wipes its disk and retires its ID (`GroupMut::fail_start`). The node counts as abstaining from the
 //! moment of the corruption, even while it still runs, unless it overwrites the corrupt values
 //! first. After the wipe, it counts as *lost*.
 //!
@@ -38,7 +38,7 @@
 //!
 //! **Membership requests and faults are checked against each other.** A request is sent only if the
 //! new membership keeps a quorum despite the existing losses and corruption
-//! (`World::send_admin_request`). A fault is injected only if all memberships above keep a quorum
+//! (`GroupMut::send_admin_request`). A fault is injected only if all memberships above keep a quorum
 //! despite it. Spare nodes that have not started count as lost. The simulated operator who replaces
 //! wiped nodes only removes lost nodes and adds new ones, so those requests always pass.
 //!

@@ -1,20 +1,21 @@
 //! Read-only access to one group of a world, including its replicas.
 
 use super::Group;
-use crate::World;
 use crate::clients::Client;
 use crate::faults::keeps_quorum_without;
 use crate::node::{Node, NodeRef};
+use crate::{Setup, Violation, World};
 use raftwerk_core::{Members, NodeId, Raft, StableHasher};
 use raftwerk_kv::{Keys, Store};
-use raftwerk_wire::view::ClusterView;
+
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 
 /// One group of a world. Nodes are named by their replica IDs.
 #[derive(Clone, Copy)]
 pub struct GroupView<'a> {
-    pub(crate) world: &'a World,
+    /// The world that contains the group.
+    pub world: &'a World,
     pub(crate) group: &'a Group,
 }
 
@@ -27,6 +28,18 @@ impl Deref for GroupView<'_> {
 }
 
 impl<'a> GroupView<'a> {
+    /// [`Group::setup`], borrowed from the world instead of this view.
+    #[must_use]
+    pub fn setup(self) -> &'a Setup {
+        self.group.setup()
+    }
+
+    /// [`Group::violation`], borrowed from the world instead of this view.
+    #[must_use]
+    pub fn violation(self) -> Option<&'a Violation> {
+        self.group.violation()
+    }
+
     /// Identifies the group as (group number, recovery count). The number alone is not unique: when
     /// an operator recovers a range by force, a new group takes over the old group's number.
     #[must_use]
@@ -77,20 +90,6 @@ impl<'a> GroupView<'a> {
     #[must_use]
     pub fn store(self, id: u64) -> Option<&'a Store> {
         self.replica(id)?.store()
-    }
-
-    /// A copy of the world in which this group is selected.
-    #[must_use]
-    pub fn to_world(self) -> World {
-        let mut world = self.world.clone();
-        world.groups.selected = self.index;
-        world
-    }
-
-    /// The view for the web UI. `now` is the playhead time.
-    #[must_use]
-    pub fn view(self, now: u64) -> ClusterView {
-        self.to_world().view(now)
     }
 
     /// Up to `limit` keys from the node with the highest applied index.

@@ -15,8 +15,8 @@ const MAX_KEYS: usize = 16;
 /// writes it. The invariants verify the responses. This check only requires that they arrive, and
 /// that they come from that node unless only the leader can respond.
 pub(super) fn every_node_serves(world: &mut World) -> bool {
-    let keys = world.keys(MAX_KEYS);
-    let nodes: Vec<u64> = world.present().collect();
+    let keys = world.main().keys(MAX_KEYS);
+    let nodes: Vec<u64> = world.main().present().collect();
     for node in nodes {
         let read = |key: &String, mode| Op::Get {
             key: key.clone(),
@@ -42,8 +42,8 @@ pub(super) fn every_node_serves(world: &mut World) -> bool {
 /// The enabled linearizable read modes other than `Follower`. Quorum reads are left out if `node`
 /// is not a member, because only members can serve them.
 fn other_read_modes(world: &World, node: u64) -> Vec<ReadMode> {
-    let switches = world.setup().switches;
-    let member = world.members().contains(NodeId(node));
+    let switches = world.main().setup().switches;
+    let member = world.main().members().contains(NodeId(node));
     [
         (ReadMode::Leader, true),
         (ReadMode::Quorum, switches.quorum_reads && member),
@@ -56,14 +56,14 @@ fn other_read_modes(world: &World, node: u64) -> Vec<ReadMode> {
 
 /// Sends all these operations to one node, using all clients concurrently.
 fn serves(world: &mut World, node: u64, mut ops: VecDeque<Op>) -> bool {
-    let clients = world.setup().clients;
+    let clients = world.main().setup().clients;
     // Each client's operation in flight, indexed by client ID, which starts at 1.
     let mut pending: Vec<Option<Op>> = vec![None; clients as usize + 1];
     run_until(world, |world| {
         // Send at most one request, and then let the simulation run one event. Saved runs replay
         // correctly only with this order.
         for client in 1..=clients {
-            if !world.is_idle(client) {
+            if !world.main().is_idle(client) {
                 continue;
             }
             // Retry an operation that got no response, or got it from the wrong node.
@@ -75,14 +75,14 @@ fn serves(world: &mut World, node: u64, mut ops: VecDeque<Op>) -> bool {
                         ..
                     }
                 );
-                let responder = world.responder(client);
+                let responder = world.main().responder(client);
                 if responder.is_none() || (must_be_served_here && responder != Some(node)) {
                     ops.push_back(op);
                 }
             }
             if let Some(op) = ops.pop_front() {
                 pending[client as usize] = Some(op.clone());
-                let _ = world.act(&Action::Request { client, node, op });
+                let _ = world.main_mut().act(&Action::Request { client, node, op });
                 return false;
             }
         }
@@ -93,21 +93,22 @@ fn serves(world: &mut World, node: u64, mut ops: VecDeque<Op>) -> bool {
 /// Crashes all nodes at once. Their disks alone must restore every committed entry.
 pub(super) fn survives_restart(world: &mut World) -> bool {
     each_node(world, Action::Crash);
-    world.check_everything();
+    world.main_mut().check_everything();
     each_node(world, Action::Restart);
-    world.violation().is_none() && becomes_idle(world)
+    world.main().violation().is_none() && becomes_idle(world)
 }
 
 /// Waits until every node whose log was corrupted has received all the entries that it lost, and so
 /// trusts its log again (pitfall D3).
 pub(super) fn corrupt_logs_are_repaired(world: &mut World) -> bool {
-    let trusted = |world: &World| world.nodes_with_corrupt_log().next().is_none();
+    let trusted = |world: &World| world.main().nodes_with_corrupt_log().next().is_none();
     if trusted(world) {
         return true;
     }
     let done = run_until(world, |world| trusted(world));
     if !done {
         let suspects: Vec<String> = world
+            .main()
             .nodes_with_corrupt_log()
             .map(|node| format!("S{node}"))
             .collect();
@@ -118,7 +119,7 @@ pub(super) fn corrupt_logs_are_repaired(world: &mut World) -> bool {
 }
 
 fn each_node(world: &mut World, action: fn(u64) -> Action) {
-    for node in 1..=world.setup().nodes {
-        let _ = world.act(&action(node));
+    for node in 1..=world.main().setup().nodes {
+        let _ = world.main_mut().act(&action(node));
     }
 }

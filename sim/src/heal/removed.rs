@@ -26,13 +26,13 @@ pub(super) fn learn_of_removal(world: &mut World) -> bool {
 
 /// Finds a removed node that still acts as a voter, although it could have learned of its removal.
 fn uninformed(world: &World) -> Option<NodeId> {
-    let members = world.members();
+    let members = world.main().members();
     if members.is_empty() {
         return None;
     }
-    let leader = world.leaders().next();
+    let leader = world.main().leaders().next();
     let leader_term = leader.and_then(|leader| {
-        let leader = world.replicas().find(|node| node.id == leader.0)?;
+        let leader = world.main().replicas().find(|node| node.id == leader.0)?;
         Some(leader.raft()?.view().term())
     });
     let is_uninformed = |node: &NodeRef| {
@@ -56,6 +56,7 @@ fn uninformed(world: &World) -> Option<NodeId> {
             && !has_corrupt_log
     };
     let mut non_members = world
+        .main()
         .replicas()
         .filter(|node| !members.contains(NodeId(node.id)));
     non_members.find(is_uninformed).map(|node| NodeId(node.id))

@@ -160,9 +160,9 @@ impl MessageCache {
     fn record_messages(&mut self, is_replay_start: bool) {
         let replay_world = &self.replay_world;
         let messages = &mut self.by_id;
-        let event = replay_world.events();
+        let event = replay_world.main().events();
         let time = replay_world.now();
-        let envelopes = replay_world.network.in_flight(replay_world.index);
+        let envelopes = replay_world.network.in_flight(replay_world.main().index);
         // The UI treats the response to a heartbeat as a heartbeat too. A response does not name
         // its request, so assume that it responds to a heartbeat if this event delivered one. At
         // the start of a replay that is unknown, and every successful response counts.
@@ -195,8 +195,9 @@ impl MessageCache {
         // Add the messages that this event sent: those with an ID above `newest_message_id`. The
         // cache needs only a summary of each message, not its fields.
         let includes_fields = |_| false;
-        let (peers, clients) =
-            replay_world.in_flight_messages(self.newest_message_id, includes_fields);
+        let (peers, clients) = replay_world
+            .main()
+            .in_flight_messages(self.newest_message_id, includes_fields);
         let clients = clients.into_iter().map(MessageInFlight::Client);
         for sent in peers.into_iter().map(MessageInFlight::Peer).chain(clients) {
             let id = sent.id();
@@ -270,7 +271,10 @@ fn reaches_receiver(world: &World, sent: &MessageInFlight) -> bool {
     };
     // A frozen node counts as reached, because it queues the message until it resumes.
     let accepts_messages = |node| {
-        let condition = world.node_status(node).map(|(_, _, condition)| condition);
+        let condition = world
+            .main()
+            .node_status(node)
+            .map(|(_, _, condition)| condition);
         matches!(condition, Some(NodeCondition::Up | NodeCondition::Frozen))
     };
     !lost && node.is_none_or(accepts_messages)
@@ -294,16 +298,16 @@ impl History {
             let Some(gap_start) = cache.first_missing(from, to) else {
                 return played;
             };
-            let position = cache.replay_world.events();
+            let position = cache.replay_world.main().events();
             let checkpoint = self.nearest_checkpoint(gap_start);
             // The replay can only move forward. Restart it from the checkpoint (a saved copy of the
             // world) if it has already passed the gap, or if the checkpoint is closer to the gap.
             if let Some(checkpoint) = checkpoint
-                .filter(|checkpoint| position > gap_start || checkpoint.events() > position)
+                .filter(|checkpoint| position > gap_start || checkpoint.main().events() > position)
             {
                 cache.restart_at(checkpoint);
             }
-            let position = cache.replay_world.events();
+            let position = cache.replay_world.main().events();
             replay_event(&mut cache.replay_world, self.action_at(position));
             let is_replay_start = false;
             cache.record_messages(is_replay_start);

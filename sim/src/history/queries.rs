@@ -118,9 +118,7 @@ impl History {
     #[must_use]
     pub fn entry_view(&self, node: u64, index: u64) -> Option<EntryView> {
         let read = |world: &World| {
-            let node = world
-                .nodes
-                .get(usize::try_from(node.checked_sub(1)?).ok()?)?;
+            let node = world.main().replica(node)?;
             let device = node.disk.device();
             // `device.entries` starts after `base`, the last compacted index.
             let at = usize::try_from(index.checked_sub(device.base + 1)?).ok()?;
@@ -132,18 +130,18 @@ impl History {
     /// The setup of the run.
     #[must_use]
     pub fn setup(&self) -> &Setup {
-        self.world.initial_setup.as_ref()
+        self.world.main().group.initial_setup.as_ref()
     }
 
     /// The full view for the UI. `playhead` is a time between now and the next event.
     #[must_use]
     pub fn view(&self, playhead: u64) -> ClusterView {
-        let mut view = self.world.view(playhead);
+        let mut view = self.world.main().view(playhead);
         // Add what only the history knows: a client write that has vanished from the logs, and each
         // node's latest trace event.
         let writes = &self.branches[self.current].timeline.writes;
         view.lost = writes.lost(&view, self.position());
-        for (node_view, node) in view.nodes.iter_mut().zip(&self.world.nodes) {
+        for (node_view, node) in view.nodes.iter_mut().zip(&self.world.main().nodes) {
             node_view.last_event = self.event(node.last_event);
         }
         view
@@ -154,7 +152,7 @@ impl History {
     /// in-flight message with the ID `detailed_message` includes its fields.
     #[must_use]
     pub fn stage(&self, playhead: u64, detailed_message: Option<u64>) -> ClusterView {
-        self.world.stage(playhead, detailed_message)
+        self.world.main().stage(playhead, detailed_message)
     }
 }
 

@@ -64,7 +64,7 @@ impl Simulation for World {
     const SNAPSHOT_INTERVAL: u64 = 256;
 
     fn events(&self) -> u64 {
-        self.events
+        self.main().events
     }
 
     fn now(&self) -> u64 {
@@ -80,11 +80,11 @@ impl Simulation for World {
     }
 
     fn act_at(&mut self, action: &Action, at: u64) -> Result<(), ActionError> {
-        self.act_at(action, at)
+        self.main_mut().act_at(action, at)
     }
 
     fn hash(&self) -> u64 {
-        self.hash()
+        self.main().hash()
     }
 
     fn checkpoint(&self) -> World {
@@ -94,12 +94,12 @@ impl Simulation for World {
     }
 
     fn memory_estimate(&self) -> u64 {
-        self.memory_estimate()
+        self.main().memory_estimate()
     }
 
     fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))> {
         // Node IDs are consecutive, so stop at the first ID that does not exist.
-        (1..).map_while(|node| Some((node, self.node_status(node)?)))
+        (1..).map_while(|node| Some((node, self.main().node_status(node)?)))
     }
 
     fn marks(&self, action: Option<&Action>) -> Vec<MarkSubject> {

@@ -66,7 +66,7 @@ impl NodeMut<'_> {
         };
         let latency = self.apply_rng.within(model.apply_min, model.apply_max);
         self.apply_at = now + latency;
-        // No trace event is known yet as this batch's cause. `World::attribute_causes` sets it.
+        // No trace event is known yet as this batch's cause. `GroupMut::attribute_causes` sets it.
         self.apply_cause = crate::world::NO_CAUSE;
         latency == 0
     }

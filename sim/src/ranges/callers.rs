@@ -107,7 +107,7 @@ impl Cluster {
 
     /// Switches a machine off when its removal is committed.
     pub(super) fn switch_off_removed_machines(&mut self) {
-        let members = self.world.members();
+        let members = self.world.main().members();
         for id in 1..=self.machines.len() as u64 {
             let machine = &mut self.machines[id as usize - 1];
             // If a test manages the membership itself, every machine counts as joined, so that the
@@ -142,7 +142,9 @@ impl Cluster {
         // Add one new machine at a time, as a learner.
         let mut candidates = self.machines.iter();
         let joining = candidates.find(|machine| {
-            !machine.has_joined && self.is_up(machine.id) && self.world.reaches(machine.id, leader)
+            !machine.has_joined
+                && self.is_up(machine.id)
+                && self.world.main().reaches(machine.id, leader)
         });
         let joining = joining.map(|machine| machine.id);
         let machine = &mut self.machines[leader as usize - 1];
@@ -199,7 +201,7 @@ impl Cluster {
         self.view().place().is_some_and(|decision| {
             let mut map = self.view().map.clone();
             map.apply(&decision);
-            let limit = self.world.setup.max_id();
+            let limit = self.world.main().setup.max_id();
             map.ranges.iter().any(|range| range.last_replica > limit)
         })
     }

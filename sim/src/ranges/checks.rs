@@ -19,7 +19,7 @@ impl Cluster {
     /// with its own Raft group, and `self.map()` is the routing table.
     pub(super) fn check(&self) -> Result<(), ClusterError> {
         self.check_replaced_groups()?;
-        for group in &self.world.groups.all {
+        for group in &self.world.groups {
             let number = group.number;
             if let Some(violation) = group.violation() {
                 return Err(ClusterError::Violation(format!(
@@ -168,7 +168,7 @@ impl Cluster {
             }
         }
         self.groups()
-            .for_each(|group| self.with_group(group, crate::World::check_everything));
+            .for_each(|group| self.group_mut(group).check_everything());
         self.check()?;
         self.check_placement()
     }
@@ -215,7 +215,7 @@ impl Cluster {
     /// Whether a node still has a replica of a range that no longer exists.
     #[must_use]
     pub fn has_retired_replica(&self, node: u64) -> bool {
-        let groups = self.world.groups.all.iter();
+        let groups = self.world.groups.iter();
         let retired = groups
             .filter(|group| group.replaced_at.is_none() && self.map().is_retired(group.number));
         let mut replicas = retired.flat_map(|group| &group.nodes);
@@ -280,7 +280,7 @@ impl Cluster {
                 .map(|node| map.groups_on(*node).count())
         };
         let may_move = |range: &KeyRange| !range.pinned && range.replicas.len() > 1;
-        let has_no_zones = self.world.initial_setup.zones == Some(0);
+        let has_no_zones = self.world.main().initial_setup.zones == Some(0);
         let is_unconstrained = has_no_zones && map.ranges.iter().all(may_move);
         let fewest_replicas = replicas_per_node().min().unwrap_or(0);
         let is_unbalanced = replicas_per_node().any(|count| count > fewest_replicas + 1);
@@ -295,7 +295,7 @@ impl Cluster {
             "the replicas are not spread evenly"
         } else if node_count >= MIN_NODES && has_wrong_voter_count {
             "the voters do not follow the nodes"
-        } else if node_count < MIN_NODES.min(self.world.initial_setup.nodes as usize) {
+        } else if node_count < MIN_NODES.min(self.world.main().initial_setup.nodes as usize) {
             "too few nodes are left"
         } else {
             return Ok(());
@@ -339,7 +339,7 @@ mod tests {
         );
         // The data of a voter of the first range is gone.
         assert!(
-            failure_after(|cluster| cluster.world.groups.all[1].nodes[0].stage = Stage::Destroyed)
+            failure_after(|cluster| cluster.world.groups[1].nodes[0].stage = Stage::Destroyed)
                 .contains("was destroyed")
         );
     }

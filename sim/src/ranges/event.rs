@@ -77,7 +77,7 @@ impl Cluster {
         match event {
             Event::Change(change) => self.queued_changes.push(change),
             Event::Join => {
-                if self.machines.len() as u64 == self.world.setup.max_id() {
+                if self.machines.len() as u64 == self.world.main().setup.max_id() {
                     return Err(ActionError::TooManyMachines);
                 }
                 let id = self.machines.len() as u64 + 1;
@@ -161,7 +161,7 @@ impl Cluster {
 
     /// Returns false if the action is not possible now.
     pub(super) fn apply_action(&mut self, action: Action) -> bool {
-        let has_acted = self.world.act(&action).is_ok();
+        let has_acted = self.world.main_mut().act(&action).is_ok();
         self.process_notices();
         has_acted
     }
@@ -193,7 +193,7 @@ impl Cluster {
         model.loss_per_million = 0;
         model.reorder_per_million = 0;
         self.cut_off.clear();
-        if !self.world.cuts().is_empty() || !self.world.network.clogged().is_empty() {
+        if !self.world.main().cuts().is_empty() || !self.world.network.clogged().is_empty() {
             self.apply_action(Action::Heal);
         }
         for (node, _) in Vec::from_iter(self.nodes()) {

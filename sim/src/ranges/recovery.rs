@@ -35,7 +35,6 @@ impl Cluster {
     fn all_replaced_groups(&self) -> impl Iterator<Item = &Group> {
         self.world
             .groups
-            .all
             .iter()
             .filter(|group| group.replaced_at.is_some())
     }
@@ -48,17 +47,18 @@ impl Cluster {
             .filter(|group| group.is_idle(STALE_CLIENT));
         let group_indexes = Vec::from_iter(with_idle_client.map(|group| group.index));
         for group_index in group_indexes {
-            self.world.in_group(group_index, |world| {
-                // Send to the leader or, without one, to any running replica.
-                let leader = world.leaders().next().map(|leader| leader.0);
-                let node = leader
-                    .or_else(|| (1..=world.setup.nodes).find(|id| world.raft(*id).is_some()))?;
-                let key = "#lost".to_string();
-                let value = world.now.to_string();
-                let client = STALE_CLIENT;
-                let op = Op::Put { key, value };
-                world.act(&Action::Request { client, node, op }).ok()
-            });
+            let mut group = self.world.group_at_mut(group_index);
+            // Send to the leader or, without one, to any running replica.
+            let leader = group.leaders().next().map(|leader| leader.0);
+            let running = || (1..=group.setup.nodes).find(|id| group.as_view().raft(*id).is_some());
+            let Some(node) = leader.or_else(running) else {
+                continue;
+            };
+            let key = "#lost".to_string();
+            let value = group.world.now.to_string();
+            let client = STALE_CLIENT;
+            let op = Op::Put { key, value };
+            let _ = group.act(&Action::Request { client, node, op });
         }
     }
 

@@ -161,7 +161,7 @@ impl Cluster {
         // value. Tests that have added their own clients identify each write by its value, so for
         // them, add the writer's index. Other runs keep the plain time, because saved runs depend
         // on it.
-        let needs_unique_value = self.world.setup.clients > super::WRITER_CLIENTS;
+        let needs_unique_value = self.world.main().setup.clients > super::WRITER_CLIENTS;
         let offset = if needs_unique_value { writer as u64 } else { 0 };
         let new_value = self.world.now / 1_000 + offset;
         let value = resent_value.unwrap_or_else(|| new_value.to_string());

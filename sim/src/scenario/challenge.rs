@@ -160,25 +160,25 @@ impl Attempt {
                 ..Attempt::new(history)
             };
         }
-        while self.verdict.is_none() && self.world.events() < history.position() {
+        while self.verdict.is_none() && self.world.main().events() < history.position() {
             self.verdict = self.step(challenge, history);
         }
-        self.verdict.is_some() && self.world.events() == history.position()
+        self.verdict.is_some() && self.world.main().events() == history.position()
     }
 
     /// Replays one event and evaluates the challenge after it. Returns the verdict if this ends it.
     fn step(&mut self, challenge: &Challenge, history: &History) -> Option<Verdict> {
-        let action = history.action_at(self.world.events());
+        let action = history.action_at(self.world.main().events());
         let allowed = action
             .as_ref()
             .is_none_or(|(_, action)| challenge.allows(action));
         replay_event(&mut self.world, action);
-        let position = self.world.events();
+        let position = self.world.main().events();
         // The events up to `start_position` are the challenge's own setup steps. A saved run could
         // have altered them, so verify the state that they lead to.
         if position <= self.start_position {
             let is_altered =
-                position == self.start_position && self.world.hash() != self.start_hash;
+                position == self.start_position && self.world.main().hash() != self.start_hash;
             return is_altered.then_some(Verdict::Invalid);
         }
         if !allowed {
@@ -187,7 +187,7 @@ impl Attempt {
         for event in self.world.last_step_events() {
             self.trace.record(event);
         }
-        let view = in_english(|| self.world.view(self.world.now()));
+        let view = in_english(|| self.world.main().view(self.world.now()));
         let context = EvalContext {
             view: &view,
             trace: &self.trace,
@@ -228,7 +228,9 @@ impl Attempt {
         ChallengeView {
             near_miss: near_miss.map(|(_, miss)| *miss),
             reached: self.goal_positions.partition_point(|at| *at <= position),
-            verdict: self.verdict.filter(|_| self.world.events() <= position),
+            verdict: self
+                .verdict
+                .filter(|_| self.world.main().events() <= position),
         }
     }
 }

@@ -284,7 +284,7 @@ impl Lesson {
         let mut next = Ok(directive.clone());
         loop {
             let is_notable = match next {
-                Ok(Directive::Act(at, action)) => world.act_at(&action, at).is_ok(),
+                Ok(Directive::Act(at, action)) => world.main_mut().act_at(&action, at).is_ok(),
                 Ok(Directive::Step) if world.step() => {
                     let mut events = world.last_step_events().iter();
                     events.any(|event| event.event.kind.is_landmark())
@@ -329,7 +329,11 @@ impl Lesson {
         // isolating S1 cuts the same links as a partition between S1 and the rest.
         let hash_after = |action| {
             let mut world = history.world().clone();
-            world.act_at(action, *at).ok().map(|()| world.hash())
+            world
+                .main_mut()
+                .act_at(action, *at)
+                .ok()
+                .map(|()| world.main().hash())
         };
         let accepted = action == requested
             || hash_after(action).is_some_and(|hash| hash_after(requested) == Some(hash));

@@ -155,10 +155,10 @@ impl Player {
     }
 
     fn record_events(&mut self, world: &World) {
-        if self.traced_position == Some(world.events()) {
+        if self.traced_position == Some(world.main().events()) {
             return;
         }
-        self.traced_position = Some(world.events());
+        self.traced_position = Some(world.main().events());
         for event in world.last_step_events() {
             let line = self.trace.record(event);
             self.new_lines.push(line.text.clone());
@@ -206,7 +206,7 @@ impl Player {
         if self.always_commands.is_empty() {
             return None;
         }
-        for message in world.peer_messages() {
+        for message in world.main().peer_messages() {
             if message.id <= self.last_checked_message_id {
                 continue;
             }
@@ -303,6 +303,7 @@ impl Player {
                 _ => true,
             };
             let messages = world
+                .main()
                 .peer_messages()
                 .into_iter()
                 .filter(|message| is_eligible(message.held));
@@ -344,8 +345,11 @@ impl Player {
                 // `always` applies to new messages, so skip those already in flight. If another
                 // `always` command is active, it has already checked them.
                 if self.always_commands.is_empty() {
-                    self.last_checked_message_id =
-                        world.peer_messages().last().map_or(0, |message| message.id);
+                    self.last_checked_message_id = world
+                        .main()
+                        .peer_messages()
+                        .last()
+                        .map_or(0, |message| message.id);
                 }
                 self.new_lines.push(format!(
                     "> from now on, {} {pattern}",
@@ -354,7 +358,7 @@ impl Player {
                 self.always_commands.push((message_action, pattern));
             }
             // The script expects this action to be rejected. Try it on a copy of the world.
-            Command::Rejected(action) => match world.clone().act(&action) {
+            Command::Rejected(action) => match world.clone().main_mut().act(&action) {
                 Err(err) => self.new_lines.push(format!("> {action}; refused: {err}")),
                 Ok(()) => {
                     return Err(ScenarioError::Diverged(format!(
@@ -444,14 +448,14 @@ impl Player {
 
     /// The values on both sides of a comparison, to explain a failed expectation.
     fn describe_operands(&self, expression: &Expression, world: &World) -> String {
-        let view = world.view(world.now());
+        let view = world.main().view(world.now());
         let actual = expression.describe_operands(self.eval_context(&view));
         let ms = world.now() / 1_000;
         format!("{} at {ms} ms", actual.join(", "))
     }
 
     fn holds(&self, expression: &Expression, world: &World) -> Result<bool, ScenarioError> {
-        let view = world.view(world.now());
+        let view = world.main().view(world.now());
         expression.holds(self.eval_context(&view))
     }
 
@@ -463,7 +467,7 @@ impl Player {
     }
 
     fn capture_text(&self, key: &str, world: &World) -> Result<CapturedText, ScenarioError> {
-        let view = world.view(world.now());
+        let view = world.main().view(world.now());
         self.file.capture(key, self.eval_context(&view))
     }
 }

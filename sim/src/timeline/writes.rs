@@ -30,7 +30,7 @@ impl Writes {
     /// Tracks the commands that the last event appended or committed.
     pub fn record(&mut self, world: &World) {
         for event in world.last_step_events().iter().map(|view| &view.event) {
-            let Some(raft) = world.node(event.node.0 as usize - 1).raft() else {
+            let Some(raft) = world.main().raft(event.node.0) else {
                 continue;
             };
             let entry_at = |index| {
@@ -43,7 +43,7 @@ impl Writes {
                 Kind::AppendedCommand { id, .. } => {
                     self.recent.extend(entry_at(id.index).map(|entry| Write {
                         entry: entry.clone(),
-                        append_position: world.events(),
+                        append_position: world.main().events(),
                         commit_position: None,
                     }))
                 }
@@ -58,7 +58,7 @@ impl Writes {
                         let id = write.entry.id;
                         if id.index <= to && entry_at(id.index).is_some_and(|entry| entry.id == id)
                         {
-                            write.commit_position = Some(world.events());
+                            write.commit_position = Some(world.main().events());
                         }
                     }
                 }

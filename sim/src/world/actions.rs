@@ -4,7 +4,7 @@
 //! no effect. Each action counts as an event, between the last event and the next. Random faults
 //! have the same effects but follow a plan (`inject`).
 
-use super::{MAIN_INDEX, NO_CAUSE, World};
+use super::{GroupMut, MAIN_INDEX, NO_CAUSE};
 
 use crate::action::{self, Action, ActionError};
 use crate::disk::NextWrite;
@@ -16,13 +16,13 @@ use raftwerk_core::{Members, NodeId, ReadPath};
 use raftwerk_node::{ReadSubject, ReplicaInput, ReplicaRequest};
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Frozen, Up};
 
-impl World {
+impl GroupMut<'_> {
     /// Applies an action now.
     ///
     /// # Errors
     /// The action is not possible in the current state. The world is then unchanged.
     pub fn act(&mut self, action: &Action) -> Result<(), ActionError> {
-        self.act_at(action, self.now)
+        self.act_at(action, self.world.now)
     }
 
     /// Applies an action at time `at`, clamped between now and the next event.
@@ -35,7 +35,7 @@ impl World {
         self.record_action(action.clone());
         self.execute_action(action);
         if action.changes_links() {
-            self.record_cuts();
+            self.world.record_cuts();
         }
         self.end_event();
         Ok(())
@@ -56,7 +56,7 @@ impl World {
     fn hint(&mut self, node: u64, hint: ReplicaInput) {
         let node_index = node as usize - 1;
         if self.nodes[node_index].condition == Up {
-            self.begin_event_at(self.now);
+            self.begin_event_at(self.world.now);
             self.feed(node_index, NO_CAUSE, hint);
             self.end_event();
         }
@@ -65,34 +65,36 @@ impl World {
     /// Starts an external event at time `at`, clamped between now and the next event.
     pub(super) fn begin_event_at(&mut self, at: u64) {
         // With no next event, allow any time below `u64::MAX`, which means "never".
-        let latest = self.next_time().unwrap_or(u64::MAX - 1);
-        self.begin_event(at.clamp(self.now, latest.max(self.now)));
+        let latest = self.world.next_time().unwrap_or(u64::MAX - 1);
+        self.begin_event(at.clamp(self.world.now, latest.max(self.world.now)));
     }
 
     /// Ends all faults and stops injecting new ones: nodes run and are never busy for long, disks
     /// and links work, no message is lost, and clocks do not drift.
     fn stop_faults(&mut self) {
         // Even a node that the fault plan has crashed permanently restarts.
-        self.faults.allow_restart();
+        self.world.faults.allow_restart();
         self.stop_transient_faults();
     }
 
     /// Like `stop_faults`, but a permanently failed node stays down.
     fn stop_transient_faults(&mut self) {
-        self.faults.stop();
+        self.world.faults.stop();
         self.schedule_faults();
         // A leader that is busy for an election timeout cannot stay leader (paper 5.6), so limit
         // busy periods to a tenth of that timeout.
         let busy_limit = self.setup.timing.election_min.0 / 10;
-        self.host_model.busy_max = self.host_model.busy_max.min(busy_limit);
-        let model = &mut self.network.model;
+        self.world.host_model.busy_max = self.world.host_model.busy_max.min(busy_limit);
+        let model = &mut self.world.network.model;
         model.loss_per_million = 0;
         model.reorder_per_million = 0;
         model.foreign_per_million = 0;
         // Remove the delay and loss overrides of all links.
-        self.network.overrides.set(None, None);
-        self.network.heal();
-        self.network.unclog_all(&mut self.queue, self.now);
+        self.world.network.overrides.set(None, None);
+        self.world.network.heal();
+        self.world
+            .network
+            .unclog_all(&mut self.world.queue, self.world.now);
         for node in 1..=self.setup.nodes {
             let replica = &mut self.nodes[node as usize - 1];
             // Cancel the disk faults that have not taken effect yet, and lift the space limit.
@@ -133,17 +135,31 @@ impl World {
             Action::Restore { from, to } => self.restore_links(&[(*from, *to)]),
             Action::Partition(sides) => self.partition(sides),
             Action::Heal => {
-                self.network.heal();
-                self.network.unclog_all(&mut self.queue, self.now);
+                self.world.network.heal();
+                self.world
+                    .network
+                    .unclog_all(&mut self.world.queue, self.world.now);
             }
             // A clogged link queues its messages instead of dropping them.
-            Action::Clog { from, to } => self.network.clog(*from, *to),
+            Action::Clog { from, to } => self.world.network.clog(*from, *to),
             Action::Unclog { from, to } => self.unclog(*from, *to),
-            Action::Drop(id) => self.network.drop_message(*id),
-            Action::Deliver(id) => self.network.deliver_now(&mut self.queue, self.now, *id),
-            Action::Duplicate(id) => self.network.duplicate(&mut self.queue, self.now, *id),
-            Action::Hold(id) => self.network.hold(*id),
-            Action::Release(id) => self.network.release(&mut self.queue, self.now, *id),
+            Action::Drop(id) => self.world.network.drop_message(*id),
+            Action::Deliver(id) => {
+                self.world
+                    .network
+                    .deliver_now(&mut self.world.queue, self.world.now, *id)
+            }
+            Action::Duplicate(id) => {
+                self.world
+                    .network
+                    .duplicate(&mut self.world.queue, self.world.now, *id)
+            }
+            Action::Hold(id) => self.world.network.hold(*id),
+            Action::Release(id) => {
+                self.world
+                    .network
+                    .release(&mut self.world.queue, self.world.now, *id)
+            }
             Action::Transfer { node, to } => self.request_transfer(*node, *to),
             Action::Reconfigure {
                 node,
@@ -176,7 +192,7 @@ impl World {
             Action::CorruptSnapshot(node) => self.corrupt_snapshot(*node),
             Action::SetClockRate { node, rate } => self.set_clock_rate(*node, *rate),
             Action::Join(node) => self.join(*node),
-            Action::Link { ends, quality } => self.network.overrides.set(*ends, *quality),
+            Action::Link { ends, quality } => self.world.network.overrides.set(*ends, *quality),
             Action::Timeouts(timeouts) => self.set_timeouts(timeouts.as_ref()),
             Action::JumpClock { node, by } => self.jump_clock(*node, *by),
             // In a sharded cluster, nodes propose new routing tables on their own. A Raft group
@@ -184,6 +200,7 @@ impl World {
             // entry is recorded as its difference from the settings in the node's store.
             Action::Propose { node, entry } => {
                 let entry = self
+                    .as_view()
                     .store(*node)
                     .and_then(|store| action::entry::decode_delta(entry, store));
                 let entry = entry.expect("validation has decoded the entry");
@@ -201,7 +218,8 @@ impl World {
             }
             Action::Request { client, node, op } => {
                 let client_index = *client as usize - 1;
-                let (client, mut env) = self.groups.client_and_env(client_index, self.now);
+                let (client, mut env) =
+                    self.world.groups[self.index].client_and_env(client_index, self.world.now);
                 if let Some((node, request)) = client.start(&mut env, *node, op.clone()) {
                     self.send_request(client_index, node, request);
                 }
@@ -215,9 +233,9 @@ impl World {
     pub(super) fn crash(&mut self, node: u64) {
         let node_index = node as usize - 1;
         if self.index == MAIN_INDEX {
-            self.end_process(node);
+            self.world.end_process(node);
         }
-        let now = self.now;
+        let now = self.world.now;
         let model = self.setup.disk;
         self.node_mut(node_index).crash(now, &model);
         self.checks.on_crash(node);
@@ -238,7 +256,9 @@ impl World {
         self.nodes[node_index].condition = Up;
         self.mirror_to_ranges(node, Action::Thaw);
         for envelope in std::mem::take(&mut self.nodes[node_index].inbox) {
-            self.network.requeue(&mut self.queue, self.now, envelope);
+            self.world
+                .network
+                .requeue(&mut self.world.queue, self.world.now, envelope);
         }
         self.schedule_node(node_index);
     }
@@ -268,14 +288,18 @@ impl World {
 
     pub(super) fn set_clock_rate(&mut self, node: u64, rate: u32) {
         let node_index = node as usize - 1;
-        self.groups.nodes[node_index].clock.set_rate(self.now, rate);
+        self.world.groups[self.index].nodes[node_index]
+            .clock
+            .set_rate(self.world.now, rate);
         self.mirror_to_ranges(node, |node| Action::SetClockRate { node, rate });
         self.schedule_node(node_index);
     }
 
     pub(super) fn jump_clock(&mut self, node: u64, by: u64) {
         let node_index = node as usize - 1;
-        self.groups.nodes[node_index].clock.jump(self.now, by);
+        self.world.groups[self.index].nodes[node_index]
+            .clock
+            .jump(self.world.now, by);
         self.mirror_to_ranges(node, |node| Action::JumpClock { node, by });
         self.schedule_node(node_index);
     }
@@ -293,30 +317,34 @@ impl World {
     fn set_links_cut(&mut self, links: &[(u64, u64)], cut: bool) {
         links
             .iter()
-            .for_each(|(from, to)| self.network.set_cut(*from, *to, cut));
+            .for_each(|(from, to)| self.world.network.set_cut(*from, *to, cut));
     }
 
     /// Releases all messages queued in one direction of a link.
     pub(super) fn unclog(&mut self, from: u64, to: u64) {
-        self.network.unclog(&mut self.queue, self.now, from, to);
+        self.world
+            .network
+            .unclog(&mut self.world.queue, self.world.now, from, to);
     }
 
     /// Replaces all cuts with a partition. Nodes that are on none of the `sides` form one more
     /// side.
     fn partition(&mut self, sides: &[Vec<u64>]) {
-        self.network.heal();
+        self.world.network.heal();
         let side_of = |node: u64| sides.iter().position(|side| side.contains(&node));
         for from in 1..=self.setup.nodes {
             for to in 1..=self.setup.nodes {
                 let is_cut = side_of(from) != side_of(to);
-                self.network.set_cut(from, to, is_cut);
+                self.world.network.set_cut(from, to, is_cut);
             }
         }
     }
 
     /// Brings a crashed or frozen node back, unless it has failed permanently or has no disk.
     pub(super) fn restart_or_resume(&mut self, node: u64) {
-        if self.faults.failed_node() == Some(node) || !self.nodes[node as usize - 1].is_present() {
+        if self.world.faults.failed_node() == Some(node)
+            || !self.nodes[node as usize - 1].is_present()
+        {
             return;
         }
         match self.nodes[node as usize - 1].condition {

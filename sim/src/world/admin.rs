@@ -4,7 +4,7 @@
 //! No client sent the request, so the response is discarded. An accepted request still gets a
 //! ticket, which must be resolved.
 
-use super::World;
+use super::GroupMut;
 use crate::action::ActionError;
 use crate::faults::{AdminAction, AdminRequest};
 use crate::node::Caller;
@@ -12,7 +12,7 @@ use crate::node::Caller;
 use raftwerk_core::{Members, Raft, Refusal, Ticket, Time};
 use raftwerk_node::{self as runtime, ReplicaRequest};
 
-impl World {
+impl GroupMut<'_> {
     /// Asks a node to transfer leadership.
     pub(super) fn request_transfer(&mut self, node: u64, to: Option<u64>) {
         self.submit_admin_request(node, runtime::AdminRequest::Transfer(to));
@@ -51,7 +51,7 @@ impl World {
         let mut raft = self.node(node as usize - 1).raft().cloned();
         // Any unused request ID will do, since the copy is discarded.
         let ticket = Ticket(u64::MAX);
-        let now = self.nodes[node as usize - 1].time(self.now);
+        let now = self.nodes[node as usize - 1].time(self.world.now);
         let result = raft.as_mut().map(|raft| request(raft, now, ticket));
         match result {
             Some(Ok(())) => Ok(()),

@@ -1,6 +1,6 @@
 //! Lets a platform simulate bootstrap, mixed versions and lost disks.
 
-use super::World;
+use super::{GroupMut, World};
 use raftwerk_core::{Durable, Members, Payload};
 use raftwerk_kv::{Request, Store};
 use raftwerk_node::admission::{Levels, UsedIds};
@@ -44,6 +44,15 @@ impl World {
         &mut self.machines[machine as usize - 1].member_registry
     }
 
+    /// Whether a running machine ignores Raft messages because it is not admitted to the cluster:
+    /// its peers have yet to accept its handshake, or have reported that it lost its disk.
+    pub(crate) fn is_excluded(&self, machine: u64) -> bool {
+        self.admission(machine)
+            .is_some_and(|admission| !admission.is_open())
+    }
+}
+
+impl GroupMut<'_> {
     /// Gives a stopped node its first disk, or a replacement under the same ID. The old disk still
     /// counts for past commits.
     pub fn format_disk(&mut self, node: u64, log: Durable, is_replacement: bool) {
@@ -51,12 +60,5 @@ impl World {
         replica.has_lost_disk = is_replacement;
         replica.wipe_keeping_copy(log);
         self.checks.on_new_disk(node);
-    }
-
-    /// Whether a running machine ignores Raft messages because it is not admitted to the cluster:
-    /// its peers have yet to accept its handshake, or have reported that it lost its disk.
-    pub(crate) fn is_excluded(&self, machine: u64) -> bool {
-        self.admission(machine)
-            .is_some_and(|admission| !admission.is_open())
     }
 }

@@ -4,7 +4,7 @@
 //! [`NodeEvent::Replied`](crate::NodeEvent::Replied) with that number, from the replica that served
 //! it. All functions panic if there is no such node.
 
-use super::{NO_CAUSE, World};
+use super::{GroupMut, GroupView, NO_CAUSE};
 use crate::action::{self, Action};
 use crate::node::Caller;
 use raftwerk_core::{Members, NodeId, Time};
@@ -56,20 +56,22 @@ pub(crate) fn lock_event(number: u64, step: LockStep) -> (usize, CallEvent) {
     )
 }
 
-impl World {
+impl GroupView<'_> {
     /// Whether a node accepts input now.
-    pub(super) fn accepts_input(&self, node: u64) -> bool {
+    pub(super) fn accepts_input(self, node: u64) -> bool {
         let node = &self.nodes[node as usize - 1];
         node.condition == NodeCondition::Up && node.busy_until.is_none()
     }
+}
 
+impl GroupMut<'_> {
     /// Sends a test workload's request to a node's replica, as one event. The reply carries
     /// `number`. Returns false if the node accepts no input now.
     pub fn call(&mut self, node: u64, number: u64, request: ReplicaRequest) -> bool {
-        if !self.accepts_input(node) {
+        if !self.as_view().accepts_input(node) {
             return false;
         }
-        self.begin_event(self.now);
+        self.begin_event(self.world.now);
         let group = self.index;
         // The caller waits for the reply without a deadline.
         let until = Time::NEVER;
@@ -101,7 +103,8 @@ impl World {
             number,
             until: node.time(deadline),
         };
-        self.send_input(node.machine_id, Input::Call(call, caller));
+        self.world
+            .send_input(node.machine_id, Input::Call(call, caller));
         true
     }
 
@@ -124,7 +127,7 @@ impl World {
             LockInput::Wrote(revision) => Input::LockWriteDone(number, revision),
             LockInput::Leave => Input::LeaveLock(number),
         };
-        self.send_input(machine, input);
+        self.world.send_input(machine, input);
     }
 
     /// Takes the events of calls and lock waiters that have not been taken yet.
@@ -135,7 +138,7 @@ impl World {
     /// Sends a request to a node's replica, and performs the resulting outputs.
     pub(super) fn request(&mut self, node: u64, request: ReplicaRequest, caller: Caller) {
         let node_index = node as usize - 1;
-        let now = self.nodes[node_index].time(self.now);
+        let now = self.nodes[node_index].time(self.world.now);
         if self
             .node_mut(node_index)
             .submit(now, request, caller)
@@ -172,7 +175,7 @@ impl World {
                 }
                 _ => true,
             });
-            self.begin_event(self.now);
+            self.begin_event(self.world.now);
             if let Some(action) = action {
                 self.record_action(action);
             }
@@ -195,7 +198,7 @@ impl World {
         Some(match request {
             ReplicaRequest::Write(entry) => Action::Propose {
                 node,
-                entry: action::entry::encode_delta(entry, self.store(node)?),
+                entry: action::entry::encode_delta(entry, self.as_view().store(node)?),
             },
             // A process reads only to confirm that its routing table is current.
             ReplicaRequest::Read { .. } => Action::ConfirmMap(node),
@@ -205,7 +208,7 @@ impl World {
             ReplicaRequest::Admin(AdminRequest::Transfer(to)) => Action::Transfer { node, to: *to },
             ReplicaRequest::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),
             ReplicaRequest::Admin(AdminRequest::Change(change)) => {
-                let active = &self.raft(node)?.view().membership()?.members;
+                let active = &self.as_view().raft(node)?.view().membership()?.members;
                 // The action names the whole new membership, so compute it from the single change.
                 let is_id_used = |_id: u64| false;
                 let target = apply_change(active, change, is_id_used).ok()?;
@@ -216,7 +219,7 @@ impl World {
 
     /// Feeds a node's replica the next work item from its process. Returns false if there is none.
     fn step_queued_work(&mut self, node_index: usize) -> bool {
-        let now = self.nodes[node_index].time(self.now);
+        let now = self.nodes[node_index].time(self.world.now);
         let had_work =
             self.node_mut(node_index)
                 .process_and_host()

@@ -1,13 +1,13 @@
 //! Disk faults: a wiped disk, whose machine returns as a new node (pitfall D9), and corrupt logs,
 //! snapshots and hard state (D3).
 
-use super::World;
+use super::GroupMut;
 use crate::disk::NextWrite;
 use crate::faults::Class;
 use crate::node::{Node, Presence};
 use raftwerk_core::Durable;
 
-impl World {
+impl GroupMut<'_> {
     /// The index of the next spare node.
     fn next_spare(&self) -> Option<usize> {
         let is_spare = |node: &Node| node.presence == Presence::Spare;
@@ -65,9 +65,11 @@ impl World {
         // The machine returns under the ID of an unused spare node.
         if let Some(spare_index) = self.next_spare() {
             self.nodes[spare_index].presence = Presence::Present;
-            self.faults
-                .wipe
-                .on_machine_returned(self.now, node, spare_index as u64 + 1);
+            self.world.faults.wipe.on_machine_returned(
+                self.world.now,
+                node,
+                spare_index as u64 + 1,
+            );
             self.schedule_faults();
             self.boot(spare_index);
         }

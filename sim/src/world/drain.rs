@@ -1,6 +1,6 @@
 //! Feeds an input to a replica and turns its outputs into writes, messages and responses.
 
-use super::{NO_CAUSE, TraceEventId, World};
+use super::{GroupMut, NO_CAUSE, TraceEventId};
 use crate::checks::Check;
 use crate::network::{Content, Endpoint, Reply};
 use crate::node_events::NodeEvent;
@@ -9,7 +9,7 @@ use raftwerk_node::ReplicaInput;
 use raftwerk_node::node::{ReplicaOutput, ReplicaWork};
 use raftwerk_wire::view::EventView;
 
-impl World {
+impl GroupMut<'_> {
     /// Feeds one input to a running node and performs its outputs. `cause` is the ID of the
     /// triggering trace event.
     pub(super) fn feed(&mut self, node_index: usize, cause: TraceEventId, input: ReplicaInput) {
@@ -27,8 +27,8 @@ impl World {
             return;
         }
         let setup = self.setup.clone();
-        let now = self.now;
-        let is_tracing = self.is_tracing;
+        let now = self.world.now;
+        let is_tracing = self.world.is_tracing;
         // Only a real WAL records the applied index, from which the commit index is restored.
         let has_applied_index = self.nodes[node_index].disk.applied.is_some();
         let started = self.node_mut(node_index).start(&setup, now, is_tracing);
@@ -38,8 +38,8 @@ impl World {
             return;
         }
         // Report the start to the test workloads, and check the recovered state.
-        let group = &mut *self.groups;
-        let node = group.nodes[node_index].with_process(&self.machines);
+        let group = &mut self.world.groups[self.index];
+        let node = group.nodes[node_index].with_process(&self.world.machines);
         if let Some(store) = node.store() {
             group
                 .checks
@@ -59,7 +59,7 @@ impl World {
     pub(super) fn drain(&mut self, node_index: usize, cause: TraceEventId) {
         let old_write_count = self.nodes[node_index].disk.pending_count();
         let group = self.nodes[node_index].group;
-        let now = self.nodes[node_index].time(self.now);
+        let now = self.nodes[node_index].time(self.world.now);
 
         // First let the replica pass the requests that it has batched to its core.
         if let Some((process, mut host)) = self.node_mut(node_index).process_and_host()
@@ -91,8 +91,9 @@ impl World {
                         // Apply no more entries, but handle the remaining outputs.
                         continue;
                     }
-                    let mut node = self.groups.borrow_node(node_index, &mut self.machines);
-                    let is_instant = node.begin_apply(self.now, &self.host_model);
+                    let mut node = self.world.groups[self.index]
+                        .borrow_node(node_index, &mut self.world.machines);
+                    let is_instant = node.begin_apply(self.world.now, &self.world.host_model);
                     if is_instant {
                         self.apply(node_index, cause);
                     }
@@ -103,7 +104,7 @@ impl World {
                     }
                 }
                 Some(ReplicaOutput::Snapshot(meta)) => {
-                    let now = self.now;
+                    let now = self.world.now;
                     let model = self.setup.snapshots;
                     self.node_mut(node_index).begin_snapshot(now, *meta, &model);
                 }
@@ -112,11 +113,11 @@ impl World {
         self.node_mut(node_index).end_old_streams();
         self.attribute_causes(node_index, cause, old_write_count);
         self.schedule_node(node_index);
-        let group = &mut *self.groups;
+        let group = &mut self.world.groups[self.index];
         group.nodes[node_index].summary =
             group
                 .checks
-                .on_drained(&group.nodes, &self.machines, node_index);
+                .on_drained(&group.nodes, &self.world.machines, node_index);
         // A core *fences* itself, that is, stops permanently, after a write error.
         let is_fenced = |raft: &Raft| raft.view().fenced().is_some();
         if self.nodes[node_index].has_failed_write
@@ -145,15 +146,15 @@ impl World {
         if replica.raft().view().commit().0 > node.summary.commit {
             // Polling alone has advanced the commit index, which a membership change can cause. The
             // checks must record those commits before any client gets a response, so run them now.
-            self.groups.check_input(node_index, &self.machines);
+            self.world.groups[self.index].check_input(node_index, &self.world.machines);
         }
         true
     }
 
     /// Performs one output of a core. The replica has already handled those that are ignored here.
     fn handle_core_output(&mut self, node_index: usize, output: Output) {
-        let group = &mut *self.groups;
-        let node = group.nodes[node_index].with_process(&self.machines);
+        let group = &mut self.world.groups[self.index];
+        let node = group.nodes[node_index].with_process(&self.world.machines);
         let raft = node.raft().expect("the core just emitted this output");
         match output {
             Output::Write(write) => group.nodes[node_index].disk.submit(write, NO_CAUSE),
@@ -233,18 +234,18 @@ impl World {
     /// `old_write_count` is the number of writes that were already pending before the input.
     fn attribute_causes(&mut self, node_index: usize, cause: TraceEventId, old_write_count: usize) {
         self.collect_trace_events(node_index, cause);
-        if !self.is_tracing {
-            self.network.slots_without_cause.clear();
+        if !self.world.is_tracing {
+            self.world.network.slots_without_cause.clear();
             return;
         }
         let timer = self.node(node_index).local_deadline();
-        let node = &mut self.groups.nodes[node_index];
-        let newest_event = self.step_events.last();
+        let node = &mut self.world.groups[self.index].nodes[node_index];
+        let newest_event = self.world.step_events.last();
         let node_event = newest_event.filter(|event| event.event.node.0 == node.id);
         let new_cause = node_event.map_or(cause, |event| event.id);
         node.disk
             .set_cause_of_new_writes(old_write_count, new_cause);
-        self.network.set_cause_of_new_messages(new_cause);
+        self.world.network.set_cause_of_new_messages(new_cause);
         // Label the batch of entries to apply only if it has no cause yet, and the timer only if
         // its deadline has changed.
         if node.apply_cause == NO_CAUSE {
@@ -258,23 +259,24 @@ impl World {
 
     /// Collects a core's trace events, all of which are attributed to `cause`.
     pub(super) fn collect_trace_events(&mut self, node_index: usize, cause: TraceEventId) {
-        if !self.is_tracing {
+        if !self.world.is_tracing {
             return;
         }
         let step = self.events;
-        let mut node = self.groups.borrow_node(node_index, &mut self.machines);
+        let mut node =
+            self.world.groups[self.index].borrow_node(node_index, &mut self.world.machines);
         let group = node.group;
         while let Some(mut event) = node
             .process_mut()
             .and_then(|process| process.poll_event(group))
         {
             // Use simulation time, so that events of different nodes are comparable.
-            event.at = Time(self.now);
-            self.trace_count += 1;
-            node.last_event = self.trace_count;
-            let id = self.trace_count;
+            event.at = Time(self.world.now);
+            self.world.trace_count += 1;
+            node.last_event = self.world.trace_count;
+            let id = self.world.trace_count;
             let cause = (cause != NO_CAUSE).then_some(cause);
-            self.step_events.push(EventView {
+            self.world.step_events.push(EventView {
                 id,
                 step,
                 cause,
@@ -284,7 +286,7 @@ impl World {
         // External checkers (observers) normally read `step_events` when the simulation event ends.
         // If machines run whole server processes, an event of another Raft group may begin before
         // that and clear the list, so let the checkers read it now.
-        if self.machines[0].runs_event_loop {
+        if self.world.machines[0].runs_event_loop {
             self.notify_observers();
         }
     }

@@ -5,7 +5,7 @@
 //! before a single drain, as the core's contract allows (`raftwerk_core::io`). A frozen host
 //! processes nothing until it resumes.
 
-use super::{NO_CAUSE, TraceEventId, World};
+use super::{GroupMut, NO_CAUSE, TraceEventId};
 use crate::checks::Arrival;
 use crate::disk::SyncResult;
 use crate::network::{ClientRequest, Content, Endpoint, Envelope, ReplyBody};
@@ -31,10 +31,13 @@ enum LocalEvent {
     Resend,
 }
 
-impl World {
+impl GroupMut<'_> {
     /// Drops an arriving message, delivers it, or queues it at a busy or frozen node.
     pub(super) fn arrive(&mut self, envelope: Envelope) {
-        if envelope.lost || self.network.blocks(&envelope) || !self.is_accepted(&envelope) {
+        if envelope.lost
+            || self.world.network.blocks(&envelope)
+            || !self.world.is_accepted(&envelope)
+        {
             return;
         }
         let node_index = match envelope.to {
@@ -43,10 +46,10 @@ impl World {
                 return self.deliver_to_client(client as usize - 1, envelope);
             }
         };
-        let now = self.now;
-        let node = &mut self.groups.nodes[node_index];
+        let now = self.world.now;
+        let node = &mut self.world.groups[self.index].nodes[node_index];
         let must_wait = match node.condition {
-            NodeCondition::Up => node.draw_is_busy(now, &self.host_model),
+            NodeCondition::Up => node.draw_is_busy(now, &self.world.host_model),
             NodeCondition::Frozen => true,
             NodeCondition::Crashed | NodeCondition::Unknown => return,
         };
@@ -65,20 +68,20 @@ impl World {
         let machine = self.nodes[node_index].machine_id;
         // Some tests mirror the simulated disk to real files. Their hook must write those files
         // before the fsync is reported. If the hook fails, the machine crashes.
-        if self.nodes[node_index].sync_due() <= self.now
-            && !self.run_hooks_or_crash(machine, |platform, world| {
+        if self.nodes[node_index].sync_due() <= self.world.now
+            && !self.world.run_hooks_or_crash(machine, |platform, world| {
                 platform.before_sync(world, machine)
             })
         {
             return;
         }
 
-        let now = self.now;
-        let node = &mut self.groups.nodes[node_index];
+        let now = self.world.now;
+        let node = &mut self.world.groups[self.index].nodes[node_index];
         if node.busy_until.is_some_and(|until| until <= now) {
             return self.process_backlog(node_index);
         }
-        if node.draw_is_busy(now, &self.host_model) {
+        if node.draw_is_busy(now, &self.world.host_model) {
             return self.schedule_node(node_index);
         }
         let [(_, earliest), ..] = self.local_events(node_index);
@@ -89,9 +92,9 @@ impl World {
     /// Ends a host's busy period. Feeds all inputs that have waited to the core, and only then
     /// handles the core's outputs (`drain`).
     fn process_backlog(&mut self, node_index: usize) {
-        let now = self.now;
+        let now = self.world.now;
         let local_events = self.local_events(node_index);
-        let node = &mut self.groups.nodes[node_index];
+        let node = &mut self.world.groups[self.index].nodes[node_index];
         node.busy_until = None;
         // A real host may see its disk and timer events anywhere among its messages. So split the
         // messages at a random point, and handle those events between the two parts.
@@ -139,9 +142,9 @@ impl World {
         match envelope.content {
             Content::Peer(message) => {
                 let node = self.node(node_index);
-                let raft = node
-                    .raft()
-                    .filter(|_| !node.is_paused(self.now) && !self.is_excluded(node.machine_id));
+                let raft = node.raft().filter(|_| {
+                    !node.is_paused(self.world.now) && !self.world.is_excluded(node.machine_id)
+                });
                 // The checks of the election timer compare the core's state before and after the
                 // message, so save that state in `arrival`. Skip those checks if the message will
                 // never reach the core: the replica is paused, or its machine is not admitted to
@@ -151,10 +154,10 @@ impl World {
                     self.checks.on_arrival(arrival);
                 }
                 self.handle_input(node_index, envelope.cause, ReplicaInput::Message(message));
-                let group = &mut *self.groups;
-                let node = group.nodes[node_index].with_process(&self.machines);
+                let group = &mut self.world.groups[self.index];
+                let node = group.nodes[node_index].with_process(&self.world.machines);
                 if let (Some(arrival), Some(raft)) = (arrival, node.raft()) {
-                    let now = node.time(self.now);
+                    let now = node.time(self.world.now);
                     group.checks.on_handled(raft, now, arrival);
                 }
                 envelope.cause
@@ -190,7 +193,7 @@ impl World {
         input: ReplicaInput,
     ) {
         if self.node(node_index).replica().is_some() {
-            let now = self.now;
+            let now = self.world.now;
             self.node_mut(node_index).input(now, input);
             self.after_input(node_index, cause);
         }
@@ -200,7 +203,7 @@ impl World {
     /// outputs.
     pub(super) fn after_input(&mut self, node_index: usize, cause: TraceEventId) {
         self.collect_trace_events(node_index, cause);
-        self.groups.check_input(node_index, &self.machines);
+        self.world.groups[self.index].check_input(node_index, &self.world.machines);
     }
 
     /// Completes the pending write now, regardless of its scheduled time.
@@ -261,13 +264,13 @@ impl World {
 
     /// Applies the pending batch to the state machine.
     pub(super) fn apply(&mut self, node_index: usize, cause: TraceEventId) {
-        let now = self.now;
+        let now = self.world.now;
         self.node_mut(node_index).apply(now);
         self.after_input(node_index, cause);
     }
 
     fn handle_client_request(&mut self, node_index: usize, request: ClientRequest) -> TraceEventId {
-        let now = self.nodes[node_index].time(self.now);
+        let now = self.nodes[node_index].time(self.world.now);
         if let Some(reply) = self.node_mut(node_index).handle_request(now, request) {
             // Only a stale read is served at once. Its reply states a maximum `age` of the data,
             // which the checks verify, allowing for clock drift.
@@ -284,15 +287,16 @@ impl World {
     /// Schedules the node's next event, after starting the pending work of its disk and state
     /// machine.
     pub(super) fn schedule_node(&mut self, node_index: usize) {
-        let now = self.now;
+        let now = self.world.now;
         let model = self.setup.disk;
-        let node = &mut self.groups.nodes[node_index];
+        let node = &mut self.world.groups[self.index].nodes[node_index];
         if node.condition == NodeCondition::Up {
             node.start_sync(now, &model);
         }
         let due = self.node(node_index).due();
         let due = if due == NEVER { NEVER } else { due.max(now) };
-        self.queue.set(self.groups.selected, node_index, due);
-        self.schedule_process(self.nodes[node_index].machine_id);
+        self.world.queue.set(self.index, node_index, due);
+        self.world
+            .schedule_process(self.nodes[node_index].machine_id);
     }
 }

@@ -1,16 +1,16 @@
 //! Starts and ends the faults that the fault plan schedules.
 
-use super::World;
+use super::GroupMut;
 use crate::disk::NextWrite;
 use crate::faults::{ClusterState, Fault};
 use crate::node::Node;
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
 
-impl World {
+impl GroupMut<'_> {
     /// Ends an expired fault or, if there is none, injects the next fault.
     pub(super) fn on_fault_due(&mut self) {
         let nodes = self.setup.nodes;
-        if let Some(fault) = self.faults.take_expired(self.now) {
+        if let Some(fault) = self.world.faults.take_expired(self.world.now) {
             self.record_fault_end(fault);
             match fault {
                 Fault::Crash(node) | Fault::Freeze(node) | Fault::Restart(node) => {
@@ -40,7 +40,11 @@ impl World {
                 stalled: count_nodes(|node| node.stalled) as u64,
                 leader_set: self.leader_set(),
             };
-            if let Some(fault) = self.faults.draw(self.now, &self.groups.setup.faults, state) {
+            if let Some(fault) = self.world.faults.draw(
+                self.world.now,
+                &self.world.groups[self.index].setup.faults,
+                state,
+            ) {
                 self.inject(fault);
             }
         }
@@ -69,7 +73,7 @@ impl World {
                 condition(node) == Crashed
             }
             Fault::Freeze(node) | Fault::TimeOut(node) => condition(node) != Up,
-            Fault::Clog(from, to) => self.network.is_clogged(from, to),
+            Fault::Clog(from, to) => self.world.network.is_clogged(from, to),
             _ => false,
         };
         if has_no_effect {
@@ -81,10 +85,10 @@ impl World {
             fault
         {
             let is_sent = self.send_admin_request(request);
-            self.injected.count_if(fault.class(), is_sent);
+            self.world.injected.count_if(fault.class(), is_sent);
             return;
         }
-        self.injected.count(fault.class());
+        self.world.injected.count(fault.class());
         match fault {
             // All three begin with a crash. They differ in when, or whether, the node starts again.
             Fault::Crash(node) | Fault::Restart(node) | Fault::FailPermanently(node) => {
@@ -93,7 +97,7 @@ impl World {
             Fault::Freeze(node) => self.freeze(node),
             Fault::TimeOut(node) => self.time_out(node),
             Fault::Stall(node) => self.set_disk_stalled(node, true),
-            Fault::Clog(from, to) => self.network.clog(from, to),
+            Fault::Clog(from, to) => self.world.network.clog(from, to),
             Fault::FailDisk(node) => self.nodes[node as usize - 1].fails_next_write = true,
             Fault::Wipe(node) => self.wipe(node),
             Fault::CorruptRecord(node, distance_from_end) => {

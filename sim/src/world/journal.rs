@@ -1,7 +1,7 @@
 //! Records random faults and workload operations as timed actions, so that a run can be replayed
 //! without its fault plan and workload.
 
-use super::World;
+use super::{GroupMut, World};
 use crate::action::Action;
 use crate::faults::{AdminAction, AdminRequest, Fault};
 use crate::run::TimedAction;
@@ -14,13 +14,15 @@ impl World {
     #[must_use]
     pub fn recorded(setup: &Setup, traced: bool) -> World {
         let mut world = World::start(setup, traced);
-        world.journal = Some(Vec::new());
+        world.main_mut().journal = Some(Vec::new());
         world
     }
+}
 
-    /// Appends an action to the selected group's journal, if it has one.
+impl GroupMut<'_> {
+    /// Appends an action to the group's journal, if it has one.
     pub(super) fn record_action(&mut self, action: Action) {
-        let time = self.now - self.created_at;
+        let time = self.world.now - self.created_at;
         if let Some(journal) = &mut self.journal {
             journal.push(TimedAction { at: time, action });
         }
@@ -90,7 +92,7 @@ impl World {
                 let (from, to) = (to, from);
                 Action::Restore { from, to }
             }
-            Fault::Clog(from, to) if self.network.is_clogged(from, to) => {
+            Fault::Clog(from, to) if self.world.network.is_clogged(from, to) => {
                 Action::Unclog { from, to }
             }
             Fault::Clog(..) => return,
@@ -111,7 +113,9 @@ impl World {
 
     /// Records the action that brings a crashed or frozen node back, unless it is gone for good.
     fn record_node_return(&mut self, node: u64) {
-        if self.faults.failed_node() == Some(node) || !self.nodes[node as usize - 1].is_present() {
+        if self.world.faults.failed_node() == Some(node)
+            || !self.nodes[node as usize - 1].is_present()
+        {
             return;
         }
         match self.nodes[node as usize - 1].condition {

@@ -1,9 +1,9 @@
 //! Lets external checkers see every event of every group.
 
-use super::World;
+use super::{GroupMut, World};
 use std::fmt;
 
-type Observer = Box<dyn FnMut(&mut World)>;
+type Observer = Box<dyn FnMut(&mut GroupMut)>;
 
 #[derive(Default)]
 pub(super) struct Observers(Vec<Observer>);
@@ -22,18 +22,20 @@ impl fmt::Debug for Observers {
 }
 
 impl World {
-    /// Calls `observer` now, and at least once per event with that event's group selected. It may
+    /// Calls `observer` now with `main`, and at least once per event with that event's group. It may
     /// report violations, but must change nothing else.
-    pub fn observe(&mut self, mut observer: impl FnMut(&mut World) + 'static) {
-        observer(self);
+    pub fn observe(&mut self, mut observer: impl FnMut(&mut GroupMut) + 'static) {
+        observer(&mut self.main_mut());
         self.observers.0.push(Box::new(observer));
     }
+}
 
+impl GroupMut<'_> {
     pub(super) fn notify_observers(&mut self) {
-        let mut observers = std::mem::take(&mut self.observers);
+        let mut observers = std::mem::take(&mut self.world.observers);
         for observer in &mut observers.0 {
             observer(self);
         }
-        self.observers = observers;
+        self.world.observers = observers;
     }
 }

@@ -32,7 +32,7 @@ impl World {
     pub(super) fn send_reports(&mut self, from: u64, reports: &[LeaderReport]) {
         let is_due =
             !reports.is_empty() || self.now >= self.machines[from as usize - 1].next_heartbeat;
-        let is_sharded = self.setup.zones.is_some();
+        let is_sharded = self.main().setup.zones.is_some();
         if !is_due || !is_sharded {
             return;
         }
@@ -49,10 +49,10 @@ impl World {
     pub(super) fn forward(&mut self, from: u64, attempt: Attempt) {
         let to = attempt.node;
         let is_down = self.main_node(to).condition == Crashed;
-        let can_connect = self.reaches(from, to) && self.reaches(to, from);
+        let can_connect = self.main().reaches(from, to) && self.main().reaches(to, from);
         // Connections break at the message loss rate. In key migration tests, some break even if
         // no messages are lost.
-        let min_break_rate = if self.setup.has_migrations {
+        let min_break_rate = if self.main().setup.has_migrations {
             MIN_BREAKS_PER_MILLION
         } else {
             0
@@ -97,7 +97,7 @@ impl World {
                 self.send_in_order(machine, id.sender, Packet::Response(id, Ok(served.into())))
             }
             Caller::Workload { group, number, .. } => {
-                let events = &mut self.groups.all[group].checks.node_events;
+                let events = &mut self.groups[group].checks.node_events;
                 events.add(served.replica, &served.store, || {
                     NodeEvent::Replied(number, served.reply)
                 });

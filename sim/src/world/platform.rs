@@ -1,6 +1,6 @@
 //! Hooks for the layers beneath a process, such as real files or the bootstrap protocol.
 
-use super::{MAIN_INDEX, World};
+use super::World;
 use crate::Action;
 use crate::machine::Packet;
 use crate::network::{Content, Endpoint, Envelope};
@@ -18,7 +18,7 @@ use std::fmt;
 use std::rc::Rc;
 
 /// Test hooks beneath all server processes of a world, which add real files or the bootstrap
-/// protocol, for example. Hooks run in install order, and `world` addresses Raft group `main`.
+/// protocol, for example. Hooks run in install order.
 ///
 /// Except for [`accepts`](Self::accepts) and [`act`](Self::act), a hook returns false to make the
 /// process exit. It must not crash or start a machine itself.
@@ -29,7 +29,7 @@ pub trait Platform: Any {
         true
     }
 
-    /// A replica is about to start from its disk. Its group is selected.
+    /// A replica is about to start from its disk.
     fn start_replica(&mut self, world: &mut World, machine: u64, group: u32, replica: u64) -> bool {
         true
     }
@@ -147,7 +147,7 @@ impl World {
         // Take the existing hooks out, so that they do not see these crashes.
         let mut platforms = std::mem::take(&mut self.platforms);
         for machine in 1..=self.machines.len() as u64 {
-            let _ = self.act(&Action::Crash(machine));
+            let _ = self.main_mut().act(&Action::Crash(machine));
         }
         platforms.0.push(platform);
         self.platforms = platforms;
@@ -179,12 +179,10 @@ impl World {
         }
         // Take the platforms out, so that each can borrow the world mutably.
         let mut platforms = std::mem::take(&mut self.platforms);
-        let passed = self.in_group(MAIN_INDEX, |world| {
-            platforms
-                .0
-                .iter_mut()
-                .all(|platform| call(&mut **platform, world))
-        });
+        let passed = platforms
+            .0
+            .iter_mut()
+            .all(|platform| call(&mut **platform, self));
         self.platforms = platforms;
         passed
     }
@@ -197,7 +195,7 @@ impl World {
     ) -> bool {
         let survives = self.run_hooks(call);
         if !survives {
-            let crash = self.in_group(MAIN_INDEX, |world| world.act(&Action::Crash(machine)));
+            let crash = self.main_mut().act(&Action::Crash(machine));
             // The crash action is rejected if the machine is already down, because it failed to
             // start. The `before_crash` hooks must run in that case too.
             if crash.is_err() {
@@ -285,7 +283,7 @@ impl World {
         // destroyed, so mark the replica now.
         for (group, Replica { id, .. }) in replicas.iter().filter(|(_, replica)| replica.destroyed)
         {
-            self.in_replica(*group, *id, |world| world.mark_destroyed(*id));
+            self.group_of(*group, *id).mark_destroyed(*id);
         }
         self.machines[machine as usize - 1].replica_records = replicas;
     }

@@ -1,6 +1,6 @@
 //! Validates an action against the current state, before anything changes.
 
-use super::World;
+use super::GroupMut;
 use super::actions::members;
 use crate::action::{self, Action, ActionError, Op};
 use crate::network::{Endpoint, Envelope};
@@ -19,7 +19,7 @@ fn ensure(condition: bool, err: ActionError) -> Result<(), ActionError> {
     if condition { Ok(()) } else { Err(err) }
 }
 
-impl World {
+impl GroupMut<'_> {
     /// Checks that an action is possible now. Executing it may then assume that its IDs exist.
     pub(super) fn validate_action(&self, action: &Action) -> Result<(), ActionError> {
         match *action {
@@ -101,7 +101,7 @@ impl World {
             Action::Unclog { from, to } => {
                 self.validate_link(from, to)?;
                 ensure(
-                    self.network.is_clogged(from, to),
+                    self.world.network.is_clogged(from, to),
                     ActionError::LinkNotClogged(from, to),
                 )
             }
@@ -144,7 +144,7 @@ impl World {
             Action::Propose { node, ref entry } => {
                 self.require_running(node)?;
                 // `entry` is encoded as a difference from the settings in the node's store.
-                let store = self.store(node);
+                let store = self.as_view().store(node);
                 let decoded = store.and_then(|store| action::entry::decode_delta(entry, store));
                 ensure(decoded.is_some(), ActionError::StaleProposal(node))
             }
@@ -159,7 +159,10 @@ impl World {
     }
 
     fn require_in_flight(&self, id: u64) -> Result<&Envelope, ActionError> {
-        self.network.find(id).ok_or(ActionError::NoSuchMessage(id))
+        self.world
+            .network
+            .find(id)
+            .ok_or(ActionError::NoSuchMessage(id))
     }
 
     /// Fails if the message's link is *clogged*, that is, queues its messages instead of delivering
@@ -180,7 +183,7 @@ impl World {
     fn require_unclogged(&self, from: u64, to: u64) -> Result<(), ActionError> {
         self.validate_link(from, to)?;
         ensure(
-            !self.network.is_clogged(from, to),
+            !self.world.network.is_clogged(from, to),
             ActionError::LinkClogged(from, to),
         )
     }

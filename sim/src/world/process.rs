@@ -1,7 +1,7 @@
 //! Drives each machine's `Node` as the server's event loop does: start, advance, outputs, exit.
 
 use super::calls::lock_event;
-use super::{CallEvent, MAIN_INDEX, Notice, World};
+use super::{CallEvent, GroupMut, MAIN_INDEX, Notice, World};
 use crate::Action;
 use crate::machine::{Peer, ServedReply, node_options};
 use crate::node::{Caller, Node, Process, Stage};
@@ -38,7 +38,7 @@ impl World {
     /// A machine's replica of `main`, the Raft group that every machine runs. Its power state and
     /// clock are those of the whole machine.
     pub(crate) fn main_node(&self, machine: u64) -> &Node {
-        &self.groups.all[MAIN_INDEX].nodes[machine as usize - 1]
+        &self.groups[MAIN_INDEX].nodes[machine as usize - 1]
     }
 
     pub(super) fn process(&mut self, machine: u64) -> Option<&mut Process> {
@@ -80,55 +80,15 @@ impl World {
         }
     }
 
-    /// Prepares the start of a replica by running the test hooks that load its files. Every machine
-    /// has a replica of the Raft group `main`, whose start stands for that of the whole machine, so
-    /// for `main` this also creates the server process. Returns false if a hook fails.
-    pub(super) fn prepare_start(&mut self, node_index: usize) -> bool {
-        let Node {
-            id,
-            machine_id: machine,
-            group,
-            ..
-        } = self.nodes[node_index];
-        let group_index = self.index;
-        let mut options = node_options(&self.setup, machine);
-        if group == MAIN {
-            let has_started = self.run_hooks_or_crash(machine, |platform, world| {
-                platform.start_process(world, machine, &mut options)
-            });
-            if !has_started {
-                return false;
-            }
-        }
-        let has_files = self.run_hooks_or_crash(machine, |platform, world| {
-            world.in_group(group_index, |world| {
-                platform.start_replica(world, machine, group, id)
-            })
-        });
-        if !has_files {
-            return false;
-        }
-        if group == MAIN {
-            // In `main`, a replica has the same ID and index as its machine.
-            self.machines[node_index].process = Some(Rc::new(Process::new(options)));
-            // Tell the new process which range replicas its disk holds.
-            for (group, replica) in self.machines[node_index].replica_records.clone() {
-                self.send_input(machine, Input::Restore(group, replica));
-            }
-            self.wake(machine);
-        }
-        true
-    }
-
     /// Takes down a crashing machine's other replicas and its connections.
     pub(super) fn end_process(&mut self, id: u64) {
         if !self.machines[id as usize - 1].runs_event_loop {
             return;
         }
         self.before_crash(id);
-        self.mirror_to_ranges(id, Action::Crash);
+        self.main_mut().mirror_to_ranges(id, Action::Crash);
         // The machine's range replicas keep their logs, but must be started again.
-        let range_groups = self.groups.all[MAIN_INDEX + 1..].iter_mut();
+        let range_groups = self.groups[MAIN_INDEX + 1..].iter_mut();
         for replica in range_groups.flat_map(|group| &mut group.nodes) {
             if replica.machine_id == id && replica.stage == Stage::Started {
                 replica.stage = Stage::Created;
@@ -146,7 +106,7 @@ impl World {
 
     /// One loop iteration of a process. A frozen or busy machine schedules another when it resumes.
     pub(super) fn run_process(&mut self, id: u64) {
-        if !self.accepts_input(id) {
+        if !self.main().accepts_input(id) {
             return;
         }
         let machine_index = id as usize - 1;
@@ -188,12 +148,12 @@ impl World {
             Output::Failed(Caller::Forwarded(request), error) => {
                 self.reject(machine, request, error)
             }
-            Output::Failed(Caller::Workload { group, number, .. }, error) => self.groups.all[group]
+            Output::Failed(Caller::Workload { group, number, .. }, error) => self.groups[group]
                 .call_events
                 .push(CallEvent::Ended(number, error)),
             Output::Lock(number, step) => {
                 let (group, event) = lock_event(number, *step);
-                self.groups.all[group].call_events.push(event);
+                self.groups[group].call_events.push(event);
             }
             Output::RangesChanged(caller, outcome) => {
                 self.notify(Notice::RangesChanged(machine, caller, outcome))
@@ -250,6 +210,46 @@ impl World {
                 "node {machine} changes the members of group {group} using a stale range map"
             ));
         }
-        self.in_replica(group, replica, |world| world.drain_inputs(replica));
+        self.group_of(group, replica).drain_inputs(replica);
+    }
+}
+
+impl GroupMut<'_> {
+    /// Prepares the start of a replica by running the test hooks that load its files. Every machine
+    /// has a replica of the Raft group `main`, whose start stands for that of the whole machine, so
+    /// for `main` this also creates the server process. Returns false if a hook fails.
+    pub(super) fn prepare_start(&mut self, node_index: usize) -> bool {
+        let Node {
+            id,
+            machine_id: machine,
+            group,
+            ..
+        } = self.nodes[node_index];
+        let mut options = node_options(&self.setup, machine);
+        if group == MAIN {
+            let has_started = self.world.run_hooks_or_crash(machine, |platform, world| {
+                platform.start_process(world, machine, &mut options)
+            });
+            if !has_started {
+                return false;
+            }
+        }
+        let has_files = self.world.run_hooks_or_crash(machine, |platform, world| {
+            platform.start_replica(world, machine, group, id)
+        });
+        if !has_files {
+            return false;
+        }
+        if group == MAIN {
+            // In `main`, a replica has the same ID and index as its machine.
+            self.world.machines[node_index].process = Some(Rc::new(Process::new(options)));
+            // Tell the new process which range replicas its disk holds.
+            for (group, replica) in self.world.machines[node_index].replica_records.clone() {
+                self.world
+                    .send_input(machine, Input::Restore(group, replica));
+            }
+            self.world.wake(machine);
+        }
+        true
     }
 }

@@ -1,6 +1,6 @@
 //! Read-only queries: counters, progress and the state hash.
 
-use super::World;
+use super::{GroupView, World};
 use crate::faults::FaultCounts;
 use crate::node::NodeRef;
 use raftwerk_core::NodeId;
@@ -45,12 +45,14 @@ impl World {
     pub fn last_step_events(&self) -> &[EventView] {
         &self.step_events
     }
+}
 
+impl GroupView<'_> {
     /// The number of faults injected so far, by class.
     #[must_use]
-    pub fn injected(&self) -> FaultCounts {
-        let mut injected = self.injected;
-        injected.add(&self.network.injected);
+    pub fn injected(self) -> FaultCounts {
+        let mut injected = self.world.injected;
+        injected.add(&self.world.network.injected);
         for node in &self.nodes {
             injected.add(&node.injected);
             injected.add(&node.disk.injected);
@@ -59,7 +61,7 @@ impl World {
     }
 
     /// Nodes that detected log corruption and have not yet recovered from it.
-    pub(crate) fn nodes_with_corrupt_log(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn nodes_with_corrupt_log(self) -> impl Iterator<Item = u64> {
         let suspect = |node: &NodeRef| {
             let raft = node.raft();
             raft.is_some_and(|raft| raft.view().suspect().is_some())
@@ -69,7 +71,7 @@ impl World {
 
     /// Whether every existing node runs, and every member has applied everything up to an index.
     #[must_use]
-    pub fn applied_everywhere(&self, index: u64) -> bool {
+    pub fn applied_everywhere(self, index: u64) -> bool {
         let members = self.checks.members();
         let is_member = |id| members.is_none_or(|members| members.contains(NodeId(id)));
         let is_caught_up = |node: NodeRef| {
@@ -81,27 +83,9 @@ impl World {
     }
 
     /// How many committed entries the slowest node, member or not, has not applied.
-    pub(crate) fn max_apply_lag(&self) -> u64 {
+    pub(crate) fn max_apply_lag(self) -> u64 {
         let present = self.replicas().filter(|node| node.is_present());
         let applied = present.map(|node| node.applied()).min();
         self.committed().saturating_sub(applied.unwrap_or(0))
-    }
-
-    /// Up to `limit` keys from the node with the highest applied index.
-    #[must_use]
-    pub fn keys(&self, limit: usize) -> Vec<String> {
-        self.selected().keys(limit)
-    }
-
-    /// Hashes all state that affects future events. The result is platform-independent.
-    #[must_use]
-    pub fn hash(&self) -> u64 {
-        self.selected().hash()
-    }
-
-    /// The approximate memory cost of a clone, in bytes.
-    #[must_use]
-    pub fn memory_estimate(&self) -> u64 {
-        self.selected().memory_estimate()
     }
 }

@@ -3,7 +3,7 @@
 //! A simulated disk still decides when a write is reported as synced. The platform writes it to its
 //! files before that, and starts a crashed replica from those files.
 
-use super::{NO_CAUSE, World};
+use super::{GroupMut, GroupView, NO_CAUSE};
 use crate::checks::Check;
 use crate::snapshot::Snapshot;
 use raftwerk_core::{Durable, LogId, SnapshotMeta, Write};
@@ -24,25 +24,25 @@ pub struct SnapshotFiles<'a> {
 }
 
 /// All functions panic if there is no such node.
-impl World {
+impl<'a> GroupView<'a> {
     /// The state that a node's disk has reported as synced.
     #[must_use]
-    pub fn synced(&self, node: u64) -> Durable {
+    pub fn synced(self, node: u64) -> Durable {
         self.nodes[node as usize - 1].disk.device().read()
     }
 
     /// The writes that a node's disk has not yet reported as synced, oldest first.
-    pub fn unsynced(&self, node: u64) -> impl Iterator<Item = &Write> {
-        self.nodes[node as usize - 1].disk.unsynced()
+    pub fn unsynced(self, node: u64) -> impl Iterator<Item = &'a Write> {
+        self.group.nodes[node as usize - 1].disk.unsynced()
     }
 
     /// The snapshots of a node that need a file.
     #[must_use]
-    pub fn snapshot_files(&self, node: u64) -> SnapshotFiles<'_> {
+    pub fn snapshot_files(self, node: u64) -> SnapshotFiles<'a> {
         fn file(snapshot: &Arc<Snapshot>) -> (&SnapshotMeta, &[u8]) {
             (&snapshot.meta, &snapshot.bytes)
         }
-        let node = &self.nodes[node as usize - 1];
+        let node = &self.group.nodes[node as usize - 1];
         let (local, received) = node.snapshots.unsynced();
         let staged = node.disk.device().staged.iter();
         SnapshotFiles {
@@ -51,7 +51,9 @@ impl World {
             received: staged.chain(received).map(file).collect(),
         }
     }
+}
 
+impl GroupMut<'_> {
     /// Replaces the simulated disk of a replica that is about to start with the contents of its
     /// real files. `store` is the snapshot's state, and `applied` the WAL's last applied entry.
     pub fn restore_disk(
@@ -75,7 +77,7 @@ impl World {
         let node = &mut self.nodes[node_index];
         let was_low = std::mem::replace(&mut node.disk.uses_reserve, low);
         if low && !was_low && node.condition == NodeCondition::Up && node.busy_until.is_none() {
-            self.begin_event(self.now);
+            self.begin_event(self.world.now);
             self.feed(node_index, NO_CAUSE, ReplicaInput::DiskFull);
             self.end_event();
         }
@@ -90,7 +92,7 @@ impl World {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Action, Setup};
+    use crate::{Action, Setup, World};
     use raftwerk_core::{Entry, EntryBody, Term};
 
     /// Restarts a single-node group from a disk that records `applied` as the last applied entry,
@@ -100,15 +102,17 @@ mod tests {
         let nodes = 1;
         let seed = 0;
         let mut world = World::new(&Setup::playground(nodes, seed));
-        world.act(&Action::Crash(1)).unwrap();
-        let mut durable = world.synced(1);
+        world.main_mut().act(&Action::Crash(1)).unwrap();
+        let mut durable = world.main().synced(1);
         durable.hard_state.term = Term(1);
         durable.entries.push(Entry {
             id: LogId::new(1, 2),
             body: EntryBody::Noop,
         });
-        world.restore_disk(1, durable, &Store::new(), Some(applied));
-        world.act(&Action::Restart(1)).unwrap();
+        world
+            .main_mut()
+            .restore_disk(1, durable, &Store::new(), Some(applied));
+        world.main_mut().act(&Action::Restart(1)).unwrap();
         // Enough events for the node to elect itself and commit.
         for _ in 0..50 {
             world.step();
@@ -121,15 +125,15 @@ mod tests {
     #[test]
     fn recalled_bootstrap_entry_counts_as_committed() {
         let world = run_after_recalling(LogId::new(0, 1));
-        assert_eq!(world.violation(), None);
+        assert_eq!(world.main().violation(), None);
         // The two entries from the disk and the new leader's no-op are committed.
-        assert_eq!(world.counts().commits, 3);
+        assert_eq!(world.main().counts().commits, 3);
     }
 
     #[test]
     fn recalling_an_uncommitted_entry_is_a_violation() {
         let world = run_after_recalling(LogId::new(1, 2));
-        let detail = &world.violation().unwrap().detail;
+        let detail = &world.main().violation().unwrap().detail;
         assert_eq!(detail, "S1 recalls the uncommitted index 2");
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Changes apply to the running world. The initial setup is kept.
 
-use super::World;
+use super::{GroupMut, GroupView};
 use crate::action::ActionError;
 use crate::machine::Machine;
 use crate::node::{Node, Presence};
@@ -15,12 +15,12 @@ use std::sync::Arc;
 /// Maximum message delay and timeout in microseconds: one minute.
 const MAX_DURATION: u64 = 60_000_000;
 
-impl World {
+impl GroupView<'_> {
     /// The current settings.
     #[must_use]
-    pub fn settings(&self) -> RunSettings {
+    pub fn settings(self) -> RunSettings {
         let network = self.initial_setup.network;
-        let overrides = &self.network.overrides;
+        let overrides = &self.world.network.overrides;
         let links = overrides.all().unwrap_or(LinkQuality {
             delay_min: network.delay_min,
             delay_max: network.delay_max,
@@ -39,7 +39,9 @@ impl World {
             timeouts_changed: self.setup.timing != self.initial_setup.timing,
         }
     }
+}
 
+impl GroupMut<'_> {
     pub(super) fn validate_link_quality(
         &self,
         link: Option<(u64, u64)>,
@@ -120,15 +122,15 @@ impl World {
         let node_index = self.nodes.len();
         let machine = Machine {
             // Either all machines run an event loop or none does.
-            runs_event_loop: self.machines[0].runs_event_loop,
+            runs_event_loop: self.world.machines[0].runs_event_loop,
             ..Machine::new(&self.setup, node)
         };
-        self.machines.push(machine);
+        self.world.machines.push(machine);
         self.add_node(Node::new(&self.setup, node));
         self.nodes[node_index].presence = Presence::Present;
         // If there has never been a leader, join the side of node 1.
         let neighbor = self.newest_leader().unwrap_or(1);
-        self.network.add_machine(neighbor);
+        self.world.network.add_machine(neighbor);
         self.boot(node_index);
     }
 }

@@ -5,7 +5,7 @@
 //! classic run.
 
 use super::maps::Maps;
-use super::{MAIN_INDEX, World};
+use super::{GroupMut, GroupView, MAIN_INDEX, World};
 use crate::Action;
 use crate::network::Endpoint;
 use crate::node::{Caller, Node, Presence, Stage};
@@ -50,56 +50,18 @@ impl World {
     /// The group numbers and IDs of the replicas that run on a machine.
     #[must_use]
     pub fn replicas_on(&self, machine: u64) -> Vec<(u32, u64)> {
-        let nodes = self.groups.all.iter().flat_map(|group| &group.nodes);
+        let nodes = self.groups.iter().flat_map(|group| &group.nodes);
         nodes
             .filter(|node| node.machine_id == machine && node.condition != Crashed)
             .map(|node| (node.group, node.id))
             .collect()
     }
 
-    /// Runs `work` with the Raft group of this replica selected, so that the world's methods
-    /// address that group.
-    ///
-    /// # Panics
-    /// If no version of the routing table has listed this replica.
-    pub fn in_replica<T>(
-        &mut self,
-        group: u32,
-        replica: u64,
-        work: impl FnOnce(&mut World) -> T,
-    ) -> T {
-        // When an operator recovers a range by force, a new group replaces the old group under the
-        // same number, and its replica IDs continue where the old group's ended. So the replica
-        // belongs to the oldest group with this number whose IDs reach up to `replica`.
-        let index = self.groups.all.iter().position(|candidate| {
-            candidate.number == group && replica <= candidate.nodes.len() as u64
-        });
-        self.in_group(index.expect("a map has named this replica"), work)
-    }
-
     /// Queues a notification for the simulated operator, which only a sharded cluster has.
     pub(super) fn notify(&mut self, notice: Notice) {
-        let is_sharded = self.setup.zones.is_some();
+        let is_sharded = self.main().setup.zones.is_some();
         if is_sharded {
             self.sharding.notices.push(notice);
-        }
-    }
-
-    /// Repeats a fault of a whole machine on each of its range replicas. `action` builds the fault
-    /// for a replica ID. Only a fault in `main`, the Raft group that has a replica on every
-    /// machine, stands for the whole machine, so this does nothing while another group is selected.
-    pub(super) fn mirror_to_ranges(&mut self, machine: u64, action: impl Fn(u64) -> Action) {
-        if self.index != MAIN_INDEX {
-            return;
-        }
-        for index in MAIN_INDEX + 1..self.groups.all.len() {
-            for node_index in 0..self.groups.all[index].nodes.len() {
-                let node = &self.groups.all[index].nodes[node_index];
-                if node.machine_id == machine && node.stage != Stage::Destroyed {
-                    // Ignore the error: most faults do not apply to a replica that is not running.
-                    let _ = self.in_group(index, |world| world.act(&action(node_index as u64 + 1)));
-                }
-            }
         }
     }
 
@@ -107,13 +69,13 @@ impl World {
     /// list, before any process acts on them.
     pub(super) fn create_groups_for_new_maps(&mut self) {
         // `zones` is set only in a sharded cluster.
-        while self.setup.zones.is_some() {
+        while self.main().setup.zones.is_some() {
             let Sharding {
                 maps,
                 notices,
                 violation,
             } = &mut self.sharding;
-            match maps.add_next(&self.groups.all[MAIN_INDEX], notices) {
+            match maps.add_next(&self.groups[MAIN_INDEX], notices) {
                 Ok(true) => {}
                 Ok(false) => return,
                 Err(err) => {
@@ -134,26 +96,25 @@ impl World {
     /// `range.recoveries`. A new group then replaces the old one. The old group stays in the world,
     /// because its replicas may still be running.
     fn plan_range(&mut self, range: &KeyRange) {
-        let index = match self.groups.current(range.group) {
-            Some(index) if self.groups.all[index].recoveries >= range.recoveries => index,
+        let index = match self.current_group_index(range.group) {
+            Some(index) if self.groups[index].recoveries >= range.recoveries => index,
             Some(old_index) => {
-                self.groups.all[old_index].replaced_at = Some(self.now);
+                self.groups[old_index].replaced_at = Some(self.now);
                 self.notify(Notice::RangeRecovered(range.group));
                 self.add_range(range)
             }
             None => self.add_range(range),
         };
-        self.in_group(index, |world| {
-            let first_new_id = world.nodes.len() as u64 + 1;
-            for id in first_new_id..=range.last_replica {
-                world.plan_replica(range, id);
-            }
-        });
+        let mut group = self.group_at_mut(index);
+        let first_new_id = group.nodes.len() as u64 + 1;
+        for id in first_new_id..=range.last_replica {
+            group.plan_replica(range, id);
+        }
     }
 
     /// Creates the group for a range, with a setup derived from that of `main`. Returns its index.
     fn add_range(&mut self, range: &KeyRange) -> usize {
-        let mut setup = (*self.groups.all[MAIN_INDEX].initial_setup).clone();
+        let mut setup = (*self.groups[MAIN_INDEX].initial_setup).clone();
         // Mix the group number and the recovery count into the seed, so that every group draws
         // different random numbers.
         setup.seed ^= (u64::from(range.group) << 32) ^ (range.recoveries << 48);
@@ -175,11 +136,89 @@ impl World {
             setup.created_at = self.now;
         }
         let index = self.add_group(&setup);
-        let group = &mut self.groups.all[index];
+        let group = &mut self.groups[index];
         group.number = range.group;
         group.recoveries = range.recoveries;
         group.journal = Some(Vec::new());
         index
+    }
+
+    /// Creates, starts or destroys a range replica at the request of its machine's process.
+    pub(super) fn step_replica(&mut self, machine: u64, range: &KeyRange, step: ReplicaStep) {
+        let have_hooks_passed = self.run_hooks_or_crash(machine, |platform, world| {
+            platform.replica_step(world, machine, range, step)
+        });
+        if !have_hooks_passed {
+            return;
+        }
+        let (id, stage) = match step {
+            ReplicaStep::Create(id) => (id, Stage::Created),
+            ReplicaStep::Start(id) => (id, Stage::Started),
+            ReplicaStep::Destroy(id) => (id, Stage::Destroyed),
+        };
+        let destroyed = stage == Stage::Destroyed;
+        // Creation and removal are durable, so that a restart finds them.
+        if stage != Stage::Started {
+            self.machines[machine as usize - 1]
+                .replica_records
+                .push((range.group, Replica { id, destroyed }));
+        }
+        let mut group = self.group_of(range.group, id);
+        let node = &mut group.nodes[id as usize - 1];
+        let previous_stage = std::mem::replace(&mut node.stage, stage);
+        // A replica is normally created only once, from the `Planned` stage. If a bug creates
+        // it again, reset its disk, so that the checks can detect the lost log and vote.
+        if stage == Stage::Created && previous_stage != Stage::Planned {
+            node.wipe(initial_log(range, id));
+        }
+        if destroyed {
+            group.mark_destroyed(id);
+        }
+        // Only a started replica runs. The action fails harmlessly if the replica is already in
+        // the wanted state.
+        let _ = group.act(&match stage {
+            Stage::Started => Action::Restart(id),
+            _ => Action::Crash(id),
+        });
+        self.send_input(machine, Input::ReplicaStepDone);
+    }
+
+    /// Links are cut between machines, but a range that is replayed alone knows only its replicas.
+    /// So for each range whose cut links have changed, records actions that reproduce those cuts.
+    pub(super) fn record_cuts(&mut self) {
+        for index in MAIN_INDEX + 1..self.groups.len() {
+            let mut group = self.group_at_mut(index);
+            let cuts = group.as_view().cuts();
+            if cuts != group.recorded_cuts {
+                for action in cuts_as_actions(&cuts, group.setup.nodes) {
+                    group.record_action(action);
+                }
+                group.recorded_cuts = cuts;
+            }
+        }
+    }
+}
+
+impl GroupMut<'_> {
+    /// Repeats a fault of a whole machine on each of its range replicas. `action` builds the fault
+    /// for a replica ID. Only a fault in `main`, the Raft group that has a replica on every
+    /// machine, stands for the whole machine, so this does nothing in other groups.
+    pub(super) fn mirror_to_ranges(&mut self, machine: u64, action: impl Fn(u64) -> Action) {
+        if self.index != MAIN_INDEX {
+            return;
+        }
+        for index in MAIN_INDEX + 1..self.world.groups.len() {
+            for node_index in 0..self.world.groups[index].nodes.len() {
+                let node = &self.world.groups[index].nodes[node_index];
+                if node.machine_id == machine && node.stage != Stage::Destroyed {
+                    // Ignore the error: most faults do not apply to a replica that is not running.
+                    let _ = self
+                        .world
+                        .group_at_mut(index)
+                        .act(&action(node_index as u64 + 1));
+                }
+            }
+        }
     }
 
     /// Adds the simulated disk and clock of a replica that the routing table lists, but that its
@@ -217,7 +256,7 @@ impl World {
             Stage::Destroyed
         };
         // All replicas on a machine share its clock, and stall when its disk stalls.
-        let main_replica = self.main_node(node.machine_id);
+        let main_replica = self.world.main_node(node.machine_id);
         node.clock = main_replica.clock;
         node.stalled = main_replica.stalled;
         // `Node::new` has derived the first log entries from the setup. After a forced recovery
@@ -228,47 +267,6 @@ impl World {
         self.add_node(node);
     }
 
-    /// Creates, starts or destroys a range replica at the request of its machine's process.
-    pub(super) fn step_replica(&mut self, machine: u64, range: &KeyRange, step: ReplicaStep) {
-        let have_hooks_passed = self.run_hooks_or_crash(machine, |platform, world| {
-            platform.replica_step(world, machine, range, step)
-        });
-        if !have_hooks_passed {
-            return;
-        }
-        let (id, stage) = match step {
-            ReplicaStep::Create(id) => (id, Stage::Created),
-            ReplicaStep::Start(id) => (id, Stage::Started),
-            ReplicaStep::Destroy(id) => (id, Stage::Destroyed),
-        };
-        let destroyed = stage == Stage::Destroyed;
-        // Creation and removal are durable, so that a restart finds them.
-        if stage != Stage::Started {
-            self.machines[machine as usize - 1]
-                .replica_records
-                .push((range.group, Replica { id, destroyed }));
-        }
-        self.in_replica(range.group, id, |world| {
-            let node = &mut world.nodes[id as usize - 1];
-            let previous_stage = std::mem::replace(&mut node.stage, stage);
-            // A replica is normally created only once, from the `Planned` stage. If a bug creates
-            // it again, reset its disk, so that the checks can detect the lost log and vote.
-            if stage == Stage::Created && previous_stage != Stage::Planned {
-                node.wipe(initial_log(range, id));
-            }
-            if destroyed {
-                world.mark_destroyed(id);
-            }
-            // Only a started replica runs. The action fails harmlessly if the replica is already in
-            // the wanted state.
-            let _ = world.act(&match stage {
-                Stage::Started => Action::Restart(id),
-                _ => Action::Crash(id),
-            });
-        });
-        self.send_input(machine, Input::ReplicaStepDone);
-    }
-
     /// Marks a replica as destroyed. In key migration tests, clients then stop trying it.
     pub(super) fn mark_destroyed(&mut self, replica: u64) {
         self.nodes[replica as usize - 1].stage = Stage::Destroyed;
@@ -276,37 +274,24 @@ impl World {
             Arc::make_mut(&mut self.setup).dead_replicas |= 1 << replica;
         }
     }
+}
 
-    /// The links between the selected group's replicas that drop all messages, as (sender,
+impl GroupView<'_> {
+    /// The links between the group's replicas that drop all messages, as (sender,
     /// receiver) replica IDs in ascending order.
-    pub(crate) fn cuts(&self) -> Vec<(u64, u64)> {
+    pub(crate) fn cuts(self) -> Vec<(u64, u64)> {
         let pairs = self
             .nodes
             .iter()
             .flat_map(|a| self.nodes.iter().map(move |b| (a, b)));
         pairs
             .filter(|(a, b)| {
-                self.network
+                self.world
+                    .network
                     .is_cut(Endpoint::Node(a.machine_id), Endpoint::Node(b.machine_id))
             })
             .map(|(a, b)| (a.id, b.id))
             .collect()
-    }
-
-    /// Links are cut between machines, but a range that is replayed alone knows only its replicas.
-    /// So for each range whose cut links have changed, records actions that reproduce those cuts.
-    pub(super) fn record_cuts(&mut self) {
-        for index in MAIN_INDEX + 1..self.groups.all.len() {
-            self.in_group(index, |world| {
-                let cuts = world.cuts();
-                if cuts != world.recorded_cuts {
-                    for action in cuts_as_actions(&cuts, world.setup.nodes) {
-                        world.record_action(action);
-                    }
-                    world.recorded_cuts = cuts;
-                }
-            });
-        }
     }
 }
 

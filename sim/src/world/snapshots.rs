@@ -1,13 +1,13 @@
 //! Snapshot transfer: turns the results of `node::snapshots` into inputs and messages.
 
-use super::{NO_CAUSE, TraceEventId, World};
+use super::{GroupMut, NO_CAUSE, TraceEventId};
 use crate::checks::Check;
 use crate::network::{Chunk, ChunkAck, Content, Endpoint};
 use crate::node::{ChunkOutcome, StreamStart, StreamStep};
 use raftwerk_core::{Lane, NodeId, SnapshotMeta};
 use raftwerk_node::ReplicaInput;
 
-impl World {
+impl GroupMut<'_> {
     /// Starts sending a snapshot at the core's request. `lane` is the leader's replication session
     /// with the peer.
     pub(super) fn open_stream(
@@ -17,7 +17,7 @@ impl World {
         lane: Lane,
         meta: &SnapshotMeta,
     ) {
-        let now = self.now;
+        let now = self.world.now;
         let model = self.setup.snapshots;
         match self
             .node_mut(node_index)
@@ -45,7 +45,7 @@ impl World {
         chunk: &Chunk,
         cause: TraceEventId,
     ) -> TraceEventId {
-        let now = self.now;
+        let now = self.world.now;
         let setup = self.setup.clone();
         let ChunkOutcome { ack, staged } = self
             .node_mut(node_index)
@@ -68,7 +68,7 @@ impl World {
         ack: &ChunkAck,
         cause: TraceEventId,
     ) -> TraceEventId {
-        let now = self.now;
+        let now = self.world.now;
         let model = self.setup.snapshots;
         if let Some(step) = self
             .node_mut(node_index)
@@ -81,7 +81,7 @@ impl World {
 
     /// Resends unacknowledged chunks.
     pub(super) fn resend(&mut self, node_index: usize) -> TraceEventId {
-        let now = self.now;
+        let now = self.world.now;
         let model = self.setup.snapshots;
         while let Some((to, step)) = self.node_mut(node_index).resend(now, &model) {
             self.continue_stream(node_index, to, step, NO_CAUSE);

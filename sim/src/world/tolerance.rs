@@ -1,7 +1,7 @@
 //! Decides which faults the cluster can currently tolerate. `faults::tolerance` explains the rule,
 //! and this module determines which nodes count.
 
-use super::World;
+use super::GroupMut;
 use crate::action::ActionError;
 use crate::faults::{keeps_quorum_despite, keeps_quorum_without};
 use crate::node::{Node, Presence};
@@ -19,7 +19,7 @@ enum PlannedChange<'a> {
     Members(&'a Members),
 }
 
-impl World {
+impl GroupMut<'_> {
     /// Whether the node's disk may be wiped.
     pub(super) fn validate_wipe(&self, node: u64) -> Result<(), ActionError> {
         self.validate_node_loss(node, PlannedChange::Wipe(node))
@@ -92,7 +92,7 @@ impl World {
         // run.
         let on_disk = self.members_on_disks();
         let after_healing = self.voters_after_healing();
-        let memberships: Vec<&Members> = (self.selected().possible_memberships().chain(&on_disk))
+        let memberships: Vec<&Members> = (self.as_view().possible_memberships().chain(&on_disk))
             .chain(after_healing.as_ref())
             .chain(requested_members)
             .collect();
@@ -113,7 +113,10 @@ impl World {
 
     /// The memberships that crashed nodes will load from disk.
     fn members_on_disks(&self) -> Vec<Members> {
-        let down = self.replicas().filter(|node| node.raft().is_none());
+        let down = self
+            .as_view()
+            .replicas()
+            .filter(|node| node.raft().is_none());
         down.filter_map(|node| node.disk.device().members())
             .collect()
     }
@@ -135,8 +138,10 @@ impl World {
         let is_voter = memberships
             .iter()
             .any(|members| members.is_voter(NodeId(node)));
-        let has_failed = self.faults.failed_node() == Some(node);
-        stays_down && self.faults.permanent_failure() == Some(node) && (is_voter || !has_failed)
+        let has_failed = self.world.faults.failed_node() == Some(node);
+        stays_down
+            && self.world.faults.permanent_failure() == Some(node)
+            && (is_voter || !has_failed)
     }
 
     /// The cluster may demote voters without any request. Returns whether the smallest voter set
@@ -152,7 +157,12 @@ impl World {
         abstaining_count: usize,
     ) -> bool {
         // Machines that run the whole server process may demote voters down to `MIN_NODES`.
-        if self.machines.iter().any(|machine| machine.runs_event_loop) {
+        if self
+            .world
+            .machines
+            .iter()
+            .any(|machine| machine.runs_event_loop)
+        {
             return keeps_quorum_despite(MIN_NODES as u64, abstaining_count as u64);
         }
         // Otherwise only automatic membership management (the *autopilot*) demotes voters, down to

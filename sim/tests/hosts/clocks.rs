@@ -9,6 +9,7 @@ fn stable_cluster() -> (World, u64) {
     let mut world = World::traced(&Setup::playground(3, 1));
     run_micros(&mut world, 3_000_000);
     let leader = world
+        .main()
         .newest_leader()
         .expect("a leader is elected within 3 s");
     (world, leader % 3 + 1)
@@ -45,7 +46,7 @@ fn clock_jump_fires_election_timer_once() {
         .election
         .expect("the election timer is running");
     assert_eq!(timer.set, before, "views use simulation time");
-    let timing = world.setup().timing;
+    let timing = world.main().setup().timing;
     let timeout = timer.due - before;
     assert!((timing.election_min.0..timing.election_max.0).contains(&timeout));
 }
@@ -64,7 +65,7 @@ fn slow_clock_stretches_election_timeout() {
     let timer = self::node(&world, follower)
         .election
         .expect("the election timer is running");
-    let timing = world.setup().timing;
+    let timing = world.main().setup().timing;
     let slow = 2 * timing.election_min.0..2 * timing.election_max.0;
     assert!(slow.contains(&timeout(timer)), "{timer:?}");
     act(&mut world, Action::StopFaults);
@@ -83,11 +84,17 @@ fn extreme_clock_rates_are_rejected() {
     let (mut world, node) = stable_cluster();
     for rate in [0, 20_000_000] {
         let message = world
+            .main_mut()
             .act(&Action::SetClockRate { node, rate })
             .unwrap_err()
             .to_string();
         assert!(message.contains("parts of a million"), "{message}");
     }
     let by = u64::MAX;
-    assert!(world.act(&Action::JumpClock { node, by }).is_err());
+    assert!(
+        world
+            .main_mut()
+            .act(&Action::JumpClock { node, by })
+            .is_err()
+    );
 }

@@ -7,6 +7,7 @@ use raftwerk_sim::{Action, Clogs, Op, Setup, World, heal};
 /// How often the fault class with this report label has taken effect.
 fn injected(world: &World, name: &str) -> u64 {
     let found = world
+        .main()
         .injected()
         .by_class()
         .find(|(class, _)| *class == name);
@@ -20,6 +21,7 @@ fn stable_cluster() -> (World, u64, u64) {
     let mut world = World::traced(&Setup::playground(3, 1));
     run_micros(&mut world, 3_000_000);
     let leader = world
+        .main()
         .newest_leader()
         .expect("a leader is elected within 3 s");
     (world, leader, leader % 3 + 1)
@@ -43,7 +45,7 @@ fn clog_holds_messages_and_releases_them_together() {
         run_micros(&mut world, 300_000);
     }
     assert_eq!(
-        world.responder(CLIENT_1),
+        world.main().responder(CLIENT_1),
         Some(leader),
         "the other follower completes the quorum"
     );
@@ -54,13 +56,13 @@ fn clog_holds_messages_and_releases_them_together() {
     );
     // The IDs of the messages that the clog holds back.
     let held = |world: &World| -> Vec<u64> {
-        let flights = world.view(ANY_PLAYHEAD).flights;
+        let flights = world.main().view(ANY_PLAYHEAD).flights;
         let held_flights = flights.iter().filter(|flight| flight.held);
         assert!(held_flights.clone().all(|flight| flight.due.is_none()));
         held_flights.map(|flight| flight.id).collect()
     };
     let clogs_in_view = |world: &World| -> Vec<(u64, u64, usize)> {
-        let clogs = world.view(ANY_PLAYHEAD).clogs.into_iter();
+        let clogs = world.main().view(ANY_PLAYHEAD).clogs.into_iter();
         clogs.map(|clog| (clog.from, clog.to, clog.held)).collect()
     };
     let waiting = held(&world);
@@ -72,6 +74,7 @@ fn clog_holds_messages_and_releases_them_together() {
     assert_eq!(clogs_in_view(&world), [(from, to, waiting.len() - 1)]);
     let waiting = held(&world);
     let message = world
+        .main_mut()
         .act(&Action::Release(waiting[0]))
         .unwrap_err()
         .to_string();
@@ -81,18 +84,18 @@ fn clog_holds_messages_and_releases_them_together() {
     assert_eq!(held(&world), Vec::<u64>::new());
     assert_eq!(clogs_in_view(&world), []);
     let now = world.now();
-    let events = world.events();
+    let events = world.main().events();
     while world.next_time() == Some(now) {
         world.step();
     }
-    let delivered = world.events() - events;
+    let delivered = world.main().events() - events;
     assert!(
         delivered >= waiting.len() as u64,
         "{delivered} at the same time"
     );
     run_micros(&mut world, 1_000_000);
     assert!(node(&world, follower).log.last > before);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 /// While the leader's links are clogged, the followers elect another leader. They then receive the
@@ -108,18 +111,25 @@ fn delayed_messages_from_deposed_leader_are_ignored() {
     }
     run_micros(&mut world, 5_000_000);
     let new_leader = world
+        .main()
         .newest_leader()
         .expect("the followers elect a new leader");
     assert_ne!(new_leader, leader);
     assert!(injected(&world, HELD) > 5);
-    let (_, term, _) = world.node_status(new_leader).expect("the node exists");
+    let (_, term, _) = world
+        .main()
+        .node_status(new_leader)
+        .expect("the node exists");
     act(&mut world, Action::Heal);
     run_micros(&mut world, 2_000_000);
-    assert_eq!(world.newest_leader(), Some(new_leader));
-    let (_, term_after_healing, _) = world.node_status(new_leader).expect("the node exists");
+    assert_eq!(world.main().newest_leader(), Some(new_leader));
+    let (_, term_after_healing, _) = world
+        .main()
+        .node_status(new_leader)
+        .expect("the node exists");
     assert_eq!(term_after_healing, term);
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 #[test]
@@ -140,8 +150,9 @@ fn random_clogs_are_tolerated_and_healed() {
         assert!(injected(&world, "clogged link") > 100);
         assert!(injected(&world, HELD) > 100);
         heal(&mut world);
-        assert_eq!(world.violation(), None);
+        assert_eq!(world.main().violation(), None);
         let held = world
+            .main()
             .view(ANY_PLAYHEAD)
             .flights
             .iter()

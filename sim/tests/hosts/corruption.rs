@@ -16,6 +16,7 @@ const LOGS_REPAIRED: &str = "damaged log trusted again";
 /// How often the fault class with this report label has taken effect.
 fn fault_count(world: &World, name: &str) -> u64 {
     let found = world
+        .main()
         .injected()
         .by_class()
         .find(|(class, _)| *class == name);
@@ -31,7 +32,7 @@ fn put(world: &mut World, leader: u64, value: u64) {
     act(world, Action::Request { client, node, op });
     run_micros(world, 300_000);
     assert_eq!(
-        world.responder(CLIENT_1),
+        world.main().responder(CLIENT_1),
         Some(leader),
         "the leader acknowledges the write"
     );
@@ -52,6 +53,7 @@ fn stable_cluster(setup: &Setup, writes: u64) -> (World, u64, u64) {
     let mut world = World::traced(setup);
     run_micros(&mut world, 3_000_000);
     let leader = world
+        .main()
         .newest_leader()
         .expect("a leader is elected within 3 s");
     (0..writes).for_each(|value| put(&mut world, leader, value));
@@ -67,7 +69,7 @@ fn d9_node_with_corrupt_vote_returns_under_new_id() {
     let (mut world, leader, follower) = stable_cluster(&three_voters_with_spares(1), writes);
     act(&mut world, Action::CorruptVote(follower));
     run_micros(&mut world, 1_000_000);
-    let (.., condition) = world.node_status(follower).expect("the node exists");
+    let (.., condition) = world.main().node_status(follower).expect("the node exists");
     assert_eq!(
         condition,
         NodeCondition::Up,
@@ -76,6 +78,7 @@ fn d9_node_with_corrupt_vote_returns_under_new_id() {
     // The only spare is reserved for `follower`, so the remaining voter cannot be corrupted too.
     let third = (1..=3).find(|id| ![leader, follower].contains(id)).unwrap();
     let message = world
+        .main_mut()
         .act(&Action::CorruptVote(third))
         .unwrap_err()
         .to_string();
@@ -86,15 +89,16 @@ fn d9_node_with_corrupt_vote_returns_under_new_id() {
     assert_eq!(fault_count(&world, FAILED_RESTARTS), 1);
     // The failed restart wiped the disk, so the old ID can never start again.
     let message = world
+        .main_mut()
         .act(&Action::Restart(follower))
         .unwrap_err()
         .to_string();
     assert_eq!(message, format!("The disk of S{follower} was wiped."));
-    let (.., spare_condition) = world.node_status(4).expect("the node exists");
+    let (.., spare_condition) = world.main().node_status(4).expect("the node exists");
     assert_eq!(spare_condition, NodeCondition::Up);
     heal(&mut world);
-    assert_eq!(world.violation(), None);
-    let members = world.members();
+    assert_eq!(world.main().violation(), None);
+    let members = world.main().members();
     assert!(members.is_voter(NodeId(4)) && !members.contains(NodeId(follower)));
 }
 
@@ -112,7 +116,7 @@ fn new_term_repairs_corrupt_hard_state() {
     act(&mut world, Action::Restart(follower));
     assert_eq!(fault_count(&world, FAILED_RESTARTS), 0);
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 /// Random faults corrupt the hard state of voters and restart them. The simulated operator replaces
@@ -142,15 +146,15 @@ fn d9_nodes_with_corrupt_votes_are_replaced() {
     run_micros(&mut world, 60_000_000);
     // Two nodes failed to restart, one for each spare.
     assert_eq!(fault_count(&world, FAILED_RESTARTS), 2);
-    let members = world.members();
+    let members = world.main().members();
     assert_eq!(members.voters.len(), 3, "{members:?}");
     let is_running = |node: &NodeId| {
-        let (.., condition) = world.node_status(node.0).expect("the node exists");
+        let (.., condition) = world.main().node_status(node.0).expect("the node exists");
         condition == NodeCondition::Up
     };
     assert!(members.voters.iter().all(is_running), "{members:?}");
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 /// A node that restarts with a corrupt snapshot loses its whole log. It is then *suspect*: it does
@@ -176,7 +180,7 @@ fn d3_corrupt_snapshot_makes_whole_log_suspect() {
     assert!(view.term > 0, "the term is kept");
     run_micros(&mut world, 5_000_000);
     assert_eq!(
-        world.newest_leader(),
+        world.main().newest_leader(),
         Some(leader),
         "a suspect node does not vote"
     );
@@ -186,7 +190,7 @@ fn d3_corrupt_snapshot_makes_whole_log_suspect() {
     assert_eq!(fault_count(&world, LOGS_REPAIRED), 1);
     assert!(node(&world, follower).applied > 12);
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 /// A leader verifies its snapshot before sending it, and takes a new one if it is corrupt.
@@ -211,7 +215,7 @@ fn d3_leader_replaces_corrupt_snapshot_before_sending() {
         "the new snapshot is intact"
     );
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 /// A snapshot is corrupted while it is being sent: the receiver drops it, and the sender verifies
@@ -226,7 +230,7 @@ fn d3_snapshot_corrupted_in_transfer_is_not_loaded() {
     (0..12).for_each(|value| put(&mut world, leader, value));
     act(&mut world, Action::Restart(follower));
     let is_chunk_in_flight = |world: &World| {
-        let flights = world.view(ANY_PLAYHEAD).flights;
+        let flights = world.main().view(ANY_PLAYHEAD).flights;
         flights
             .iter()
             .any(|flight| flight.content.kind == "SnapshotChunk")
@@ -245,5 +249,5 @@ fn d3_snapshot_corrupted_in_transfer_is_not_loaded() {
     assert_eq!(fault_count(&world, CORRUPT_SNAPSHOTS_FOUND), 1);
     assert_eq!(node(&world, follower).applied, node(&world, leader).applied);
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }

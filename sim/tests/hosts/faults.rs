@@ -6,7 +6,7 @@ use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::NodeCondition;
 
 fn condition(world: &World, id: u64) -> NodeCondition {
-    world.node_status(id).expect("the node exists").2
+    world.main().node_status(id).expect("the node exists").2
 }
 
 fn send_request(world: &mut World, node: u64, op: Op) {
@@ -24,6 +24,7 @@ fn stable_cluster() -> (World, u64) {
     let mut world = World::traced(&Setup::playground(3, 1));
     run_micros(&mut world, 3_000_000);
     let leader = world
+        .main()
         .newest_leader()
         .expect("a leader is elected within 3 s");
     send_request(&mut world, leader, put("1"));
@@ -34,6 +35,7 @@ fn stable_cluster() -> (World, u64) {
 /// How often the fault class with this report label has taken effect.
 fn injected(world: &World, name: &str) -> u64 {
     let found = world
+        .main()
         .injected()
         .by_class()
         .find(|(class, _)| *class == name);
@@ -50,25 +52,25 @@ fn d7_leader_low_on_space_serves_only_reads() {
     send_request(&mut world, leader, put("2"));
     run_micros(&mut world, 2_000_000);
     assert!(
-        !world.is_idle(CLIENT_1),
+        !world.main().is_idle(CLIENT_1),
         "the client keeps retrying the rejected write"
     );
     run_micros(&mut world, 5_000_000);
-    assert!(world.last_had_no_response(CLIENT_1));
+    assert!(world.main().last_had_no_response(CLIENT_1));
     let key = "x".to_string();
     let mode = ReadMode::Leader;
     send_request(&mut world, leader, Op::Get { key, mode });
     run_micros(&mut world, 1_000_000);
-    assert_eq!(world.responder(CLIENT_1), Some(leader));
+    assert_eq!(world.main().responder(CLIENT_1), Some(leader));
     assert_eq!(
-        world.newest_leader(),
+        world.main().newest_leader(),
         Some(leader),
         "the leader keeps its leadership"
     );
     act(&mut world, Action::FreeDisk(leader));
     send_request(&mut world, leader, put("3"));
     run_micros(&mut world, 1_000_000);
-    assert_eq!(world.responder(CLIENT_1), Some(leader));
+    assert_eq!(world.main().responder(CLIENT_1), Some(leader));
 }
 
 /// A follower cannot reject entries, so it also writes into its reserved disk space. When that is
@@ -91,7 +93,7 @@ fn d7_full_follower_stops_without_data_loss() {
         send_request(&mut world, leader, put(value));
         run_micros(&mut world, 1_000_000);
         assert_eq!(
-            world.responder(CLIENT_1),
+            world.main().responder(CLIENT_1),
             Some(leader),
             "two of three have space"
         );
@@ -107,7 +109,7 @@ fn d7_full_follower_stops_without_data_loss() {
     );
     assert!(node(&world, follower).disk.durable >= before);
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 /// Compaction frees space: the space of dropped entries can be used again.
@@ -119,6 +121,7 @@ fn d7_compaction_frees_space() {
     let mut world = World::traced(&setup);
     run_micros(&mut world, 3_000_000);
     let leader = world
+        .main()
         .newest_leader()
         .expect("a leader is elected within 3 s");
     let follower = leader % 3 + 1;
@@ -160,6 +163,6 @@ fn restart_and_transfer_bursts_occur_and_are_tolerated() {
         run_micros(&mut world, 20_000_000);
         assert!(injected(&world, name) > 100, "{name}");
         heal(&mut world);
-        assert_eq!(world.violation(), None, "{name}");
+        assert_eq!(world.main().violation(), None, "{name}");
     }
 }

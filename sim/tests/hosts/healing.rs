@@ -12,15 +12,15 @@ fn majority_check_reaches_sole_voter_with_highest_id() {
     let mut world = World::new(&setup);
     run_micros(&mut world, 3_000_000);
     let change = Action::Reconfigure {
-        node: world.newest_leader().unwrap(),
+        node: world.main().newest_leader().unwrap(),
         voters: vec![5],
         learners: vec![1, 2, 3, 4],
     };
     act(&mut world, change);
     run_micros(&mut world, 3_000_000);
-    assert_eq!(world.members().voters, [NodeId(5)]);
+    assert_eq!(world.main().members().voters, [NodeId(5)]);
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn slow_store_gets_time_to_replay_its_log() {
     let mut world = World::new(&setup);
     run_micros(&mut world, 3_000_000);
     let client = 1;
-    let node = world.newest_leader().unwrap();
+    let node = world.main().newest_leader().unwrap();
     for value in 0..600 {
         let key = "x".to_string();
         let value = value.to_string();
@@ -49,5 +49,5 @@ fn slow_store_gets_time_to_replay_its_log() {
         run_micros(&mut world, 2_000_000);
     }
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }

@@ -13,6 +13,7 @@ fn stable_cluster(setup: &Setup) -> (World, u64) {
     let mut world = World::traced(setup);
     run_micros(&mut world, 3_000_000);
     let leader = world
+        .main()
         .newest_leader()
         .expect("a leader is elected within 3 s");
     (world, leader)
@@ -20,7 +21,7 @@ fn stable_cluster(setup: &Setup) -> (World, u64) {
 
 fn send_request(world: &mut World, client: u64, node: u64, op: Op) {
     let action = Action::Request { client, node, op };
-    world.act(&action).expect("the client is idle");
+    world.main_mut().act(&action).expect("the client is idle");
 }
 
 fn put(key: &str, value: &str) -> Op {
@@ -44,7 +45,7 @@ fn busy_host_batches_inputs_into_one_write() {
     // Find the step in which the leader appends the most commands while its disk is idle.
     let mut largest_batch = 0;
     let mut writes_started = 0;
-    while !(1..=16).all(|client| world.is_idle(client)) {
+    while !(1..=16).all(|client| world.main().is_idle(client)) {
         let pending_writes = node(&world, leader).disk.writing;
         assert!(world.step());
         let appended = |event: &&raftwerk_wire::view::EventView| {
@@ -74,7 +75,7 @@ fn slow_state_machine_delays_responses_and_reads() {
     let (mut world, leader) = stable_cluster(&setup);
     send_request(&mut world, CLIENT_1, leader, put("x", "1"));
     let last_operation = |world: &World, client_id: usize| {
-        let view = world.view(world.now());
+        let view = world.main().view(world.now());
         view.clients[client_id - 1].done.last().cloned()
     };
     // The client opens a session and then sends its write, and each takes 200 ms to apply. Until
@@ -89,19 +90,19 @@ fn slow_state_machine_delays_responses_and_reads() {
     }
     assert!(max_lag > 0, "committed and not yet applied");
     // Read through a node that has not applied the write yet. The read must wait for it.
-    if node(&world, follower).applied == world.committed() {
+    if node(&world, follower).applied == world.main().committed() {
         follower = follower % 3 + 1;
     }
-    assert!(node(&world, follower).applied < world.committed());
+    assert!(node(&world, follower).applied < world.main().committed());
     let key = "x".into();
     let mode = ReadMode::Follower;
     send_request(&mut world, 2, follower, Op::Get { key, mode });
-    while !world.is_idle(2) {
+    while !world.main().is_idle(2) {
         assert!(world.step());
     }
     let read = last_operation(&world, 2).and_then(|read| read.answer);
     assert_eq!(read.as_deref(), Some("x=1 at revision 2"));
-    assert_eq!(node(&world, follower).applied, world.committed());
+    assert_eq!(node(&world, follower).applied, world.main().committed());
     let written = last_operation(&world, 1).expect("the operation has finished");
     assert_eq!(written.outcome.as_deref(), Some("ok"));
     assert!(
@@ -109,7 +110,7 @@ fn slow_state_machine_delays_responses_and_reads() {
             .ended
             .is_some_and(|ended| ended - written.started > 400_000)
     );
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 /// A leader whose disk completes no writes transfers leadership, and catches up once the disk
@@ -119,6 +120,7 @@ fn d8_leader_with_stalled_disk_transfers_leadership() {
     let (mut world, leader) = stable_cluster(&Setup::playground(3, 1));
     act(&mut world, Action::StallDisk(leader));
     let message = world
+        .main_mut()
         .act(&Action::StallDisk(leader))
         .unwrap_err()
         .to_string();
@@ -147,18 +149,18 @@ fn d8_leader_with_stalled_disk_transfers_leadership() {
         });
     }
     assert!(transferred);
-    assert_ne!(world.newest_leader(), Some(leader));
+    assert_ne!(world.main().newest_leader(), Some(leader));
     let stalled = node(&world, leader);
-    assert!(stalled.disk.writing > 0 && stalled.disk.durable < world.committed());
+    assert!(stalled.disk.writing > 0 && stalled.disk.durable < world.main().committed());
     act(&mut world, Action::ResumeDisk(leader));
-    assert!(world.act(&Action::ResumeDisk(leader)).is_err());
+    assert!(world.main_mut().act(&Action::ResumeDisk(leader)).is_err());
     run_micros(&mut world, 1_000_000);
     let recovered = node(&world, leader);
     assert_eq!(
         (recovered.disk.writing, recovered.disk.durable),
-        (0, world.committed())
+        (0, world.main().committed())
     );
-    assert_eq!(recovered.applied, world.committed());
+    assert_eq!(recovered.applied, world.main().committed());
 }
 
 /// A follower with a stalled disk receives a write, and crashes before it is durable.
@@ -181,10 +183,13 @@ fn disk_stall_survives_restart() {
     send_request(&mut world, CLIENT_1, leader, put("x", "2"));
     run_micros(&mut world, 500_000);
     let view = node(&world, follower);
-    assert!(view.disk.writing > 0 && view.disk.durable < world.committed());
+    assert!(view.disk.writing > 0 && view.disk.durable < world.main().committed());
     act(&mut world, Action::ResumeDisk(follower));
     run_micros(&mut world, 500_000);
-    assert_eq!(node(&world, follower).disk.durable, world.committed());
+    assert_eq!(
+        node(&world, follower).disk.durable,
+        world.main().committed()
+    );
 }
 
 /// Entries that a follower received and lost in a crash are sent again even if nothing new is
@@ -198,7 +203,7 @@ fn entries_lost_in_a_follower_crash_are_resent() {
     let view = node(&world, follower);
     assert_eq!(
         (view.disk.durable, view.applied),
-        (world.committed(), world.committed())
+        (world.main().committed(), world.main().committed())
     );
 }
 
@@ -219,13 +224,16 @@ fn fault_class_does_not_shift_other_streams() {
     while with_stalls.next_time().is_some_and(|next| next < 5_000_000) {
         assert!(with_stalls.step() && without_stalls.step());
         let now = with_stalls.now();
-        assert_eq!(with_stalls.view(now), without_stalls.view(now));
+        assert_eq!(
+            with_stalls.main().view(now),
+            without_stalls.main().view(now)
+        );
     }
-    assert!(with_stalls.events() > 1_000);
+    assert!(with_stalls.main().events() > 1_000);
     let differs = (0..20_000).any(|_| {
         with_stalls.step();
         without_stalls.step();
-        with_stalls.view(ANY_PLAYHEAD) != without_stalls.view(ANY_PLAYHEAD)
+        with_stalls.main().view(ANY_PLAYHEAD) != without_stalls.main().view(ANY_PLAYHEAD)
     });
     assert!(differs, "a stall changes something");
 }
@@ -271,7 +279,7 @@ fn write_error_stops_the_node() {
         for _ in 0..8_000 {
             world.step();
             let crashed = |node: &u64| {
-                let (.., condition) = world.node_status(*node).unwrap();
+                let (.., condition) = world.main().node_status(*node).unwrap();
                 condition == NodeCondition::Crashed
             };
             let down_now = (1..=setup.nodes).filter(crashed).count();
@@ -279,7 +287,7 @@ fn write_error_stops_the_node() {
             down = down_now;
         }
         heal(&mut world);
-        assert_eq!(world.violation(), None, "seed {seed}");
+        assert_eq!(world.main().violation(), None, "seed {seed}");
     }
     assert!(crashes > 30, "{crashes}");
 }
@@ -299,7 +307,7 @@ fn messages_from_other_clusters_are_ignored() {
             terms.insert(view.event.term);
         }
     }
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
     assert!(ignored > 300, "{ignored}");
-    assert_eq!(world.counts().elections, 1, "{terms:?}");
+    assert_eq!(world.main().counts().elections, 1, "{terms:?}");
 }

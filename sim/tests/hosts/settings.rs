@@ -10,6 +10,7 @@ fn stable_cluster(nodes: u64) -> (World, u64, u64) {
     let mut world = World::traced(&Setup::playground(nodes, 7));
     run_micros(&mut world, 2_000_000);
     let leader = world
+        .main()
         .newest_leader()
         .expect("a leader is elected within 2 s");
     (world, leader, leader % nodes + 1)
@@ -65,7 +66,7 @@ fn message_delays(world: &mut World, a: u64, b: u64) -> Vec<u64> {
     let mut found = Vec::new();
     for _ in 0..2_000 {
         world.step();
-        let flights = world.view(ANY_PLAYHEAD).flights.into_iter();
+        let flights = world.main().view(ANY_PLAYHEAD).flights.into_iter();
         let between = flights.filter(|flight| {
             flight.sent > since && [(a, b), (b, a)].contains(&(flight.from, flight.to))
         });
@@ -85,7 +86,7 @@ fn link_override_applies_until_reset() {
         set_link(follower, leader, delay_micros(40_000, 45_000)),
     );
     assert_eq!(
-        world.settings().link(leader, follower).to_string(),
+        world.main().settings().link(leader, follower).to_string(),
         "40\u{2013}45 ms"
     );
     let slow = message_delays(&mut world, leader, follower);
@@ -96,7 +97,7 @@ fn link_override_applies_until_reset() {
     assert!(message_delays(&mut world, leader, follower)[0] >= 40_000);
     assert_eq!(message_delays(&mut world, leader, third)[0], 1_000);
     act(&mut world, reset_all_links());
-    assert!(!world.settings().links_changed);
+    assert!(!world.main().settings().links_changed);
     assert!((10_000..=20_000).contains(&message_delays(&mut world, leader, follower)[0]));
 }
 
@@ -119,19 +120,19 @@ fn link_quality_is_validated_and_applied() {
             "one minute at most",
         ),
     ] {
-        let message = world.act(&action).unwrap_err().to_string();
+        let message = world.main_mut().act(&action).unwrap_err().to_string();
         assert!(message.contains(expected), "{message}");
     }
     act(&mut world, set_all_links(lossy));
     run_micros(&mut world, 2_000_000);
     assert_ne!(
-        world.leaders().next(),
+        world.main().leaders().next(),
         Some(NodeId(leader)),
         "the leader steps down"
     );
     act(&mut world, Action::StopFaults);
     run_micros(&mut world, 2_000_000);
-    assert!(world.leaders().next().is_some());
+    assert!(world.main().leaders().next().is_some());
 }
 
 /// Paper 5.6: the broadcast time must be much shorter than the election timeout.
@@ -143,25 +144,25 @@ fn timeouts_below_network_delay_prevent_elections() {
         &mut world,
         timeouts(ElectionMicros(75_000, 150_000), HeartbeatMicros(25_000)),
     );
-    let before = world.counts().elections;
+    let before = world.main().counts().elections;
     run_micros(&mut world, 10_000_000);
-    assert_eq!(world.counts().elections, before);
-    assert!(world.settings().timeouts_changed);
+    assert_eq!(world.main().counts().elections, before);
+    assert!(world.main().settings().timeouts_changed);
     act(
         &mut world,
         timeouts(ElectionMicros(500_000, 1_000_000), HeartbeatMicros(100_000)),
     );
     run_micros(&mut world, 5_000_000);
-    assert!(world.counts().elections > before);
+    assert!(world.main().counts().elections > before);
     let restore_defaults = Action::Timeouts(None);
     act(&mut world, restore_defaults);
-    assert!(!world.settings().timeouts_changed);
+    assert!(!world.main().settings().timeouts_changed);
 }
 
 #[test]
 fn invalid_timeouts_are_rejected_with_advice() {
     let (mut world, ..) = stable_cluster(3);
-    let hash = world.hash();
+    let hash = world.main().hash();
     for (action, expected) in [
         (
             timeouts(ElectionMicros(90_000, 300_000), HeartbeatMicros(50_000)),
@@ -186,16 +187,24 @@ fn invalid_timeouts_are_rejected_with_advice() {
         ),
         (Action::Timeouts(None), "already"),
     ] {
-        let message = world.act(&action).unwrap_err().to_string();
+        let message = world.main_mut().act(&action).unwrap_err().to_string();
         assert!(message.contains(expected), "{message}");
     }
-    assert_eq!(world.hash(), hash, "a rejected action must change nothing");
+    assert_eq!(
+        world.main().hash(),
+        hash,
+        "a rejected action must change nothing"
+    );
 }
 
 #[test]
 fn new_node_joins_as_learner_and_replaces_voter() {
     let (mut world, leader, follower) = stable_cluster(3);
-    let message = world.act(&Action::Join(6)).unwrap_err().to_string();
+    let message = world
+        .main_mut()
+        .act(&Action::Join(6))
+        .unwrap_err()
+        .to_string();
     assert!(message.contains("The next new node is S4"), "{message}");
     act(&mut world, Action::Join(4));
     run_micros(&mut world, 500_000);
@@ -232,7 +241,11 @@ fn new_node_joins_as_learner_and_replaces_voter() {
     for next in 5..=9 {
         act(&mut world, Action::Join(next));
     }
-    let message = world.act(&Action::Join(10)).unwrap_err().to_string();
+    let message = world
+        .main_mut()
+        .act(&Action::Join(10))
+        .unwrap_err()
+        .to_string();
     assert!(message.contains("no more are possible"), "{message}");
     run_micros(&mut world, 500_000);
 }
@@ -243,7 +256,7 @@ fn new_node_joins_leaders_side_of_partition() {
     let (mut world, leader, follower) = stable_cluster(5);
     act(&mut world, Action::Partition(vec![vec![leader, follower]]));
     act(&mut world, Action::Join(6));
-    let groups = world.view(ANY_PLAYHEAD).groups;
+    let groups = world.main().view(ANY_PLAYHEAD).groups;
     assert_eq!(groups.len(), 2);
     let group_of = |id| groups.iter().find(|group| group.nodes.contains(&id));
     assert_eq!(group_of(6), group_of(leader));
@@ -258,6 +271,7 @@ fn settings_are_part_of_the_run() {
     let early = history.position();
     let leader = history
         .world()
+        .main()
         .newest_leader()
         .expect("a leader is elected");
     // Slow down a link, add S4 as a voter and change the timeouts, 400 ms apart.

@@ -27,31 +27,40 @@ fn d9_wiped_machine_returns_as_new_node() {
     };
     let mut world = World::traced(&setup);
     run_micros(&mut world, 2_900_000);
-    let message = world.act(&Action::Restart(4)).unwrap_err().to_string();
+    let message = world
+        .main_mut()
+        .act(&Action::Restart(4))
+        .unwrap_err()
+        .to_string();
     assert_eq!(message, "S4 is not there yet.");
     run_micros(&mut world, 10_000_000);
-    let members = world.members();
+    let members = world.main().members();
     assert_eq!(members.voters.len(), 3, "{members:?}");
     assert!(
         members.is_voter(NodeId(4)) && !members.contains(NodeId(2)),
         "{members:?}"
     );
-    let message = world.act(&Action::Restart(2)).unwrap_err().to_string();
+    let message = world
+        .main_mut()
+        .act(&Action::Restart(2))
+        .unwrap_err()
+        .to_string();
     assert_eq!(message, "The disk of S2 was wiped.");
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 #[test]
 fn healing_adds_node_wiped_before_first_commit() {
     let mut world = World::traced(&setup());
     world
+        .main_mut()
         .act(&Action::Wipe(3))
         .expect("two of three voters remain");
-    assert_eq!(world.committed(), 0);
+    assert_eq!(world.main().committed(), 0);
     heal(&mut world);
-    assert_eq!(world.violation(), None);
-    assert_eq!(world.members().voters, [1, 2, 4].map(NodeId));
+    assert_eq!(world.main().violation(), None);
+    assert_eq!(world.main().members().voters, [1, 2, 4].map(NodeId));
 }
 
 /// The simulator rejects a wipe that would leave no quorum, or for which no spare node ID is left.
@@ -60,6 +69,7 @@ fn x5_unsurvivable_faults_are_not_injected() {
     let mut world = World::traced(&setup());
     run_micros(&mut world, 3_000_000);
     let leader = world
+        .main()
         .newest_leader()
         .expect("a leader is elected within 3 s");
     let follower = leader % 3 + 1;
@@ -69,18 +79,27 @@ fn x5_unsurvivable_faults_are_not_injected() {
         voters: vec![leader, follower],
         learners: vec![],
     };
-    world.act(&change).expect("the action is valid");
+    world.main_mut().act(&change).expect("the action is valid");
     run_micros(&mut world, 1_000_000);
-    let message = world.act(&Action::Wipe(follower)).unwrap_err().to_string();
+    let message = world
+        .main_mut()
+        .act(&Action::Wipe(follower))
+        .unwrap_err()
+        .to_string();
     assert!(message.contains("no majority would be left"), "{message}");
     let third = follower % 3 + 1;
     world
+        .main_mut()
         .act(&Action::Wipe(third))
         .expect("a non-member may be wiped");
-    let message = world.act(&Action::Wipe(leader)).unwrap_err().to_string();
+    let message = world
+        .main_mut()
+        .act(&Action::Wipe(leader))
+        .unwrap_err()
+        .to_string();
     assert!(message.contains("no new node left"), "{message}");
     heal(&mut world);
-    assert_eq!(world.violation(), None);
+    assert_eq!(world.main().violation(), None);
 }
 
 /// Reusing a wiped node's ID allows it to vote twice.
@@ -93,8 +112,9 @@ fn d9_reusing_wiped_id_violates_safety() {
     let is_unsafe = |mut setup: Setup| {
         setup.host_mutant = Some(raftwerk_sim::HostMutant::NewId);
         let mut world = World::new(&setup);
-        while world.events() < 10_000 && world.violation().is_none() && world.step() {}
-        world.violation().is_some()
+        while world.main().events() < 10_000 && world.main().violation().is_none() && world.step() {
+        }
+        world.main().violation().is_some()
     };
     assert!(setups.clone().take(20).any(is_unsafe));
 }

@@ -64,7 +64,7 @@ proptest! {
             let last = history.recent_events(1).last().map(|event| event.id);
             prop_assert_eq!((history.hash(), history.now(), last), states[position as usize]);
         }
-        prop_assert_eq!(history.world().violation(), None);
+        prop_assert_eq!(history.world().main().violation(), None);
     }
 
     /// A branch has the same timeline and notable events as the same run without other branches.

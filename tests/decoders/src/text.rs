@@ -197,7 +197,7 @@ pub fn run(bytes: &[u8]) -> bool {
     for timed in run.actions.iter().take(100) {
         (0..5).for_each(|_| _ = world.step());
         // An action may be rejected; it must only not panic.
-        let _ = world.act(&timed.action);
+        let _ = world.main_mut().act(&timed.action);
     }
     (0..300).for_each(|_| _ = world.step());
     true

@@ -126,7 +126,7 @@ impl App {
         // members of that group are replicas, so `setup().nodes` is the number of replicas here.
         if let Some(text) = state.group.as_ref().filter(|_| self.caps().is_simulated()) {
             let driver = &mut self.shared.borrow_mut().driver;
-            let count = driver.history().world().setup().nodes;
+            let count = driver.history().world().main().setup().nodes;
             driver.replicas = Replicas::parse(text, count).unwrap_or_default();
         }
         // Restore the live console's range and tab.

@@ -517,7 +517,7 @@ mod tests {
         };
         play_until(&mut history, "requesting votes in term 1");
         play_until(&mut history, "leads term 1");
-        let node = history.world().newest_leader().unwrap();
+        let node = history.world().main().newest_leader().unwrap();
         let write = |history: &mut History, client, value: &str| {
             let key = "x".to_string();
             let value = value.to_string();

@@ -474,7 +474,7 @@ mod tests {
         }
         // The loop ended near the start of the run, before the replicas were created. Play on to
         // the first leader, where the three original replicas are shown.
-        while history.world().newest_leader().is_none() && history.forward() {}
+        while history.world().main().newest_leader().is_none() && history.forward() {}
         assert_eq!(ids(&shown(&history)), [7, 8, 9]);
     }
 

@@ -24,7 +24,7 @@ static PANICKING: Profile = Profile {
     name: "panicking",
     setup: Setup::random,
     driver: Driver::Scenario(|world| {
-        while world.events() < 400 && world.step() {}
+        while world.main().events() < 400 && world.step() {}
         panic!("the bug");
     }),
     ..LYING

@@ -80,11 +80,11 @@ impl Checker {
 
     /// Tracks committed membership changes, and checks that no removed node returns.
     pub fn follow_members(&mut self, world: &World, counters: &mut Counters) {
-        let previous_commit = std::mem::replace(&mut self.committed, world.committed());
+        let previous_commit = std::mem::replace(&mut self.committed, world.main().committed());
         if previous_commit == self.committed {
             return;
         }
-        let before = std::mem::replace(&mut self.members, world.members());
+        let before = std::mem::replace(&mut self.members, world.main().members());
         if before == self.members {
             return;
         }
@@ -128,7 +128,7 @@ impl Hosts {
     /// Checks the vote and the proposals of a running node.
     pub(super) fn check_node(&mut self, world: &mut World, id: u64) -> Option<()> {
         let disk = self.host_at(id)?.data.identity.as_ref()?.disk;
-        let view = world.raft(id)?.view();
+        let view = world.main().raft(id)?.view();
         let checker = &mut self.checker;
         // Entry 1 is the initial membership, so a higher commit index came from a leader.
         if view.commit().0 > 1 {

@@ -279,7 +279,7 @@ impl Hosts {
     fn status(&mut self, world: &mut World, id: u64) -> Option<Status> {
         let identity = self.host_at(id)?.data.identity.as_ref()?;
         let used_ids = world.member_registry(id).used_ids.0.clone();
-        let view = world.raft(id)?.view();
+        let view = world.main().raft(id)?.view();
         let members = view
             .membership()
             .into_iter()
@@ -345,7 +345,7 @@ impl Hosts {
             // current. Pick an unused node ID, and propose new settings that reserve it.
             (Reservation::Reading, Reply::Read(Ok(_))) => {
                 let status = self.status(world, machine)?;
-                let mut settings = Settings::of(world.store(machine)?);
+                let mut settings = Settings::of(world.main().store(machine)?);
                 let members = status.members.iter().map(|member| member.id);
                 let id =
                     settings.reserve_id(world.member_registry(machine).used_ids.clone(), members);

@@ -122,7 +122,7 @@ impl Hosts {
             // peer always trusts a leader's report, but trusts other nodes only right after an empty
             // start. As in the server, only the node that dials can identify itself as the leader.
             Err(HandshakeError::DiskChanged(_)) => {
-                let is_leader = is_our_dial && world.leaders().any(|leader| leader.0 == id);
+                let is_leader = is_our_dial && world.main().leaders().any(|leader| leader.0 == id);
                 self.send_phase(world, id, peer, Phase::Reject { is_leader })?;
             }
             Err(HandshakeError::TooOld { .. }) => {

@@ -113,8 +113,9 @@ impl Host {
     pub fn update_required_feature_level(&mut self, world: &mut World) -> Option<()> {
         // A host without an identity has no log yet.
         self.data.identity.as_ref()?;
-        let applied_level = world.store(self.machine)?.request_version();
+        let applied_level = world.main().store(self.machine)?.request_version();
         let unsynced_levels = world
+            .main()
             .unsynced(self.machine)
             .map(|write| level_of(&write.append));
         let known_level = self.data.required_feature_level.max(applied_level);
@@ -159,7 +160,7 @@ impl Hosts {
         } = self.host_at(id)?;
         let initial_members = &data.identity.as_ref()?.initial_members;
         // Restore the admission state, which decides whether the node may take part in Raft.
-        let start = StartState::of(id, initial_members, &world.synced(id));
+        let start = StartState::of(id, initial_members, &world.main().synced(id));
         options.admission = Admission::new(
             data.known_disks.clone(),
             data.rejected_by.clone(),
@@ -167,7 +168,7 @@ impl Hosts {
         );
         options
             .admission
-            .start(world.local_time(id, Time(world.now())), &start);
+            .start(world.main().local_time(id, Time(world.now())), &start);
         world.member_registry(id).levels = checks_versions.then(|| {
             Levels::new(
                 id,
@@ -221,7 +222,9 @@ impl Hosts {
             disk,
             initial_members,
         });
-        world.format_disk(id, log, self.checker.is_replacement(id, disk));
+        world
+            .main_mut()
+            .format_disk(id, log, self.checker.is_replacement(id, disk));
         Some(())
     }
 
@@ -248,7 +251,7 @@ impl Hosts {
         self.host_at(id)?.node()?;
         self.check_node(world, id);
         let node = self.host_at(id)?.node()?;
-        let raft = world.raft(id)?;
+        let raft = world.main().raft(id)?;
         let view = raft.view();
         let is_removed = world.admission(id)?.is_removed();
         // On the first call, decide from the log whether the node must request to be added.
@@ -263,6 +266,7 @@ impl Hosts {
                 .map(|membership| membership.id)
                 .unwrap_or_default();
             let is_overwritten = world
+                .main()
                 .committed_term(membership_entry.index.0)
                 .is_some_and(|term| term != membership_entry.term.0);
             was_addition_lost = reason == Some(JoinRequest::Unconfirmed) && is_overwritten;
@@ -334,7 +338,13 @@ impl Hosts {
 
     /// A random node that believes it is the leader.
     pub(super) fn any_leader(&mut self, world: &World) -> Option<u64> {
-        let count = world.leaders().count().max(1) as u64;
-        Some(world.leaders().nth(self.rng.below(count) as usize)?.0)
+        let count = world.main().leaders().count().max(1) as u64;
+        Some(
+            world
+                .main()
+                .leaders()
+                .nth(self.rng.below(count) as usize)?
+                .0,
+        )
     }
 }

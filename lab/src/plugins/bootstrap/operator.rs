@@ -157,7 +157,7 @@ impl Hosts {
             _ => return None,
         };
         let leader = self.any_leader(world)?;
-        let members = &world.raft(leader)?.view().membership()?.members;
+        let members = &world.main().raft(leader)?.view().membership()?.members;
         // Never remove a voter from a cluster that has no more than the minimum number of voters.
         let is_needed = members.is_voter(NodeId(id)) && members.voters.len() <= MIN_NODES;
         if action == HostAction::Remove && is_needed {
@@ -223,7 +223,7 @@ impl Hosts {
             && self.lost_id().is_none()
             // The node's replacement will use up another ID.
             && self.last_machine < MAX_ID
-            && world.selected().has_quorum_without(&[id])
+            && world.main().has_quorum_without(&[id])
     }
 
     /// Whether node `id` may be about to become the second voter, because its promotion may still

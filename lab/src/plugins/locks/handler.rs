@@ -7,7 +7,6 @@ use crate::runner::Context;
 use raftwerk_kv::{Command, CommandResult, Operation, Range, StoreError};
 use raftwerk_node::locks::{KeyUpdate, Waiter, revision_of};
 use raftwerk_node::node::LockStep;
-use raftwerk_node::node::MAIN;
 use raftwerk_sim::{LockInput, Stream};
 use raftwerk_wire::view::NodeCondition::Frozen;
 
@@ -228,11 +227,8 @@ impl Handler {
     /// lock. The node ignores the input if the call has no waiter, as with an unlock.
     fn notify_node(&self, cx: &mut Context, input: LockInput) {
         let (group, replica) = self.target;
-        cx.cluster.with_group(MAIN, |world| {
-            world.in_replica(group, replica, |world| {
-                world.send_lock_input(replica, self.id, input)
-            });
-        });
+        let mut group = cx.cluster.world_mut().group_of(group, replica);
+        group.send_lock_input(replica, self.id, input);
     }
 }
 

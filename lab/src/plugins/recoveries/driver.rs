@@ -367,31 +367,30 @@ impl Recovery {
             {
                 return Some(Err(RecoveryAbort::Interrupted));
             }
-            cx.cluster.with_group(range.group, |world| {
-                if !world.is_idle(RECOVERY_CLIENT) {
-                    return None;
-                }
-                // Return the result if the command was applied. Otherwise send it to the current
-                // leader.
-                let last = world.last_operation(RECOVERY_CLIENT).filter(|_| is_sent);
-                if let Some(OperationOutcome::Written(result)) = last.map(|last| &last.outcome) {
-                    return Some(match result {
-                        CommandResult::Imported { .. } => Ok(()),
-                        // The `Begin` of an earlier, interrupted command was applied late, and has
-                        // canceled this import.
-                        CommandResult::Rejected(StoreError::NoSuchImport) => {
-                            Err(RecoveryAbort::Interrupted)
-                        }
-                        other => Err(RecoveryAbort::Violation(
-                            format!("a recovery gets {other:?}").into(),
-                        )),
-                    });
-                }
-                let leader = world.leaders().next()?;
-                world.submit(RECOVERY_CLIENT, leader.0, "#import", command.clone());
-                is_sent = true;
-                None
-            })
+            let mut group = cx.cluster.group_mut(range.group);
+            if !group.is_idle(RECOVERY_CLIENT) {
+                return None;
+            }
+            // Return the result if the command was applied. Otherwise send it to the current
+            // leader.
+            let last = group.last_operation(RECOVERY_CLIENT).filter(|_| is_sent);
+            if let Some(OperationOutcome::Written(result)) = last.map(|last| &last.outcome) {
+                return Some(match result {
+                    CommandResult::Imported { .. } => Ok(()),
+                    // The `Begin` of an earlier, interrupted command was applied late, and has
+                    // canceled this import.
+                    CommandResult::Rejected(StoreError::NoSuchImport) => {
+                        Err(RecoveryAbort::Interrupted)
+                    }
+                    other => Err(RecoveryAbort::Violation(
+                        format!("a recovery gets {other:?}").into(),
+                    )),
+                });
+            }
+            let leader = group.leaders().next()?;
+            group.submit(RECOVERY_CLIENT, leader.0, "#import", command.clone());
+            is_sent = true;
+            None
         });
         result.await
     }

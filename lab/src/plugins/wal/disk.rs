@@ -125,7 +125,7 @@ impl Disk {
     }
 
     fn format(&self, world: &World) -> Result<(), Failure> {
-        let log = world.synced(self.machine);
+        let log = world.main().synced(self.machine);
         let first = Write {
             seq: WriteSeq(0),
             install: None,
@@ -219,7 +219,7 @@ impl Disk {
         let expected = state
             .state_at_crash
             .take()
-            .unwrap_or_else(|| Expected::of(world, id));
+            .unwrap_or_else(|| Expected::of(world.group_of(group, id).as_view(), id));
         expected
             .check(&durable)
             .map_err(|detail| Failure::Violation(format!("starts {detail}")))?;
@@ -230,7 +230,7 @@ impl Disk {
             "wal.replays_without_leader",
             (state.recorded_applied > snapshot).into(),
         );
-        world.restore_disk(
+        world.group_of(group, id).restore_disk(
             id,
             durable,
             &store,
@@ -324,8 +324,9 @@ impl Disk {
         let process = self.process.as_mut().expect("the process is running");
         let mut newer = Applied::new();
         for (&group, replica) in &process.replicas {
-            let applied = world.in_replica(group, replica.id, |world| {
-                let view = world.raft(replica.id)?.view();
+            let owner = world.group_of(group, replica.id);
+            let applied = owner.as_view().raft(replica.id).and_then(|raft| {
+                let view = raft.view();
                 Some(LogId {
                     term: view.term_at(view.applied())?,
                     index: view.applied(),
@@ -362,18 +363,20 @@ impl Disk {
             .try_for_each(|(group, replica)| {
                 let id = replica.id;
                 let applied = replica.applied_before_restart;
-                world.in_replica(*group, id, |world| {
-                    if world
-                        .raft(id)
-                        .is_some_and(|raft| raft.view().commit() < applied)
-                    {
-                        return Err(Failure::Violation(format!(
-                            "forgets that group {group} had applied index {applied}"
-                        )));
-                    }
-                    world.set_disk_low(id, is_low);
-                    Ok(replica.snapshots.follow(&world.snapshot_files(id))?)
-                })
+                let mut owner = world.group_of(*group, id);
+                if owner
+                    .as_view()
+                    .raft(id)
+                    .is_some_and(|raft| raft.view().commit() < applied)
+                {
+                    return Err(Failure::Violation(format!(
+                        "forgets that group {group} had applied index {applied}"
+                    )));
+                }
+                owner.set_disk_low(id, is_low);
+                Ok(replica
+                    .snapshots
+                    .follow(&owner.as_view().snapshot_files(id))?)
             })
     }
 
@@ -440,7 +443,7 @@ impl Disk {
             self.has_shared_blocks |= process.wal.is_low_on_space();
             may_garble = !self.has_shared_blocks;
             for (group, RunningReplica { id, .. }) in process.replicas {
-                let expected = world.in_replica(group, id, |world| Expected::of(world, id));
+                let expected = Expected::of(world.group_of(group, id).as_view(), id);
                 self.groups.entry(group).or_default().state_at_crash = Some(expected);
             }
         }
@@ -467,6 +470,7 @@ impl Disk {
         self.has_scheduled_error = false;
         if kind != CrashKind::ProcessExit {
             let is_migrating = world
+                .main()
                 .settings_of(self.machine)
                 .is_some_and(|settings| settings.ranges.migration.is_some());
             counters.add("wal.power_cuts", 1);
@@ -488,14 +492,16 @@ impl Process {
     fn take_batch(&mut self, world: &mut World) -> Vec<(u32, Write)> {
         let mut batch = Vec::new();
         for (&group, replica) in &mut self.replicas {
-            world.in_replica(group, replica.id, |world| {
-                for write in world.unsynced(replica.id) {
-                    if replica.last_written.is_none_or(|last| write.seq > last) {
-                        replica.last_written = Some(write.seq);
-                        batch.push((group, write.clone()));
-                    }
+            for write in world
+                .group_of(group, replica.id)
+                .as_view()
+                .unsynced(replica.id)
+            {
+                if replica.last_written.is_none_or(|last| write.seq > last) {
+                    replica.last_written = Some(write.seq);
+                    batch.push((group, write.clone()));
                 }
-            });
+            }
         }
         batch
     }

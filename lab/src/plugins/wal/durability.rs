@@ -2,7 +2,7 @@
 
 use crate::runner::CheckError;
 use raftwerk_core::{Condition, Durable, Entry, Index, Write};
-use raftwerk_sim::World;
+use raftwerk_sim::GroupView;
 
 /// One group's synced state and pending writes at the time of a crash.
 #[derive(Debug)]
@@ -12,10 +12,10 @@ pub struct Expected {
 }
 
 impl Expected {
-    pub fn of(world: &World, node: u64) -> Expected {
+    pub fn of(group: GroupView, node: u64) -> Expected {
         Expected {
-            synced: world.synced(node),
-            unsynced: world.unsynced(node).cloned().collect(),
+            synced: group.synced(node),
+            unsynced: group.unsynced(node).cloned().collect(),
         }
     }
 

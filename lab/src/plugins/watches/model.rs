@@ -8,7 +8,7 @@
 
 use crate::runner::CheckError;
 use raftwerk_kv::{Change, Event, Payload, Store, Update, Watch};
-use raftwerk_sim::{ModelChange, World};
+use raftwerk_sim::{GroupView, ModelChange};
 
 /// Every change of the run, oldest first.
 #[derive(Clone, Debug, Default)]
@@ -19,9 +19,9 @@ pub(super) struct Model {
 }
 
 impl Model {
-    /// Appends the world's new changes.
-    pub fn follow(&mut self, world: &World) {
-        while let Some(next) = world.model_change(self.events.len() + self.migrated.len()) {
+    /// Appends the group's new changes.
+    pub fn follow(&mut self, group: GroupView) {
+        while let Some(next) = group.model_change(self.events.len() + self.migrated.len()) {
             self.add(next);
         }
     }

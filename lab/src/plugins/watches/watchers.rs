@@ -9,7 +9,7 @@ use crate::plugins::users::{AccessHistory, is_allowed};
 use crate::runner::{CheckError, Counters};
 use raftwerk_kv::{Command, CommandResult, Compacted, Keys, MigrationStep, Request, Store, Watch};
 use raftwerk_node::watches::OpenWatchError;
-use raftwerk_sim::{HostState, NodeEvent, Purpose, Stream, World};
+use raftwerk_sim::{GroupMut, HostState, NodeEvent, Purpose, Stream};
 use raftwerk_wire::access::PermissionType;
 use std::collections::BTreeMap;
 
@@ -25,8 +25,8 @@ const TOLERATED_COMPACTIONS: u64 = 32;
 const CANCELABLE_AT_ONCE: u64 = 0;
 
 /// A node's server-side state, which holds its open watches.
-fn host_of(world: &mut World, node: u64) -> &mut HostState {
-    world.host_state(node).expect("the node has started")
+fn host_of<'a>(group: &'a mut GroupMut, node: u64) -> &'a mut HostState {
+    group.host_state(node).expect("the node has started")
 }
 
 /// The clients of one group. A watch's reader ID is the index of its client.
@@ -169,19 +169,19 @@ impl Watchers {
     }
 
     /// Runs the client steps that are due for the simulation events since the last call.
-    pub fn tick(&mut self, world: &mut World, access: &AccessHistory) -> Result<(), CheckError> {
-        self.model.follow(world);
-        while self.next_step_at_event <= world.events() {
+    pub fn tick(&mut self, group: &mut GroupMut, access: &AccessHistory) -> Result<(), CheckError> {
+        self.model.follow(group.as_view());
+        while self.next_step_at_event <= group.events() {
             self.next_step_at_event += EVENTS_PER_STEP;
-            self.step(world, access)?;
+            self.step(group, access)?;
         }
         Ok(())
     }
 
     /// Marks the watches that the nodes have woken, and runs one random client.
-    fn step(&mut self, world: &mut World, access: &AccessHistory) -> Result<(), CheckError> {
+    fn step(&mut self, group: &mut GroupMut, access: &AccessHistory) -> Result<(), CheckError> {
         for node in self.compaction_counts.keys() {
-            for reader in host_of(world, *node).woken.drain(..) {
+            for reader in host_of(group, *node).woken.drain(..) {
                 let connection = self.clients[reader].connection.as_mut();
                 connection.expect("only open watches are woken").is_idle = false;
             }
@@ -189,7 +189,7 @@ impl Watchers {
         // The minimum of two draws favors low indexes, so the last clients run rarely and fall
         // behind.
         let index = self.rng.below(CLIENTS).min(self.rng.below(CLIENTS)) as usize;
-        self.step_client(index, world, access)
+        self.step_client(index, group, access)
             .map_err(|problem| format!("a watch {problem}; {:?}", self.clients[index]).into())
     }
 
@@ -197,58 +197,58 @@ impl Watchers {
     fn step_client(
         &mut self,
         index: usize,
-        world: &mut World,
+        group: &mut GroupMut,
         access: &AccessHistory,
     ) -> Result<(), CheckError> {
         let client = &mut self.clients[index];
         let Some(connection) = &client.connection else {
-            return self.connect(index, world);
+            return self.connect(index, group);
         };
-        let store = world.store(connection.node);
+        let store = group.as_view().store(connection.node);
         // Disconnect if the node is down, and at random in one of 64 steps.
         let Some(revision) = store
             .filter(|_| self.rng.below(64) > 0)
             .map(Store::revision)
         else {
             self.counters.add("watches.resumed", 1);
-            self.disconnect(index, world);
+            self.disconnect(index, group);
             return Ok(());
         };
         // Occasionally switch to other keys. Otherwise read, unless the user has lost permission.
         if self.rng.below(128) == 0 {
             client.position = Position::new(request(&mut self.rng, revision));
-            self.disconnect(index, world);
+            self.disconnect(index, group);
         } else if index == USER_CLIENT
-            && !is_allowed(world, connection.node, |permissions| {
+            && !is_allowed(group.as_view(), connection.node, |permissions| {
                 permissions.keys(PermissionType::Read, &connection.watch.keys)
             })
         {
             self.counters.add("watches.denied", 1);
-            self.disconnect(index, world);
+            self.disconnect(index, group);
         } else if connection.is_idle && self.rng.below(4) > 0 {
             // The watch had read all its events, and the node has not woken it since. So instead
             // of reading, check that no event for it exists up to the node's current revision.
             client.position.progress(&self.model, revision)?;
-        } else if let Some(compacted) = self.read(index, world, access)? {
+        } else if let Some(compacted) = self.read(index, group, access)? {
             self.counters.add("watches.compacted", 1);
             self.clients[index]
                 .position
                 .request
                 .skip_to(compacted.revision);
-            self.disconnect(index, world);
+            self.disconnect(index, group);
         }
         Ok(())
     }
 
     /// Opens a watch at a random node, resuming after the last complete revision. Fragments of the
     /// next revision are discarded.
-    fn connect(&mut self, index: usize, world: &mut World) -> Result<(), CheckError> {
-        let node = 1 + self.rng.below(world.setup().nodes);
-        let Some(store) = world.store(node).cloned() else {
+    fn connect(&mut self, index: usize, group: &mut GroupMut) -> Result<(), CheckError> {
+        let node = 1 + self.rng.below(group.setup().nodes);
+        let Some(store) = group.as_view().store(node).cloned() else {
             return Ok(());
         };
         let client = &mut self.clients[index];
-        let host = host_of(world, node);
+        let host = host_of(group, node);
         let watch = client.position.request.clone();
         client.position = Position::new(watch.clone());
         match host.watches.open(&watch, &store, index) {
@@ -285,9 +285,9 @@ impl Watchers {
         Ok(())
     }
 
-    fn disconnect(&mut self, index: usize, world: &mut World) {
+    fn disconnect(&mut self, index: usize, group: &mut GroupMut) {
         if let Some(mut connection) = self.clients[index].connection.take() {
-            let watches = &mut host_of(world, connection.node).watches;
+            let watches = &mut host_of(group, connection.node).watches;
             watches.close(connection.id, &mut connection.watch);
         }
     }
@@ -296,17 +296,18 @@ impl Watchers {
     fn read(
         &mut self,
         index: usize,
-        world: &mut World,
+        group: &mut GroupMut,
         access: &AccessHistory,
     ) -> Result<Option<Compacted>, CheckError> {
         let client = &mut self.clients[index];
         let rng = &mut self.rng;
         let connection = client.connection.as_mut().expect("the client is connected");
-        let current_store = world
+        let current_store = group
+            .as_view()
             .store(connection.node)
             .expect("the client's node is running")
             .clone();
-        let host = host_of(world, connection.node);
+        let host = host_of(group, connection.node);
         let position = &mut client.position;
         connection.is_idle = false;
         // Each read has a small random size limit, so that some revisions arrive in fragments.

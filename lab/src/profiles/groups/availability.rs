@@ -75,28 +75,29 @@ pub(super) fn minority_leader(world: &mut World) {
     let Some((leader, node, _)) = await_leader(world) else {
         return;
     };
-    let nodes = world.setup().nodes;
+    let nodes = world.main().setup().nodes;
     let mut minority = vec![leader];
     if nodes > 3 {
         minority.push(node);
     }
     act(world, Action::Partition(vec![minority.clone()]));
     // Responses that were in flight still count, and the last one may answer a heartbeat.
-    let timing = world.setup().timing;
-    let network = world.setup().network;
+    let timing = world.main().setup().timing;
+    let network = world.main().setup().network;
     let bound = timing.election_max.0 + timing.heartbeat.0 + 2 * network.delay_max;
     run_for(world, bound);
-    if matches!(world.node_status(leader), Some((Role::Leader, ..))) {
+    if matches!(world.main().node_status(leader), Some((Role::Leader, ..))) {
         let detail =
             format!("S{leader} leads {minority:?} of {nodes} nodes for more than {bound} us");
-        return world.report_unavailable(detail);
+        return world.main_mut().report_unavailable(detail);
     }
     run_for(world, settle_time(world));
     if !world
+        .main()
         .leaders()
         .any(|NodeId(node)| !minority.contains(&node))
     {
-        world.report_unavailable(format!(
+        world.main_mut().report_unavailable(format!(
             "no node leads except {minority:?}, of {nodes} nodes"
         ));
     }
@@ -107,32 +108,34 @@ pub(super) fn minority_leader(world: &mut World) {
 pub(super) fn await_leader(world: &mut World) -> Option<(u64, u64, Stream)> {
     run_for(world, settle_time(world));
     // The number only keeps this random stream apart from those of the other profiles.
-    let mut rng = Stream::new(world.setup().seed, Purpose::Profile, 3);
-    let nodes = world.setup().nodes;
-    let leaders: Vec<u64> = world.leaders().map(|node| node.0).collect();
+    let mut rng = Stream::new(world.main().setup().seed, Purpose::Profile, 3);
+    let nodes = world.main().setup().nodes;
+    let leaders: Vec<u64> = world.main().leaders().map(|node| node.0).collect();
     if let [leader] = leaders[..] {
         // Step 1 to `nodes - 1` places past the leader, wrapping around, to pick any other node.
         let node = (leader + rng.within(1, nodes - 1) - 1) % nodes + 1;
         return Some((leader, node, rng));
     }
     let settle_time = settle_time(world);
-    world.report_unavailable(format!("{leaders:?} lead after {settle_time} us"));
+    world
+        .main_mut()
+        .report_unavailable(format!("{leaders:?} lead after {settle_time} us"));
     None
 }
 
 fn settle_time(world: &World) -> u64 {
-    SETTLE_TIMEOUTS * world.setup().timing.election_max.0
+    SETTLE_TIMEOUTS * world.main().setup().timing.election_max.0
 }
 
 /// Runs for three seconds, and reports a violation if an election succeeds. `cause` describes the
 /// preceding fault.
 pub(super) fn assert_leader_stays(world: &mut World, leader: u64, cause: &str) {
-    let elections = world.counts().elections;
+    let elections = world.main().counts().elections;
     run_for(world, 3_000_000);
-    if world.counts().elections != elections {
-        let next = world.newest_leader().unwrap_or_default();
+    if world.main().counts().elections != elections {
+        let next = world.main().newest_leader().unwrap_or_default();
         let detail = format!("S{leader} was healthy; {cause}, and S{next} was elected");
-        world.report_unavailable(detail);
+        world.main_mut().report_unavailable(detail);
     }
 }
 
@@ -151,7 +154,10 @@ pub(super) fn put_as(world: &mut World, client: u64, node: u64, value: &str) {
 }
 
 pub(super) fn act(world: &mut World, action: Action) {
-    world.act(&action).expect("the action is always possible");
+    world
+        .main_mut()
+        .act(&action)
+        .expect("the action is always possible");
 }
 
 /// Runs for `micros` microseconds, or until a check fails.
@@ -163,7 +169,7 @@ pub(super) fn run_for(world: &mut World, micros: u64) {
 pub(super) fn run_until(world: &mut World, micros: u64, condition: impl Fn(&World) -> bool) {
     let end = world.now() + micros;
     let has_next_event = |world: &World| world.next_time().is_some_and(|next| next <= end);
-    while world.violation().is_none() && !condition(world) && has_next_event(world) {
+    while world.main().violation().is_none() && !condition(world) && has_next_event(world) {
         world.step();
     }
 }

@@ -25,7 +25,7 @@ pub(super) fn late_response(world: &mut World) {
     let Some((leader, node)) = await_first_write(world) else {
         return;
     };
-    let committed_before = world.committed();
+    let committed_before = world.main().committed();
     put(world, leader, "late");
     let acknowledges_write = |message: &Message| match &message.body {
         Body::AppendReply { result, .. } => {
@@ -39,7 +39,9 @@ pub(super) fn late_response(world: &mut World) {
         to: leader,
     };
     hold_messages(world, link, acknowledges_write);
-    run_until(world, 500_000, |world| world.committed() > committed_before);
+    run_until(world, 500_000, |world| {
+        world.main().committed() > committed_before
+    });
     // Also hold any acknowledgment that the follower has sent since.
     hold_messages(world, link, acknowledges_write);
     // Corrupt the follower's last record (0 before the end), which it detects when it restarts.
@@ -62,21 +64,23 @@ pub(super) fn late_response(world: &mut World) {
             to: leader,
         },
     );
-    let timing = world.setup().timing;
-    let network = world.setup().network;
-    let committed = world.committed();
+    let timing = world.main().setup().timing;
+    let network = world.main().setup().network;
+    let committed = world.main().committed();
     let to = Some(node);
     // A correct leader rejects the transfer to the corrupted follower, and keeps accepting writes.
-    let transfer = world.act(&Action::Transfer { node: leader, to });
+    let transfer = world.main_mut().act(&Action::Transfer { node: leader, to });
     run_for(world, 2 * network.delay_max);
     put(world, leader, "later");
     let timeout = timing.transfer_limit.0 / 2;
-    run_until(world, timeout, |world| world.committed() > committed);
-    if world.committed() == committed {
+    run_until(world, timeout, |world| world.main().committed() > committed);
+    if world.main().committed() == committed {
         let detail = format!(
             "S{leader} transfers leadership to S{node}, whose log is corrupted: {transfer:?}"
         );
-        world.report_unavailable(format!("{detail}; it takes no write for {timeout} us"));
+        world
+            .main_mut()
+            .report_unavailable(format!("{detail}; it takes no write for {timeout} us"));
     }
 }
 
@@ -94,7 +98,7 @@ pub(super) fn timeout_now(world: &mut World) {
         to: node,
     };
     hold_messages(world, link, is_timeout_now);
-    let timing = world.setup().timing;
+    let timing = world.main().setup().timing;
     run_for(world, timing.transfer_limit.0 + 4 * timing.heartbeat.0);
     release(world, link);
     assert_leader_stays(
@@ -130,12 +134,12 @@ pub(super) fn log_gap(world: &mut World) {
         };
         *entries = entries.iter().map(shifted).collect::<Vec<_>>().into();
     });
-    let timeout = 10 * world.setup().timing.election_max.0;
+    let timeout = 10 * world.main().setup().timing.election_max.0;
     run_for(world, timeout);
-    let committed = world.committed();
-    if !world.applied_everywhere(committed) {
+    let committed = world.main().committed();
+    if !world.main().applied_everywhere(committed) {
         let detail = format!("S{node} got an append with a hole, and has not applied {committed}");
-        world.report_unavailable(detail);
+        world.main_mut().report_unavailable(detail);
     }
 }
 
@@ -169,7 +173,7 @@ fn await_first_write(world: &mut World) -> Option<(u64, u64)> {
 
 /// Whether the leader has learned that this follower's log is corrupt.
 fn knows_of_corruption(world: &World, leader: u64, node: u64) -> bool {
-    world.raft(leader).is_some_and(|raft| {
+    world.main().raft(leader).is_some_and(|raft| {
         let peers = raft.view().peers();
         let known = |peer: &raftwerk_core::Peer| peer.id == NodeId(node) && peer.suspect;
         raft.view().role() == Role::Leader && peers.iter().any(known)
@@ -188,6 +192,7 @@ fn in_flight(world: &World, link: Link, filter: impl Fn(&Message) -> bool) -> Ve
     let is_match =
         |held: bool, message: &Message| is_on_link(message, link) && !held && filter(message);
     let found = world
+        .main()
         .messages()
         .filter(|(_, held, message)| is_match(*held, message));
     found.map(|(id, ..)| id).collect()
@@ -210,6 +215,7 @@ fn hold_messages(world: &mut World, link: Link, filter: impl Fn(&Message) -> boo
 /// Delivers the messages held on a link immediately.
 fn release(world: &mut World, link: Link) {
     let held = world
+        .main()
         .messages()
         .filter(|(_, held, message)| *held && is_on_link(message, link));
     let held: Vec<u64> = held.map(|(id, ..)| id).collect();

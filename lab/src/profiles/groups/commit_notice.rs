@@ -36,7 +36,7 @@ pub(super) fn notice_before_entry(world: &mut World) {
     // The first write also opens the client's session, which is one more entry.
     availability::put(world, leader, "early");
     availability::run_for(world, 2 * HEARTBEAT.0);
-    let before = world.committed();
+    let before = world.main().committed();
     availability::put(world, leader, "late");
     let sent = |world: &World| !appends(world, leader, node).is_empty();
     availability::run_until(world, 200_000, sent);
@@ -44,20 +44,22 @@ pub(super) fn notice_before_entry(world: &mut World) {
     for message in &delayed {
         availability::act(world, Action::Hold(*message));
     }
-    availability::run_until(world, 200_000, |world| world.committed() > before);
+    availability::run_until(world, 200_000, |world| world.main().committed() > before);
     availability::act(world, Action::Heartbeat(leader));
-    let max_delay = world.setup().network.delay_max;
+    let max_delay = world.main().setup().network.delay_max;
     availability::run_for(world, 2 * max_delay);
     for message in delayed {
         availability::act(world, Action::Release(message));
     }
     availability::run_for(world, HEARTBEAT.0 / 2);
-    let index = world.committed();
-    let applied = world.applied_everywhere(world.committed());
+    let index = world.main().committed();
+    let applied = world.main().applied_everywhere(world.main().committed());
     if index <= before || !applied {
         let detail =
             format!("S{node} learned that index {index} is committed before it had the entry");
-        world.report_unavailable(format!("{detail}, and has not applied it"));
+        world
+            .main_mut()
+            .report_unavailable(format!("{detail}, and has not applied it"));
     }
 }
 
@@ -67,7 +69,7 @@ fn appends(world: &World, from: u64, to: u64) -> Vec<u64> {
         let is_on_link = (message.from, message.to) == (NodeId(from), NodeId(to));
         is_on_link && matches!(&message.body, Body::Append { entries, .. } if !entries.is_empty())
     };
-    let messages = world.messages();
+    let messages = world.main().messages();
     let appends = messages.filter(|(.., message)| with_entries(message));
     appends.map(|(id, ..)| id).collect()
 }

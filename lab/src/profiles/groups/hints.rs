@@ -37,7 +37,7 @@ pub(super) fn false_then_true(world: &mut World) {
     run_for(world, 5_000);
     act(world, Action::Crash(other));
     act(world, Action::Restart(other));
-    world.hint_stopped(node, leader);
+    world.main_mut().hint_stopped(node, leader);
     assert_leader_stays(
         world,
         leader,
@@ -46,7 +46,7 @@ pub(super) fn false_then_true(world: &mut World) {
 
     // A false hint at an isolated follower.
     act(world, Action::Isolate(node));
-    world.hint_stopped(node, leader);
+    world.main_mut().hint_stopped(node, leader);
     run_for(world, 200_000);
     act(world, Action::Heal);
     assert_leader_stays(
@@ -60,18 +60,20 @@ pub(super) fn false_then_true(world: &mut World) {
     act(world, Action::Isolate(node));
     act(world, Action::Isolate(leader));
     for follower in [node, other] {
-        world.hint_stopped(follower, leader);
+        world.main_mut().hint_stopped(follower, leader);
     }
     run_for(world, 100_000);
-    let elections = world.counts().elections;
+    let elections = world.main().counts().elections;
     for (from, to) in [(node, other), (other, node)] {
         act(world, Action::Restore { from, to });
-        world.hint_reconnected(from, to);
+        world.main_mut().hint_reconnected(from, to);
     }
     run_for(world, 100_000);
     act(world, Action::Heal);
-    if world.counts().elections != elections {
-        return world.report_unavailable(format!("S{leader} was replaced after a network outage"));
+    if world.main().counts().elections != elections {
+        return world
+            .main_mut()
+            .report_unavailable(format!("S{leader} was replaced after a network outage"));
     }
     assert_leader_stays(world, leader, "the network failed briefly");
 
@@ -79,11 +81,11 @@ pub(super) fn false_then_true(world: &mut World) {
     act(world, Action::Crash(leader));
     run_for(world, 5_000);
     for follower in [node, other] {
-        world.hint_stopped(follower, leader);
+        world.main_mut().hint_stopped(follower, leader);
     }
     run_for(world, 100_000);
-    if world.leaders().next().is_none() && !world.setup().switches.lease_reads {
-        world.report_unavailable(format!(
+    if world.main().leaders().next().is_none() && !world.main().setup().switches.lease_reads {
+        world.main_mut().report_unavailable(format!(
             "no node leads 100 ms after S{leader} was reported as stopped"
         ));
     }

@@ -68,10 +68,14 @@ pub(super) fn lost_promotion(world: &mut World) {
     run_for(world, 20_000);
     act(world, Action::Crash(first));
 
-    let timeout = 20 * world.setup().timing.election_max.0;
-    run_until(world, timeout, |world| world.leaders().next().is_some());
-    let Some(second) = world.leaders().next().map(|id| id.0) else {
-        return world.report_unavailable(format!("no node replaces S{first}"));
+    let timeout = 20 * world.main().setup().timing.election_max.0;
+    run_until(world, timeout, |world| {
+        world.main().leaders().next().is_some()
+    });
+    let Some(second) = world.main().leaders().next().map(|id| id.0) else {
+        return world
+            .main_mut()
+            .report_unavailable(format!("no node replaces S{first}"));
     };
     // The voter IDs 1, 2 and 3 add up to 6.
     let third = 6 - first - second;
@@ -87,8 +91,8 @@ pub(super) fn lost_promotion(world: &mut World) {
     act(world, Action::Restart(first));
     act(world, Action::Heal);
     run_for(world, timeout);
-    if world.leaders().all(|id| id.0 == LEARNER) {
-        world.report_unavailable(format!(
+    if world.main().leaders().all(|id| id.0 == LEARNER) {
+        world.main_mut().report_unavailable(format!(
             "S{second} is down, and no voter leads after {timeout} us"
         ));
     }

@@ -25,7 +25,7 @@ pub(super) fn last_copy(world: &mut World) {
     };
     put(world, leader, "x");
     run_for(world, 1_000_000);
-    let last = |world: &World| world.raft(node).map(|raft| raft.view().last());
+    let last = |world: &World| world.main().raft(node).map(|raft| raft.view().last());
     let before = last(world);
     act(world, Action::Partition(vec![vec![leader, node]]));
     let voters = (1..=4).filter(|id| *id != node).collect();
@@ -39,12 +39,14 @@ pub(super) fn last_copy(world: &mut World) {
     run_until(world, 200_000, |world| last(world) > before);
     act(world, Action::Crash(leader));
     act(world, Action::Heal);
-    let timeout = 20 * world.setup().timing.election_max.0;
+    let timeout = 20 * world.main().setup().timing.election_max.0;
     run_for(world, timeout);
-    if world.leaders().next().is_none() {
+    if world.main().leaders().next().is_none() {
         let detail =
             format!("S{leader} is down, and only S{node} has the last entry, which removes it");
-        world.report_unavailable(format!("{detail}: no node leads after {timeout} us"));
+        world
+            .main_mut()
+            .report_unavailable(format!("{detail}: no node leads after {timeout} us"));
     }
 }
 
@@ -76,7 +78,7 @@ pub(super) fn isolated_leader(world: &mut World) {
     for client in 1..=8 {
         put_as(world, client, leader, &"x".repeat(1_000));
     }
-    let timing = world.setup().timing;
+    let timing = world.main().setup().timing;
     // The simulator's own checks fail if the leader's uncommitted entries exceed the limit.
     run_for(world, 4 * timing.election_max.0);
 }
@@ -91,16 +93,18 @@ pub(super) fn lost_entries(world: &mut World) {
     run_for(world, 1_000_000);
     act(world, Action::StallDisk(node));
     put(world, leader, "late");
-    let timing = world.setup().timing;
+    let timing = world.main().setup().timing;
     run_for(world, 4 * timing.heartbeat.0);
     act(world, Action::Crash(node));
     act(world, Action::ResumeDisk(node));
     act(world, Action::Restart(node));
     run_for(world, 10 * timing.election_max.0);
-    let committed = world.committed();
-    if !world.applied_everywhere(committed) {
+    let committed = world.main().committed();
+    if !world.main().applied_everywhere(committed) {
         let detail = format!("S{node} lost an entry in a crash, which S{leader} knows it received");
-        world.report_unavailable(format!("{detail}; it has not applied {committed}"));
+        world
+            .main_mut()
+            .report_unavailable(format!("{detail}; it has not applied {committed}"));
     }
 }
 
@@ -122,15 +126,15 @@ pub(super) fn lying_disk(world: &mut World) {
     };
     put(world, leader, "x");
     run_for(world, 1_000_000);
-    let committed = world.committed();
+    let committed = world.main().committed();
     // The IDs 1, 2 and 3 add up to 6.
     let third = 6 - leader - node;
     act(world, Action::Isolate(third));
     act(world, Action::StallDisk(leader));
     // The follower's disk now acknowledges its latest fsync from a cache that a crash loses.
-    world.set_volatile_syncs(node, 1);
+    world.main_mut().set_volatile_syncs(node, 1);
     put(world, leader, "late");
-    let timing = world.setup().timing;
+    let timing = world.main().setup().timing;
     run_for(world, timing.heartbeat.0);
     act(world, Action::Crash(node));
     act(world, Action::Restart(node));
@@ -139,10 +143,10 @@ pub(super) fn lying_disk(world: &mut World) {
     run_for(world, timing.heartbeat.0);
     act(world, Action::Reconnect(third));
     run_for(world, 10 * timing.heartbeat.0);
-    if world.committed() == committed {
+    if world.main().committed() == committed {
         let detail =
             format!("S{node} lost its entry and S{third} is back, but nothing is committed");
-        world.report_unavailable(detail);
+        world.main_mut().report_unavailable(detail);
     }
 }
 
@@ -155,12 +159,14 @@ pub(super) fn leadership_transfer(world: &mut World) {
     run_for(world, 1_000_000);
     let to = Some(node);
     act(world, Action::Transfer { node: leader, to });
-    let timeout = world.setup().timing.election_min.0 / 2;
-    let is_leader = |world: &World| world.newest_leader() == Some(node);
+    let timeout = world.main().setup().timing.election_min.0 / 2;
+    let is_leader = |world: &World| world.main().newest_leader() == Some(node);
     run_until(world, timeout, is_leader);
     if !is_leader(world) {
         let detail = format!("S{leader} transfers leadership to S{node}, which does not lead");
-        world.report_unavailable(format!("{detail} after {timeout} us"));
+        world
+            .main_mut()
+            .report_unavailable(format!("{detail} after {timeout} us"));
     }
 }
 
@@ -187,8 +193,8 @@ pub(super) fn outdated_snapshots(world: &mut World) {
     // Hold the chunks of each snapshot in the network until the leader has taken another snapshot,
     // and only then deliver them.
     for _ in 0..4 {
-        run_until(world, 2_000_000, |world| !world.chunks().is_empty());
-        let held = world.chunks();
+        run_until(world, 2_000_000, |world| !world.main().chunks().is_empty());
+        let held = world.main().chunks();
         if held.is_empty() {
             break;
         }
@@ -203,10 +209,10 @@ pub(super) fn outdated_snapshots(world: &mut World) {
         run_for(world, 200_000);
     }
     run_for(world, 1_000_000);
-    let installs = world.counts().installs;
-    if installs > 1 || !world.applied_everywhere(world.committed()) {
+    let installs = world.main().counts().installs;
+    if installs > 1 || !world.main().applied_everywhere(world.main().committed()) {
         let detail = format!("S{node} has loaded {installs} snapshots, one after the other");
-        world.report_unavailable(format!(
+        world.main_mut().report_unavailable(format!(
             "{detail}: the entries after each snapshot were compacted before it arrived"
         ));
     }
@@ -215,14 +221,14 @@ pub(super) fn outdated_snapshots(world: &mut World) {
 /// Writes until the leader has taken another snapshot and dropped the log before it.
 fn write_until_snapshot(world: &mut World, leader: u64) {
     let last_snapshot = |world: &World| {
-        let snapshot = world.raft(leader)?.view().snapshot()?;
+        let snapshot = world.main().raft(leader)?.view().snapshot()?;
         Some(snapshot.last)
     };
     let before = last_snapshot(world);
     for _ in 0..30 {
         put(world, leader, "x");
         // Wait until client 1, which sent the write, has its response.
-        run_until(world, 500_000, |world| world.is_idle(1));
+        run_until(world, 500_000, |world| world.main().is_idle(1));
         if last_snapshot(world) > before {
             return;
         }

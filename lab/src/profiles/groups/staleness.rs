@@ -48,18 +48,20 @@ pub(super) fn joint_consensus(world: &mut World) {
         learners,
     };
     act(world, change);
-    let timing = world.setup().timing;
-    let network = world.setup().network;
+    let timing = world.main().setup().timing;
+    let network = world.main().setup().network;
     run_for(world, timing.election_min.0 + 2 * network.delay_max);
     // Make one of the outgoing voters win the election on the other side of the partition.
     let next = if leader == 1 { 2 } else { 1 };
-    let is_leader = |world: &World| world.newest_leader() == Some(next);
+    let is_leader = |world: &World| world.main().newest_leader() == Some(next);
     if !is_leader(world) {
         act(world, Action::TimeOut(next));
     }
     run_until(world, timing.election_min.0, is_leader);
     put(world, next, "new");
-    run_until(world, timing.election_min.0, |world| world.is_idle(1));
+    run_until(world, timing.election_min.0, |world| {
+        world.main().is_idle(1)
+    });
     run_for(world, 3 * timing.heartbeat.0);
     // Client 1 sent the write. Another client now reads at the first leader.
     let client = 2;

@@ -17,7 +17,7 @@ fn failed_check(checks: &Checks) -> Option<&'static str> {
 /// A stable cluster, a copy of its leader's core, and a follower's ID.
 fn leader_and_peer() -> (World, Raft, NodeId) {
     let (world, leader) = stable_cluster();
-    let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
+    let raft = world.main().raft(leader).cloned().unwrap();
     let peer = NodeId(followers(leader).next().unwrap());
     (world, raft, peer)
 }
@@ -166,12 +166,15 @@ fn detects_promotion_of_slow_learner() {
     setup.learners = 1;
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
-    let node = world.newest_leader().unwrap();
+    let node = world.main().newest_leader().unwrap();
     // Node 4 is the learner. With a stalled disk it cannot acknowledge the next write.
-    world.act(&Action::StallDisk(4)).unwrap();
+    world.main_mut().act(&Action::StallDisk(4)).unwrap();
     let op = Op::parse("put x=1").unwrap();
     let client = 1;
-    world.act(&Action::Request { client, node, op }).unwrap();
+    world
+        .main_mut()
+        .act(&Action::Request { client, node, op })
+        .unwrap();
     run(&mut world, 200_000);
     // Request its promotion, which starts a catch-up round.
     let voters = vec![1, 2, 3, 4];
@@ -181,8 +184,8 @@ fn detects_promotion_of_slow_learner() {
         voters,
         learners,
     };
-    world.act(&change).unwrap();
-    let raft = world.node(node as usize - 1).raft().unwrap();
+    world.main_mut().act(&change).unwrap();
+    let raft = world.main().raft(node).unwrap();
     let view = raft.view();
     let now = Time(world.now());
     let peers = view.peers();
@@ -229,16 +232,16 @@ fn detects_compaction_of_unapplied_entries() {
     setup.limits.retained_entries = 0;
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
-    let node = world.newest_leader().unwrap();
+    let node = world.main().newest_leader().unwrap();
     let op = Op::parse("put x=1").unwrap();
     let request = Action::Request {
         client: 1,
         node,
         op,
     };
-    world.act(&request).unwrap();
+    world.main_mut().act(&request).unwrap();
     run(&mut world, 1_000_000);
-    let node = world.node(node as usize - 1);
+    let node = world.main().replica(node).unwrap();
     let raft = node.raft().cloned().unwrap();
     assert!(
         raft.view().first() > Index(1),

@@ -12,13 +12,13 @@ fn detects_leader_without_votes() {
     let node = followers(leader).next().unwrap();
     // Start an election, and erase the checker's record of votes before each event. The winner then
     // seems to have only its own vote, which the check reads from its disk.
-    world.act(&Action::Crash(leader)).unwrap();
-    world.act(&Action::TimeOut(node)).unwrap();
+    world.main_mut().act(&Action::Crash(leader)).unwrap();
+    world.main_mut().act(&Action::TimeOut(node)).unwrap();
     for _ in 0..400 {
-        world.checks.votes.clear();
+        world.main_mut().checks.votes.clear();
         world.step();
     }
-    let failed = world.violation().map(|violation| violation.check);
+    let failed = world.main().violation().map(|violation| violation.check);
     assert_eq!(failed, Some(check_name(Check::Elected)));
 }
 
@@ -94,13 +94,17 @@ fn blocking_learner_may_campaign_once() {
 #[test]
 fn detects_membership_differing_from_log() {
     let (mut world, leader) = stable_cluster();
-    let raft = world.node(leader as usize - 1).raft().unwrap();
+    let raft = world.main().raft(leader).unwrap();
     // Make the checker believe that index 2 holds a membership that no node uses.
     let entry = raft.entries(Index(2), Index(2)).next();
     let id = entry.expect("the log has index 2").id;
     let body = EntryBody::Membership(Members::of_voters([NodeId(leader)]).into());
-    world.checks.global_log.record_members(&Entry { id, body });
-    world.act(&Action::Crash(leader)).unwrap();
+    world
+        .main_mut()
+        .checks
+        .global_log
+        .record_members(&Entry { id, body });
+    world.main_mut().act(&Action::Crash(leader)).unwrap();
     let found = failing_checks(&mut world, 2_000_000);
     assert!(found.contains(check_name(Check::Members)), "{found:?}");
 }
@@ -113,7 +117,7 @@ fn detects_premature_membership_change() {
         let learners: Vec<u64> = followers(leader).take(1).collect();
         let voters = (1..=3).filter(|node| !learners.contains(node)).collect();
         let node = leader;
-        world.act(&Action::Reconfigure {
+        world.main_mut().act(&Action::Reconfigure {
             node,
             voters,
             learners,
@@ -125,17 +129,17 @@ fn detects_premature_membership_change() {
     let failure = |commit: Option<u64>, term_increase: u64| {
         let mut world = world.clone();
         demote_follower(&mut world, leader).unwrap();
-        assert_eq!(world.violation(), None);
-        let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
-        let after = world.nodes[leader as usize - 1].summary;
+        assert_eq!(world.main().violation(), None);
+        let raft = world.main().raft(leader).cloned().unwrap();
+        let after = world.main().nodes[leader as usize - 1].summary;
         // Before the change, the log was one entry shorter.
         let mut before = after;
         before.last.index = Index(after.last.index.0 - 1);
         let mut after = after;
         after.commit = commit.unwrap_or(after.commit);
         after.term += term_increase;
-        let mut checks = world.checks.clone();
-        checks.check_membership(&world.nodes, &raft, &before, &after);
+        let mut checks = world.main().checks.clone();
+        checks.check_membership(&world.main().nodes, &raft, &before, &after);
         checks.violation().map(|violation| violation.check)
     };
     // Index 1 holds the initial membership, in term 0. The leader's own entries follow it.
@@ -162,6 +166,6 @@ fn detects_premature_membership_change() {
     demote_follower(&mut world, leader).unwrap();
     // Without a falsified state, the same change completes and passes all checks.
     run(&mut world, 1_000_000);
-    assert_eq!(world.violation(), None);
-    assert_eq!(world.members().voters.len(), 2);
+    assert_eq!(world.main().violation(), None);
+    assert_eq!(world.main().members().voters.len(), 2);
 }

@@ -457,7 +457,7 @@ fn detects_response_altered_in_transit() {
     let (mut world, leader) = stable_cluster();
     send_read_of_x(&mut world, a_follower(leader), ReadMode::Follower);
     let mut changed = 0;
-    while !world.is_idle(CLIENT) {
+    while !world.main().is_idle(CLIENT) {
         world.network.forge(|content| {
             if let Content::Reply(reply) = content
                 && let ReplyBody::Read { item, .. } = &mut reply.result
@@ -471,7 +471,7 @@ fn detects_response_altered_in_transit() {
     }
     assert!(changed > 0);
     assert_eq!(
-        failed_check(&world.checks),
+        failed_check(&world.main().checks),
         Some(check_name(Check::Linearizable))
     );
 }
@@ -483,16 +483,16 @@ fn detects_read_from_deposed_leader() {
         let (mut world, leader) = stable_cluster();
         let followers: Vec<u64> = followers(leader).collect();
         let partition = Action::Partition(vec![vec![leader], followers.clone()]);
-        world.act(&partition).unwrap();
+        world.main_mut().act(&partition).unwrap();
         run(&mut world, 2_000_000);
         // The majority elects a new leader and overwrites x, while the old leader still has x=2.
         let key = "x".into();
         let value = "3".into();
         send_request(&mut world, followers[0], Op::Put { key, value });
-        while !world.is_idle(CLIENT) {
+        while !world.main().is_idle(CLIENT) {
             assert!(world.step());
         }
-        let old_leader = world.node(leader as usize - 1);
+        let old_leader = world.main().replica(leader).unwrap();
         let item = old_leader.store().unwrap().get(b"x");
         let applied = old_leader.applied();
         assert!(item.as_ref().is_some_and(|item| *item.value == *b"2"));
@@ -501,7 +501,7 @@ fn detects_read_from_deposed_leader() {
         send_read_of_x(&mut world, followers[1], mode);
         let reply = Reply {
             client: CLIENT,
-            attempt: world.clients[CLIENT as usize - 1].attempt(),
+            attempt: world.main().clients[CLIENT as usize - 1].attempt(),
             node: leader,
             result: ReplyBody::Read {
                 item,
@@ -515,13 +515,17 @@ fn detects_read_from_deposed_leader() {
         let content = Content::Reply(reply);
         // Give the forged response the shortest delay, so that it arrives before the real one.
         world.network.model.delay_max = world.network.model.delay_min;
-        world.transmit(from, to, content);
-        while !world.is_idle(CLIENT) {
+        world.main_mut().transmit(from, to, content);
+        while !world.main().is_idle(CLIENT) {
             assert!(world.step());
         }
         // Only a stale read may return the old value.
         let violation_name = (mode != ReadMode::Stale).then_some(check_name(Check::FreshReads));
-        assert_eq!(failed_check(&world.checks), violation_name, "{mode:?}");
+        assert_eq!(
+            failed_check(&world.main().checks),
+            violation_name,
+            "{mode:?}"
+        );
     }
 }
 
@@ -589,15 +593,21 @@ fn detects_understated_staleness() {
 #[test]
 fn detects_rollback_of_acknowledged_write() {
     let (mut world, leader) = stable_cluster();
-    let last_acknowledged = world.committed();
+    let last_acknowledged = world.main().committed();
     let conflicting_entry = |index| LogId::new(99, index);
     world
+        .main_mut()
         .checks
         .on_commit_overwritten(leader, conflicting_entry(last_acknowledged + 1));
-    assert_eq!(world.violation(), None, "no response depends on that index");
+    assert_eq!(
+        world.main().violation(),
+        None,
+        "no response depends on that index"
+    );
     world
+        .main_mut()
         .checks
         .on_commit_overwritten(leader, conflicting_entry(last_acknowledged));
-    let failed = world.violation().map(|violation| violation.check);
+    let failed = world.main().violation().map(|violation| violation.check);
     assert_eq!(failed, Some(check_name(Check::Acknowledged)));
 }

@@ -11,15 +11,15 @@ use std::collections::BTreeSet;
 /// The checks that fail when the leader's next snapshot is changed before it is checked.
 fn failing_checks(change: impl FnOnce(&mut Snapshot, &mut World)) -> BTreeSet<&'static str> {
     let (mut world, leader) = stable_cluster();
-    let node = world.node(leader as usize - 1);
+    let node = world.main().replica(leader).unwrap();
     let raft = node.raft().expect("the leader is running");
     let meta = raft
         .snapshot_meta(Index(node.applied()))
         .expect("the index is applied");
     let mut snapshot = Snapshot::of(node.store().expect("the leader is running"), meta);
     change(&mut snapshot, &mut world);
-    world.checks.on_snapshot(leader, &snapshot);
-    world.failed_checks().into_iter().collect()
+    world.main_mut().checks.on_snapshot(leader, &snapshot);
+    world.main().failed_checks().into_iter().collect()
 }
 
 fn only(check: Check) -> BTreeSet<&'static str> {
@@ -51,7 +51,7 @@ fn detects_uncommitted_or_missing_data() {
     let found = failing_checks(|snapshot, world| {
         let empty = Snapshot::of(&Store::new(), snapshot.meta.clone());
         *snapshot = empty;
-        assert!(world.committed() > 3);
+        assert!(world.main().committed() > 3);
     });
     let expected = BTreeSet::from([check_name(Check::SameState), check_name(Check::Snapshots)]);
     assert_eq!(found, expected);

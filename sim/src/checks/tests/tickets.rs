@@ -148,7 +148,7 @@ fn detects_commit_of_entry_reported_lost() {
 #[test]
 fn detects_leaked_ticket() {
     let (world, leader) = stable_cluster();
-    let raft = world.node(leader as usize - 1).raft().unwrap();
+    let raft = world.main().raft(leader).unwrap();
     let last = raft.view().last();
     let follower = a_follower(leader);
     let unappended_entry = |term| TicketKind::Entry(LogId::new(term, last.index.0 + 1));
@@ -165,6 +165,7 @@ fn detects_leaked_ticket() {
         let mut world = world.clone();
         let unused_ticket = Ticket(1 << 40);
         world
+            .main_mut()
             .checks
             .on_ticket_opened(node, unused_ticket, leaked_kind);
         let found = failing_checks(&mut world, 200_000);
@@ -193,7 +194,7 @@ fn detects_reuse_of_open_ticket() {
 fn tickets_wait_for_quorum_until_crash() {
     let (mut world, leader) = stable_cluster();
     for node in followers(leader) {
-        world.act(&Action::Crash(node)).unwrap();
+        world.main_mut().act(&Action::Crash(node)).unwrap();
     }
     send_request(&mut world, leader, put());
     let key = "y".into();
@@ -201,30 +202,34 @@ fn tickets_wait_for_quorum_until_crash() {
     let client = 2;
     let node = leader;
     let op = Op::Get { key, mode };
-    world.act(&Action::Request { client, node, op }).unwrap();
+    world
+        .main_mut()
+        .act(&Action::Request { client, node, op })
+        .unwrap();
     run(&mut world, 100_000);
-    assert_eq!(world.violation(), None);
-    assert_eq!(world.checks.open_tickets(), 2);
-    assert!(!world.has_no_pending_requests());
-    world.act(&Action::Crash(leader)).unwrap();
-    assert_eq!(world.checks.open_tickets(), 0);
+    assert_eq!(world.main().violation(), None);
+    assert_eq!(world.main().checks.open_tickets(), 2);
+    assert!(!world.main().has_no_pending_requests());
+    world.main_mut().act(&Action::Crash(leader)).unwrap();
+    assert_eq!(world.main().checks.open_tickets(), 0);
     heal(&mut world);
-    assert_eq!(world.violation(), None);
-    assert!(world.has_no_pending_requests());
+    assert_eq!(world.main().violation(), None);
+    assert!(world.main().has_no_pending_requests());
 }
 
 #[test]
 fn detects_open_ticket_in_idle_cluster() {
     let (mut world, _) = stable_cluster();
-    world.report_open_requests();
-    assert_eq!(world.violation(), None);
+    world.main_mut().report_open_requests();
+    assert_eq!(world.main().violation(), None);
     // Simulate a leaked read.
     world
+        .main_mut()
         .checks
         .on_ticket_opened(1, Ticket(1 << 40), TicketKind::Read);
-    world.report_open_requests();
+    world.main_mut().report_open_requests();
     assert_eq!(
-        world.violation().map(|violation| violation.check),
+        world.main().violation().map(|violation| violation.check),
         Some(check_name(Check::Tickets))
     );
 }

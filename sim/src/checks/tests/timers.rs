@@ -43,7 +43,7 @@ fn append(raft: &Raft, from: u64) -> Message {
 #[test]
 fn detects_wrong_election_timer_reset() {
     let (world, leader) = stable_cluster();
-    let raft = |node: u64| world.node(node as usize - 1).raft().cloned().unwrap();
+    let raft = |node: u64| world.main().raft(node).cloned().unwrap();
     let mut voters = followers(leader).map(raft);
     let follower = voters.find(|raft| raft.view().vote() == Some(NodeId(leader)));
     let follower = follower.unwrap();
@@ -121,7 +121,7 @@ fn detects_vote_or_campaign_in_quiet_period() {
     let mut setup = Setup::playground(3, 1);
     setup.switches.lease_reads = true;
     let world = World::new(&setup);
-    let raft = world.node(0).raft().unwrap();
+    let raft = world.main().raft(1).unwrap();
     let before = NodeSummary::of(raft);
     let start = Time(1_000_000);
     let quiet_end = start + setup.timing.election_min;
@@ -167,7 +167,7 @@ fn detects_vote_or_campaign_in_quiet_period() {
 #[test]
 fn detects_leader_staying_on_with_stalled_disk() {
     let (world, leader) = stable_cluster();
-    let raft = world.node(leader as usize - 1).raft().unwrap();
+    let raft = world.main().raft(leader).unwrap();
     let mut checks = Checks::default();
     let now = Time(world.now());
     for seq in [1, 2] {
@@ -197,7 +197,7 @@ fn detects_invalid_leadership_transfer() {
     // the whole log. To make it seem `follower_lag` entries behind, tell the check that the
     // leader's log is that much longer.
     let timeout_now_failure = |world: &World, follower_lag: u64| {
-        let raft = world.node(leader as usize - 1).raft().unwrap();
+        let raft = world.main().raft(leader).unwrap();
         let mut last = raft.view().last();
         last.index.0 += follower_lag;
         let mut checks = Checks::default();
@@ -206,7 +206,7 @@ fn detects_invalid_leadership_transfer() {
     };
     // Returns the check that fails if the leader accepts a proposal.
     let proposal_failure = |world: &World| {
-        let raft = world.node(leader as usize - 1).raft().unwrap();
+        let raft = world.main().raft(leader).unwrap();
         let mut checks = Checks::default();
         checks.on_accepted(raft);
         failed_check(&checks)
@@ -222,7 +222,10 @@ fn detects_invalid_leadership_transfer() {
     assert_eq!(proposal_failure(&world), None);
     let node = leader;
     let to = Some(to);
-    world.act(&Action::Transfer { node, to }).unwrap();
+    world
+        .main_mut()
+        .act(&Action::Transfer { node, to })
+        .unwrap();
     // During the transfer, accepting a proposal is a violation.
     assert_eq!(timeout_now_failure(&world, caught_up), None);
     assert_eq!(proposal_failure(&world), violation_name);

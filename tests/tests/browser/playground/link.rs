@@ -71,14 +71,14 @@ async fn end_of_run_violation_shows_at_its_event() -> Result<()> {
     // Attach an invented violation to the last event of a correct three-node run.
     let traced = false;
     let mut world = World::recorded(&Setup::playground(3, 1), traced);
-    while world.events() < 200 && world.step() {}
+    while world.main().events() < 200 && world.step() {}
     let mut run = Run::of(&world);
     let found = "Linearizable history";
     run.claim = Some(Claim {
         check: found.to_owned(),
         detail: "C1 was told what nobody wrote.".to_owned(),
-        event: world.events(),
-        hash: world.hash(),
+        event: world.main().events(),
+        hash: world.main().hash(),
     });
     let (mut browser, _server) = open_token(&run.to_token()).await?;
     let banner = "#banner-violation";

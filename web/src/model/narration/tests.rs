@@ -20,7 +20,7 @@ impl Run {
     }
 
     fn leader(&self) -> u64 {
-        self.0.world().newest_leader().unwrap()
+        self.0.world().main().newest_leader().unwrap()
     }
 
     fn act(&mut self, action: SimAction) {

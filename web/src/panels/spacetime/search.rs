@@ -120,8 +120,8 @@ mod tests {
         let mut history = History::new(Setup::playground(3, 7));
         // Wait until a leader has committed its no-op, which follows the initial configuration.
         // Then write x=1.
-        while history.world().committed() < 2 && history.forward() {}
-        let leader = history.world().newest_leader().expect("a leader exists");
+        while history.world().main().committed() < 2 && history.forward() {}
+        let leader = history.world().main().newest_leader().expect("a leader exists");
         let op = Op::Put {
             key: "x".to_string(),
             value: "1".to_string(),

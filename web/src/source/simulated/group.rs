@@ -62,7 +62,7 @@ impl Model for Group {
             .stage(driver.playhead as u64, driver.model.selected_message);
         // The stage can draw a node's stored values inside the node, so add its key-value store.
         for view in stage.nodes.iter_mut().filter_map(|card| card.view.as_mut()) {
-            if let Some(store) = driver.history.world().store(view.id) {
+            if let Some(store) = driver.history.world().main().store(view.id) {
                 view.store = StoreView::of(store);
             }
         }
@@ -173,7 +173,7 @@ impl Driver {
 
     /// Advances a new run to its first leader. The election stays on the timeline.
     pub fn skip_first_election(&mut self) {
-        while self.history.world().leaders().next().is_none()
+        while self.history.world().main().leaders().next().is_none()
             && self.history.position() < MAX_ELECTION_EVENTS
             && self.history.forward()
         {}

@@ -14,7 +14,7 @@ fn tolerated(nodes: u64) -> u64 {
     // A world can hold several Raft groups. This world has only one, which `selected` returns.
     let survives = |crash_count: &u64| {
         let crashed_nodes = Vec::from_iter(1..=*crash_count);
-        world.selected().has_quorum_without(&crashed_nodes)
+        world.main().has_quorum_without(&crashed_nodes)
     };
     (1..=nodes).take_while(survives).last().unwrap_or(0)
 }

@@ -39,7 +39,7 @@ fn elect(spread: u64, seed: u64) -> Election {
     // The core rejects a spread of zero, so one microsecond stands in for it.
     setup.timing.election_max = Span(setup.timing.election_min.0 + (spread * 1_000).max(1));
     let mut world = World::new(&setup);
-    let views = world.stage(0, None).nodes.into_iter();
+    let views = world.main().stage(0, None).nodes.into_iter();
     // The run starts at time 0, so a timer's due time is its timeout.
     let mut timers = Vec::from_iter(views.filter_map(|card| {
         Some(Timer {
@@ -47,9 +47,9 @@ fn elect(spread: u64, seed: u64) -> Election {
             campaigned: false,
         })
     }));
-    while world.newest_leader().is_none() && world.step() {
+    while world.main().newest_leader().is_none() && world.step() {
         for (node, timer) in (1..).zip(&mut timers) {
-            match world.node_status(node) {
+            match world.main().node_status(node) {
                 Some((Role::Candidate, FIRST_TERM, _)) => timer.campaigned = true,
                 // A later term means that the vote was split.
                 Some((_, term, _)) if term > FIRST_TERM => {
@@ -62,7 +62,7 @@ fn elect(spread: u64, seed: u64) -> Election {
             }
         }
     }
-    let winner = world.newest_leader();
+    let winner = world.main().newest_leader();
     Election { timers, winner }
 }
 
