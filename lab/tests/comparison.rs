@@ -4,6 +4,7 @@
 
 use raftwerk_kv::{Command, Request, Store, mutants};
 use raftwerk_node::comparison::{Divergence, GroupMember};
+use raftwerk_wire::ids::ReplicaId;
 
 /// The replicas that are reported after all three restart from a snapshot. Only replica 2 runs the mutant.
 fn reported(mutant: Option<&'static str>) -> Vec<u64> {
@@ -17,14 +18,17 @@ fn reported(mutant: Option<&'static str>) -> Vec<u64> {
         (id, restarted.content_digest())
     });
     let members = digests.map(|(id, _)| GroupMember {
-        id,
+        id: ReplicaId(id),
         is_voter: true,
         match_index: 2,
     });
     let mut divergence = Divergence::default();
-    divergence.update(&members, &digests.into());
+    divergence.update(
+        &members,
+        &digests.map(|(id, digest)| (ReplicaId(id), digest)).into(),
+    );
     assert!(divergence.undecided.is_empty());
-    Vec::from_iter(divergence.replicas)
+    divergence.replicas.iter().map(|id| id.0).collect()
 }
 
 /// The mutant drops client sessions when it restores a snapshot, and leaves keys and revisions

@@ -5,6 +5,7 @@ use raftwerk_lab::runner::{CheckError, Streams};
 use raftwerk_sim::Setup;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::client::ReadMode;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::RangeChange;
 
 /// Five nodes, of which 1 to 3 hold a range. Node 3 leads neither group, and is partitioned from
@@ -18,12 +19,12 @@ fn with_node_3_cut_off() -> Cluster {
         let mut cluster = Cluster::new(setup, zones);
         // The range (shard) `r` holds the keys from `a` up to `g`.
         cluster.act_when_idle(vec![Event::add("r", "a", "g")]);
-        cluster.act_when_idle(vec![Event::CutOff(vec![3])]);
+        cluster.act_when_idle(vec![Event::CutOff(vec![NodeId(3)])]);
         cluster
     };
     let found = (0..)
         .map(with_seed)
-        .find(|cluster| cluster.view().leader != Some(3));
+        .find(|cluster| cluster.view().leader != Some(NodeId(3)));
     found.expect("some seed has another leader")
 }
 
@@ -40,23 +41,23 @@ fn write_and_read(
     key: &str,
     mode: &'static ReadMode,
 ) -> Result<ReadCounts, CheckError> {
-    let is_current = |cluster: &Cluster| cluster.view_of(1).map == *cluster.map();
+    let is_current = |cluster: &Cluster| cluster.view_of(NodeId(1)).map == *cluster.map();
     cluster.wait("node 1 does not learn the map", &is_current)?;
     let node = 1;
     let key = key.to_string();
     cluster.act(Event::Write {
-        node,
+        node: NodeId(node),
         key: key.clone(),
     })?;
     // `wait` runs the cluster until the condition holds. The text is the error if it never does.
     cluster.wait("no write", &|cluster| cluster.acked_write(&key).is_some())?;
     // Node 3 is still part of the cluster, but has missed the latest map.
-    assert!(cluster.view_of(3).map.generation < cluster.map().generation);
-    assert!(cluster.nodes().any(|(id, _)| id == 3));
+    assert!(cluster.view_of(NodeId(3)).map.generation < cluster.map().generation);
+    assert!(cluster.nodes().any(|(id, _)| id == NodeId(3)));
     // `Readers` performs the read, and returns an error if the result is stale or misrouted.
     let seed = 0;
     let mut readers = Readers::new(&mut Streams::new(seed), std::slice::from_ref(mode));
-    readers.begin(&mut cluster, 3, key);
+    readers.begin(&mut cluster, NodeId(3), key);
     readers.wait(&mut cluster)?;
     Ok(ReadCounts {
         completed: readers.completed,
@@ -79,10 +80,16 @@ fn read_at_a_retired_replica(mode: &'static ReadMode) -> Result<ReadCounts, Chec
     let name = "r".into();
     let from = 3;
     let to = 4;
-    cluster.act(Event::Change(RangeChange::Move { name, from, to }))?;
-    cluster.wait("no move", &|cluster| cluster.map().ranges[0].has_retired(3))?;
+    cluster.act(Event::Change(RangeChange::Move {
+        name,
+        from: NodeId(from),
+        to: NodeId(to),
+    }))?;
+    cluster.wait("no move", &|cluster| {
+        cluster.map().ranges[0].has_retired(ReplicaId(3))
+    })?;
     // Node 3 has not learned of the move, and still runs its replica of the range (group 1).
-    assert!(cluster.group(1).raft(3).is_some());
+    assert!(cluster.group(GroupId(1)).raft(3).is_some());
     write_and_read(cluster, "cat", mode)
 }
 

@@ -5,6 +5,7 @@ use raftwerk_lab::profiles::{Driver, Profile, plugin};
 use raftwerk_lab::runner::{CheckError, Context, Plugin, Script};
 use raftwerk_sim::Setup;
 use raftwerk_sim::ranges::{Event, TICK};
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::view::NodeCondition::Frozen;
 
 #[test]
@@ -54,16 +55,16 @@ impl Plugin for Fragile {
         // on, nodes stay paused.
         let node = tick / 2 % 3 + 1;
         vec![if tick < 100 && tick % 2 == 1 {
-            Event::Start(node)
+            Event::Start(NodeId(node))
         } else {
-            Event::Freeze(node)
+            Event::Freeze(NodeId(node))
         }]
     }
 
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let is_paused = |id| cx.cluster.nodes().any(|node| node == (id, Frozen));
         assert!(
-            !is_paused(1) || !is_paused(3),
+            !is_paused(NodeId(1)) || !is_paused(NodeId(3)),
             "both paused at {}",
             cx.cluster.now()
         );
@@ -171,7 +172,7 @@ impl Plugin for KeyLoss {
             let replica = 1;
             // A label that starts with `#` keeps the command out of the recorded history.
             cx.cluster
-                .group_mut(range_group)
+                .group_mut(GroupId(range_group))
                 .submit(client, replica, "#", delete);
         }
         Ok(())
@@ -202,9 +203,13 @@ fn linearizability_is_checked_across_a_migration() {
     script.plugins.push("key-loss");
     let node = 1;
     let key = "j0".into();
-    script
-        .actions
-        .push((12_000_000, Event::Write { node, key }));
+    script.actions.push((
+        12_000_000,
+        Event::Write {
+            node: NodeId(node),
+            key,
+        },
+    ));
     let failure = script.run().failure().unwrap();
     assert!(failure.starts_with("Linearizable history"), "{failure}");
 }

@@ -50,6 +50,7 @@ use output::{CommandKind, Failure, Output};
 use raftwerk_net::tls::ClientTlsOptions;
 use raftwerk_server::options::units;
 use raftwerk_wire::client::ReadMode;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::newer::LEVEL;
 use std::env::VarError;
 use std::ffi::OsString;
@@ -201,7 +202,7 @@ enum CliCommand {
     Transfer {
         /// Node ID of the new leader. With --range, this pins the leader
         /// [default: the most up-to-date voter].
-        to: Option<u64>,
+        to: Option<NodeId>,
         #[command(flatten)]
         client_flags: ClientFlags,
     },

@@ -108,6 +108,7 @@ impl MemoryAlarm {
 mod tests {
     use super::*;
     use raftwerk_kv::{Keys, Put};
+    use raftwerk_wire::ids::NodeId;
 
     /// A write with `operation` in the failure branch of a nested transaction.
     fn nested(operation: Operation) -> Vec<u8> {
@@ -151,7 +152,9 @@ mod tests {
         let rejection = |write: &[u8], alarm: Option<Alarm>, space| {
             let mut settings = Settings::default();
             let member = 2;
-            settings.alarms.extend(alarm.map(|alarm| (member, alarm)));
+            settings
+                .alarms
+                .extend(alarm.map(|alarm| (NodeId(member), alarm)));
             check(&settings, space, write).err()
         };
         let no_space = Some(WriteRejection::NoSpace { must_raise: false });

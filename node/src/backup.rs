@@ -10,6 +10,7 @@
 //! attempt.
 
 use raftwerk_core::{ReadPath, Span, Time};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 
 /// The state machine of one backup. The driver performs [`RoundStep::FIRST`], then each step from
@@ -85,7 +86,7 @@ impl BackupRounds {
     /// the source and the target may have them, so they are saved only with the group that owns
     /// them according to the map.
     #[must_use]
-    pub fn owns_staged_keys(&self, group: u32) -> bool {
+    pub fn owns_staged_keys(&self, group: GroupId) -> bool {
         let state = self.map.migration.as_ref();
         let owner = state.map(|migration| migration.owner_and_other().0);
         owner == Some(group)

@@ -16,6 +16,7 @@
 //! change a store without changing its revision.
 
 use raftwerk_kv::Store;
+use raftwerk_wire::ids::ReplicaId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,7 +57,7 @@ impl<R> Capture<R> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupMember {
     /// Its ID in the group.
-    pub id: u64,
+    pub id: ReplicaId,
     /// Whether it counts toward a quorum.
     pub is_voter: bool,
     /// The leader's matchIndex for it.
@@ -68,9 +69,9 @@ pub struct GroupMember {
 #[serde(default)]
 pub struct Divergence {
     /// The replicas that differ from a majority, and so hold wrong data.
-    pub replicas: BTreeSet<u64>,
+    pub replicas: BTreeSet<ReplicaId>,
     /// The replicas that differ from each other without a majority. Some may be intact.
-    pub undecided: BTreeSet<u64>,
+    pub undecided: BTreeSet<ReplicaId>,
 }
 
 impl Divergence {
@@ -81,14 +82,14 @@ impl Divergence {
     /// The digest of a replica that is known to be wrong counts toward a majority only if all
     /// voters agree. That replica may have sent its snapshot to a second one, and the two would
     /// then outvote the intact replica.
-    pub fn update(&mut self, members: &[GroupMember], digests: &BTreeMap<u64, u64>) {
+    pub fn update(&mut self, members: &[GroupMember], digests: &BTreeMap<ReplicaId, u64>) {
         for ids in [&mut self.replicas, &mut self.undecided] {
             ids.retain(|id| members.iter().any(|member| member.id == *id));
         }
         let mut trusted = digests.clone();
         trusted.retain(|id, _| !self.replicas.contains(id));
         let voters = || members.iter().filter(|member| member.is_voter);
-        let votes = |responses: &BTreeMap<u64, u64>, digest: u64| {
+        let votes = |responses: &BTreeMap<ReplicaId, u64>, digest: u64| {
             let agreeing = voters().filter(|voter| responses.get(&voter.id) == Some(&digest));
             agreeing.count()
         };
@@ -120,14 +121,14 @@ mod tests {
     fn compare(state: &mut Divergence, voters: u64, digests: &[u64]) -> [Vec<u64>; 2] {
         let member = |id| GroupMember {
             id,
-            is_voter: id <= voters,
+            is_voter: id <= ReplicaId(voters),
             match_index: 0,
         };
-        let members = Vec::from_iter((1..=digests.len() as u64).map(member));
-        let digests = (1..).zip(digests.iter().copied());
+        let members = Vec::from_iter((1..=digests.len() as u64).map(ReplicaId).map(member));
+        let digests = (1..).map(ReplicaId).zip(digests.iter().copied());
         let responses = digests.filter(|(_, digest)| *digest != 0).collect();
         state.update(&members, &responses);
-        [state.replicas.clone(), state.undecided.clone()].map(Vec::from_iter)
+        [&state.replicas, &state.undecided].map(|ids| ids.iter().map(|id| id.0).collect())
     }
 
     #[test]

@@ -35,6 +35,7 @@ pub use outcome::AttemptOutcome;
 pub use pending::Pending;
 
 use raftwerk_core::{Span, Time};
+use raftwerk_wire::ids::NodeId;
 
 /// The timeout of an attempt at the local replica.
 pub const REQUEST_TIMEOUT: Span = Span::millis(5_000);
@@ -77,7 +78,7 @@ pub struct Leadership {
     /// The term, or 0 before the core has reported one.
     pub term: u64,
     /// The leader's node ID, if known.
-    pub leader: Option<u64>,
+    pub leader: Option<NodeId>,
 }
 
 impl Leadership {
@@ -152,7 +153,7 @@ pub(crate) enum RetryStep<E> {
     /// frozen or disconnected, and would keep the client waiting for nothing.
     Forward {
         /// The leader.
-        node: u64,
+        node: NodeId,
         /// Its term.
         term: u64,
         /// Without a reply by then, the outcome is unknown.
@@ -178,7 +179,7 @@ pub enum RequestError<E> {
     NoLeader,
     /// A peer has forwarded the request to this node, which does not lead. The request had no
     /// effect. Includes the leader, if known.
-    NotLeader(Option<u64>),
+    NotLeader(Option<NodeId>),
 }
 
 /// The retry state of one request. `E` is the driver's opaque error.
@@ -186,7 +187,7 @@ pub enum RequestError<E> {
 pub(crate) struct Retry<E> {
     policy: Policy,
     /// This node, unless it has no replica of the group.
-    local_id: Option<u64>,
+    local_id: Option<NodeId>,
     arrived: Time,
     /// Attempt timeouts count from this time.
     timeout_start: Time,
@@ -205,7 +206,7 @@ pub(crate) struct Retry<E> {
 impl<E> Retry<E> {
     /// `local_id` is this node's ID, if it has a replica of the group.
     #[must_use]
-    pub fn new(now: Time, local_id: Option<u64>, policy: Policy) -> Retry<E> {
+    pub fn new(now: Time, local_id: Option<NodeId>, policy: Policy) -> Retry<E> {
         Retry {
             policy,
             local_id,

@@ -1,9 +1,10 @@
 //! The interface between a replica and its driver.
 
 use crate::retention::{CompactionCause, Retention};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 
 use crate::watches::OpenWatches;
-use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
+use raftwerk_core::{Members, Payload, Raft, Ticket};
 use raftwerk_kv::{CommandResult, DecodedEntry, Store};
 use std::ops::DerefMut;
 use std::sync::Arc;
@@ -13,9 +14,9 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReplicaOptions {
     /// The ID of the hosting node. In a range, it differs from the replica ID.
-    pub node: u64,
+    pub node: NodeId,
     /// The group number. 0 is `main`.
-    pub group: u32,
+    pub group: GroupId,
     /// The replica serves only while `main` has recently confirmed its node's range map: see
     /// `Replica::confirm_map`.
     pub needs_confirmed_map: bool,
@@ -82,17 +83,17 @@ pub trait Host {
     fn is_disk_full(&self) -> bool;
 
     /// Whether a connection to this member is known to be open.
-    fn is_connected(&self, _member: NodeId) -> bool {
+    fn is_connected(&self, _member: ReplicaId) -> bool {
         false
     }
 
     /// Whether a member ever had this ID.
-    fn is_used(&self, _id: u64) -> bool {
+    fn is_used(&self, _id: NodeId) -> bool {
         false
     }
 
     /// Whether the given node runs a version that cannot read the log.
-    fn is_too_old(&self, _node: NodeId) -> bool {
+    fn is_too_old(&self, _node: ReplicaId) -> bool {
         false
     }
 
@@ -106,7 +107,7 @@ pub trait Host {
         command: Payload,
         _members: &Members,
         _store: &Store,
-    ) -> Result<Payload, u64> {
+    ) -> Result<Payload, NodeId> {
         Ok(command)
     }
 

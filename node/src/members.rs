@@ -5,33 +5,34 @@
 
 pub mod safety;
 
-use raftwerk_core::{Members, NodeId};
+use raftwerk_core::Members;
 use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ids::NodeId;
 
 /// Why a membership change is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembershipError {
     /// The node named is not a member.
-    NotMember(u64),
+    NotMember(NodeId),
     /// The new node's ID was used before.
-    UsedId(u64),
+    UsedId(NodeId),
     /// The node named is not a learner.
-    NotLearner(u64),
+    NotLearner(NodeId),
     /// The node named is not a voter.
-    NotVoter(u64),
+    NotVoter(NodeId),
     /// There would be no voter left.
-    LastVoter(u64),
+    LastVoter(NodeId),
     /// This new voter does not respond.
-    UnreachableVoter(u64),
+    UnreachableVoter(NodeId),
     /// A majority of the voters does not respond.
     NoMajority {
         /// The voters after the change.
-        voters: Vec<u64>,
+        voters: Vec<NodeId>,
         /// The voters that do not respond.
-        unreachable: Vec<u64>,
+        unreachable: Vec<NodeId>,
     },
     /// This new member runs a version that is too old for the contents of the log.
-    TooOld(u64),
+    TooOld(NodeId),
     /// Another change is in progress. The text describes it.
     Pending(String),
 }
@@ -44,16 +45,16 @@ pub enum MembershipError {
 pub fn apply_change(
     current: &Members,
     change: &MemberChange,
-    is_used: impl Fn(u64) -> bool,
+    is_used: impl Fn(NodeId) -> bool,
 ) -> Result<Members, MembershipError> {
-    let is_voter = |id: u64| current.voters.contains(&NodeId(id));
-    let is_learner = |id: u64| current.learners.contains(&NodeId(id));
+    let is_voter = |id: NodeId| current.voters.contains(&id.main_replica());
+    let is_learner = |id: NodeId| current.learners.contains(&id.main_replica());
     let mut next = current.clone();
     // The empty arms accept a change that has already taken effect.
     match change {
-        MemberChange::Add { id, .. } if current.contains(NodeId(*id)) => {}
+        MemberChange::Add { id, .. } if current.contains(id.main_replica()) => {}
         MemberChange::Add { id, .. } if is_used(*id) => return Err(MembershipError::UsedId(*id)),
-        MemberChange::Add { id, .. } => next.learners.push(NodeId(*id)),
+        MemberChange::Add { id, .. } => next.learners.push(id.main_replica()),
         MemberChange::Promote { id } if is_voter(*id) => {}
         MemberChange::Promote { id } if !is_learner(*id) => {
             return Err(MembershipError::NotMember(*id));
@@ -65,23 +66,24 @@ pub fn apply_change(
         }
         MemberChange::Demote { id } => {
             remove(&mut next, *id);
-            next.learners.push(NodeId(*id));
+            next.learners.push(id.main_replica());
         }
         MemberChange::Remove { id } | MemberChange::Replace { id, .. }
-            if !current.contains(NodeId(*id)) && !is_used(*id) =>
+            if !current.contains(id.main_replica()) && !is_used(*id) =>
         {
             return Err(MembershipError::NotMember(*id));
         }
         MemberChange::Remove { id } => remove(&mut next, *id),
         // The same change, requested again.
-        MemberChange::Replace { id, by } if !current.contains(NodeId(*id)) && is_voter(*by) => {}
-        MemberChange::Replace { id, .. } if !current.contains(NodeId(*id)) => {
+        MemberChange::Replace { id, by }
+            if !current.contains(id.main_replica()) && is_voter(*by) => {}
+        MemberChange::Replace { id, .. } if !current.contains(id.main_replica()) => {
             return Err(MembershipError::NotMember(*id));
         }
         MemberChange::Replace { id, .. } if !is_voter(*id) => {
             return Err(MembershipError::NotVoter(*id));
         }
-        MemberChange::Replace { by, .. } if !current.contains(NodeId(*by)) => {
+        MemberChange::Replace { by, .. } if !current.contains(by.main_replica()) => {
             return Err(MembershipError::NotMember(*by));
         }
         MemberChange::Replace { by, .. } if !is_learner(*by) => {
@@ -94,29 +96,30 @@ pub fn apply_change(
     }
     if next.voters.is_empty() {
         let only = current.voters.first().map_or(0, |node| node.0);
-        return Err(MembershipError::LastVoter(only));
+        return Err(MembershipError::LastVoter(NodeId(only)));
     }
     next.voters.sort_unstable();
     next.learners.sort_unstable();
     Ok(next)
 }
 
-fn promote(members: &mut Members, id: u64) {
-    members.learners.retain(|node| node.0 != id);
-    members.voters.push(NodeId(id));
+fn promote(members: &mut Members, id: NodeId) {
+    members.learners.retain(|node| *node != id.main_replica());
+    members.voters.push(id.main_replica());
 }
 
-fn remove(members: &mut Members, id: u64) {
-    members.voters.retain(|node| node.0 != id);
-    members.learners.retain(|node| node.0 != id);
+fn remove(members: &mut Members, id: NodeId) {
+    members.voters.retain(|node| *node != id.main_replica());
+    members.learners.retain(|node| *node != id.main_replica());
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_wire::ids::ReplicaId;
 
     fn members(voters: &[u64], learners: &[u64]) -> Members {
-        let ids = |list: &[u64]| list.iter().copied().map(NodeId).collect::<Vec<_>>();
+        let ids = |list: &[u64]| list.iter().copied().map(ReplicaId).collect::<Vec<_>>();
         Members {
             learners: ids(learners),
             ..Members::of_voters(ids(voters))
@@ -124,8 +127,8 @@ mod tests {
     }
 
     /// Treats all IDs up to `last` as used.
-    fn used_up_to(last: u64) -> impl Fn(u64) -> bool {
-        move |id| id <= last
+    fn used_up_to(last: u64) -> impl Fn(NodeId) -> bool {
+        move |id| id.0 <= last
     }
 
     #[test]
@@ -134,15 +137,30 @@ mod tests {
         let url = String::new();
         for (change, next) in [
             (
-                MemberChange::Add { id: 5, url },
+                MemberChange::Add { id: NodeId(5), url },
                 members(&[1, 2, 3], &[4, 5]),
             ),
-            (MemberChange::Promote { id: 4 }, members(&[1, 2, 3, 4], &[])),
-            (MemberChange::Demote { id: 2 }, members(&[1, 3], &[2, 4])),
-            (MemberChange::Remove { id: 3 }, members(&[1, 2], &[4])),
-            (MemberChange::Remove { id: 4 }, members(&[1, 2, 3], &[])),
             (
-                MemberChange::Replace { id: 2, by: 4 },
+                MemberChange::Promote { id: NodeId(4) },
+                members(&[1, 2, 3, 4], &[]),
+            ),
+            (
+                MemberChange::Demote { id: NodeId(2) },
+                members(&[1, 3], &[2, 4]),
+            ),
+            (
+                MemberChange::Remove { id: NodeId(3) },
+                members(&[1, 2], &[4]),
+            ),
+            (
+                MemberChange::Remove { id: NodeId(4) },
+                members(&[1, 2, 3], &[]),
+            ),
+            (
+                MemberChange::Replace {
+                    id: NodeId(2),
+                    by: NodeId(4),
+                },
                 members(&[1, 3, 4], &[]),
             ),
         ] {
@@ -158,40 +176,52 @@ mod tests {
         let current = members(&[1, 2], &[4]);
         for (change, expected) in [
             (
-                MemberChange::Promote { id: 9 },
-                MembershipError::NotMember(9),
+                MemberChange::Promote { id: NodeId(9) },
+                MembershipError::NotMember(NodeId(9)),
             ),
             (
-                MemberChange::Demote { id: 9 },
-                MembershipError::NotMember(9),
+                MemberChange::Demote { id: NodeId(9) },
+                MembershipError::NotMember(NodeId(9)),
             ),
             (
-                MemberChange::Replace { id: 4, by: 2 },
-                MembershipError::NotVoter(4),
+                MemberChange::Replace {
+                    id: NodeId(4),
+                    by: NodeId(2),
+                },
+                MembershipError::NotVoter(NodeId(4)),
             ),
             (
-                MemberChange::Replace { id: 2, by: 1 },
-                MembershipError::NotLearner(1),
+                MemberChange::Replace {
+                    id: NodeId(2),
+                    by: NodeId(1),
+                },
+                MembershipError::NotLearner(NodeId(1)),
             ),
             (
-                MemberChange::Replace { id: 2, by: 9 },
-                MembershipError::NotMember(9),
+                MemberChange::Replace {
+                    id: NodeId(2),
+                    by: NodeId(9),
+                },
+                MembershipError::NotMember(NodeId(9)),
             ),
             (
-                MemberChange::Replace { id: 9, by: 4 },
-                MembershipError::NotMember(9),
+                MemberChange::Replace {
+                    id: NodeId(9),
+                    by: NodeId(4),
+                },
+                MembershipError::NotMember(NodeId(9)),
             ),
             (
-                MemberChange::Remove { id: 9 },
-                MembershipError::NotMember(9),
+                MemberChange::Remove { id: NodeId(9) },
+                MembershipError::NotMember(NodeId(9)),
             ),
             // Node 3 was a member once.
             (
                 MemberChange::Add {
-                    id: 3,
+                    id: NodeId(3),
                     url: String::new(),
                 },
-                MembershipError::UsedId(3),
+                MembershipError::UsedId(NodeId(3)),
             ),
         ] {
             assert_eq!(
@@ -202,11 +232,11 @@ mod tests {
         }
         let single_voter = members(&[1], &[4]);
         for change in [
-            MemberChange::Remove { id: 1 },
-            MemberChange::Demote { id: 1 },
+            MemberChange::Remove { id: NodeId(1) },
+            MemberChange::Demote { id: NodeId(1) },
         ] {
             let result = apply_change(&single_voter, &change, used_up_to(4));
-            assert_eq!(result, Err(MembershipError::LastVoter(1)));
+            assert_eq!(result, Err(MembershipError::LastVoter(NodeId(1))));
         }
     }
 }

@@ -42,7 +42,8 @@ use confirmation::Confirmation;
 use groups::Group;
 use locks::Locks;
 use members::PendingMemberChange;
-use raftwerk_core::{NodeId, Time};
+use raftwerk_core::Time;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::RangesView;
 use range_batch::RangeBatch;
 use std::collections::VecDeque;
@@ -51,7 +52,7 @@ use std::sync::Arc;
 use tasks::Tasks;
 
 /// The group number of `main`, which stores the settings and all keys outside the ranges.
-pub const MAIN: u32 = 0;
+pub const MAIN: GroupId = GroupId(0);
 
 /// A server's state machine. `C` is whatever the driver needs to deliver a reply to a caller.
 ///
@@ -66,7 +67,7 @@ pub const MAIN: u32 = 0;
 /// `node[group]` is a read-only view of a replica.
 #[derive(Clone)]
 pub struct Node<C> {
-    id: u64,
+    id: NodeId,
     /// Indexed by group number, `main` first.
     groups: Vec<Group>,
     calls: Calls<C>,
@@ -214,16 +215,17 @@ impl<C: Caller> Node<C> {
         let Some(membership) = main.membership() else {
             return false;
         };
-        let state = |member: NodeId| MemberState {
-            id: member.0,
+        let state = |member: ReplicaId| MemberState {
+            id: NodeId::of_main_replica(member),
             voter: membership.members.voters.contains(&member),
-            is_reachable: member.0 == self.id || env.is_reachable(member.0),
+            is_reachable: member == self.id.main_replica()
+                || env.is_reachable(NodeId::of_main_replica(member)),
         };
         let members: Vec<MemberState> = membership.members.all().into_iter().map(state).collect();
         let leader = main.leader().map(|id| id.0);
         let generation = self.view().map.generation;
         self.placement
-            .set_members(now, generation, leader, &members);
+            .set_members(now, generation, leader.map(NodeId), &members);
         self.placement.set_disk_full(env.is_disk_full());
         self.view_has_changed = true;
         true

@@ -26,6 +26,7 @@ pub use replicas::ReplicaStep;
 use jobs::{Job, JobKind};
 use leaving::Leaving;
 use raftwerk_core::Time;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::{HealthTracker, RangesView};
 use raftwerk_wire::record::Replica;
 use replicas::ReplicaSlot;
@@ -46,7 +47,7 @@ pub(crate) struct Placement {
     /// The members in `view` were read after its map, so a node that only the map lists was really
     /// removed.
     members_are_current: bool,
-    health: Vec<(u64, HealthTracker)>,
+    health: Vec<(NodeId, HealthTracker)>,
     is_disk_full: bool,
     /// The latest leader report of each range, group 1 first.
     last_reports: Vec<ReportState>,
@@ -57,7 +58,7 @@ pub(crate) struct Placement {
     /// The earliest time at which a full disk may cause another leadership transfer of `main`.
     next_transfer: Time,
     /// Since when each group has been led by a replica other than its preferred leader.
-    misplaced_since: Vec<(u32, Time)>,
+    misplaced_since: Vec<(GroupId, Time)>,
     leaving: Option<Leaving>,
     next_round: Time,
     outputs: Vec<PlacementOutput>,
@@ -74,7 +75,7 @@ impl Placement {
     }
 
     /// Restores a replica or its tombstone from the WAL. Call this before the first map.
-    pub fn restore(&mut self, group: u32, replica: Replica) {
+    pub fn restore(&mut self, group: GroupId, replica: Replica) {
         let local = group_entry(&mut self.local_replicas, group);
         local.id = replica.id;
         local.exists = !replica.destroyed;
@@ -128,9 +129,9 @@ impl Placement {
 }
 
 /// A range's slot in a list that starts at group 1, which grows as needed.
-fn group_entry<T: Default>(all: &mut Vec<T>, group: u32) -> &mut T {
-    while all.len() < group as usize {
+fn group_entry<T: Default>(all: &mut Vec<T>, group: GroupId) -> &mut T {
+    while all.len() < group.index() {
         all.push(T::default());
     }
-    &mut all[group as usize - 1]
+    &mut all[group.index() - 1]
 }

@@ -23,10 +23,10 @@ use crate::waiting::{RequestState, Waiting};
 pub use memory::MemoryUsage;
 use raftwerk_core::trace::{Event, Role, Timer};
 use raftwerk_core::{
-    Index, Lane, LogId, Message, NodeId, Output, Raft, SnapshotMeta, Streamed, Ticket, Time,
-    WriteSeq,
+    Index, Lane, LogId, Message, Output, Raft, SnapshotMeta, Streamed, Ticket, Time, WriteSeq,
 };
 use raftwerk_kv::Store;
+use raftwerk_wire::ids::ReplicaId;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -40,9 +40,9 @@ pub enum ReplicaInput {
     /// Fire this timer now, although it is not due.
     Fire(Timer),
     /// The connection to a peer went up (true) or down.
-    Link(NodeId, bool),
+    Link(ReplicaId, bool),
     /// A peer's process has probably stopped. See [`Raft::peer_stopped`].
-    PeerStopped(NodeId),
+    PeerStopped(ReplicaId),
     /// Every write up to this one is on disk.
     Persisted(WriteSeq),
     /// This write has failed.
@@ -62,7 +62,7 @@ pub enum ReplicaInput {
     /// A snapshot that was received in this replication session (`Lane`) is verified and on disk.
     Staged(Lane, SnapshotMeta),
     /// A snapshot was sent to a peer, or cannot be.
-    Streamed(NodeId, Lane, Streamed),
+    Streamed(ReplicaId, Lane, Streamed),
 }
 
 /// Why a replica has halted permanently, before an entry took effect (see

@@ -5,6 +5,7 @@ use crate::members::MembershipError;
 use raftwerk_core::{Index, Members, Outcome, Payload, ReadPath, Refusal, Span, Time};
 use raftwerk_kv::CommandResult;
 use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use std::sync::Arc;
 
 /// A request. It gets exactly one [`Reply`] of the same kind, unless the replica stops first.
@@ -56,7 +57,7 @@ pub enum AdminRequest {
     /// Replace the membership.
     Reconfigure(Box<Members>),
     /// Transfer leadership, to the given member or to one that the leader picks.
-    Transfer(Option<u64>),
+    Transfer(Option<ReplicaId>),
 }
 
 /// The result of a request.
@@ -82,7 +83,7 @@ pub enum WriteOutcome {
     /// Not executed: the disk is full.
     NoSpace,
     /// Not executed: the member with this ID is too old to apply the command.
-    TooOld(u64),
+    TooOld(NodeId),
     /// Not executed: the range map changed while the write was queued.
     StaleMap,
     /// It was not committed, and never will be.
@@ -104,7 +105,7 @@ pub struct AppliedWrite {
     /// The index of its entry.
     pub index: u64,
     /// The node that proposed it.
-    pub leader: u64,
+    pub leader: NodeId,
 }
 
 /// Permission to serve a read from the current store, before the replica applies another entry.

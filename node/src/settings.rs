@@ -8,6 +8,7 @@ use crate::access::Access;
 use crate::admission::UsedIds;
 use crate::comparison::Divergence;
 use raftwerk_kv::{Command, Request, Store, keys_of};
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::{RangeMap, range_keys};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,9 +23,9 @@ pub struct Settings {
     /// Users and roles.
     pub access: Access,
     /// The active alarms, as (member ID, alarm).
-    pub alarms: BTreeSet<(u64, Alarm)>,
+    pub alarms: BTreeSet<(NodeId, Alarm)>,
     /// Member metadata for the etcd API.
-    pub members: BTreeMap<u64, Member>,
+    pub members: BTreeMap<NodeId, Member>,
     /// The ranges. Unlike the rest, they decide which entries are applied ([`Settings::admit`]).
     #[serde(skip_serializing_if = "RangeMap::is_unused")]
     pub ranges: RangeMap,
@@ -37,7 +38,7 @@ pub struct Settings {
     /// fields that it does not know when it writes the settings. That is harmless here: repeating
     /// the compaction merely succeeds once more.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub compacted: BTreeMap<u32, u64>,
+    pub compacted: BTreeMap<GroupId, u64>,
     /// A restore derives new revisions from the clock. This is how far the revisions are ahead of
     /// the clock, which every backup records. If an older node drops this field, a restore
     /// estimates it from the backup and warns.
@@ -47,12 +48,12 @@ pub struct Settings {
     /// reserve the URL. If an older node drops this field, each node still has its own table of
     /// peer addresses.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub member_urls: BTreeMap<u64, String>,
+    pub member_urls: BTreeMap<NodeId, String>,
     /// For each group, the replicas whose stores differ. When they agree again, the entry stays but
     /// is empty, so that a node can tell this from an entry that an older node has dropped. The
     /// next comparison restores a dropped entry.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub diverged: BTreeMap<u32, Divergence>,
+    pub diverged: BTreeMap<GroupId, Divergence>,
 }
 
 /// An alarm of the etcd API.
@@ -81,7 +82,7 @@ pub struct Member {
 impl Member {
     /// The default for a member without an entry. Empty URL lists mean the node's own URL.
     #[must_use]
-    pub fn unnamed(id: u64) -> Member {
+    pub fn unnamed(id: NodeId) -> Member {
         Member {
             name: format!("node-{id}"),
             ..Member::default()
@@ -160,9 +161,9 @@ impl Settings {
     }
 
     /// Reserves an ID for a node without `--id`. It may be used once these settings are committed.
-    pub fn reserve_id(&mut self, used: UsedIds, known: impl Iterator<Item = u64>) -> u64 {
-        self.last_id = used.next_free(known, self.last_id);
-        self.last_id
+    pub fn reserve_id(&mut self, used: UsedIds, known: impl Iterator<Item = NodeId>) -> NodeId {
+        self.last_id = used.next_free(known.map(|id| id.0), self.last_id);
+        NodeId(self.last_id)
     }
 
     /// Whether `main`'s store may apply an entry. The entry must neither touch a range's keys nor

@@ -10,6 +10,7 @@ use crate::machine::Machine;
 use crate::node::{Node, NodeMut};
 use crate::{CallEvent, Setup, TimedAction};
 pub use access::GroupMut;
+use raftwerk_wire::ids::GroupId;
 use std::sync::Arc;
 pub use view::GroupView;
 
@@ -20,7 +21,7 @@ pub struct Group {
     /// The group's position among all groups of the world. Unlike `number`, it is unique.
     pub(crate) index: usize,
     /// The group's number in the routing table; 0 for `main`, which stores that table.
-    pub(crate) number: u32,
+    pub(crate) number: GroupId,
     /// The number of times its range had been recovered when the group was created.
     pub(crate) recoveries: u64,
     /// The creation time. Journal times are relative to it.
@@ -52,7 +53,7 @@ impl Group {
         let initial_setup = Arc::new(setup.clone());
         Group {
             index,
-            number: 0,
+            number: GroupId(0),
             recoveries: 0,
             created_at,
             replaced_at: None,
@@ -78,7 +79,7 @@ impl Group {
     ) -> NodeMut<'a> {
         let node = &mut self.nodes[node_index];
         NodeMut {
-            machine: &mut machines[node.machine_id as usize - 1],
+            machine: &mut machines[node.machine_id.index()],
             node,
             checks: &mut self.checks,
         }

@@ -11,6 +11,7 @@ use raftwerk_node::forward::{AttemptOutcome, Pending};
 use raftwerk_node::node::{AttemptId, NodeConfig};
 use raftwerk_node::placement::Timing;
 use raftwerk_node::{ReplicaRequest, Reply};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{LeaderReport, RangesView};
 use raftwerk_wire::record::Replica;
 use std::any::Any;
@@ -40,7 +41,7 @@ const TIMING: Timing = Timing {
 };
 
 /// A node's process options. Placement is disabled outside a sharded cluster.
-pub(crate) fn node_options(setup: &Setup, id: u64) -> NodeConfig {
+pub(crate) fn node_options(setup: &Setup, id: NodeId) -> NodeConfig {
     let mut options = NodeConfig::default();
     let placement = &mut options.placement;
     placement.id = id;
@@ -48,7 +49,7 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> NodeConfig {
     // Only a sharded cluster has a number of availability zones.
     if let Some(zones) = setup.zones {
         // Assign zones round-robin. With zero zones, the label stays empty.
-        let zone = id.checked_rem(zones).map(|zone| zone.to_string());
+        let zone = id.0.checked_rem(zones).map(|zone| zone.to_string());
         placement.zone = zone.unwrap_or_default();
         placement.min_nodes = Some(MIN_NODES);
         placement.timing = TIMING;
@@ -74,13 +75,13 @@ pub(crate) struct Machine {
     pub runs_event_loop: bool,
     /// The creations and removals of range replicas that its disk has recorded, as (group number,
     /// replica), oldest first.
-    pub replica_records: Vec<(u32, Replica)>,
+    pub replica_records: Vec<(GroupId, Replica)>,
     pub member_registry: MemberRegistry,
-    pub peers: BTreeMap<u64, Peer>,
+    pub peers: BTreeMap<NodeId, Peer>,
     /// The number of connections opened so far, across restarts. It serves as the connection ID.
     pub connections: u64,
     /// Packets and their senders, queued for the next loop iteration.
-    pub inbox: Vec<(u64, Packet)>,
+    pub inbox: Vec<(NodeId, Packet)>,
     /// Replies to send in the next loop iteration.
     pub replies: Vec<(Caller, ServedReply)>,
     /// Whether the process has confirmed its routing table since the last loop iteration, by a read
@@ -113,7 +114,7 @@ pub(crate) struct Connection {
 /// Identifies a forwarded request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RequestId {
-    pub sender: u64,
+    pub sender: NodeId,
     /// The ID of the sender's connection, and of the request on that connection.
     pub connection: u64,
     pub id: u64,
@@ -122,7 +123,7 @@ pub(crate) struct RequestId {
 /// A reply, with the replica that gave it and the store that a read is answered from.
 #[derive(Clone, Debug)]
 pub(crate) struct ServedReply {
-    pub replica: u64,
+    pub replica: ReplicaId,
     pub reply: Reply,
     pub store: Store,
 }
@@ -133,7 +134,7 @@ pub(crate) enum Packet {
     /// The status of each Raft group that the sender leads. Also serves as a heartbeat.
     Reports(Vec<LeaderReport>),
     /// A forwarded request for the leader of the Raft group with this number.
-    Request(RequestId, u32, ReplicaRequest),
+    Request(RequestId, GroupId, ReplicaRequest),
     Response(RequestId, Result<Box<ServedReply>, AttemptOutcome>),
     /// A message from [`World::send`](crate::World::send).
     Platform(Rc<dyn Any>),
@@ -154,7 +155,7 @@ impl Hash for Packet {
 }
 
 impl Machine {
-    pub fn new(setup: &Setup, id: u64) -> Machine {
+    pub fn new(setup: &Setup, id: NodeId) -> Machine {
         Machine {
             process: None,
             runs_event_loop: false,
@@ -167,7 +168,7 @@ impl Machine {
             has_confirmed_map: false,
             next_heartbeat: 0,
             last_view: Rc::default(),
-            rng: Stream::new(setup.seed, Purpose::Peers, id),
+            rng: Stream::new(setup.seed, Purpose::Peers, id.0),
         }
     }
 

@@ -28,6 +28,7 @@ use raftwerk_core::{BootError, Durable, Raft, Span, Time};
 use raftwerk_kv::{DecodeError, Store};
 use raftwerk_node::node::{Input as NodeInput, MAIN};
 use raftwerk_node::{Replica, ReplicaOptions, Retention};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::view::NodeCondition;
 pub(crate) use snapshots::{ChunkOutcome, Snapshots, StreamStart, StreamStep};
 use std::collections::VecDeque;
@@ -91,9 +92,9 @@ pub(crate) struct Node {
     /// The clock that supplies the core's time.
     pub clock: Clock,
     /// The ID of the computer that it runs on. In group 0 (`main`), this equals `id`.
-    pub machine_id: u64,
+    pub machine_id: NodeId,
     /// The number of its Raft group.
-    pub group: u32,
+    pub group: GroupId,
     pub stage: Stage,
     /// Open watches and the apply budget, if the node runs with the server's options.
     pub host_state: Option<Box<HostState>>,
@@ -149,7 +150,7 @@ impl Node {
     /// A node with a new disk that is not running yet.
     pub fn new(setup: &Setup, id: u64) -> Node {
         let stream = |purpose| Stream::new(setup.seed, purpose, id);
-        let is_initial_member = setup.initial_members().contains(raftwerk_core::NodeId(id));
+        let is_initial_member = setup.initial_members().contains(ReplicaId(id));
         let (presence, durable) = if is_initial_member {
             (Presence::Present, setup.initial_disk())
         } else {
@@ -160,7 +161,7 @@ impl Node {
             condition: NodeCondition::Crashed,
             presence,
             clock: Clock::starting_at(setup.created_at),
-            machine_id: id,
+            machine_id: NodeId(id),
             group: MAIN,
             stage: Stage::Started,
             host_state: None,
@@ -245,7 +246,7 @@ impl Node {
             ReplicaOptions::default()
         };
         ReplicaOptions {
-            node: self.id,
+            node: self.machine_id,
             group: setup.group,
             // In runs that migrate keys between Raft groups, a replica pauses unless its node has
             // recently confirmed that its routing table is current. `main` is exempt, because it is
@@ -495,5 +496,18 @@ impl NodeRef<'_> {
             .for_each(|envelope| (envelope.id, &envelope.content).hash(hasher));
         (&self.boot_rng, &self.sync_rng, &self.crash_rng).hash(hasher);
         (&self.apply_rng, &self.busy_rng).hash(hasher);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn range_replica_reports_its_machine_as_its_node() {
+        let setup = Setup::playground(3, 1);
+        let mut replica = Node::new(&setup, 1);
+        replica.machine_id = NodeId(3);
+        assert_eq!(replica.options(&setup, 0).node, NodeId(3));
     }
 }

@@ -33,6 +33,7 @@ use callers::MachineState;
 use raftwerk_core::Members;
 use raftwerk_kv::Store;
 use raftwerk_node::node::{MAIN, MigrationProgress};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use writers::Writers;
@@ -71,7 +72,7 @@ pub struct Cluster {
     /// Indexed by machine ID minus one.
     machines: Vec<MachineState>,
     /// The machines that [`Event::CutOff`] has partitioned from the rest.
-    cut_off: Vec<u64>,
+    cut_off: Vec<NodeId>,
     /// The members of `main` at the last tick.
     members: Members,
     /// Whether a test's [`Platform`], instead of the simulated operator, adds new machines and
@@ -116,7 +117,10 @@ impl Cluster {
         let setup = world.main().initial_setup.clone();
         Cluster {
             world,
-            machines: (1..=setup.nodes).map(MachineState::new).collect(),
+            machines: (1..=setup.nodes)
+                .map(NodeId)
+                .map(MachineState::new)
+                .collect(),
             cut_off: Vec::new(),
             members: setup.initial_members(),
             is_membership_delegated: false,
@@ -218,8 +222,8 @@ impl Cluster {
     /// # Panics
     /// If there is no such node.
     #[must_use]
-    pub fn view_of(&self, node: u64) -> &RangesView {
-        self.world.machines[node as usize - 1].view()
+    pub fn view_of(&self, node: NodeId) -> &RangesView {
+        self.world.machines[node.index()].view()
     }
 
     /// Sends a client's operation to a replica. Returns false if the client is busy. The first
@@ -227,9 +231,13 @@ impl Cluster {
     ///
     /// # Panics
     /// If there is no such group.
-    pub fn send_request(&mut self, group: u32, client: u64, node: u64, op: Op) -> bool {
+    pub fn send_request(&mut self, group: GroupId, client: u64, node: ReplicaId, op: Op) -> bool {
         self.group_mut(group)
-            .act(&Action::Request { client, node, op })
+            .act(&Action::Request {
+                client,
+                node: node.0,
+                op,
+            })
             .is_ok()
     }
 
@@ -237,7 +245,7 @@ impl Cluster {
     /// index `index`; `None` if there was no such step. The copy lacks later writes, but
     /// [`Store::check_keys`] on it tells whether the group owned a key at `index`.
     #[must_use]
-    pub fn store_at(&self, group: u32, index: u64) -> Option<&Store> {
+    pub fn store_at(&self, group: GroupId, index: u64) -> Option<&Store> {
         self.group(group).group.checks.store_after_step(index)
     }
 
@@ -252,11 +260,11 @@ impl Cluster {
 
     /// All group numbers, including those of retired ranges.
     #[must_use]
-    pub fn groups(&self) -> std::ops::Range<u32> {
+    pub fn groups(&self) -> impl ExactSizeIterator<Item = GroupId> + Clone + use<> {
         // A forced recovery creates a second group with the same number, so count only the newest.
         let groups = self.world.groups.iter();
         let count = groups.filter(|group| group.replaced_at.is_none()).count();
-        0..count as u32
+        (0..count as u32).map(GroupId)
     }
 
     /// All groups, including those that a recovery has replaced.
@@ -274,16 +282,16 @@ impl Cluster {
             let generation = self.view_of(machine.id).map.generation;
             (
                 self.is_up(machine.id),
-                Some(machine.id) == leader,
+                Some(machine.id) == leader.map(NodeId),
                 generation,
             )
         };
         let best_informed = self.machines.iter().max_by_key(rank);
-        self.view_of(best_informed.map_or(1, |machine| machine.id))
+        self.view_of(best_informed.map_or(NodeId(1), |machine| machine.id))
     }
 
     /// The nodes that have not left, and whether they run.
-    pub fn nodes(&self) -> impl Iterator<Item = (u64, NodeCondition)> {
+    pub fn nodes(&self) -> impl Iterator<Item = (NodeId, NodeCondition)> {
         let remaining = self.machines.iter().filter(|machine| !machine.is_gone);
         remaining.map(|machine| (machine.id, self.world.main_node(machine.id).condition))
     }
@@ -293,7 +301,7 @@ impl Cluster {
     /// # Panics
     /// If there is no such group.
     #[must_use]
-    pub fn group(&self, group: u32) -> GroupView<'_> {
+    pub fn group(&self, group: GroupId) -> GroupView<'_> {
         self.world.group_at(
             self.world
                 .current_group_index(group)
@@ -302,7 +310,7 @@ impl Cluster {
     }
 
     /// Like [`Cluster::group`], with mutable access.
-    pub fn group_mut(&mut self, group: u32) -> GroupMut<'_> {
+    pub fn group_mut(&mut self, group: GroupId) -> GroupMut<'_> {
         let index = self.group(group).index;
         self.world.group_at_mut(index)
     }
@@ -318,7 +326,7 @@ impl Cluster {
     /// If there is no such group, or if it is a range with the server's options. Its writes would
     /// wait in the node's batch, which a replay does not run.
     #[must_use]
-    pub fn run_of(&self, group: u32) -> Run {
+    pub fn run_of(&self, group: GroupId) -> Run {
         assert!(group == MAIN || !self.group(group).setup().as_server);
         Run::of_group(self.group(group))
     }
@@ -345,11 +353,11 @@ impl Cluster {
         self.violation.as_deref()
     }
 
-    fn is_up(&self, node: u64) -> bool {
+    fn is_up(&self, node: NodeId) -> bool {
         self.world.main_node(node).condition == NodeCondition::Up
     }
 
-    fn machine(&self, node: u64) -> &MachineState {
-        &self.machines[node as usize - 1]
+    fn machine(&self, node: NodeId) -> &MachineState {
+        &self.machines[node.index()]
     }
 }

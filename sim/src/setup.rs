@@ -15,6 +15,7 @@ mod validate;
 pub use plans::{Bursts, Churn, Clocks, Clogs, CorruptionPlan, FaultPlan, SPACE_RESERVE, Workload};
 use raftwerk_core::autopilot::Policy;
 use raftwerk_core::{ClusterId, Config, Durable, Limits, Members, NodeId, Span, Switches, Timing};
+use raftwerk_wire::ids::GroupId;
 use serde::{Deserialize, Serialize};
 pub use snapshots::SnapshotModel;
 
@@ -85,7 +86,7 @@ pub struct Setup {
     /// In a sharded cluster, the number of the Raft group that these nodes form. It is set only
     /// with `as_server` or `has_migrations`, and is 0 otherwise.
     #[serde(skip)]
-    pub group: u32,
+    pub group: GroupId,
     /// In a sharded cluster, the simulation time at which this Raft group was created.
     #[serde(skip)]
     pub created_at: u64,
@@ -326,7 +327,7 @@ impl Setup {
             paper_log: false,
             as_server: false,
             zones: None,
-            group: 0,
+            group: GroupId(0),
             created_at: 0,
             has_migrations: false,
             has_more_ids: false,

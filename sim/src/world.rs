@@ -106,6 +106,7 @@ use crate::queue::{NEVER, Next, Queue};
 use crate::setup::{HostModel, Setup};
 use observers::Observers;
 use platform::Platforms;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::view::EventView;
 use sharding::Sharding;
 
@@ -183,7 +184,7 @@ impl World {
         let mut world = World {
             now: 0,
             machines: (1..=setup.nodes)
-                .map(|id| Machine::new(setup, id))
+                .map(|id| Machine::new(setup, NodeId(id)))
                 .collect(),
             groups: Vec::new(),
             sharding: Sharding::default(),
@@ -260,8 +261,8 @@ impl World {
             // One iteration of a server process's event loop.
             Next::Process(machine) => {
                 self.queue.pop_process(machine);
-                self.run_process(machine);
-                Some(machine)
+                self.run_process(NodeId(machine));
+                Some(NodeId(machine))
             }
         };
         if let Some(machine) = machine {
@@ -273,7 +274,7 @@ impl World {
     /// Delivers a message, and returns the receiving machine unless a client receives it.
     /// `envelope` is `None` if the message's link is *clogged*: it queues its messages until the
     /// fault ends.
-    fn deliver(&mut self, envelope: Option<Envelope>) -> Option<u64> {
+    fn deliver(&mut self, envelope: Option<Envelope>) -> Option<NodeId> {
         let Some(envelope) = envelope else {
             // The delayed arrival still counts as an event.
             self.main_mut().run_event(|_| {});
@@ -292,7 +293,7 @@ impl World {
                 .run_event(|group| group.arrive(envelope)),
         }
         match receiver {
-            Endpoint::Node(machine) => Some(machine),
+            Endpoint::Node(machine) => Some(NodeId(machine)),
             Endpoint::Client(_) => None,
         }
     }
@@ -318,7 +319,7 @@ impl GroupMut<'_> {
         self.world.queue.insert_slot(group.index, group.nodes.len());
         self.world
             .network
-            .add_replica(group.index, group.setup.seed, node.machine_id);
+            .add_replica(group.index, group.setup.seed, node.machine_id.0);
         group.nodes.push(node);
     }
 

@@ -4,6 +4,7 @@
 use raftwerk_core::{StableHasher, Time};
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Action, Counts, History, Run, Setup};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, ReconfigureStep};
 use std::hash::{Hash, Hasher};
 
@@ -13,8 +14,8 @@ use crate::sharded::{
 };
 
 // The Raft group of the routing table (the map), and that of the first range.
-const MAIN_GROUP: u32 = 0;
-const GROUP_OF_R: u32 = 1;
+const MAIN_GROUP: GroupId = GroupId(0);
+const GROUP_OF_R: GroupId = GroupId(1);
 
 /// Splits range "r" at its median key. The new range "s" becomes Raft group 2.
 fn split() -> Event {
@@ -27,7 +28,7 @@ fn split() -> Event {
 }
 
 /// The nodes that hold replicas of the first range.
-fn replica_nodes(cluster: &Cluster) -> Vec<u64> {
+fn replica_nodes(cluster: &Cluster) -> Vec<NodeId> {
     cluster.map().ranges[0]
         .replicas
         .iter()
@@ -39,7 +40,7 @@ fn replica_nodes(cluster: &Cluster) -> Vec<u64> {
 #[test]
 fn messages_to_uncreated_replica_are_harmless() {
     let mut cluster = loaded_cluster();
-    cluster.act_when_idle(vec![move_to_4(), Event::Freeze(4)]);
+    cluster.act_when_idle(vec![move_to_4(), Event::Freeze(NodeId(4))]);
     run_until(&mut cluster, |cluster| {
         cluster
             .group(GROUP_OF_R)
@@ -49,7 +50,7 @@ fn messages_to_uncreated_replica_are_harmless() {
     });
     assert!(cluster.group(GROUP_OF_R).raft(4).is_none());
     cluster.finish().unwrap();
-    assert_eq!(replica_nodes(&cluster), [1, 2, 4]);
+    assert_eq!(replica_nodes(&cluster), [NodeId(1), NodeId(2), NodeId(4)]);
 }
 
 /// A move to node 4 is cancelled while its new replica in Raft group 1 receives a snapshot. The
@@ -67,11 +68,11 @@ fn replica_is_destroyed_during_snapshot_transfer() {
     run_until(&mut cluster, |cluster| {
         !cluster.group(GROUP_OF_R).chunks().is_empty()
     });
-    act(&mut cluster, Event::Freeze(4));
+    act(&mut cluster, Event::Freeze(NodeId(4)));
     run_until(&mut cluster, |cluster| {
-        cluster.map().ranges[0].has_retired(4)
+        cluster.map().ranges[0].has_retired(ReplicaId(4))
     });
-    act(&mut cluster, Event::Start(4));
+    act(&mut cluster, Event::Start(NodeId(4)));
     run_until(&mut cluster, |cluster| {
         let store = cluster.group(GROUP_OF_R).store(4);
         assert!(
@@ -82,7 +83,7 @@ fn replica_is_destroyed_during_snapshot_transfer() {
     });
     cluster.finish().unwrap();
     assert!(cluster.group(GROUP_OF_R).raft(4).is_none());
-    assert_eq!(replica_nodes(&cluster), [1, 2, 3]);
+    assert_eq!(replica_nodes(&cluster), [NodeId(1), NodeId(2), NodeId(3)]);
 }
 
 /// A node with a stale routing table sends a write to the wrong Raft group, which rejects it. The
@@ -91,13 +92,16 @@ fn replica_is_destroyed_during_snapshot_transfer() {
 fn write_routed_by_stale_map_reaches_its_range() {
     let mut cluster = loaded_cluster();
     // Node 4 is cut off, so its map does not get the new range.
-    cluster.act_when_idle(vec![Event::CutOff(vec![4]), create_range("s", "g".."m")]);
+    cluster.act_when_idle(vec![
+        Event::CutOff(vec![NodeId(4)]),
+        create_range("s", "g".."m"),
+    ]);
     run_until(&mut cluster, |cluster| cluster.map().ranges.len() == 2);
     let before = cluster.totals().misrouted;
     act(
         &mut cluster,
         Event::Write {
-            node: 4,
+            node: NodeId(4),
             key: "hat".into(),
         },
     );
@@ -127,7 +131,11 @@ fn write_routed_to_retired_leader_reaches_new_leader() {
     // an outdated map.
     cluster.act_when_idle(vec![
         Event::CutOff(vec![from]),
-        Event::Change(RangeChange::Move { name, from, to: 4 }),
+        Event::Change(RangeChange::Move {
+            name,
+            from,
+            to: NodeId(4),
+        }),
         writes_per_million_ticks(0),
     ]);
     run_until(&mut cluster, |cluster| {
@@ -138,7 +146,7 @@ fn write_routed_to_retired_leader_reaches_new_leader() {
         cluster.view_of(from).map.ranges[0].replicas[0].id,
         old_leader
     );
-    assert!(cluster.group(GROUP_OF_R).raft(old_leader).is_some());
+    assert!(cluster.group(GROUP_OF_R).raft(old_leader.0).is_some());
     let key = "cat".to_string();
     act(&mut cluster, Event::Write { node: from, key });
     run_until(&mut cluster, |cluster| cluster.acked_write("cat").is_some());
@@ -161,15 +169,22 @@ fn range_uses_up_to_31_replica_ids() {
     for to in (0..28).map(|round| (round + 3) % 4 + 1) {
         let name = "r".into();
         let from = to % 4 + 1;
-        cluster.act_when_idle(vec![Event::Change(RangeChange::Move { name, from, to })]);
+        cluster.act_when_idle(vec![Event::Change(RangeChange::Move {
+            name,
+            from: NodeId(from),
+            to: NodeId(to),
+        })]);
     }
     cluster.finish().unwrap();
     // The range now has the last three IDs, so another move must fail.
-    assert_eq!(cluster.map().ranges[0].target_voters(), [29, 30, 31]);
+    assert_eq!(
+        cluster.map().ranges[0].target_voters(),
+        [ReplicaId(29), ReplicaId(30), ReplicaId(31)]
+    );
     cluster.act_when_idle(vec![Event::Change(RangeChange::Move {
         name: "r".into(),
-        from: 1,
-        to: 4,
+        from: NodeId(1),
+        to: NodeId(4),
     })]);
     cluster.finish().unwrap();
     assert!(cluster.take_rejection().unwrap().contains("31 replica IDs"));
@@ -202,7 +217,7 @@ fn members_change_during_a_move() {
         run_until(&mut cluster, |cluster| {
             !cluster.group(GROUP_OF_R).members().learners.is_empty()
         });
-        act(&mut cluster, Event::Stop(leaving_node));
+        act(&mut cluster, Event::Stop(NodeId(leaving_node)));
         act(&mut cluster, Event::Join);
         run_until(&mut cluster, |cluster| {
             // `moving` is 0 unless one of the range's replicas is being moved.
@@ -215,7 +230,7 @@ fn members_change_during_a_move() {
             cluster
                 .nodes()
                 .map(|(id, _)| id)
-                .eq((1..=6).filter(|id| *id != leaving_node))
+                .eq((1..=6).map(NodeId).filter(|id| *id != NodeId(leaving_node)))
         );
     }
 }
@@ -225,11 +240,11 @@ fn members_change_during_a_move() {
 #[test]
 fn range_without_quorum_is_not_moved() {
     let mut cluster = loaded_cluster();
-    cluster.act_when_idle(vec![Event::Crash(1), Event::Crash(2)]);
+    cluster.act_when_idle(vec![Event::Crash(NodeId(1)), Event::Crash(NodeId(2))]);
     ticks(&mut cluster, 400);
     assert_eq!(
         (replica_nodes(&cluster), cluster.nodes().count()),
-        (vec![1, 2, 3], 5)
+        (vec![NodeId(1), NodeId(2), NodeId(3)], 5)
     );
     cluster.finish().unwrap();
 }
@@ -269,7 +284,7 @@ fn failed_transfer_is_retried_after_target_responds() {
     // preferred leader. Start a transfer to replica 2, and drop its TimeoutNow.
     let mut world = History::of_run(&cluster.run_of(GROUP_OF_R)).world().clone();
     let mut view = cluster.view().clone();
-    view.map.ranges[0].preferred = 2;
+    view.map.ranges[0].preferred = ReplicaId(2);
     world
         .main_mut()
         .act(&Action::Transfer {
@@ -303,9 +318,9 @@ fn failed_transfer_is_retried_after_target_responds() {
         )?)
     };
     // Placement must ask for the transfer again, and the second attempt must succeed.
-    assert!(
-        (0..1_000).any(|_| world.step() && next_step(&world) == Some(ReconfigureStep::Transfer(2)))
-    );
+    assert!((0..1_000).any(
+        |_| world.step() && next_step(&world) == Some(ReconfigureStep::Transfer(ReplicaId(2)))
+    ));
     world
         .main_mut()
         .act(&Action::Transfer {
@@ -324,7 +339,7 @@ fn split_survives_power_cut_at_any_time() {
     // Every three ticks of the migration, cut the power in a copy of the cluster.
     while start.map().migration.is_some() {
         let mut cluster = start.clone();
-        (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
+        (1..=5).for_each(|node| act(&mut cluster, Event::Crash(NodeId(node))));
         cluster.finish().unwrap();
         // The new range must have received a key from the upper half.
         let max_keys = 99;
@@ -343,7 +358,12 @@ fn split_survives_power_cut_at_any_time() {
 #[test]
 fn each_group_replays_as_its_own_run() {
     let mut cluster = loaded_cluster();
-    cluster.act_when_idle(vec![split(), move_to_4(), Event::Join, Event::Crash(1)]);
+    cluster.act_when_idle(vec![
+        split(),
+        move_to_4(),
+        Event::Join,
+        Event::Crash(NodeId(1)),
+    ]);
     cluster.finish().unwrap();
     for group in [MAIN_GROUP, GROUP_OF_R, GROUP_OF_S] {
         assert_replays(&cluster.run_of(group), &cluster, group);
@@ -359,8 +379,8 @@ fn main_run_fits_in_link_after_many_map_changes() {
     let ranges = 4;
     let mut cluster = Cluster::playground(nodes, ranges);
     cluster.act_when_idle(vec![writes_per_million_ticks(0), Event::Join, Event::Join]);
-    cluster.act_when_idle(vec![Event::Change(RangeChange::Drain { node: 1 })]);
-    cluster.act_when_idle(vec![Event::Crash(2)]);
+    cluster.act_when_idle(vec![Event::Change(RangeChange::Drain { node: NodeId(1) })]);
+    cluster.act_when_idle(vec![Event::Crash(NodeId(2))]);
     cluster.finish().unwrap();
 
     let run = cluster.run_of(MAIN_GROUP);
@@ -382,7 +402,7 @@ fn main_run_fits_in_link_after_many_map_changes() {
 /// `GroupView::hash` differs between the two, because it covers absolute times, and sequence numbers
 /// that the groups of a cluster share. So this compares the parts of the state one by one.
 #[track_caller]
-fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
+fn assert_replays(run: &Run, cluster: &Cluster, group: GroupId) {
     let history = History::of_run(run);
     let original = cluster.group(group);
     // The replay starts at time 0, but the original group started `run.until` before now. Each
@@ -401,8 +421,8 @@ fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
                 core,
                 world.node_status(id),
                 hash(world.store(id)),
-                world.synced(id),
-                world.unsynced(id).count(),
+                world.synced(ReplicaId(id)),
+                world.unsynced(ReplicaId(id)).count(),
             )
         });
         assert_eq!(replayed, expected, "group {group}, replica {id}");
@@ -448,7 +468,8 @@ fn machine_faults_affect_all_its_groups() {
             act(&mut cluster, Event::Machine(fault));
         }
         ticks(&mut cluster, 10);
-        let committed = |cluster: &Cluster| [0, 1, 2].map(|group| cluster.group(group).committed());
+        let committed =
+            |cluster: &Cluster| [0, 1, 2].map(|group| cluster.group(GroupId(group)).committed());
         let before = committed(&cluster);
         ticks(&mut cluster, 200);
         assert_eq!(committed(&cluster), before);

@@ -2,11 +2,12 @@
 
 use raftwerk_sim::Setup;
 use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::RangeChange;
 use std::ops::Range;
 
 /// The Raft group of the second range.
-pub const GROUP_OF_S: u32 = 2;
+pub const GROUP_OF_S: GroupId = GroupId(2);
 
 pub const NO_ZONES: u64 = 0;
 
@@ -56,7 +57,7 @@ pub fn loaded_cluster() -> Cluster {
     };
     (0..)
         .map(with_seed)
-        .find(|cluster| cluster.view().leader != Some(4))
+        .find(|cluster| cluster.view().leader != Some(NodeId(4)))
         .expect("some seed has another leader")
 }
 
@@ -64,7 +65,7 @@ pub fn loaded_cluster() -> Cluster {
 pub fn move_to_4() -> Event {
     Event::Change(RangeChange::Move {
         name: "r".into(),
-        from: 3,
-        to: 4,
+        from: NodeId(3),
+        to: NodeId(4),
     })
 }

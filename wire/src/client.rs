@@ -5,6 +5,7 @@
 
 pub mod health;
 
+use crate::ids::NodeId;
 use raftwerk_core::ReadPath;
 use serde::{Deserialize, Serialize};
 
@@ -214,7 +215,8 @@ pub struct Status {
     /// Cluster ID in hexadecimal.
     pub cluster: String,
     /// ID of the responding node.
-    pub node: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub node: NodeId,
     /// The caller's user name. Only reported to the console, which sends `X-Requested-With`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
@@ -223,7 +225,8 @@ pub struct Status {
     /// Current term.
     pub term: u64,
     /// ID of the leader known to this node.
-    pub leader: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub leader: Option<NodeId>,
     /// Last log index.
     pub last: u64,
     /// Commit index.
@@ -259,7 +262,8 @@ pub struct Status {
     pub members: Vec<MemberStatus>,
     /// IDs of the initial members.
     #[serde(rename = "founders", default)]
-    pub initial_members: Vec<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<u64>))]
+    pub initial_members: Vec<NodeId>,
     /// Whether this node was removed from the cluster.
     #[serde(default)]
     pub removed: bool,
@@ -297,31 +301,37 @@ pub enum MemberChange {
     /// Add a node as a learner.
     Add {
         /// Node ID. IDs cannot be reused.
-        id: u64,
+        #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+        id: NodeId,
         /// Peer URL.
         url: String,
     },
     /// Promote a learner to voter once it has caught up.
     Promote {
         /// ID of the learner.
-        id: u64,
+        #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+        id: NodeId,
     },
     /// Demote a voter to learner.
     Demote {
         /// ID of the voter.
-        id: u64,
+        #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+        id: NodeId,
     },
     /// Remove a voter or learner.
     Remove {
         /// ID of the member.
-        id: u64,
+        #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+        id: NodeId,
     },
     /// Promote a learner and remove a voter in one change.
     Replace {
         /// ID of the voter.
-        id: u64,
+        #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+        id: NodeId,
         /// ID of the learner.
-        by: u64,
+        #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+        by: NodeId,
     },
 }
 
@@ -330,7 +340,8 @@ pub enum MemberChange {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MemberList {
     /// The leader, if one is known.
-    pub leader: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub leader: Option<NodeId>,
     /// Current members.
     pub members: Vec<MemberStatus>,
 }
@@ -342,7 +353,8 @@ pub struct MemberList {
 pub struct TransferTo {
     /// ID of the new leader. Defaults to the most up-to-date voter.
     #[serde(default)]
-    pub to: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub to: Option<NodeId>,
 }
 
 /// Response to `POST /v1/cluster/transfer`.
@@ -350,7 +362,8 @@ pub struct TransferTo {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Transferred {
     /// The new leader.
-    pub leader: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub leader: NodeId,
 }
 
 /// A member as seen by the responding node.
@@ -358,7 +371,8 @@ pub struct Transferred {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MemberStatus {
     /// Node ID.
-    pub id: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub id: NodeId,
     /// Peer URL.
     pub url: String,
     /// `voter`, `learner`, or `outgoing` for a voter that is leaving through joint consensus.

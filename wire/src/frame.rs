@@ -24,8 +24,9 @@ mod chunk;
 pub use chunk::{Chunk, ChunkAck, MAX_CHUNK_BYTES};
 
 use crate::entries::MAX_COMMAND_BYTES;
+use crate::ids::{GroupId, NodeId};
 use crate::ranges::LeaderReport;
-use raftwerk_core::{Body, ClusterId, Message, NodeId};
+use raftwerk_core::{Body, ClusterId, Message};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -74,7 +75,7 @@ pub struct PeerHello {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     /// Raft group.
-    pub group: u32,
+    pub group: GroupId,
     /// A sequence number, which increases until the sender restarts.
     pub serial: u64,
     /// The ID of the sender's process, as in [`PeerHello::boot`].
@@ -168,13 +169,13 @@ impl PeerHello {
 ///
 /// [`FrameError::TooLong`], which cannot happen for a message within the limits.
 pub fn encode(
-    group: u32,
+    group: GroupId,
     serial: u64,
     boot: u64,
     message: &Message,
 ) -> Result<Vec<u8>, FrameError> {
     let mut bytes = begin_frame(KIND_MESSAGE, 128 + estimated_entry_bytes(message));
-    bytes.extend_from_slice(&group.to_le_bytes());
+    bytes.extend_from_slice(&group.0.to_le_bytes());
     bytes.extend_from_slice(&serial.to_le_bytes());
     bytes.extend_from_slice(&boot.to_le_bytes());
     let bytes = postcard::to_extend(message, bytes).map_err(|_| FrameError::Malformed)?;
@@ -242,7 +243,7 @@ fn decode_message(body: &[u8]) -> Result<Frame, FrameError> {
         return Err(FrameError::TooManyEntries);
     }
     Ok(Frame {
-        group: u32::from_le_bytes(*group),
+        group: GroupId(u32::from_le_bytes(*group)),
         serial: u64::from_le_bytes(*serial),
         boot: u64::from_le_bytes(*boot),
         message,
@@ -259,10 +260,10 @@ fn decode_exact<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, FrameError
 
 /// The checksum for [`PeerHello::initial_members_checksum`].
 #[must_use]
-pub fn initial_members_checksum(ids: impl IntoIterator<Item = u64>) -> u32 {
-    let mut ids: Vec<u64> = ids.into_iter().collect();
+pub fn initial_members_checksum(ids: impl IntoIterator<Item = NodeId>) -> u32 {
+    let mut ids: Vec<NodeId> = ids.into_iter().collect();
     ids.sort_unstable();
-    let bytes: Vec<u8> = ids.iter().flat_map(|id| id.to_le_bytes()).collect();
+    let bytes: Vec<u8> = ids.iter().flat_map(|id| id.0.to_le_bytes()).collect();
     crc32fast::hash(&bytes)
 }
 

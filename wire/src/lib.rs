@@ -16,6 +16,7 @@
 //! | `access`   | a client and any node: bodies of users and roles     |
 //! | `lease`    | a client and any node: bodies of leases              |
 //! | `frame`    | two nodes, over WebSocket                            |
+//! | `ids`      | all crates: the IDs of nodes, groups and replicas    |
 //! | `newer`    | a node and what a newer version of it wrote          |
 //! | `entries`  | a node and its log: are entries intact and readable? |
 //! | `ranges`   | all nodes: the map of ranges, and its rules          |
@@ -30,6 +31,7 @@ pub mod entries;
 mod event_json;
 pub mod explain;
 pub mod frame;
+pub mod ids;
 pub mod lease;
 mod message_view;
 pub mod metrics;

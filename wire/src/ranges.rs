@@ -40,12 +40,13 @@ pub use reason::Reason;
 pub use requests::check_name;
 pub use steps::{LeaderReport, ReconfigureStep};
 
+use crate::ids::{GroupId, NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 /// The name of the default Raft group, which stores every key that no range (shard) covers.
 pub const MAIN: &str = "main";
 /// The group ID of [`MAIN`]. The IDs of ranges start at 1.
-pub const MAIN_GROUP: u32 = 0;
+pub const MAIN_GROUP: GroupId = GroupId(0);
 /// The maximum number of ranges.
 pub const MAX_RANGES: usize = 64;
 /// The maximum number of ranges over a cluster's lifetime, including removed ones.
@@ -80,7 +81,8 @@ pub struct RangeMap {
     pub migration_count: u64,
     /// Highest group ID ever used. Set from the first key migration onward.
     #[serde(default, skip_serializing_if = "is_zero")]
-    pub last_group: u32,
+    #[cfg_attr(feature = "openapi", schema(value_type = u32))]
+    pub last_group: GroupId,
     /// Whether the cluster was created with `--bootstrap`, so that every leader manages the voters.
     // Needs no feature level: if an older node drops it, the nodes that have seen it set it again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -92,7 +94,8 @@ pub struct RangeMap {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyRange {
     /// Raft group ID, starting at 1.
-    pub group: u32,
+    #[cfg_attr(feature = "openapi", schema(value_type = u32))]
+    pub group: GroupId,
     /// Range name.
     pub name: String,
     /// Start key (inclusive).
@@ -114,19 +117,23 @@ pub struct KeyRange {
     /// The initial voters have replica IDs from `lost` + 1 to this value.
     // `lost` is the JSON name of `last_lost_replica`.
     #[serde(rename = "founders")]
-    pub last_initial_replica: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_initial_replica: ReplicaId,
     /// Highest replica ID used before the last recovery.
     // A recovery replaces a group that has lost its majority with a new, empty group.
     #[serde(default, skip_serializing_if = "is_zero")]
     #[serde(rename = "lost")]
-    pub last_lost_replica: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_lost_replica: ReplicaId,
     /// Number of recoveries.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub recoveries: u64,
     /// Highest replica ID ever used.
-    pub last_replica: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_replica: ReplicaId,
     /// Preferred leader's replica ID, or 0 for no preference.
-    pub preferred: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub preferred: ReplicaId,
     /// Whether an operator chose the leader, which exempts it from load balancing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leader_pinned: bool,
@@ -146,9 +153,11 @@ fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
 pub struct Replica {
     /// Replica ID within the group. Never reused, because a recreated replica has forgotten its
     /// votes.
-    pub id: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub id: ReplicaId,
     /// ID of the hosting node.
-    pub node: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub node: NodeId,
     /// Whether the current move is adding this replica.
     pub arriving: bool,
     /// Whether the current move is removing this replica.
@@ -160,7 +169,8 @@ pub struct Replica {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeLabel {
     /// Node ID.
-    pub node: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub node: NodeId,
     /// Failure domain, or empty if unset.
     pub zone: String,
     /// Whether an operator is draining the node.
@@ -187,7 +197,8 @@ pub struct NodeLabel {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeState {
     /// Node ID.
-    pub id: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub id: NodeId,
     /// Whether the node is a voter in `main`.
     pub voter: bool,
     /// Node liveness.
@@ -201,7 +212,8 @@ pub struct RangesView {
     /// The range map.
     pub map: RangeMap,
     /// The leader of `main`.
-    pub leader: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub leader: Option<NodeId>,
     /// Members of `main`, sorted by ID.
     pub nodes: Vec<NodeState>,
     /// Recent reports from range leaders, sorted by group ID.
@@ -227,19 +239,23 @@ pub enum RangeChange {
         /// Range name.
         name: String,
         /// Source node ID.
-        from: u64,
+        #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+        from: NodeId,
         /// Destination node ID.
-        to: u64,
+        #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+        to: NodeId,
     },
     /// Move all replicas off a node.
     Drain {
         /// Node ID.
-        node: u64,
+        #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+        node: NodeId,
     },
     /// Allow a drained node to host replicas again.
     Undrain {
         /// Node ID.
-        node: u64,
+        #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+        node: NodeId,
     },
     /// Migrate the upper part of a range to a new range.
     Split {
@@ -288,19 +304,19 @@ impl RangeMap {
 
     /// The range with this group.
     #[must_use]
-    pub fn group(&self, group: u32) -> Option<&KeyRange> {
+    pub fn group(&self, group: GroupId) -> Option<&KeyRange> {
         self.groups().find(|range| range.group == group)
     }
 
     /// The ranges with a replica on this node.
-    pub fn groups_on(&self, node: u64) -> impl Iterator<Item = &KeyRange> {
+    pub fn groups_on(&self, node: NodeId) -> impl Iterator<Item = &KeyRange> {
         self.groups()
             .filter(move |range| range.replica_on(node).is_some())
     }
 
     /// A node's placement attributes, such as its zone, or the defaults if the map has none.
     #[must_use]
-    pub fn label(&self, node: u64) -> NodeLabel {
+    pub fn label(&self, node: NodeId) -> NodeLabel {
         let found = self.labels.iter().find(|label| label.node == node);
         NodeLabel {
             node,
@@ -310,7 +326,7 @@ impl RangeMap {
 
     /// The label that a node sets for itself, given whether it runs with `--preemptible`.
     #[must_use]
-    pub fn own_label(&self, node: u64, preemptible: bool) -> NodeLabel {
+    pub fn own_label(&self, node: NodeId, preemptible: bool) -> NodeLabel {
         NodeLabel {
             preemptible,
             permanent: !preemptible && self.uses_preemptible_nodes(),
@@ -320,7 +336,7 @@ impl RangeMap {
 
     /// Whether a node has yet to report if it is preemptible. A new node is reachable before it has
     /// caught up with `main` and can set its label. Until then, it gets no vote and no replica.
-    fn awaits_label(&self, node: u64) -> bool {
+    fn awaits_label(&self, node: NodeId) -> bool {
         let label = self.label(node);
         self.uses_preemptible_nodes() && !label.preemptible && !label.permanent
     }
@@ -353,30 +369,18 @@ impl KeyRange {
         self.moving > 0
     }
 
-    /// The range's replica on a node.
-    #[must_use]
-    pub fn replica_on(&self, node: u64) -> Option<&Replica> {
-        self.replicas.iter().find(|replica| replica.node == node)
-    }
-
     /// The range's replica on a node, if it may serve clients. One that is being added or removed
     /// may lag far behind.
     #[must_use]
-    pub fn serving_on(&self, node: u64) -> Option<&Replica> {
+    pub fn serving_on(&self, node: NodeId) -> Option<&Replica> {
         self.replica_on(node)
             .filter(|replica| !replica.arriving && !replica.leaving)
-    }
-
-    /// The node of a replica.
-    #[must_use]
-    pub fn node_of(&self, id: u64) -> Option<u64> {
-        Some(self.replicas.iter().find(|replica| replica.id == id)?.node)
     }
 
     /// Whether the replica with this ID was removed and may be destroyed. An ID above
     /// `last_replica`, the highest one used so far, belongs to a replica newer than this map.
     #[must_use]
-    pub fn has_retired(&self, id: u64) -> bool {
+    pub fn has_retired(&self, id: ReplicaId) -> bool {
         id <= self.last_replica && self.node_of(id).is_none()
     }
 }
@@ -392,7 +396,7 @@ impl NodeLabel {
 impl RangesView {
     /// The report of a range's leader.
     #[must_use]
-    pub fn report(&self, group: u32) -> Option<&LeaderReport> {
+    pub fn report(&self, group: GroupId) -> Option<&LeaderReport> {
         let at = self
             .reports
             .binary_search_by_key(&group, |report| report.group);
@@ -406,20 +410,20 @@ impl RangesView {
 
     /// The health of a node. A node that is not a member counts as dead.
     #[must_use]
-    pub fn health(&self, node: u64) -> Health {
+    pub fn health(&self, node: NodeId) -> Health {
         self.index_of_node(node)
             .map_or(Health::Dead, |at| self.nodes[at].health)
     }
 
     /// A node's index in `nodes`, or `None` if it is not a member.
-    fn index_of_node(&self, node: u64) -> Option<usize> {
+    fn index_of_node(&self, node: NodeId) -> Option<usize> {
         self.nodes
             .binary_search_by_key(&node, |state| state.id)
             .ok()
     }
 
     /// Whether a majority of these nodes is alive.
-    fn has_live_majority(&self, nodes: &[u64]) -> bool {
+    fn has_live_majority(&self, nodes: &[NodeId]) -> bool {
         let alive = nodes.iter().filter(|node| self.health(**node).is_alive());
         alive.count() > nodes.len() / 2
     }

@@ -238,8 +238,9 @@ pub fn read_body<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::{NodeId, ReplicaId};
     use proptest::prelude::*;
-    use raftwerk_core::{ClusterId, Entry, EntryBody, HardState, Index, LogId, NodeId, Term};
+    use raftwerk_core::{ClusterId, Entry, EntryBody, HardState, Index, LogId, Term};
 
     fn change() -> Change {
         let command = |index, text: &str| Entry {
@@ -249,7 +250,7 @@ mod tests {
         Change {
             hard_state: Some(HardState {
                 term: Term(3),
-                vote: Some(NodeId(2)),
+                vote: Some(ReplicaId(2)),
             }),
             after: Some(LogId::new(2, 7)),
             cut_from: Some(Index(8)),

@@ -13,6 +13,7 @@ use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Op, OperationOutcome, Stream};
 use raftwerk_wire::client::ReadMode;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::RangeMap;
 use std::collections::BTreeMap;
 
@@ -68,7 +69,7 @@ pub struct Backups {
 /// once two consecutive rounds have read the same revisions, which `rounds` detects.
 struct BackupInProgress {
     /// The coordinating node.
-    node: u64,
+    node: NodeId,
     map: RangeMap,
     rounds: BackupRounds,
     /// The round that is running or about to start.
@@ -81,7 +82,7 @@ struct BackupInProgress {
     /// The reads of this round. A confirmation is a round that reads only `main`.
     reads: Vec<Read>,
     /// The store of each group, as the last complete round read it.
-    copies: Vec<(u32, Store)>,
+    copies: Vec<(GroupId, Store)>,
     /// Every state that the cluster's keys had during the backup.
     expected_states: Vec<BTreeMap<Payload, KeyValue>>,
     /// The value of `cx.expected.version` when the last of `expected_states` was recorded.
@@ -90,7 +91,7 @@ struct BackupInProgress {
 
 /// A linearizable read of one group's whole store.
 struct Read {
-    group: u32,
+    group: GroupId,
     is_sent: bool,
     copy: Option<Store>,
 }
@@ -268,7 +269,7 @@ impl BackupInProgress {
 
 impl Read {
     /// Retries until a leader responds.
-    fn advance(&mut self, cluster: &mut Cluster, node: u64, client: u64) {
+    fn advance(&mut self, cluster: &mut Cluster, node: NodeId, client: u64) {
         if self.copy.is_some() || !cluster.group(self.group).is_idle(client) {
             return;
         }
@@ -283,11 +284,16 @@ impl Read {
             let (mode, replica) = if BackupRounds::read_path().is_none() {
                 (ReadMode::Stale, node)
             } else {
-                (ReadMode::Leader, leader)
+                (ReadMode::Leader, NodeId(leader))
             };
             // Only the timing of the read matters, because `served_store` copies the whole store.
             let key = "#backup".to_string();
-            self.is_sent = cluster.send_request(self.group, client, replica, Op::Get { key, mode });
+            self.is_sent = cluster.send_request(
+                self.group,
+                client,
+                replica.main_replica(),
+                Op::Get { key, mode },
+            );
         }
     }
 
@@ -312,7 +318,7 @@ impl Read {
 
 /// Checks that the stores together equal one of the states that the keys had during the backup.
 fn check(
-    stores: &[(u32, Store)],
+    stores: &[(GroupId, Store)],
     expected_states: &[BTreeMap<Payload, KeyValue>],
 ) -> Result<(), CheckError> {
     let mut saved = BTreeMap::new();

@@ -21,11 +21,12 @@ pub mod operator;
 use crate::runner::{CheckError, Context, Counters, Plugin, Source, Streams};
 use checker::Checker;
 use host::{Flags, Host, Process};
-use raftwerk_core::{Message, NodeId};
+use raftwerk_core::Message;
 use raftwerk_node::Reply;
 use raftwerk_node::node::NodeConfig;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{HostAction, Platform, Stream, World};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::newer::LEVEL as CURRENT_FEATURE_LEVEL;
 use raftwerk_wire::view::NodeCondition::Frozen;
 use std::any::Any;
@@ -120,17 +121,17 @@ struct Hosts {
     hosts: BTreeMap<HostId, Host>,
     /// The highest machine that a host has occupied. A higher one is a new host.
     last_machine: u64,
-    initial_members: Vec<u64>,
+    initial_members: Vec<NodeId>,
     /// Whether the run has an [`operator::Operator`], which upgrades hosts, erases their disks, and
     /// replaces the hosts of removed members.
     has_operator: bool,
     /// The nodes that the operator has asked to promote.
-    promoted: BTreeSet<u64>,
+    promoted: BTreeSet<NodeId>,
     /// True during the fault phase and the final disk-loss check. A process may then crash when it
     /// writes to its data directory, and a new host may get an older version.
     injects_faults: bool,
     /// When each open connection was established, by (dialer, acceptor).
-    connections: BTreeMap<(u64, u64), u64>,
+    connections: BTreeMap<(NodeId, NodeId), u64>,
     /// The requests for a node ID that members are serving, by request ID.
     reservations: BTreeMap<u64, discovery::Reservation>,
     /// Crashes and starts for [`with_hosts`] to perform.
@@ -145,7 +146,7 @@ impl Hosts {
         Hosts {
             hosts: BTreeMap::new(),
             last_machine: 0,
-            initial_members: (1..=initial_members).collect(),
+            initial_members: (1..=initial_members).map(NodeId).collect(),
             has_operator: false,
             promoted: BTreeSet::new(),
             injects_faults: true,
@@ -159,18 +160,18 @@ impl Hosts {
     }
 
     /// Adds a host on a machine. `level` is the feature level (protocol version) of its binary.
-    fn add(&mut self, machine: u64, flags: Flags, level: u8) {
-        self.last_machine = self.last_machine.max(machine);
+    fn add(&mut self, machine: NodeId, flags: Flags, level: u8) {
+        self.last_machine = self.last_machine.max(machine.0);
         self.hosts
             .insert(HostId(self.rng.bits()), Host::new(machine, flags, level));
     }
 
-    fn host_id_at(&self, machine: u64) -> Option<HostId> {
+    fn host_id_at(&self, machine: NodeId) -> Option<HostId> {
         let found = self.hosts.iter().find(|(_, host)| host.machine == machine);
         found.map(|(host_id, _)| *host_id)
     }
 
-    fn host_at(&mut self, machine: u64) -> Option<&mut Host> {
+    fn host_at(&mut self, machine: NodeId) -> Option<&mut Host> {
         self.hosts.values_mut().find(|host| host.machine == machine)
     }
 
@@ -180,7 +181,7 @@ impl Hosts {
 
     /// Kills a host's process. Its connections close at once, and the world crashes its machine in
     /// the next tick.
-    fn kill(&mut self, machine: u64) -> Option<&mut Host> {
+    fn kill(&mut self, machine: NodeId) -> Option<&mut Host> {
         self.connections
             .retain(|(from, to), _| *from != machine && *to != machine);
         let host = self.host_at(machine)?;
@@ -190,7 +191,7 @@ impl Hosts {
     }
 
     /// Updates a host's data directory. Returns `None` if the process crashes just before or after that.
-    fn persist(&mut self, machine: u64, write: impl FnOnce(&mut host::DataDir)) -> Option<()> {
+    fn persist(&mut self, machine: NodeId, write: impl FnOnce(&mut host::DataDir)) -> Option<()> {
         // Runs with an operator concentrate on joining the cluster, so they crash here more often.
         let crash_percent = if self.has_operator { 16 } else { 4 };
         let crashes = self.injects_faults && self.chance_percent(crash_percent);
@@ -235,7 +236,7 @@ impl Hosts {
         let members = &self.checker.members;
         let count = self.hosts.len();
         let has_joined = |host: &Host| {
-            members.contains(NodeId(host.machine))
+            members.contains(host.machine.main_replica())
                 && world
                     .admission(host.machine)
                     .is_some_and(|admission| admission.is_participating())
@@ -249,7 +250,7 @@ impl Hosts {
     fn send(&self, world: &mut World, from: HostId, to: HostId, message: discovery::Message) {
         // The machine of a host that has just got its ID may not exist yet.
         if let (Some(sender), Some(receiver)) = (self.hosts.get(&from), self.hosts.get(&to))
-            && world.main().node_status(receiver.machine).is_some()
+            && world.main().node_status(receiver.machine.0).is_some()
         {
             world.send(
                 sender.machine,
@@ -264,27 +265,32 @@ impl Hosts {
 /// and `act` whether the action was performed. The other hooks return true to let the machine's
 /// process continue, or false to make it exit.
 impl Platform for Hosts {
-    fn start_process(&mut self, world: &mut World, machine: u64, options: &mut NodeConfig) -> bool {
+    fn start_process(
+        &mut self,
+        world: &mut World,
+        machine: NodeId,
+        options: &mut NodeConfig,
+    ) -> bool {
         // A machine that no host has occupied yet is a new host, which must discover its node ID.
-        if machine > self.last_machine {
+        if machine > NodeId(self.last_machine) {
             self.add(machine, Flags::WithoutId, CURRENT_FEATURE_LEVEL);
         }
         self.start(world, machine, options).is_some()
     }
 
-    fn before_sync(&mut self, world: &mut World, machine: u64) -> bool {
+    fn before_sync(&mut self, world: &mut World, machine: NodeId) -> bool {
         if let Some(host) = self.host_at(machine) {
             host.update_required_feature_level(world);
         }
         true
     }
 
-    fn after_event(&mut self, world: &mut World, machine: u64) -> bool {
+    fn after_event(&mut self, world: &mut World, machine: NodeId) -> bool {
         self.checker.follow_members(world, &mut self.counters);
         self.run_node(world, machine).is_some()
     }
 
-    fn before_crash(&mut self, world: &mut World, machine: u64) {
+    fn before_crash(&mut self, world: &mut World, machine: NodeId) {
         self.connections
             .retain(|(from, to), _| *from != machine && *to != machine);
         if let Some(host) = self.host_at(machine) {
@@ -300,8 +306,8 @@ impl Platform for Hosts {
     fn accepts(
         &mut self,
         world: &mut World,
-        from: u64,
-        to: u64,
+        from: NodeId,
+        to: NodeId,
         sent_at: u64,
         raft: Option<&Message>,
     ) -> bool {
@@ -313,9 +319,9 @@ impl Platform for Hosts {
         is_connected && self.deliver(world, from, to, raft).is_some()
     }
 
-    fn receive(&mut self, world: &mut World, from: u64, to: u64, message: &dyn Any) -> bool {
+    fn receive(&mut self, world: &mut World, from: NodeId, to: NodeId, message: &dyn Any) -> bool {
         // A paused process drops the message, but does not exit.
-        if matches!(world.main().node_status(to), Some((.., Frozen))) {
+        if matches!(world.main().node_status(to.0), Some((.., Frozen))) {
             return true;
         }
         if let Some(message) = message.downcast_ref() {
@@ -328,11 +334,11 @@ impl Platform for Hosts {
         true
     }
 
-    fn reply(&mut self, world: &mut World, machine: u64, request_id: u64, reply: &Reply) {
+    fn reply(&mut self, world: &mut World, machine: NodeId, request_id: u64, reply: &Reply) {
         self.on_reply(world, machine, request_id, reply);
     }
 
-    fn act(&mut self, world: &mut World, machine: u64, action: HostAction) -> bool {
+    fn act(&mut self, world: &mut World, machine: NodeId, action: HostAction) -> bool {
         self.has_operator && self.operate(world, machine, action).is_some()
     }
 }

@@ -11,6 +11,7 @@ use raftwerk_node::node::MAIN;
 use raftwerk_node::node::{AttemptError, Call, LockStep};
 use raftwerk_node::{AppliedWrite, ReadSubject, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_sim::{CallEvent, NodeEvent, Stream};
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use std::collections::BTreeMap;
 
 /// How long a client waits by default, microseconds.
@@ -19,7 +20,7 @@ pub const TIMEOUT: u64 = 600_000;
 const FIRST_ID: u64 = 100;
 
 /// A group, and the ID of one of its replicas.
-pub type Target = (u32, u64);
+pub type Target = (GroupId, ReplicaId);
 
 /// The outcome of a call. Each `Store` is the state of the replica that served it.
 pub enum Response {
@@ -31,8 +32,8 @@ pub enum Response {
 
 /// A replica event, with the replica's store right after it.
 pub struct Observation {
-    pub group: u32,
-    pub replica: u64,
+    pub group: GroupId,
+    pub replica: ReplicaId,
     pub event: NodeEvent,
     pub store: Store,
     /// The group's store before the entry, if the event applies an entry that no other replica has
@@ -49,7 +50,7 @@ pub struct Clients {
     /// ID of the call's handler.
     pub lock_steps: BTreeMap<u64, LockStep>,
     /// The most advanced store of each group.
-    pub newest_stores: BTreeMap<u32, Store>,
+    pub newest_stores: BTreeMap<GroupId, Store>,
     responses: BTreeMap<u64, Response>,
     pending: BTreeMap<u64, Pending>,
     /// Calls that have not reached their node yet, by arrival time and call ID. Each is stored with
@@ -59,7 +60,7 @@ pub struct Clients {
 }
 
 struct Pending {
-    replica: u64,
+    replica: ReplicaId,
     is_write: bool,
     deadline: u64,
 }
@@ -128,16 +129,16 @@ impl Context {
         }
     }
 
-    pub(super) fn leader(&self, group: u32) -> Option<Target> {
-        Some((group, self.cluster.group(group).newest_leader()?))
+    pub(super) fn leader(&self, group: GroupId) -> Option<Target> {
+        Some((group, ReplicaId(self.cluster.group(group).newest_leader()?)))
     }
 
     /// A random running replica, biased towards current and deposed leaders.
-    pub(super) fn any_replica(&self, group: u32, rng: &mut Stream) -> Option<Target> {
+    pub(super) fn any_replica(&self, group: GroupId, rng: &mut Stream) -> Option<Target> {
         let view = self.cluster.group(group);
         let running = (1..=view.setup().nodes).filter(|id| view.raft(*id).is_some());
         let replicas = Vec::from_iter(running.chain(view.leaders().map(|id| id.0)));
-        Some((group, pick(rng, &replicas)?))
+        Some((group, ReplicaId(pick(rng, &replicas)?)))
     }
 
     /// Sends a request to a replica's node, which forwards and retries it. Returns the call ID, or `None`
@@ -155,7 +156,12 @@ impl Context {
     }
 
     /// Like [`send`](Self::send), with a custom policy and timeout.
-    pub(super) fn send_call(&mut self, replica: u64, call: Call, timeout: u64) -> Option<u64> {
+    pub(super) fn send_call(
+        &mut self,
+        replica: ReplicaId,
+        call: Call,
+        timeout: u64,
+    ) -> Option<u64> {
         let id = self.register(replica, &call.request, timeout);
         self.deliver(id, replica, call, timeout).then_some(id)
     }
@@ -171,7 +177,7 @@ impl Context {
         let call = Call::new(group, request, RetryWindow::Election);
         self.clients
             .delayed
-            .insert((self.cluster.now() + delay, id), (replica, call));
+            .insert((self.cluster.now() + delay, id), (replica.0, call));
         id
     }
 
@@ -189,7 +195,7 @@ impl Context {
     }
 
     /// Allocates a call ID, and starts its timeout.
-    fn register(&mut self, replica: u64, request: &ReplicaRequest, timeout: u64) -> u64 {
+    fn register(&mut self, replica: ReplicaId, request: &ReplicaRequest, timeout: u64) -> u64 {
         let id = self.clients.next_id();
         let deadline = self.cluster.now() + timeout;
         let is_write = matches!(request, ReplicaRequest::Write(_));
@@ -205,7 +211,7 @@ impl Context {
     }
 
     /// Hands a call to the replica's node. Returns false if the node cannot accept it.
-    fn deliver(&mut self, id: u64, replica: u64, call: Call, timeout: u64) -> bool {
+    fn deliver(&mut self, id: u64, replica: ReplicaId, call: Call, timeout: u64) -> bool {
         let cluster = &mut self.cluster;
         let group = call.group;
         let deadline = cluster.now() + timeout;
@@ -236,14 +242,18 @@ impl Context {
         let arrived_by_now = ..(now + 1, 0);
         let due = Vec::from_iter(clients.delayed.extract_if(arrived_by_now, |_, _| true));
         for ((_, id), (replica, call)) in due {
-            self.deliver(id, replica, call, TIMEOUT);
+            self.deliver(id, ReplicaId(replica), call, TIMEOUT);
         }
         // Collect what the replicas have reported, and then the calls that their nodes have failed.
         for group in self.cluster.groups() {
             for (replica, event, store) in self.cluster.group_mut(group).take_node_events() {
                 match event {
-                    NodeEvent::Replied(id, reply) => self.on_reply(id, replica, reply, store)?,
-                    event => self.clients.observe((group, replica), event, store),
+                    NodeEvent::Replied(id, reply) => {
+                        self.on_reply(id, ReplicaId(replica), reply, store)?
+                    }
+                    event => self
+                        .clients
+                        .observe((group, ReplicaId(replica)), event, store),
                 }
             }
             for event in self.cluster.group_mut(group).take_call_events() {
@@ -260,7 +270,7 @@ impl Context {
     fn on_reply(
         &mut self,
         id: u64,
-        replica: u64,
+        replica: ReplicaId,
         reply: Reply,
         store: Store,
     ) -> Result<(), CheckError> {

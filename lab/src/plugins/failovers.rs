@@ -5,6 +5,7 @@ use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{Action, Stream};
+use raftwerk_wire::ids::NodeId;
 
 /// Sends failover hints, which tell a follower that its leader has stopped. Some hints are false.
 /// Without this plug-in, followers detect a crash only by their election timeout.
@@ -76,10 +77,10 @@ impl Plugin for Transfers {
                     .any_replica(group, &mut self.rng)
                     .map(|(_, replica)| replica)
                     .filter(|replica| *replica != node);
-                let result = cx
-                    .cluster
-                    .group_mut(group)
-                    .act(&Action::Transfer { node, to });
+                let result = cx.cluster.group_mut(group).act(&Action::Transfer {
+                    node: node.0,
+                    to: to.map(|id| id.0),
+                });
                 cx.count("transfers.requested", result.is_ok().into());
             }
         }
@@ -94,9 +95,9 @@ pub fn leader_faults(streams: &mut Streams) -> Schedule {
     }
     // Each choice starts with its percent chance.
     let faults: [Choice; 3] = [
-        (6, |pick| vec![Event::Crash(leader(pick))]),
-        (6, |pick| vec![Event::Freeze(leader(pick))]),
-        (15, |pick| vec![Event::CutOff(vec![leader(pick)])]),
+        (6, |pick| vec![Event::Crash(NodeId(leader(pick)))]),
+        (6, |pick| vec![Event::Freeze(NodeId(leader(pick)))]),
+        (15, |pick| vec![Event::CutOff(vec![NodeId(leader(pick))])]),
     ];
     Schedule::new(streams, Source::LeaderFaults, &[], &faults)
 }
@@ -107,7 +108,7 @@ pub fn clock_jumps(streams: &mut Streams) -> Schedule {
         let node = pick.node();
         let by = pick.rng.within(1_000, 1_000_000);
         let is_safe = !pick.cluster.group(MAIN).setup().switches.lease_reads;
-        Vec::from_iter(is_safe.then_some(Event::Machine(Action::JumpClock { node, by })))
+        Vec::from_iter(is_safe.then_some(Event::Machine(Action::JumpClock { node: node.0, by })))
     });
     Schedule::new(streams, Source::ClockJumps, &[jump], &[])
 }

@@ -40,7 +40,7 @@ pub fn clock_drift(streams: &mut Streams) -> Schedule {
         // In parts per million of real time: either the slowest or the fastest allowed rate.
         let rate = 1_000_000 - DRIFT_PPM + 2 * DRIFT_PPM * pick.rng.below(2) as u32;
         vec![Event::Machine(SetClockRate {
-            node: pick.node(),
+            node: pick.node().0,
             rate,
         })]
     });
@@ -75,9 +75,27 @@ impl Plugin for GrayFailures {
             let from = pick.node();
             let to = pick.node();
             let (fault, repair) = match pick.rng.below(3) {
-                0 => (Cut { from, to }, Restore { from, to }),
-                1 => (Clog { from, to }, Unclog { from, to }),
-                _ => (StallDisk(from), ResumeDisk(from)),
+                0 => (
+                    Cut {
+                        from: from.0,
+                        to: to.0,
+                    },
+                    Restore {
+                        from: from.0,
+                        to: to.0,
+                    },
+                ),
+                1 => (
+                    Clog {
+                        from: from.0,
+                        to: to.0,
+                    },
+                    Unclog {
+                        from: from.0,
+                        to: to.0,
+                    },
+                ),
+                _ => (StallDisk(from.0), ResumeDisk(from.0)),
             };
             self.repairs
                 .push((cluster.now() + pick.rng.within(TICK, 2_000_000), repair));
@@ -98,10 +116,16 @@ impl Corruption {
             // How many records before the end of the log the fault strikes.
             let before = pick.rng.below(8);
             let mut actions = vec![Event::Machine(match pick.rng.below(4) {
-                0 => Action::CorruptRecord { node, before },
-                1 => Action::Misdirect { node, before },
-                2 => Action::LoseWrite(node),
-                _ => Action::CorruptSnapshot(node),
+                0 => Action::CorruptRecord {
+                    node: node.0,
+                    before,
+                },
+                1 => Action::Misdirect {
+                    node: node.0,
+                    before,
+                },
+                2 => Action::LoseWrite(node.0),
+                _ => Action::CorruptSnapshot(node.0),
             })];
             // A node reads its log only at startup.
             if pick.rng.below(2) == 0 {
@@ -116,7 +140,7 @@ impl Corruption {
 impl Plugin for Corruption {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let main = cx.cluster.group(MAIN);
-        let rafts = cx.cluster.nodes().filter_map(|(id, _)| main.raft(id));
+        let rafts = cx.cluster.nodes().filter_map(|(id, _)| main.raft(id.0));
         // A suspect replica has found its log corrupt, and has not been repaired yet.
         let suspects = rafts.filter(|raft| raft.view().suspect().is_some()).count();
         cx.count("corruption.suspect_ticks", suspects as u64);

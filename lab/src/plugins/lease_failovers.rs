@@ -15,6 +15,7 @@ use raftwerk_node::node::MAIN;
 use raftwerk_node::{ReadSubject, ReplicaRequest};
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{Action, HEALING_TIME};
+use raftwerk_wire::ids::NodeId;
 
 const TTL: u64 = 2_000_000;
 /// A failover may restart the TTL once. The extra second allows for elections and commits.
@@ -133,8 +134,8 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
     sleep(cx, 5 * TTL / 2)?;
     let old_leader = leader(cx);
     let elections = counts(cx).elections;
-    cx.perform(Event::Crash(old_leader));
-    cx.perform(Event::Start(old_leader));
+    cx.perform(Event::Crash(NodeId(old_leader)));
+    cx.perform(Event::Start(NodeId(old_leader)));
     run_until(cx, |cx| counts(cx).elections > elections)?;
     if leader(cx) == old_leader {
         // The restarted node has won the election, so there is no transfer to test.
@@ -183,9 +184,12 @@ fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), CheckError
     sleep(cx, PAUSE)?;
     // Ignore leases that are close to their expiry already.
     leases.retain(|lease| cx.expected.leases.time_left(*lease) > TTL / 2);
-    cx.perform(Event::Crash(leader(cx)));
+    cx.perform(Event::Crash(NodeId(leader(cx))));
     for (node, _) in Vec::from_iter(cx.cluster.nodes()) {
-        cx.cluster.group_mut(MAIN).act(&Action::Isolate(node)).ok();
+        cx.cluster
+            .group_mut(MAIN)
+            .act(&Action::Isolate(node.0))
+            .ok();
     }
     sleep(cx, TTL)?;
     cx.cluster.heal();
@@ -213,8 +217,8 @@ fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), CheckErro
     // Do not restart the only voter. No other node could tell it how much time the leases have
     // left.
     if restarts && next != node {
-        cx.perform(Event::Crash(next));
-        cx.perform(Event::Start(next));
+        cx.perform(Event::Crash(NodeId(next)));
+        cx.perform(Event::Start(NodeId(next)));
     }
     sleep(cx, PAUSE)?;
     // Wait until the next leader has caught up with the most advanced replica.
@@ -244,7 +248,7 @@ fn leader_knows_ttls(cx: &Context, min_index: u64) -> bool {
 
 fn leader(cx: &Context) -> u64 {
     let (_, node) = cx.leader(MAIN).expect("a leader has granted the leases");
-    node
+    node.0
 }
 
 fn sleep(cx: &mut Context, duration: u64) -> Result<(), CheckError> {

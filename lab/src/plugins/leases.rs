@@ -15,6 +15,7 @@ use raftwerk_node::ReadSubject;
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::Stream;
 use raftwerk_sim::ranges::Cluster;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 
 /// Enough keys that a range split is likely to separate some of them.
@@ -50,7 +51,7 @@ enum LeaseRequest {
     /// Searches for the copies to revoke.
     FindCopies,
     /// Sends one command of a revocation to the group with this ID.
-    Revoke(Command, u32),
+    Revoke(Command, GroupId),
     /// Sends nothing, and checks that the revocation has deleted the lease's keys.
     VerifyRevoked {
         guaranteed_until: u64,
@@ -64,10 +65,10 @@ struct Client {
     /// False if the next operation needs a new lease.
     has_lease: bool,
     /// The Raft group that granted the lease, and a key that this group owned at the time.
-    home_group: u32,
+    home_group: GroupId,
     key: String,
     /// The home group's leader at the start of the operation.
-    leader: Option<u64>,
+    leader: Option<ReplicaId>,
     /// The operation's remaining steps, as a stack.
     plan: Vec<LeaseRequest>,
     /// Finds the groups that have a copy of the lease.
@@ -188,8 +189,8 @@ impl Client {
             .leaders()
             .next()
             .map(|leader| leader.0);
-        let has_failed_over = self.leader != leader;
-        self.leader = leader;
+        let has_failed_over = self.leader != leader.map(ReplicaId);
+        self.leader = leader.map(ReplicaId);
         // Each behavior has its own odds. For example, a steady client abandons its lease in one of
         // 256 operations, and revokes it in one of 64, but only once the lease has copies in
         // several groups.

@@ -15,6 +15,7 @@ use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store, StoreError};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ModelChange;
 use raftwerk_sim::ranges::Cluster;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +27,7 @@ pub(super) const STRAY: &str = "~";
 struct KeyHistory {
     item: Option<KeyValue>,
     /// The group that serves the key; `None` while the key is in transit.
-    owner: Option<u32>,
+    owner: Option<GroupId>,
     /// The revision of the last change, including deletions and migrations.
     revision: u64,
     /// All values that were written. Each write has a unique value, so a repeat is a duplicated
@@ -48,7 +49,7 @@ pub struct ExpectedState {
     /// Incremented whenever a key changes.
     pub version: u64,
     /// For coverage: the group of each write whose key migrated away within the same tick.
-    writes_just_before_migration: Vec<u32>,
+    writes_just_before_migration: Vec<GroupId>,
 }
 
 /// Polls the clients, and keeps the context's expected state up to date.
@@ -85,14 +86,14 @@ impl ExpectedState {
         while let Some((group, change)) = cluster
             .groups()
             .filter_map(|group| {
-                let next = self.processed_changes[group as usize];
-                Some((group, views[group as usize].model_change(next)?))
+                let next = self.processed_changes[group.index()];
+                Some((group, views[group.index()].model_change(next)?))
             })
             // A migration removes a key from one group and adds it to another, possibly at the same
             // revision. The addition has no `before`, and so sorts second.
             .min_by_key(|(_, change)| (change.revision, change.before.is_none()))
         {
-            self.processed_changes[group as usize] += 1;
+            self.processed_changes[group.index()] += 1;
             self.add(cluster, group, change)?;
         }
         let map = cluster.map();
@@ -145,7 +146,7 @@ impl ExpectedState {
     /// Resets the expected keys of a range whose Raft group was replaced after it lost its quorum.
     /// The range's old keys are forgotten, and `items` are in transit until the new group imports
     /// them.
-    pub fn recover(&mut self, cluster: &Cluster, group: u32, items: Vec<KeyValue>) {
+    pub fn recover(&mut self, cluster: &Cluster, group: GroupId, items: Vec<KeyValue>) {
         for (key, history) in &mut self.keys {
             // A key in transit has no owner, so the range map decides.
             if history.owner.unwrap_or(cluster.map().group_of(key)) == group {
@@ -159,7 +160,7 @@ impl ExpectedState {
         }
         // The new group's list of changes starts from the beginning.
         self.processed_changes.resize(cluster.groups().len(), 0);
-        self.processed_changes[group as usize] = 0;
+        self.processed_changes[group.index()] = 0;
         self.leases.on_recovery();
         self.version += 1;
     }
@@ -168,7 +169,7 @@ impl ExpectedState {
     fn add(
         &mut self,
         cluster: &Cluster,
-        group: u32,
+        group: GroupId,
         change: ModelChange,
     ) -> Result<(), CheckError> {
         let ModelChange {
@@ -251,7 +252,13 @@ impl ExpectedState {
     /// The map is stored in `main`, so for `main` the exact map at `index` is known. For another
     /// group, the current map is used. The key may have migrated away after the write but within
     /// the same tick. So the previous tick's map is accepted too, if the group now rejects the key.
-    fn was_routed_here(&self, cluster: &Cluster, group: u32, key: &Payload, index: u64) -> bool {
+    fn was_routed_here(
+        &self,
+        cluster: &Cluster,
+        group: GroupId,
+        key: &Payload,
+        index: u64,
+    ) -> bool {
         if group == MAIN {
             return is_stray(key) || cluster.map_at(index).group_of(key) == MAIN;
         }
@@ -296,7 +303,12 @@ pub(super) fn awaits_keys(cluster: &Cluster, range: &KeyRange) -> bool {
 }
 
 /// The expected items in `keys` at a revision, from replaying the group's committed changes.
-pub(super) fn items_at(cluster: &Cluster, group: u32, keys: &Keys, revision: u64) -> Vec<KeyValue> {
+pub(super) fn items_at(
+    cluster: &Cluster,
+    group: GroupId,
+    keys: &Keys,
+    revision: u64,
+) -> Vec<KeyValue> {
     let view = cluster.group(group);
     let mut items = BTreeMap::new();
     for change in (0..).map_while(|index| {
@@ -322,7 +334,12 @@ pub(super) fn all_items(store: &Store) -> Vec<KeyValue> {
 /// Whether a group still serves reads of a key at the revision just before the key's migration,
 /// which is `change`. A key's history does not migrate with it, so such a read must fail as
 /// compacted.
-fn serves_old_revision(cluster: &Cluster, group: u32, change: &ModelChange, key: &Payload) -> bool {
+fn serves_old_revision(
+    cluster: &Cluster,
+    group: GroupId,
+    change: &ModelChange,
+    key: &Payload,
+) -> bool {
     let old_read = Range {
         revision: change.revision - 1,
         count_only: true,

@@ -6,6 +6,7 @@
 use crate::linear::{self, Limit, Operation, Outcome, Recorder, Verdict};
 use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_sim::ranges::TICK;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::RangeMap;
 use raftwerk_wire::view::show_bytes;
 use std::cell::RefCell;
@@ -15,9 +16,9 @@ use std::rc::Rc;
 #[derive(Default)]
 pub struct Linearizability {
     /// One recorder per group incarnation, which is a group ID and its number of recoveries.
-    recorders: Rc<RefCell<BTreeMap<(u32, u64), Recorder>>>,
+    recorders: Rc<RefCell<BTreeMap<(GroupId, u64), Recorder>>>,
     /// The recovery that created each later incarnation.
-    recoveries: BTreeMap<(u32, u64), Recovery>,
+    recoveries: BTreeMap<(GroupId, u64), Recovery>,
     limit: Limit,
 }
 

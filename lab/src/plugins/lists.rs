@@ -5,6 +5,7 @@ use super::ledger::items_at;
 use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_kv::{Keys, Range, Store};
 use raftwerk_sim::Stream;
+use raftwerk_wire::ids::GroupId;
 
 pub struct Lists {
     pending: Option<List>,
@@ -14,7 +15,7 @@ pub struct Lists {
 /// A prefix read in progress.
 struct List {
     call: u64,
-    group: u32,
+    group: GroupId,
     keys: Keys,
     /// The group's revision when the request was sent.
     min_revision: u64,

@@ -13,12 +13,13 @@ use handler::{Handler, Job, Outcome};
 use raftwerk_kv::{Command, CommandResult, KeyValue, Keys, Operation, Request};
 use raftwerk_node::locks::{KeyUpdate, Waiter, queue_head, revision_of};
 use raftwerk_sim::Stream;
+use raftwerk_wire::ids::GroupId;
 
 pub struct Locks {
     /// The lock's name. Empty until the cluster has a key prefix to put it under.
     name: Vec<u8>,
     /// The groups that may have had the lock's keys in the previous tick.
-    previous_groups: Vec<u32>,
+    previous_groups: Vec<GroupId>,
     clients: [Client; 3],
     /// The calls in progress, including those whose client has disconnected.
     handlers: Vec<Handler>,
@@ -39,7 +40,7 @@ struct Client {
     state: State,
     lease: i64,
     /// The group that granted the lease.
-    lease_group: u32,
+    lease_group: GroupId,
     /// When the client abandons its call, if any, and starts the next one.
     next_call_at: u64,
 }
@@ -189,7 +190,7 @@ impl Locks {
     }
 
     /// Requests a new lease, and returns the client that waits for it.
-    fn request_lease(&mut self, cx: &mut Context, lease_group: u32) -> Option<Client> {
+    fn request_lease(&mut self, cx: &mut Context, lease_group: GroupId) -> Option<Client> {
         let lease = cx.clients.next_id().cast_signed();
         let seconds = [1, 3, 6][self.rng.below(3) as usize];
         let call = cx.send(
@@ -207,7 +208,7 @@ impl Locks {
     }
 
     /// Starts a lock or unlock call at a random replica.
-    fn start_call(&mut self, cx: &mut Context, index: usize, group: u32) {
+    fn start_call(&mut self, cx: &mut Context, index: usize, group: GroupId) {
         let client = &mut self.clients[index];
         let rng = &mut self.rng;
         let Some(target) = cx.any_replica(group, rng) else {

@@ -23,6 +23,7 @@ use raftwerk_node::settings::Settings;
 use raftwerk_node::{ReadSubject, ReplicaRequest};
 use raftwerk_sim::Stream;
 use raftwerk_wire::access::PermissionType;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use shared_leases::SharedLeases;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,8 +36,8 @@ const MARKER_LEASE: i64 = -7;
 /// A read by Ada, the user whose permissions keep changing.
 #[derive(Clone, Copy)]
 struct Read {
-    node: u64,
-    group: u32,
+    node: NodeId,
+    group: GroupId,
     path: ReadPath,
     /// The number of permission changes that the read must respect. These are the changes that had
     /// been acknowledged when the read was sent, or when the write of the returned value was sent.
@@ -52,14 +53,14 @@ enum Pending {
     /// The grant of a lease, to which `key` is attached next.
     Grant { lease: i64, key: String },
     /// The write that attaches a key to a lease.
-    Attach { group: u32, lease: i64 },
+    Attach { group: GroupId, lease: i64 },
     /// A renewal by Bob, a user without permissions, sent after `epoch` permission changes.
     Renewal { lease: i64, epoch: usize },
 }
 
 /// A log entry that has told a range that authentication is enabled.
 struct AppliedNotice {
-    group: u32,
+    group: GroupId,
     index: u64,
     entry: Vec<u8>,
 }
@@ -68,13 +69,13 @@ pub struct Permissions {
     history: AccessHistory,
     pending: BTreeMap<u64, Pending>,
     /// The group and lease of each revocation that Bob has yet to send.
-    planned_revocations: Vec<(u32, i64)>,
+    planned_revocations: Vec<(GroupId, i64)>,
     /// The number of permission changes that count as acknowledged to the administrator. A change
     /// that enables authentication counts only once `unnotified` is empty.
     acknowledged_epoch: usize,
     /// The ranges that have yet to apply the notice, a log entry that tells them that
     /// authentication is now enabled.
-    unnotified: Vec<u32>,
+    unnotified: Vec<GroupId>,
     /// The encoded log entry of the current notice. `None` while authentication is disabled.
     notice: Option<Vec<u8>>,
     applied_notices: Vec<AppliedNotice>,
@@ -228,7 +229,9 @@ impl Permissions {
             let range = cx.cluster.map().group(group);
             let read = Read {
                 // In `main`, which is not a range, replica IDs are node IDs.
-                node: range.map_or(Some(replica), |range| range.node_of(replica))?,
+                node: range.map_or(Some(NodeId::of_main_replica(replica)), |range| {
+                    range.node_of(replica)
+                })?,
                 group,
                 path: pick(&mut self.rng, &[ReadPath::Follower, ReadPath::Quorum])?,
                 epoch: self.acknowledged_epoch,
@@ -253,14 +256,14 @@ impl Permissions {
     }
 
     /// Bob, who has no permissions, tries to revoke a lease. This must fail if the lease has a key.
-    fn revoke(&mut self, cx: &mut Context, group: u32, lease: i64) -> Option<u64> {
+    fn revoke(&mut self, cx: &mut Context, group: GroupId, lease: i64) -> Option<u64> {
         // The nonexistent `MARKER_LEASE` lets the checker tell this revocation from an expiry.
         let leases = vec![lease, MARKER_LEASE];
         self.send_as_bob(cx, group, lease, write(Command::RevokeLeases { leases }))
     }
 
     /// Bob tries to renew a lease that has a key, which must fail.
-    fn renew(&mut self, cx: &mut Context, group: u32, lease: i64) -> Option<()> {
+    fn renew(&mut self, cx: &mut Context, group: GroupId, lease: i64) -> Option<()> {
         let renewal = ReplicaRequest::Read {
             path: Some(ReadPath::Leader),
             subject: ReadSubject::Renewal(lease),
@@ -280,7 +283,7 @@ impl Permissions {
     fn send_as_bob(
         &mut self,
         cx: &mut Context,
-        group: u32,
+        group: GroupId,
         lease: i64,
         request: ReplicaRequest,
     ) -> Option<u64> {
@@ -294,7 +297,7 @@ impl Permissions {
         call.guard = Some(Arc::new(guard));
         call.policy.executor = Executor::LocalLeader;
         let leaders = Vec::from_iter(cx.cluster.group(group).leaders());
-        cx.send_call(pick(&mut self.rng, &leaders)?.0, call, TIMEOUT)
+        cx.send_call(pick(&mut self.rng, &leaders)?, call, TIMEOUT)
     }
 
     /// What a node knows about whether authentication is enabled.
@@ -302,7 +305,7 @@ impl Permissions {
     /// `main` is the node's store of the group that holds the settings, and `range` is its store of
     /// `group`. The node learns from the settings, and from the notices in the range's log. A
     /// notice is an entry that says "authentication is enabled".
-    fn known_settings(&self, main: &Store, group: u32, range: &Store) -> KnownSettings {
+    fn known_settings(&self, main: &Store, group: GroupId, range: &Store) -> KnownSettings {
         let settings = Settings::of(main);
         let applied_notices = self
             .applied_notices
@@ -355,7 +358,7 @@ impl Permissions {
                 };
                 self.last_main_without_auth.clone().filter(has_range)
             }
-            _ => cx.cluster.group(MAIN).store(read.node).cloned(),
+            _ => cx.cluster.group(MAIN).store(read.node.0).cloned(),
         };
         let Some(main) = main else {
             return Ok(());
@@ -375,7 +378,7 @@ impl Permissions {
         // is enabled only from a notice in the range's log.
         let is_due_to_notice = !Settings::of(&main).access.enabled;
         cx.count("permissions.reads_after_notice", is_due_to_notice.into());
-        let call = cx.send((MAIN, read.node), read_by(path));
+        let call = cx.send((MAIN, read.node.main_replica()), read_by(path));
         self.pending
             .extend(call.map(|call| (call, Pending::Settings(read))));
         Ok(())

@@ -5,6 +5,7 @@ use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::Stream;
 use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_wire::ids::NodeId;
 
 /// The average number of ticks between outages.
 const MEAN_INTERVAL: u64 = 100;
@@ -31,7 +32,7 @@ impl QuorumLoss {
         let rng = &mut self.rng;
         let ranges = &cluster.map().ranges;
         let range = ranges.get(rng.below(ranges.len().max(1) as u64) as usize)?;
-        let mut lost: Vec<u64> = range.replicas.iter().map(|replica| replica.node).collect();
+        let mut lost: Vec<NodeId> = range.replicas.iter().map(|replica| replica.node).collect();
         // The smallest loss that breaks the quorum, and sometimes one more node.
         let voter_count = range.target_voters().len();
         let loses_one_more = rng.below(4) == 3;
@@ -41,7 +42,10 @@ impl QuorumLoss {
             lost.remove(rng.below(lost.len() as u64) as usize);
         }
         let voters = cluster.group(MAIN).members().voters;
-        let survivors = voters.iter().filter(|id| !lost.contains(&id.0)).count();
+        let survivors = voters
+            .iter()
+            .filter(|id| !lost.contains(&NodeId::of_main_replica(**id)))
+            .count();
         if survivors <= voters.len() / 2 {
             return None;
         }

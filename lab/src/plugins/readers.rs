@@ -10,6 +10,7 @@ use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Cluster, WRITER_CLIENTS};
 use raftwerk_sim::{Op, OperationOutcome, Stream};
 use raftwerk_wire::client::ReadMode;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::DNS_PREFIX;
 use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
@@ -22,9 +23,9 @@ struct Read {
     key: String,
     mode: ReadMode,
     /// The group that the read was sent to.
-    group: u32,
+    group: GroupId,
     /// The range that had the key at the start.
-    owner: Option<u32>,
+    owner: Option<GroupId>,
     /// The number of completed migrations at the start.
     completed_migrations: u64,
     /// The newest revision of the key that had been written or read by then.
@@ -73,7 +74,7 @@ impl Readers {
         let running_nodes = cluster
             .nodes()
             .filter(|(_, condition)| *condition == NodeCondition::Up);
-        let running_nodes: Vec<u64> = running_nodes.map(|(id, _)| id).collect();
+        let running_nodes: Vec<NodeId> = running_nodes.map(|(id, _)| id).collect();
         if running_nodes.is_empty() || self.rng.below(2) == 0 {
             return;
         }
@@ -91,14 +92,14 @@ impl Readers {
         // map do not know yet.
         let newest = cluster.map().ranges.len() as u64;
         let group = self.rng.below(newest + 2).min(newest) as u32;
-        let range = cluster.map().group(group);
+        let range = cluster.map().group(GroupId(group));
         // A range owns the keys that start with its lower bound, and `main` owns the DNS keys.
         let prefix = range.map_or(DNS_PREFIX, |range| &range.from);
         format!("{prefix}{}", self.rng.below(8))
     }
 
     /// Starts a read through a node, unless all readers are busy.
-    pub fn begin(&mut self, cluster: &mut Cluster, node: u64, key: String) {
+    pub fn begin(&mut self, cluster: &mut Cluster, node: NodeId, key: String) {
         let Some(reader) = self.pending.iter().position(Option::is_none) else {
             return;
         };
@@ -125,7 +126,7 @@ impl Readers {
     }
 
     /// Discards what is known about a recovered range, whose keys may have been rolled back.
-    fn forget(&mut self, cluster: &Cluster, group: u32) {
+    fn forget(&mut self, cluster: &Cluster, group: GroupId) {
         let is_in_group = |key: &str| cluster.map().group_of(key.as_bytes()) == group;
         self.newest_read.retain(|key, _| !is_in_group(key));
         for read in &mut self.pending {
@@ -152,7 +153,7 @@ impl Readers {
     /// Checks that every range serves reads after healing.
     fn read_every_range(&mut self, cluster: &mut Cluster) -> Result<(), CheckError> {
         self.wait(cluster)?;
-        let nodes: Vec<u64> = cluster.nodes().map(|(id, _)| id).collect();
+        let nodes: Vec<NodeId> = cluster.nodes().map(|(id, _)| id).collect();
         for ranges in cluster.map().ranges.clone().chunks(READERS) {
             let expected = self.completed + ranges.len() as u64;
             for range in ranges {
@@ -168,7 +169,7 @@ impl Readers {
         Ok(())
     }
 
-    fn send(&mut self, cluster: &mut Cluster, reader: usize, replica: u64, read: Read) {
+    fn send(&mut self, cluster: &mut Cluster, reader: usize, replica: ReplicaId, read: Read) {
         let key = read.key.clone();
         let mode = read.mode;
         let is_sent =
@@ -207,7 +208,10 @@ impl Readers {
             self.redirected += 1;
             let (group, replica) = match cluster.map().range_of(key) {
                 Some(range) => (range.group, range.replicas[0].id),
-                None => (MAIN, cluster.group(MAIN).newest_leader().unwrap_or(1)),
+                None => (
+                    MAIN,
+                    ReplicaId(cluster.group(MAIN).newest_leader().unwrap_or(1)),
+                ),
             };
             self.send(cluster, reader, replica, Read { group, ..read });
             return Ok(());

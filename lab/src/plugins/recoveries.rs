@@ -11,6 +11,7 @@ use crate::runner::{CheckError, Context, Phase, Plugin, Source, Streams};
 use driver::PlannedStore;
 use raftwerk_disk::recover::range::RecoverySource;
 use raftwerk_sim::Stream;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
 use task::Task;
@@ -22,7 +23,7 @@ const MAX_REPLICAS: u64 = 9;
 
 pub struct Recoveries {
     /// The state and the running command of each group.
-    ranges: BTreeMap<u32, (RangeState, Option<Task>)>,
+    ranges: BTreeMap<GroupId, (RangeState, Option<Task>)>,
     rng: Stream,
 }
 
@@ -123,7 +124,7 @@ impl Recoveries {
 /// Whether the range has lost its quorum, and may be recovered now.
 fn may_replace(cx: &Context, range: &KeyRange) -> bool {
     cx.phase == Phase::Faults
-        && range.last_replica <= MAX_REPLICAS
+        && range.last_replica <= ReplicaId(MAX_REPLICAS)
         && cx.cluster.view().has_lost_majority(range)
 }
 
@@ -131,7 +132,7 @@ impl RangeState {
     /// Follows a recovery, which replaces a range's lost Raft group with an empty one, and then
     /// imports keys. Tells the other plug-ins about the replacement, and checks the new group after
     /// the import.
-    fn follow(&mut self, cx: &mut Context, group: u32) -> Result<(), CheckError> {
+    fn follow(&mut self, cx: &mut Context, group: GroupId) -> Result<(), CheckError> {
         let cluster = &cx.cluster;
         let map = cx.cluster.map();
         let range = map.group(group);

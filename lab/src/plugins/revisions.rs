@@ -5,6 +5,7 @@ use crate::plugins::LAST_MIGRATION_OR_IMPORT;
 use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_kv::Store;
 use raftwerk_node::node::MAIN;
+use raftwerk_wire::ids::GroupId;
 use std::collections::BTreeMap;
 
 /// A key that no client writes. It is checked too, because a range that starts at this key may be
@@ -17,7 +18,7 @@ const EMPTY_REVISION: u64 = 1;
 
 /// For each key, its group and the highest revision that the group has served.
 #[derive(Default)]
-pub struct Revisions(BTreeMap<String, (u32, u64)>);
+pub struct Revisions(BTreeMap<String, (GroupId, u64)>);
 
 impl Plugin for Revisions {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {

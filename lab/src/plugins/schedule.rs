@@ -6,6 +6,7 @@
 use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_sim::Stream;
 use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_wire::ids::NodeId;
 
 /// The percent chance of a choice each time the schedule fires, and a function that generates its
 /// actions.
@@ -76,7 +77,7 @@ impl Picker<'_> {
     }
 
     /// A random node, biased towards the nodes involved in a replica move.
-    pub fn node(&mut self) -> u64 {
+    pub fn node(&mut self) -> NodeId {
         let moving = self
             .cluster
             .map()
@@ -87,7 +88,7 @@ impl Picker<'_> {
         let busy = moving
             .flat_map(|range| &range.replicas)
             .map(|replica| replica.node);
-        let nodes: Vec<u64> = self.cluster.nodes().map(|(id, _)| id).chain(busy).collect();
-        self.one_of(&nodes).copied().unwrap_or(1)
+        let nodes: Vec<NodeId> = self.cluster.nodes().map(|(id, _)| id).chain(busy).collect();
+        self.one_of(&nodes).copied().unwrap_or(NodeId(1))
     }
 }

@@ -8,6 +8,7 @@ use crate::trace_validation::Machine;
 use raftwerk_core::trace::Kind;
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::GroupMut;
+use raftwerk_wire::ids::GroupId;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -38,7 +39,7 @@ impl Plugin for Trace {
 /// paper that rejects any event that the paper does not allow.
 #[derive(Clone, Default)]
 pub struct Validator {
-    groups: BTreeMap<u32, Machine>,
+    groups: BTreeMap<GroupId, Machine>,
     /// The ID of the newest trace event that has been seen.
     last_event: u64,
     /// Whether the nodes of `main` start with empty disks, which the paper does not cover.

@@ -37,12 +37,12 @@ impl Plugin for Transactions {
                 let revision = cx
                     .cluster
                     .group(MAIN)
-                    .store(node)
+                    .store(node.0)
                     .map_or(1, |store| store.revision());
                 let command = self.command(cx.seed, revision, cx.clients.next_id());
                 cx.cluster
                     .group_mut(MAIN)
-                    .submit(client, node, "#transaction", command);
+                    .submit(client, node.0, "#transaction", command);
             }
         }
         Ok(())

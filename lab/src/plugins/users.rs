@@ -14,6 +14,7 @@ use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 use raftwerk_sim::{GroupView, Stream};
 use raftwerk_wire::access::{AccessError, PermissionType};
+use raftwerk_wire::ids::ReplicaId;
 
 const USER: &str = "ada";
 const ROLE: &str = "shop";
@@ -137,11 +138,11 @@ impl Plugin for Users {
             self.write_epochs.push(self.history.epoch());
             // Half of the writes try to skip the read. They fall back to it if they cannot be sent.
             let skips_read = self.rng.below(2) != 0;
-            let is_sent = skips_read && self.write_without_read(cx, node, write_id).is_some();
+            let is_sent = skips_read && self.write_without_read(cx, node.0, write_id).is_some();
             if !is_sent && let Some(call) = cx.send((MAIN, node), local_read()) {
                 self.reads.push(SettingsRead {
                     call,
-                    node,
+                    node: node.0,
                     write_id,
                 });
             }
@@ -172,7 +173,7 @@ impl Users {
         let mut call = Call::new(MAIN, write(put), RetryWindow::Short);
         call.settings = Some(revision);
         call.policy.executor = Executor::LocalLeader;
-        cx.send_call(leader.0, call, TIMEOUT)
+        cx.send_call(leader, call, TIMEOUT)
     }
 
     /// Authorizes a write after a linearizable read of the settings. A denial is a violation if the
@@ -192,7 +193,7 @@ impl Users {
         // The epoch is the number of permission changes when the client sent this write.
         let epoch = self.write_epochs[write_id];
         if let Some((put, _)) = authorize(cx, node, write_id) {
-            cx.send((MAIN, node), write(put));
+            cx.send((MAIN, ReplicaId(node)), write(put));
         } else if is_granted(epoch) && epoch == self.history.epoch() {
             return Err(
                 format!("stale permissions deny a write: at S{node} in epoch {epoch}").into(),

@@ -22,6 +22,7 @@ use raftwerk_node::node::NodeConfig;
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{GroupMut, HostAction, Platform, Stream, World};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
 
@@ -117,9 +118,9 @@ impl Plugin for RealWal {
 struct Disks {
     /// Each disk derives its own random number stream from this seed.
     seed: u64,
-    disks: BTreeMap<u64, Disk>,
+    disks: BTreeMap<NodeId, Disk>,
     /// Pending restarts, as (time, machine).
-    restarts: Vec<(u64, u64)>,
+    restarts: Vec<(u64, NodeId)>,
     counters: Counters,
 }
 
@@ -129,7 +130,7 @@ impl Disks {
     fn run(
         &mut self,
         mut group: GroupMut,
-        machine: u64,
+        machine: NodeId,
         operation: impl FnOnce(&mut Disk, &mut World, &mut Counters) -> Result<(), Failure>,
     ) -> bool {
         let disk = self
@@ -157,14 +158,20 @@ impl Disks {
 }
 
 impl Platform for Disks {
-    fn start_process(&mut self, world: &mut World, machine: u64, _: &mut NodeConfig) -> bool {
+    fn start_process(&mut self, world: &mut World, machine: NodeId, _: &mut NodeConfig) -> bool {
         let has_started = self.run(world.main_mut(), machine, Disk::open);
         self.counters
             .add("wal.failed_starts", (!has_started).into());
         has_started
     }
 
-    fn start_replica(&mut self, world: &mut World, machine: u64, group: u32, replica: u64) -> bool {
+    fn start_replica(
+        &mut self,
+        world: &mut World,
+        machine: NodeId,
+        group: GroupId,
+        replica: ReplicaId,
+    ) -> bool {
         let owner = world.group_of(group, replica);
         self.run(owner, machine, |disk, world, counters| {
             disk.load(world, group, replica, counters)
@@ -174,7 +181,7 @@ impl Platform for Disks {
     fn replica_step(
         &mut self,
         world: &mut World,
-        machine: u64,
+        machine: NodeId,
         range: &KeyRange,
         step: ReplicaStep,
     ) -> bool {
@@ -183,23 +190,23 @@ impl Platform for Disks {
         })
     }
 
-    fn before_sync(&mut self, world: &mut World, machine: u64) -> bool {
+    fn before_sync(&mut self, world: &mut World, machine: NodeId) -> bool {
         self.run(world.main_mut(), machine, Disk::flush)
     }
 
-    fn after_event(&mut self, world: &mut World, machine: u64) -> bool {
+    fn after_event(&mut self, world: &mut World, machine: NodeId) -> bool {
         self.run(world.main_mut(), machine, |disk, world, _| {
             disk.follow(world)
         })
     }
 
-    fn before_crash(&mut self, world: &mut World, machine: u64) {
+    fn before_crash(&mut self, world: &mut World, machine: NodeId) {
         if let Some(disk) = self.disks.get_mut(&machine) {
             disk.crash(world, &mut self.counters);
         }
     }
 
-    fn act(&mut self, _: &mut World, machine: u64, action: HostAction) -> bool {
+    fn act(&mut self, _: &mut World, machine: NodeId, action: HostAction) -> bool {
         self.disks
             .get_mut(&machine)
             .is_some_and(|disk| disk.inject(action))

@@ -10,6 +10,7 @@ use super::users::AccessHistory;
 use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::{GroupView, NodeEvent};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::view::NodeCondition::Up;
 use std::collections::{BTreeMap, BTreeSet};
 use watchers::Watchers;
@@ -20,7 +21,7 @@ const ELECTION_TIMEOUTS: u64 = 4;
 
 /// The watch workload, by group ID.
 #[derive(Default)]
-pub struct Watches(BTreeMap<u32, GroupWatches>);
+pub struct Watches(BTreeMap<GroupId, GroupWatches>);
 
 struct GroupWatches {
     watchers: Watchers,
@@ -53,7 +54,7 @@ impl Plugin for Watches {
             {
                 state
                     .watchers
-                    .observe(observation.replica, &observation.event);
+                    .observe(observation.replica.0, &observation.event);
                 state.access.observe(observation);
                 state.observe_leader(observation, cx.cluster.now());
             }
@@ -78,15 +79,15 @@ impl GroupWatches {
     /// Tracks whether a replica believes that it has a leader.
     fn observe_leader(&mut self, observation: &Observation, now: u64) {
         match observation.event {
-            NodeEvent::KnowsLeader(true) => self.last_contact.insert(observation.replica, now),
+            NodeEvent::KnowsLeader(true) => self.last_contact.insert(observation.replica.0, now),
             NodeEvent::KnowsLeader(false) => {
-                let was_isolated = self.isolated.remove(&observation.replica);
+                let was_isolated = self.isolated.remove(&observation.replica.0);
                 self.watchers
                     .counters
                     .add("watches.isolation_reported", was_isolated.into());
-                self.last_contact.remove(&observation.replica)
+                self.last_contact.remove(&observation.replica.0)
             }
-            NodeEvent::Started => self.last_contact.remove(&observation.replica),
+            NodeEvent::Started => self.last_contact.remove(&observation.replica.0),
             _ => None,
         };
     }

@@ -4,6 +4,7 @@ use super::CheckError;
 use crate::plugins::{backups::Backup, clients::Clients, ledger::ExpectedState};
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Action, GroupMut, HostAction};
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
 use std::collections::BTreeMap;
 
@@ -59,7 +60,7 @@ pub struct Context {
     /// The most recent backups, oldest first.
     pub(crate) backups: Vec<Backup>,
     /// The groups that a recovery replaced in this tick.
-    pub(crate) recovered: Vec<u32>,
+    pub(crate) recovered: Vec<GroupId>,
     /// The workloads' calls, polled by the `ledger` plug-in.
     pub(crate) clients: Clients,
     /// The rate of the last [`Event::Load`].
@@ -71,7 +72,7 @@ pub struct Context {
     pub(super) plugins: Vec<&'static str>,
     pub(super) counters: Counters,
     /// The nodes that are currently cut off from the rest.
-    partition: Vec<u64>,
+    partition: Vec<NodeId>,
 }
 
 impl Context {
@@ -130,7 +131,7 @@ impl Context {
                 | Action::CorruptSnapshot(_),
             ) if self.has_plugin("wal") => return false,
             Event::Machine(Action::CorruptRecord { node, .. } | Action::Misdirect { node, .. }) => {
-                corrupts_member = self.cluster.nodes().any(|(id, _)| id == *node);
+                corrupts_member = self.cluster.nodes().any(|(id, _)| id == NodeId(*node));
             }
             _ => {}
         }
@@ -154,7 +155,7 @@ impl Context {
 
     /// Whether an action would change nothing, such as crashing a node that is already down.
     pub(super) fn is_redundant(&self, action: &Event) -> bool {
-        let condition = |node: &u64| {
+        let condition = |node: &NodeId| {
             self.cluster
                 .nodes()
                 .find(|(id, _)| id == node)

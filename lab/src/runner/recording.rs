@@ -5,6 +5,7 @@
 
 use super::Script;
 use raftwerk_sim::ranges::Cluster;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::observe::{ProcessView, Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::ranges::RangeMap;
 use raftwerk_wire::recording::{Caption, ClusterRecording, FailedCheck, RecordingItem, VERSION};
@@ -85,7 +86,7 @@ impl Script {
 
     /// Replays the script, and returns the group's states at the last ticks in which the group or the
     /// range map changed. The final state is always included.
-    fn last_steps(&self, group: u32) -> VecDeque<GroupState> {
+    fn last_steps(&self, group: GroupId) -> VecDeque<GroupState> {
         let mut steps = VecDeque::<GroupState>::new();
         // Each state is added to `steps` one tick late. That leaves the final state in `newest`
         // when the run ends, so that it can be added even if nothing has changed.
@@ -117,11 +118,14 @@ struct GroupState {
 }
 
 impl GroupState {
-    fn of(cluster: &Cluster, group: u32) -> Option<GroupState> {
-        cluster.groups().contains(&group).then(|| GroupState {
-            view: cluster.group(group).view(cluster.now()),
-            map: cluster.map().clone(),
-        })
+    fn of(cluster: &Cluster, group: GroupId) -> Option<GroupState> {
+        cluster
+            .groups()
+            .any(|known| known == group)
+            .then(|| GroupState {
+                view: cluster.group(group).view(cluster.now()),
+                map: cluster.map().clone(),
+            })
     }
 
     /// Whether anything visible has changed: the range map, the network, or a replica's Raft state.
@@ -210,7 +214,7 @@ fn relevant_replicas(node_state: &NodeCard) -> Vec<u64> {
 }
 
 /// Parses the first `group N` in a violation message.
-fn named_group(violation: &str) -> Option<u32> {
+fn named_group(violation: &str) -> Option<GroupId> {
     let number = |rest: &str| {
         rest.split(|c: char| !c.is_ascii_digit())
             .next()?
@@ -227,7 +231,7 @@ fn placement(map: &RangeMap) -> String {
         let replicas = range
             .replicas
             .iter()
-            .map(|replica| format!("S{} on node {}", replica.id, replica.node));
+            .map(|replica| format!("{} on node {}", replica.id, replica.node));
         let replicas = Vec::from_iter(replicas).join(", ");
         text += &format!(
             "group {}: {} ({}..{}), {replicas}\n",
@@ -249,7 +253,10 @@ mod tests {
 
     #[test]
     fn a_violation_selects_its_group() {
-        assert_eq!(named_group("Log matching in group 12: group 3"), Some(12));
+        assert_eq!(
+            named_group("Log matching in group 12: group 3"),
+            Some(GroupId(12))
+        );
         assert_eq!(named_group("a group is stuck: { group: 4 }"), None);
     }
 

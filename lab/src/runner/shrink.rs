@@ -195,6 +195,7 @@ fn repairs(action: &Event, fault: &Event) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_wire::ids::NodeId;
 
     fn script(actions: impl IntoIterator<Item = Event>) -> Script {
         let mut script = Script::classic(Setup::random(3));
@@ -207,14 +208,18 @@ mod tests {
     #[test]
     fn only_the_needed_actions_remain() {
         for nodes in [&[][..], &[7], &[1, 500], &[3, 4, 5, 250, 333]] {
-            let needed = script(nodes.iter().copied().map(Event::Crash)).actions;
+            let needed = script(nodes.iter().copied().map(NodeId).map(Event::Crash)).actions;
             // Of 500 crashes, the simulated failure depends only on the needed ones.
-            let small = shrink(script((1..=500).map(Event::Crash)), 1_000, &mut |script| {
-                needed
-                    .iter()
-                    .all(|action| script.actions.contains(action))
-                    .then(|| script.clone())
-            });
+            let small = shrink(
+                script((1..=500).map(NodeId).map(Event::Crash)),
+                1_000,
+                &mut |script| {
+                    needed
+                        .iter()
+                        .all(|action| script.actions.contains(action))
+                        .then(|| script.clone())
+                },
+            );
             assert_eq!(small.actions, needed);
             assert_eq!(small.setup.limits, Setup::playground(1, 0).limits);
         }
@@ -222,12 +227,16 @@ mod tests {
 
     #[test]
     fn a_fault_is_removed_with_its_repair() {
-        let actions = [Event::Crash(1), Event::Join, Event::Start(1)];
+        let actions = [
+            Event::Crash(NodeId(1)),
+            Event::Join,
+            Event::Start(NodeId(1)),
+        ];
         let small = shrink(script(actions), 100, &mut |script| {
             // All actions are at time 0. The failure needs the join, and both or neither of the
             // others.
             let has = |action| script.actions.contains(&(0, action));
-            (has(Event::Join) && has(Event::Crash(1)) == has(Event::Start(1)))
+            (has(Event::Join) && has(Event::Crash(NodeId(1))) == has(Event::Start(NodeId(1))))
                 .then(|| script.clone())
         });
         assert_eq!(small.actions, [(0, Event::Join)]);
@@ -236,10 +245,14 @@ mod tests {
     #[test]
     fn the_budget_limits_the_runs() {
         let mut runs = 0;
-        shrink(script((1..=500).map(Event::Crash)), 41, &mut |_| {
-            runs += 1;
-            None
-        });
+        shrink(
+            script((1..=500).map(NodeId).map(Event::Crash)),
+            41,
+            &mut |_| {
+                runs += 1;
+                None
+            },
+        );
         assert_eq!(runs, 41);
     }
 }

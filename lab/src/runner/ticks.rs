@@ -4,6 +4,7 @@ use super::{CheckError, Phase, Runner, Source, Streams};
 use crate::profiles::{DEFAULT_STEPS, OpeningStep};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Event, TICK};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::DNS_PREFIX;
 use raftwerk_wire::view::NodeCondition;
 
@@ -20,7 +21,7 @@ impl Runner<'_> {
         self.cx.cluster.now()
     }
 
-    fn nodes_down(&self) -> Vec<u64> {
+    fn nodes_down(&self) -> Vec<NodeId> {
         let nodes = self.cx.cluster.nodes();
         let down = nodes.filter(|(_, condition)| *condition != NodeCondition::Up);
         down.map(|(id, _)| id).collect()
@@ -146,7 +147,7 @@ impl Runner<'_> {
             .map(|range| &*range.from);
         let key = |start| format!("{start}0-majority");
         let mut keys: Vec<String> = starts.chain([DNS_PREFIX]).map(key).collect();
-        let nodes: Vec<u64> = self.cx.cluster.nodes().map(|(id, _)| id).collect();
+        let nodes: Vec<NodeId> = self.cx.cluster.nodes().map(|(id, _)| id).collect();
         for node in nodes.into_iter().cycle().take(TIMEOUT as usize) {
             self.tick()?;
             // Keep the keys whose write has not been acknowledged yet.

@@ -19,6 +19,7 @@ use raftwerk_net::background;
 use raftwerk_net::client::Limits;
 use raftwerk_net::open_files::SocketLimits;
 use raftwerk_node::access::Caller;
+use raftwerk_wire::ids::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -59,7 +60,7 @@ pub(crate) fn credentials(group: &GroupHandle, caller: &Caller, request: &Header
 pub(crate) async fn collect<T: Send + 'static>(
     main: &GroupHandle,
     credentials: &HeaderMap,
-    nodes: &[u64],
+    nodes: &[NodeId],
     target: &str,
     timeout: Duration,
     decode: fn(&[u8]) -> Option<T>,

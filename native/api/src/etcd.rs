@@ -189,7 +189,7 @@ impl EtcdCall {
     fn header(&self, revision: u64) -> Option<pb::ResponseHeader> {
         Some(pb::ResponseHeader {
             cluster_id: self.etcd.cluster_id,
-            member_id: self.group.node.id,
+            member_id: self.group.node.id.0,
             revision: revision.cast_signed(),
             raft_term: self.group.leader.borrow().term,
         })

@@ -33,6 +33,7 @@ use raftwerk_node::node::{Attempt, MAIN};
 use raftwerk_node::{AppliedWrite, ReplicaRequest};
 use raftwerk_peers::Peers;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -55,7 +56,7 @@ pub struct Forwarder {
     term: u64,
     /// A send queue for each peer and traffic class. The limits on requests in progress keep these
     /// queues bounded.
-    connections: BTreeMap<(u64, TrafficClass), mpsc::UnboundedSender<Queued>>,
+    connections: BTreeMap<(NodeId, TrafficClass), mpsc::UnboundedSender<Queued>>,
     /// The envelope (forwarding options) for writes that the node itself issues.
     default_envelope: Arc<Envelope>,
 }
@@ -129,7 +130,7 @@ impl Forwarder {
             .groups
             .relay(group)
             .filter(|relay| relay.leader == node);
-        message.relay_to = relay.map(|relay| relay.leader);
+        message.relay_to = relay.map(|relay| relay.leader.0);
         // An oversized frame would make the peer close the connection. The 32 bytes leave space for
         // the request ID, which is assigned later.
         if message.encoded_len() + 32 > MAX_FRAME_BYTES {
@@ -149,12 +150,12 @@ impl Forwarder {
     /// is not retried, and the caller must set its own timeout.
     pub(crate) fn send_to_node(
         &mut self,
-        node: u64,
+        node: NodeId,
         envelope: Envelope,
     ) -> impl Future<Output = Result<Bytes, ApiError>> + use<> {
         let relay = self.peers.groups.relay_to(node);
         let mut message = envelope.message_for(MAIN);
-        message.relay_to = relay.map(|relay| relay.leader);
+        message.relay_to = relay.map(|relay| relay.leader.0);
         let next_hop = relay.map_or(node, |relay| relay.via);
         let response =
             self.send_message(next_hop, envelope.traffic_class, RequestKind::Read, message);
@@ -164,7 +165,7 @@ impl Forwarder {
     /// Sends a message directly to `node`, once and without a timeout.
     fn send_message(
         &mut self,
-        node: u64,
+        node: NodeId,
         traffic_class: TrafficClass,
         kind: RequestKind,
         message: ForwardedRequest,
@@ -192,7 +193,7 @@ impl Forwarder {
 
     /// Drops the connections to a peer that has not responded in time. The next request opens a new
     /// one.
-    pub fn reconnect(&mut self, node: u64) {
+    pub fn reconnect(&mut self, node: NodeId) {
         let via = self.peers.groups.relay_to(node).map(|relay| relay.via);
         self.connections
             .retain(|(peer, _), _| *peer != node && Some(*peer) != via);
@@ -200,7 +201,7 @@ impl Forwarder {
 
     /// Queues a request on the connection for this peer and traffic class, which is opened if
     /// necessary.
-    fn send(&mut self, node: u64, traffic_class: TrafficClass, mut queued: Queued) {
+    fn send(&mut self, node: NodeId, traffic_class: TrafficClass, mut queued: Queued) {
         let term = self.inbox.progress().term();
         // An election often means that a peer has failed, so start with new connections.
         if std::mem::replace(&mut self.term, term) != term {
@@ -232,7 +233,7 @@ impl Forwarder {
 ///
 /// # Errors
 /// It is malformed, so the outcome is unknown.
-pub fn applied_write(leader: u64, reply: &ForwardedResponse) -> Result<AppliedWrite, ApiError> {
+pub fn applied_write(leader: NodeId, reply: &ForwardedResponse) -> Result<AppliedWrite, ApiError> {
     Ok(AppliedWrite {
         result: CommandResult::decode(&reply.result)
             .map_err(|_| RequestKind::Write.unreadable())?,

@@ -95,6 +95,7 @@ use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_channels::stats::Activity;
+use raftwerk_wire::ids::NodeId;
 use service::group::{GroupHandle, ReplicaHandle};
 use service::groups::GroupRouter;
 use service::local_node::LocalNode;
@@ -263,7 +264,7 @@ impl Api {
         } = shared;
         let profile = etcd::Profile::new(options, &info);
         let replica = ReplicaHandle {
-            id: node.id,
+            id: node.id.main_replica(),
             inbox,
             observer,
             metrics,
@@ -521,10 +522,10 @@ fn encoded_json(status: StatusCode, text: serde_json::Result<Vec<u8>>) -> Respon
 }
 
 /// 204, for a write that `leader` executed.
-fn no_content(leader: u64) -> Response<Body> {
+fn no_content(leader: NodeId) -> Response<Body> {
     (
         StatusCode::NO_CONTENT,
-        [(HEADER_NODE, HeaderValue::from(leader))],
+        [(HEADER_NODE, HeaderValue::from(leader.0))],
     )
         .into_response()
 }
@@ -532,12 +533,12 @@ fn no_content(leader: u64) -> Response<Body> {
 /// Adds the node, term and revision headers.
 fn with_revision_headers(
     mut response: Response<Body>,
-    node: u64,
+    node: NodeId,
     term: u64,
     revision: u64,
 ) -> Response<Body> {
     for (name, value) in [
-        (HEADER_NODE, node),
+        (HEADER_NODE, node.0),
         (HEADER_TERM, term),
         (HEADER_REVISION, revision),
     ] {

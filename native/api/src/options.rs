@@ -10,6 +10,7 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use raftwerk_core::{ClusterId, Span};
 use raftwerk_net::guard::Guard;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::{InvalidName, check_name};
 use std::path::PathBuf;
@@ -78,7 +79,7 @@ impl ApiOptions {
 /// The identity and addresses of a node, known once it has joined and bound its listeners.
 pub struct NodeInfo {
     /// The id of this node.
-    pub id: u64,
+    pub id: NodeId,
     /// The id of its cluster.
     pub cluster: ClusterId,
     /// The server's version, with its build metadata.

@@ -9,6 +9,7 @@ use raftwerk_node::forward::{AttemptOutcome, RequestError};
 use raftwerk_node::node::{AttemptError, Call};
 use raftwerk_node::{AdminOutcome, AppliedWrite};
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tokio::sync::oneshot;
@@ -88,7 +89,7 @@ pub enum Completion {
     Admin(AdminOutcome),
     /// The node with this ID executed the request. The response may be large, so the handler
     /// decodes it.
-    Forwarded(u64, Box<ForwardedResponse>),
+    Forwarded(NodeId, Box<ForwardedResponse>),
 }
 
 /// The result of one forwarded attempt.
@@ -128,12 +129,12 @@ impl Envelope {
 
     /// The message for this Raft group. The caller still has to set its `id` and `command`.
     #[must_use]
-    pub fn message_for(&self, group: u32) -> ForwardedRequest {
+    pub fn message_for(&self, group: GroupId) -> ForwardedRequest {
         let head = self.head.as_ref().map_or(Bytes::new(), |head| {
             head.encode(self.is_large.load(Relaxed))
         });
         ForwardedRequest {
-            group,
+            group: group.0,
             head,
             ..self.message.clone()
         }

@@ -13,7 +13,7 @@ use crate::limits::{
 };
 use crate::node::NodeInput;
 use crate::progress::Progress;
-use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Streamed};
+use raftwerk_core::{Body, Entry, Lane, Message, Streamed};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::SnapshotEvent;
 use raftwerk_kv::Keys;
@@ -21,6 +21,7 @@ use raftwerk_node::ReadSubject;
 use raftwerk_node::comparison::GroupMember;
 use raftwerk_node::node::AttemptId;
 use raftwerk_wire::frame::Frame;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use reply::{StatusReply, ViewReply};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -37,12 +38,12 @@ pub enum PriorityEvent {
     /// A connection to a peer went up or down.
     Link {
         /// The peer.
-        peer: NodeId,
+        peer: ReplicaId,
         /// Up or down.
         up: bool,
     },
     /// A peer's process has probably stopped.
-    PeerStopped(NodeId),
+    PeerStopped(ReplicaId),
     /// A report from the snapshot thread.
     Snapshot(SnapshotEvent),
     /// The snapshot thread needs a copy of the store.
@@ -53,7 +54,7 @@ pub enum PriorityEvent {
     /// A snapshot transfer to a peer finished or failed.
     Streamed {
         /// The peer.
-        to: NodeId,
+        to: ReplicaId,
         /// The leader's replication session with that peer, by which a stale outcome is recognized.
         lane: Lane,
         /// The transfer's outcome.
@@ -78,7 +79,7 @@ pub enum PriorityEvent {
     Node(NodeInput),
     /// The result of a forwarded request, with the ID of the peer that it was sent to. It is sent
     /// only to the inbox of `main`, the Raft group that every node runs.
-    Forwarded(AttemptId, u64, ForwardResult),
+    Forwarded(AttemptId, NodeId, ForwardResult),
     /// Another component hit a fatal error.
     Fail(crate::error::NodeError),
     /// Stop the loop.
@@ -376,12 +377,18 @@ pub fn message_bytes(message: &Message) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_wire::ids::GroupId;
 
     fn submission(bytes: u64) -> Submission {
         let write = raftwerk_node::ReplicaRequest::Write(vec![0; bytes as usize].into());
         let retry_window = raftwerk_node::forward::RetryWindow::Short;
         let group = 0;
-        Submission::new(raftwerk_node::node::Call::new(group, write, retry_window)).0
+        Submission::new(raftwerk_node::node::Call::new(
+            GroupId(group),
+            write,
+            retry_window,
+        ))
+        .0
     }
 
     #[tokio::test]

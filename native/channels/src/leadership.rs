@@ -31,25 +31,29 @@ async fn wait(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_wire::ids::NodeId;
     use std::time::Duration;
     use tokio::time::timeout;
 
     #[tokio::test]
     async fn waits_for_leader_of_later_term() {
         let known = |term, leader| Leadership { term, leader };
-        let (sender, mut updates) = watch::channel(known(3, Some(1)));
+        let (sender, mut updates) = watch::channel(known(3, Some(NodeId(1))));
         let brief = Duration::from_millis(1);
-        for not_yet in [known(3, Some(1)), known(3, None), known(4, None)] {
+        for not_yet in [known(3, Some(NodeId(1))), known(3, None), known(4, None)] {
             sender.send_replace(not_yet);
             let waited = timeout(brief, wait_for_leader_after(&mut updates, 3)).await;
             assert!(waited.is_err(), "{not_yet:?}");
         }
         assert!(timeout(brief, wait_for_leader(&mut updates)).await.is_err());
-        sender.send_replace(known(4, Some(2)));
-        assert_eq!(wait_for_leader(&mut updates).await, known(4, Some(2)));
+        sender.send_replace(known(4, Some(NodeId(2))));
+        assert_eq!(
+            wait_for_leader(&mut updates).await,
+            known(4, Some(NodeId(2)))
+        );
         assert_eq!(
             wait_for_leader_after(&mut updates, 3).await,
-            known(4, Some(2))
+            known(4, Some(NodeId(2)))
         );
         drop(sender);
         assert!(

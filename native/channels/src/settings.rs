@@ -10,6 +10,7 @@ use raftwerk_core::{Entry, EntryBody, Time};
 use raftwerk_node::access::{KnownSettings, enabling_revision};
 use raftwerk_node::comparison::Divergence;
 use raftwerk_node::settings::Settings;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -35,7 +36,7 @@ pub struct LocalSettings {
     /// See [`LocalSettings::auth_epoch`].
     auth_epoch: AtomicU64,
     /// See [`LocalSettings::divergences`].
-    divergences: watch::Sender<BTreeMap<u32, Divergence>>,
+    divergences: watch::Sender<BTreeMap<GroupId, Divergence>>,
     /// Whether `divergences` has an entry, readable without a lock.
     has_divergences: AtomicBool,
 }
@@ -168,13 +169,13 @@ impl LocalSettings {
     /// The last [`Settings::diverged`] record of each group. A node of an older version erases the
     /// records when it writes the settings, which must not put a wrong replica back into service.
     #[must_use]
-    pub fn divergences(&self) -> BTreeMap<u32, Divergence> {
+    pub fn divergences(&self) -> BTreeMap<GroupId, Divergence> {
         self.divergences.borrow().clone()
     }
 
     /// Whether this replica is known to differ from the majority of its group.
     #[must_use]
-    pub fn is_diverged(&self, group: u32, replica: u64) -> bool {
+    pub fn is_diverged(&self, group: GroupId, replica: ReplicaId) -> bool {
         let is_listed = |record: &Divergence| record.replicas.contains(&replica);
         self.has_divergences.load(SeqCst)
             && self.divergences.borrow().get(&group).is_some_and(is_listed)
@@ -213,7 +214,7 @@ mod tests {
     fn erased_divergence_persists_until_cleared() {
         let local = LocalSettings::default();
         let mut wrong = Divergence::default();
-        wrong.replicas.insert(3);
+        wrong.replicas.insert(ReplicaId(3));
         for (revision, record, expected) in [
             (1, Some(wrong), true),
             (2, None, true),
@@ -222,11 +223,14 @@ mod tests {
         ] {
             local.publish(&Arc::new(Settings {
                 revision,
-                diverged: BTreeMap::from_iter(record.map(|record| (1, record))),
+                diverged: BTreeMap::from_iter(record.map(|record| (GroupId(1), record))),
                 ..Settings::default()
             }));
-            assert_eq!(local.is_diverged(1, 3), expected);
-            assert!(!local.is_diverged(1, 2) && !local.is_diverged(0, 3));
+            assert_eq!(local.is_diverged(GroupId(1), ReplicaId(3)), expected);
+            assert!(
+                !local.is_diverged(GroupId(1), ReplicaId(2))
+                    && !local.is_diverged(GroupId(0), ReplicaId(3))
+            );
         }
     }
 

@@ -8,6 +8,7 @@ pub mod usage;
 pub use histogram::Buckets;
 
 use histogram::Histogram;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::metrics::{HISTORY_SECONDS, MetricsSample};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -126,7 +127,7 @@ pub struct Sample {
 #[serde(default)]
 pub struct GroupSample {
     /// Its group; 0 is `main`.
-    pub group: u32,
+    pub group: GroupId,
     /// Keys in its store.
     pub keys: u64,
     /// Size of its store.

@@ -47,6 +47,7 @@ pub use write::{StoreBackup, Writer};
 pub use sha2::{Digest, Sha256};
 
 use raftwerk_kv::{Copies, KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES, Payload};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{KeyRange, MAX_RANGES, RangeMap};
 use serde::{Deserialize, Serialize};
 use std::io::{self, Read, Seek};
@@ -117,7 +118,7 @@ pub struct BackupHeader {
     /// The cluster ID in hexadecimal.
     pub cluster: String,
     /// The node that created the backup.
-    pub node: u64,
+    pub node: NodeId,
     /// The revision of the store.
     pub revision: u64,
     /// The key prefix that was backed up, or empty for all keys.

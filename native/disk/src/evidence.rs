@@ -10,8 +10,9 @@ use crate::identity::{Addresses, Identity, group_cluster_id, read_json, snapshot
 use crate::snapshots::directory::SnapshotDir;
 use crate::wal::inspect::{LogContent, ReadOnly, inspect_with, owner_of};
 use crate::wal::{MAIN, State, WalError};
-use raftwerk_core::{ClusterId, Index, NodeId, SnapshotMeta};
+use raftwerk_core::{ClusterId, Index, SnapshotMeta};
 use raftwerk_wire::explain::suspicion;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -25,9 +26,9 @@ pub struct Evidence {
     path: PathBuf,
     cluster: ClusterId,
     others: OtherNodes,
-    applied: BTreeMap<u32, ReplicaProgress>,
+    applied: BTreeMap<GroupId, ReplicaProgress>,
     /// Each group's newest intact snapshot. Verification is slow, so it happens on demand.
-    verified: RefCell<BTreeMap<u32, Option<SnapshotMeta>>>,
+    verified: RefCell<BTreeMap<GroupId, Option<SnapshotMeta>>>,
 }
 
 impl Evidence {
@@ -37,7 +38,7 @@ impl Evidence {
         let identity: Option<Identity> = read_json(&path.join("identity.json")).ok().flatten();
         let owner = identity
             .as_ref()
-            .and_then(|found| Some((found.cluster_id()?, NodeId(found.node))));
+            .and_then(|found| Some((found.cluster_id()?, found.node)));
         let owner = owner.or_else(|| {
             owner_of(&ReadOnly(path.join("log"))).map(|owner| (owner.cluster, owner.node))
         });
@@ -49,9 +50,9 @@ impl Evidence {
             path: path.to_path_buf(),
             cluster,
             others: OtherNodes {
-                me,
+                me: me.main_replica(),
                 recorded_membership: read_json(&path.join("members.json")).ok().flatten(),
-                has_peer_addresses: known.any(|node| node != me.0),
+                has_peer_addresses: known.any(|node| node != me),
             },
             applied: applied::read_progress(&path.join(APPLIED)),
             verified: RefCell::default(),
@@ -65,25 +66,25 @@ impl Evidence {
     }
 
     /// The last index in a group's newest intact snapshot, or 0.
-    pub fn covered(&self, group: u32) -> Index {
+    pub fn covered(&self, group: GroupId) -> Index {
         self.snapshot(group)
             .map_or(Index(0), |meta| meta.last.index)
     }
 
-    fn snapshot(&self, group: u32) -> Option<SnapshotMeta> {
+    fn snapshot(&self, group: GroupId) -> Option<SnapshotMeta> {
         let mut verified = self.verified.borrow_mut();
         let newest = || self.snapshot_dir(group).newest_intact();
         verified.entry(group).or_insert_with(newest).clone()
     }
 
     /// The last index in a group's newest snapshot file, which may be corrupt, or 0.
-    fn newest_snapshot_file(&self, group: u32, log: &State) -> Index {
+    fn newest_snapshot_file(&self, group: GroupId, log: &State) -> Index {
         let files = self.snapshot_dir(group).candidates(log.installed);
         let indexes = files.into_iter().flatten().map(|(_, last)| last.index);
         indexes.max().unwrap_or(Index(0))
     }
 
-    fn snapshot_dir(&self, group: u32) -> SnapshotDir<ReadOnly> {
+    fn snapshot_dir(&self, group: GroupId) -> SnapshotDir<ReadOnly> {
         let files = ReadOnly(self.path.join(snapshot_dir_name(group)));
         SnapshotDir::new(files, group_cluster_id(self.cluster, group))
     }
@@ -91,8 +92,8 @@ impl Evidence {
     /// Describes each group whose log lacks its newest entries, although the WAL does not show it.
     pub(crate) fn missing_tails<'a>(
         &self,
-        logs: impl IntoIterator<Item = (&'a u32, &'a State)>,
-    ) -> BTreeMap<u32, String> {
+        logs: impl IntoIterator<Item = (&'a GroupId, &'a State)>,
+    ) -> BTreeMap<GroupId, String> {
         let absent = State::default();
         let mut all = BTreeMap::from_iter(self.applied.keys().map(|group| (*group, &absent)));
         for (group, log) in logs {
@@ -102,7 +103,7 @@ impl Evidence {
         all.into_iter().filter_map(loss).collect()
     }
 
-    fn missing_tail(&self, group: u32, log: &State) -> Option<String> {
+    fn missing_tail(&self, group: GroupId, log: &State) -> Option<String> {
         // The record may describe an earlier replica of a range. Replica IDs only increase.
         let applied = self.applied.get(&group);
         let applied = applied.filter(|applied| group == MAIN || applied.replica >= log.replica.id);
@@ -131,7 +132,7 @@ impl Evidence {
 
     /// Why a node that has run before must not start from these logs. Unless the WAL `is_corrupt`,
     /// and would be rewritten, corruption in snapshots is left for [`crate::boot::load`] to find.
-    pub fn fatal_loss(&self, logs: &BTreeMap<u32, &State>, is_corrupt: bool) -> Option<String> {
+    pub fn fatal_loss(&self, logs: &BTreeMap<GroupId, &State>, is_corrupt: bool) -> Option<String> {
         if *logs[&MAIN] == State::default() {
             return Some(LOG_DELETED.to_string());
         }
@@ -159,10 +160,10 @@ impl Evidence {
         })
     }
 
-    fn is_sole_voter(&self, group: u32, log: &State) -> bool {
+    fn is_sole_voter(&self, group: GroupId, log: &State) -> bool {
         let mut others = self.others.clone();
         if group != MAIN {
-            others.me = NodeId(log.replica.id);
+            others.me = log.replica.id;
             others.recorded_membership = None;
         }
         others.is_sole_voter(&log.entries, self.snapshot(group).as_ref())
@@ -170,7 +171,7 @@ impl Evidence {
 
     pub(crate) fn advice(&self, main: &State) -> String {
         let path = self.path.display();
-        if self.others.me == NodeId(0) {
+        if self.others.me == ReplicaId(0) {
             return "Put back any files that were moved. Otherwise move this directory aside. Then \
                     replace the node if its cluster still has a quorum, or else restore a backup"
                 .to_string();
@@ -202,7 +203,7 @@ pub fn advice(path: &Path) -> String {
     }
 }
 
-fn group_name(group: u32) -> String {
+fn group_name(group: GroupId) -> String {
     match group {
         MAIN => "main".to_string(),
         _ => format!("range group {group}"),

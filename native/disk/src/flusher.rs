@@ -11,6 +11,7 @@ use crate::limits::{FILE_CHECK_INTERVAL, RESERVE_PAUSE, SNAPSHOT_REMINDER};
 use crate::monitor::FileMonitor;
 use crate::wal::{Files, Wal, WalError, retry_on_emfile};
 use raftwerk_core::{LogId, Write, WriteSeq};
+use raftwerk_wire::ids::GroupId;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -48,14 +49,14 @@ pub trait LogQueue: Send {
     fn on_snapshot(&self, result: Result<LogId, String>);
 }
 
-/// Work for the WAL thread, which runs jobs in order. Each `u32` is a group ID.
+/// Work for the WAL thread, which runs jobs in order.
 enum Job<F: Files> {
-    Write(u32, Write),
-    Register(u32, GroupHooks),
-    Unregister(u32),
+    Write(GroupId, Write),
+    Register(GroupId, GroupHooks),
+    Unregister(GroupId),
     Call(Call<F>),
     Monitor(Box<FileMonitor>),
-    Snapshot(u32, Result<LogId, String>),
+    Snapshot(GroupId, Result<LogId, String>),
     /// Checks the files now, and then calls the function.
     CheckFiles(Box<dyn FnOnce() + Send>),
 }
@@ -118,7 +119,7 @@ impl<F: Files> FileChecker<F> {
 /// One group's queue to the WAL thread.
 pub struct GroupQueue<F: Files> {
     thread: Arc<Thread<F>>,
-    group: u32,
+    group: GroupId,
 }
 
 impl<F: Files> Flusher<F> {
@@ -164,7 +165,7 @@ impl<F: Files> Flusher<F> {
     /// `after_sync` runs after each write's fsync, before `report` acknowledges it.
     pub fn queue(
         &self,
-        group: u32,
+        group: GroupId,
         after_sync: impl FnMut(&Write) -> io::Result<()> + Send + 'static,
         report: impl Fn(DiskReport) + Send + 'static,
     ) -> GroupQueue<F> {
@@ -251,10 +252,10 @@ struct Worker<F: Files> {
     /// Whether the groups were told that the disk is full.
     is_low_on_space: bool,
     /// The group that has been asked for a snapshot and still pins old segments.
-    asked_for_snapshot: Option<u32>,
+    asked_for_snapshot: Option<GroupId>,
     /// When `asked_for_snapshot` was last cleared, so that the request is repeated.
     last_reminder: Instant,
-    groups: BTreeMap<u32, GroupHooks>,
+    groups: BTreeMap<GroupId, GroupHooks>,
     monitor: Option<Box<FileMonitor>>,
     last_file_check: Instant,
     on_sync: Box<dyn Fn(Duration, usize) + Send>,
@@ -327,7 +328,7 @@ impl<F: Files> Worker<F> {
     }
 
     /// Persists a batch, runs each write's hook, and acknowledges each group's last write.
-    fn write(&mut self, batch: &[(u32, Write)]) -> Result<(), FatalError> {
+    fn write(&mut self, batch: &[(GroupId, Write)]) -> Result<(), FatalError> {
         if batch.is_empty() {
             return Ok(());
         }

@@ -33,6 +33,7 @@ pub use small_file::{MAX_FILE_BYTES, read_json, write_json};
 
 use crate::wal::MAIN;
 use raftwerk_core::{ClusterId, Membership};
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::newer::{LEVEL, NewerVersionError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -88,19 +89,19 @@ pub struct Identity {
     /// Cluster ID in hexadecimal.
     pub cluster: String,
     /// The node ID.
-    pub node: u64,
+    pub node: NodeId,
     /// A random ID that was generated with the directory, in hexadecimal.
     pub disk: String,
     /// The IDs of the cluster's initial members.
     #[serde(rename = "founders")]
-    pub initial_members: Vec<u64>,
+    pub initial_members: Vec<NodeId>,
 }
 
 /// The addresses of peers, by ID.
-pub type Addresses = BTreeMap<u64, String>;
+pub type Addresses = BTreeMap<NodeId, String>;
 
 /// The last known feature level of peers, by ID.
-pub type Levels = BTreeMap<u64, u8>;
+pub type Levels = BTreeMap<NodeId, u8>;
 
 impl Identity {
     /// The cluster ID as a number; `None` if it is corrupt.
@@ -241,7 +242,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file exists but cannot be read or parsed.
-    pub fn data_loss_reports(&self) -> Result<Vec<u64>, DataError> {
+    pub fn data_loss_reports(&self) -> Result<Vec<NodeId>, DataError> {
         Ok(self.read(DATA_LOSS_FILE)?.unwrap_or_default())
     }
 
@@ -249,7 +250,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn write_data_loss_reports(&self, peers: &[u64]) -> Result<(), DataError> {
+    pub fn write_data_loss_reports(&self, peers: &[NodeId]) -> Result<(), DataError> {
         self.write(DATA_LOSS_FILE, &peers)
     }
 
@@ -311,7 +312,7 @@ impl DataDir {
 
 /// The path of a group's snapshot directory, relative to the data directory.
 #[must_use]
-pub fn snapshot_dir_name(group: u32) -> String {
+pub fn snapshot_dir_name(group: GroupId) -> String {
     match group {
         MAIN => "snapshots".to_string(),
         _ => format!("{RANGES}/snapshots-{group}"),
@@ -321,8 +322,8 @@ pub fn snapshot_dir_name(group: u32) -> String {
 /// The cluster ID in a group's messages and snapshots. It differs per group, so that data from
 /// another group is rejected like data from another cluster.
 #[must_use]
-pub fn group_cluster_id(cluster: ClusterId, group: u32) -> ClusterId {
-    ClusterId(cluster.0 ^ u128::from(group))
+pub fn group_cluster_id(cluster: ClusterId, group: GroupId) -> ClusterId {
+    ClusterId(cluster.0 ^ u128::from(group.0))
 }
 
 /// What the user can do about a corrupt file.
@@ -373,9 +374,9 @@ mod tests {
         Identity {
             format: FORMAT,
             cluster,
-            node: 2,
+            node: NodeId(2),
             disk,
-            initial_members: vec![1, 2, 3],
+            initial_members: vec![NodeId(1), NodeId(2), NodeId(3)],
         }
     }
 
@@ -418,7 +419,7 @@ mod tests {
             |given: Identity| dir.check(&found, &given).expect_err("differs").to_string();
         assert!(
             mismatch_message(Identity {
-                node: 3,
+                node: NodeId(3),
                 ..identity()
             })
             .contains("node 2")
@@ -432,7 +433,7 @@ mod tests {
         );
         assert!(
             mismatch_message(Identity {
-                initial_members: vec![2],
+                initial_members: vec![NodeId(2)],
                 ..identity()
             })
             .contains("initial members")

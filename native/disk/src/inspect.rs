@@ -15,9 +15,10 @@ use crate::snapshots::boot;
 use crate::snapshots::directory::SnapshotDir;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly};
 use crate::wal::{Files, State, TornTail, WalError};
-use raftwerk_core::{ClusterId, EntryBody, Index, Membership, NodeId, SnapshotMeta};
+use raftwerk_core::{ClusterId, EntryBody, Index, Membership, SnapshotMeta};
 use raftwerk_wire::entries;
 use raftwerk_wire::explain::suspicion;
+use raftwerk_wire::ids::ReplicaId;
 use raftwerk_wire::newer::NewerVersionError;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::record::FileIdentity;
@@ -466,7 +467,7 @@ impl Inspection {
 
 /// Whether a log belongs to the node that the identity names.
 fn owns(identity: &Identity, log: &FileIdentity) -> bool {
-    identity.node == log.node.0 && identity.cluster_id() == Some(log.cluster)
+    identity.node == log.node && identity.cluster_id() == Some(log.cluster)
 }
 
 /// The newest membership in the log, the snapshot or `members.json`.
@@ -490,7 +491,7 @@ fn newest_membership(
         recorded.map(|membership| ("members.json", membership.index().0, &membership.members));
     let all = [recorded, from_snapshot, from_log].into_iter().flatten();
     let (from, index, members) = all.max_by_key(|(_, index, _)| *index)?;
-    let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
+    let ids = |nodes: &[ReplicaId]| nodes.iter().map(|node| node.0).collect();
     Some(MembersRecord {
         from: from.to_string(),
         index,

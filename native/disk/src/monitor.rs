@@ -15,6 +15,7 @@ use crate::snapshots::directory::{active_name, parse};
 use crate::wal::inspect::ReadOnly;
 use crate::wal::{DirFiles, Files, Wal, WalError, is_out_of_descriptors, is_same_file};
 use raftwerk_core::{Index, LogId};
+use raftwerk_wire::ids::GroupId;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
@@ -47,7 +48,7 @@ pub struct FileMonitor {
     dir: File,
     lock: File,
     identity: Identity,
-    groups: BTreeMap<u32, GroupFiles>,
+    groups: BTreeMap<GroupId, GroupFiles>,
     /// Only a rewrite clears this, because a file that is put back lacks the later writes.
     missing_wal_file: Option<String>,
     last_missing: Option<(String, Instant)>,
@@ -87,16 +88,16 @@ impl FileMonitor {
         })
     }
 
-    pub(crate) fn add_group(&mut self, group: u32) {
+    pub(crate) fn add_group(&mut self, group: GroupId) {
         self.groups.insert(group, GroupFiles::default());
     }
 
-    pub(crate) fn remove_group(&mut self, group: u32) {
+    pub(crate) fn remove_group(&mut self, group: GroupId) {
         self.groups.remove(&group);
     }
 
     /// Records a group's new snapshot, or why it could not be written.
-    pub(crate) fn on_snapshot(&mut self, group: u32, result: Result<LogId, String>) {
+    pub(crate) fn on_snapshot(&mut self, group: GroupId, result: Result<LogId, String>) {
         let files = self.groups.entry(group).or_default();
         files.is_snapshot_requested = false;
         match result {
@@ -122,7 +123,7 @@ impl FileMonitor {
     }
 
     /// Checks the files, and rewrites what it can. Returns the groups that must take a snapshot.
-    pub(crate) fn check<F: Files>(&mut self, wal: &mut Wal<F>, reserve: u64) -> Vec<u32> {
+    pub(crate) fn check<F: Files>(&mut self, wal: &mut Wal<F>, reserve: u64) -> Vec<GroupId> {
         let mut status = FileStatus::default();
         let mut requests = Vec::new();
         status.lost = self.check_directory().err();
@@ -168,7 +169,7 @@ impl FileMonitor {
         write_json(&self.path, IDENTITY, known).map_err(|err| cannot_rewrite(IDENTITY, &err))
     }
 
-    fn check_snapshots<F: Files>(&mut self, wal: &Wal<F>, status: &mut FileStatus) -> Vec<u32> {
+    fn check_snapshots<F: Files>(&mut self, wal: &Wal<F>, status: &mut FileStatus) -> Vec<GroupId> {
         let mut requests = Vec::new();
         for (group, files) in &mut self.groups {
             let dir_name = snapshot_dir_name(*group);

@@ -29,8 +29,9 @@ use crate::identity::{DataError, RandomError};
 use crate::older_versions;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, owner_of};
 use crate::wal::{DirFiles, MAIN, Sizes, State, Wal, WalError};
-use raftwerk_core::{ClusterId, Index, LogId, Members, NodeId};
+use raftwerk_core::{ClusterId, Index, LogId, Members};
 use raftwerk_node::settings::Settings;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use raftwerk_wire::record::{self, FileIdentity, Replica};
 use std::collections::BTreeMap;
@@ -114,7 +115,7 @@ pub struct Survivor {
     /// The ranges of the cluster.
     pub ranges: Vec<KeyRange>,
     /// The surviving range replicas, by group ID.
-    pub replicas: BTreeMap<u32, GroupState>,
+    pub replicas: BTreeMap<GroupId, GroupState>,
     /// The highest index of `main` that is known to be committed.
     pub committed: Index,
     /// The newest recorded membership.
@@ -128,7 +129,7 @@ pub struct Survivor {
     /// A description of corruption in the WAL, which may affect every group.
     corruption: Option<String>,
     /// The losses of range replicas that have no readable data left, by group ID.
-    unreadable_replicas: BTreeMap<u32, Vec<String>>,
+    unreadable_replicas: BTreeMap<GroupId, Vec<String>>,
 }
 
 impl Survivor {
@@ -148,7 +149,7 @@ impl Survivor {
             (Ok(None) | Err(DataError::Unusable(_)), Some(owner)) => Identity {
                 format: FORMAT,
                 cluster: owner.cluster.to_string(),
-                node: owner.node.0,
+                node: owner.node,
                 disk: String::new(),
                 initial_members: Vec::new(),
             },
@@ -183,7 +184,7 @@ impl Survivor {
             // If the WAL has lost a replica, its snapshot may remain.
             let mut without_log = State::default();
             let placed = range.replica_on(identity.node);
-            without_log.replica.id = placed.map_or(0, |replica| replica.id);
+            without_log.replica.id = placed.map_or(ReplicaId(0), |replica| replica.id);
             let state = log.groups.get(&group).unwrap_or(&without_log);
             if state.replica.destroyed {
                 continue;
@@ -247,7 +248,7 @@ impl Survivor {
     }
 
     /// Adopts each replica that holds data and is more up to date than the current choice.
-    fn adopt_newer_replicas(&mut self, mut replicas: BTreeMap<u32, GroupState>) {
+    fn adopt_newer_replicas(&mut self, mut replicas: BTreeMap<GroupId, GroupState>) {
         // `groups` includes a range that owns no keys, such as the source of an unfinished merge.
         // That range may have the only complete copy of the migrating keys.
         for range in self.map().groups() {
@@ -287,7 +288,7 @@ impl Survivor {
     /// The target group of an unfinished key migration, if that group has no replica here. The
     /// source group keeps the migrating keys until the target is recovered.
     #[must_use]
-    pub fn awaited_target(&self) -> Option<u32> {
+    pub fn awaited_target(&self) -> Option<GroupId> {
         let mut map = self.map();
         reconcile(&mut map, &mut self.stores());
         // `reconcile` ends the migration in every other case.
@@ -308,7 +309,7 @@ impl Survivor {
     /// Makes this node the only member of a new cluster, and moves the old files to
     /// `before-recovery`. Returns the new revision of `main`.
     pub fn create_cluster(mut self, cluster: ClusterId) -> Result<u64, RecoverError> {
-        let node = NodeId(self.identity.node);
+        let node = self.identity.node;
         let mut settings = Settings::of(&self.main.store);
         let has_ranges = settings.ranges.groups().next().is_some();
         // Finish any interrupted key migration, then assign every range to this node.
@@ -322,15 +323,15 @@ impl Survivor {
                 .store = store;
         }
         if has_ranges {
-            settings.ranges.recover_all_on(node.0);
+            settings.ranges.recover_all_on(node);
             self.main.set_settings(&settings)?;
         }
         let identity = Identity {
             format: FORMAT,
             cluster: cluster.to_string(),
-            node: node.0,
+            node,
             disk: format!("{:016x}", generate_id()?),
-            initial_members: vec![node.0],
+            initial_members: vec![node],
         };
         // Write the new WAL and snapshots to a staging directory. `switch::commit` activates them.
         let new_dir = switch::begin(&self.path).map_err(|err| RecoverError::Write(err.into()))?;
@@ -351,7 +352,7 @@ impl Survivor {
             let (mut log, _) = Wal::open(files, owner, Sizes::default())?;
             let install_snapshot =
                 self.main
-                    .bootstrap(&new_dir, cluster, MAIN, node, next_revision)?;
+                    .bootstrap(&new_dir, cluster, MAIN, node.main_replica(), next_revision)?;
             let mut writes = vec![(MAIN, install_snapshot)];
             // A range without a surviving replica starts empty, and waits to be restored from a
             // backup.
@@ -370,7 +371,7 @@ impl Survivor {
                     Vec::new(),
                 )?;
                 let install_snapshot =
-                    state.bootstrap(&new_dir, cluster, range.group, NodeId(id), next_revision)?;
+                    state.bootstrap(&new_dir, cluster, range.group, id, next_revision)?;
                 writes.push((range.group, install_snapshot));
             }
             log.append(&writes)?;

@@ -26,6 +26,7 @@ use incoming::{ChunkOutcome, Incoming};
 use raftwerk_core::{Lane, LogId, SnapshotMeta};
 use raftwerk_kv::Store;
 use raftwerk_wire::frame::{Chunk, ChunkAck};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::snapshot::SnapshotHasher;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -58,7 +59,7 @@ pub trait SnapshotObserver: Send + 'static {
     /// Sends a report to the event loop.
     fn report(&self, report: SnapshotEvent);
     /// Tells the sending node how many bytes of its snapshot have arrived.
-    fn acknowledge(&self, to: u64, ack: ChunkAck);
+    fn acknowledge(&self, to: NodeId, ack: ChunkAck);
     /// A clone of the replica's store, or an empty one. A received snapshot is decoded into a store
     /// that shares unchanged data with this one, to save memory.
     fn store(&self) -> Store;
@@ -67,7 +68,7 @@ pub trait SnapshotObserver: Send + 'static {
 enum Job {
     Take(Box<SnapshotMeta>, Box<Store>),
     /// The sender's ID, and the chunk that it sent.
-    Chunk(u64, Box<Chunk>),
+    Chunk(NodeId, Box<Chunk>),
     Discard(Box<SnapshotMeta>),
     Activate(LogId),
     DropStore(Box<Store>),
@@ -180,7 +181,7 @@ impl Snapshots {
 
 impl ChunkQueue {
     /// Queues a chunk. If the queue is full it is dropped, and the sender retransmits it.
-    pub fn push(&self, from: u64, chunk: Chunk) {
+    pub fn push(&self, from: NodeId, chunk: Chunk) {
         if self.waiting.fetch_add(1, SeqCst) >= SNAPSHOT_CHUNKS_WAITING
             || self.jobs.send(Job::Chunk(from, chunk.into())).is_err()
         {
@@ -286,7 +287,7 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
     }
 
     /// Stores a received chunk, and acknowledges the number of bytes received so far.
-    fn receive_chunk(&mut self, from: u64, chunk: Chunk) {
+    fn receive_chunk(&mut self, from: NodeId, chunk: Chunk) {
         let group = chunk.group;
         let lane = chunk.lane;
         let last = chunk.meta.last;

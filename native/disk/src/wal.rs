@@ -124,6 +124,7 @@ use crate::limits::{
 use crate::older_versions::suspect_file::SUSPECT_FILE;
 use encoder::Encoder;
 use raftwerk_core::{Term, Write};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::newer::NewerVersionError;
 use raftwerk_wire::record::{Change, FileIdentity};
 use std::fmt;
@@ -322,7 +323,7 @@ pub struct Wal<F: Files> {
 
 impl<F: Files> Wal<F> {
     /// The state of `main`, and of every range that ever had a replica on this node.
-    pub fn groups(&self) -> impl Iterator<Item = (u32, &State)> {
+    pub fn groups(&self) -> impl Iterator<Item = (GroupId, &State)> {
         self.encoder.content.states()
     }
 
@@ -331,7 +332,7 @@ impl<F: Files> Wal<F> {
     /// # Panics
     /// If the group never had a replica on this node.
     #[must_use]
-    pub fn group(&self, group: u32) -> &State {
+    pub fn group(&self, group: GroupId) -> &State {
         let state = self.encoder.content.state(group);
         state.expect("the group has a replica")
     }
@@ -341,7 +342,7 @@ impl<F: Files> Wal<F> {
     ///
     /// # Errors
     /// The disk failed. Any prefix of the writes may be durable, and the WAL is closed.
-    pub fn append(&mut self, writes: &[(u32, Write)]) -> Result<(), WalError> {
+    pub fn append(&mut self, writes: &[(GroupId, Write)]) -> Result<(), WalError> {
         let any = |predicate: fn(&Write) -> bool| writes.iter().any(|(_, write)| predicate(write));
         // An installed snapshot replaces a whole log, so the entries in the active segment may
         // become obsolete. Put the new records into another segment.
@@ -376,14 +377,14 @@ impl<F: Files> Wal<F> {
 
     /// Frees the memory of a large group's oldest entries, which stay on disk. Afterwards,
     /// [`Wal::group`] omits them, so call this only once the group has loaded its log.
-    pub(crate) fn evict(&mut self, group: u32) {
+    pub(crate) fn evict(&mut self, group: GroupId) {
         self.encoder.content.evict(group);
     }
 
     /// Returns a group that should take a snapshot. Its entries keep too many old segments from
     /// being deleted, and are too large to be copied to the newest segment instead.
     #[must_use]
-    pub fn needs_snapshot(&self) -> Option<u32> {
+    pub fn needs_snapshot(&self) -> Option<GroupId> {
         let slack = self
             .sizes
             .segment

@@ -18,6 +18,7 @@ use raftwerk_disk::wal::MAIN;
 use raftwerk_node::admission::HandshakeError;
 use raftwerk_wire::entries::first_corrupt;
 use raftwerk_wire::frame::{self, Chunk, ChunkAck, Frame, Incoming, PeerHello};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{Semaphore, oneshot};
@@ -47,7 +48,7 @@ impl Default for Acceptor {
 /// Keeps a connection registered in `contacts` until this is dropped.
 struct Registration<'a> {
     peers: &'a Peers,
-    node: u64,
+    node: NodeId,
     connection_number: u64,
     /// Completes when the connection has to be closed.
     closed: oneshot::Receiver<()>,
@@ -76,7 +77,7 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
         }
         Ok(None) | Err(_) => return,
     };
-    let node = peer_hello.node.0;
+    let node = peer_hello.node;
     let (closer, closed) = oneshot::channel();
     let registration = Registration {
         peers,
@@ -108,7 +109,7 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
     if let Some(link) = peers.links.find(node) {
         link.set_flag_mismatch(peers.flags.difference(&headers));
     }
-    let hello = handshake_for(peers, peer_hello.node.0).encode();
+    let hello = handshake_for(peers, peer_hello.node).encode();
     if socket.send(Ws::Binary(hello.into())).await.is_err() {
         return;
     }
@@ -119,7 +120,7 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
 ///
 /// The reason normally also becomes the error of the link to that node. But if that link is up, the
 /// node is fine, and the rejected connection came from another process that uses its ID.
-fn log_rejection(peers: &Peers, node: u64, reason: &HandshakeError) {
+fn log_rejection(peers: &Peers, node: NodeId, reason: &HandshakeError) {
     let link = peers.links.find(node).filter(|link| !link.is_up());
     if let Some(link) = link {
         return link.set_error(&reason.to_string());
@@ -151,13 +152,13 @@ async fn await_rejection(
     headers: &HeaderMap,
     socket: &mut WebSocket,
 ) {
-    let hello = handshake_for(peers, peer_hello.node.0).encode();
+    let hello = handshake_for(peers, peer_hello.node).encode();
     let response = async {
         socket.send(Ws::Binary(hello.into())).await.ok()?;
         socket.recv().await?.ok()
     };
     if let Ok(Some(Ws::Close(Some(close)))) = timeout(PEER_CONNECT, response).await {
-        handle_close(peers, peer_hello.node.0, close.code, headers);
+        handle_close(peers, peer_hello.node, close.code, headers);
     }
 }
 
@@ -179,7 +180,7 @@ async fn receive_frames(
     socket: &mut WebSocket,
 ) {
     let idle_timeout = silence_timeout(peers.timing.election_max);
-    let node = peer_hello.node.0;
+    let node = peer_hello.node;
     let mut receiver = Receiver::default();
     let reason = loop {
         let received = tokio::select! {
@@ -241,16 +242,16 @@ fn read_frame(bytes: &[u8], peer_hello: &PeerHello) -> Result<PeerFrame, Protoco
         Ok(Incoming::Hello(_)) => return Err(ProtocolError::SecondHandshake),
         Err(error) => return Err(ProtocolError::Malformed(error.to_string())),
     };
-    if group as usize > MAX_GROUPS {
+    if group.index() > MAX_GROUPS {
         return Err(ProtocolError::UnknownGroup(group));
     }
     // Every message must carry the random process ID (`boot`) from the handshake. `message.from`
     // is a node ID only in the default group. In a range it is a replica ID, and is not checked.
     if let PeerFrame::Message(frame) = &received
-        && ((group == MAIN && frame.message.from != peer_hello.node)
+        && ((group == MAIN && frame.message.from != peer_hello.node.main_replica())
             || frame.boot != peer_hello.boot)
     {
-        return Err(ProtocolError::WrongSender(frame.message.from.0));
+        return Err(ProtocolError::WrongSender(frame.message.from));
     }
     Ok(received)
 }
@@ -265,7 +266,7 @@ struct Receiver {
 impl Receiver {
     /// Passes a message to its group's event loop. It is dropped if the inbox is full or a command
     /// is corrupt.
-    fn deliver(&mut self, peers: &Peers, node: u64, frame: Box<Frame>) {
+    fn deliver(&mut self, peers: &Peers, node: NodeId, frame: Box<Frame>) {
         let kind = frame.message.body.name();
         if let Body::Append { entries, .. } = &frame.message.body
             && let Some(entry) = first_corrupt(entries.iter())
@@ -302,11 +303,12 @@ mod tests {
     use super::*;
     use crate::snapshot_transfer::tests::harness;
     use raftwerk_core::{
-        ClusterId, Entry, EntryBody, Index, Lane, LogId, Message, NodeId, Round, Standing, Term,
+        ClusterId, Entry, EntryBody, Index, Lane, LogId, Message, Round, Standing, Term,
     };
     use raftwerk_kv::{Command, Request};
+    use raftwerk_wire::ids::ReplicaId;
 
-    const SENDER: u64 = 2;
+    const SENDER: NodeId = NodeId(2);
 
     /// An AppendEntries from node 2 with two entries: an intact command, and then `command`.
     fn append_ending_with(command: Vec<u8>) -> Box<Frame> {
@@ -330,8 +332,8 @@ mod tests {
             boot: 7,
             message: Message {
                 cluster: ClusterId(1),
-                from: NodeId(SENDER),
-                to: NodeId(1),
+                from: SENDER.main_replica(),
+                to: ReplicaId(1),
                 term: Term(1),
                 body,
             },
@@ -342,18 +344,18 @@ mod tests {
     #[tokio::test]
     async fn duplicate_id_does_not_affect_connected_node() {
         let harness = harness();
-        let before = harness.peers.connection_state(2);
-        let reason = &HandshakeError::DiskChanged(2);
-        log_rejection(&harness.peers, 2, reason);
-        assert_eq!(harness.peers.connection_state(2), before);
+        let before = harness.peers.connection_state(NodeId(2));
+        let reason = &HandshakeError::DiskChanged(NodeId(2));
+        log_rejection(&harness.peers, NodeId(2), reason);
+        assert_eq!(harness.peers.connection_state(NodeId(2)), before);
         // Once node 2 is disconnected, a rejection does become its connection error.
-        let link = harness.peers.links.find(2).unwrap();
+        let link = harness.peers.links.find(NodeId(2)).unwrap();
         harness
             .peers
             .links
             .on_disconnected(&link, "closed", std::time::Instant::now());
-        log_rejection(&harness.peers, 2, reason);
-        let (is_connected, error) = harness.peers.connection_state(2);
+        log_rejection(&harness.peers, NodeId(2), reason);
+        let (is_connected, error) = harness.peers.connection_state(NodeId(2));
         assert!(!is_connected);
         assert_eq!(error, Some(reason.to_string()));
     }

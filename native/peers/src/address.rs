@@ -101,6 +101,7 @@ impl PeerAddress {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_wire::ids::NodeId;
 
     fn url(port: u16) -> PeerUrl {
         PeerUrl::parse(&format!("http://h:{port}")).unwrap()
@@ -180,10 +181,13 @@ mod tests {
     #[tokio::test]
     async fn address_of_removed_node_is_not_persisted() {
         let peers = &crate::snapshot_transfer::tests::harness().peers;
-        peers.serve_only([1, 2].into());
-        peers.add_peer(4, &url(1)).unwrap();
-        assert_eq!(peers.links.url(4), Some(url(1)));
-        assert_eq!(peers.addresses().into_keys().collect::<Vec<_>>(), [2]);
+        peers.serve_only([1, 2].map(NodeId).into());
+        peers.add_peer(NodeId(4), &url(1)).unwrap();
+        assert_eq!(peers.links.url(NodeId(4)), Some(url(1)));
+        assert_eq!(
+            peers.addresses().into_keys().collect::<Vec<_>>(),
+            [NodeId(2)]
+        );
     }
 
     /// However many candidates there are, every second attempt uses the known address.

@@ -9,6 +9,7 @@
 
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_core::{Config, Span};
+use raftwerk_wire::ids::NodeId;
 
 /// The header with all these flags.
 const FLAGS: &str = "raftwerk-all-flags";
@@ -36,7 +37,7 @@ pub fn flags(config: &Config) -> String {
 
 /// The [`flags`] of node `me`.
 pub(crate) struct ClusterFlags {
-    pub me: u64,
+    pub me: NodeId,
     pub flags: String,
 }
 
@@ -66,10 +67,11 @@ impl ClusterFlags {
 mod tests {
     use super::*;
     use crate::snapshot_transfer::tests::harness;
-    use raftwerk_core::{ClusterId, NodeId};
+    use raftwerk_core::ClusterId;
+    use raftwerk_wire::ids::ReplicaId;
 
     fn flags_with(lease_reads: bool, election_ms_min: u64) -> String {
-        let mut config = Config::server(NodeId(1), ClusterId(1), 1);
+        let mut config = Config::server(ReplicaId(1), ClusterId(1), 1);
         config.switches.lease_reads = lease_reads;
         config.timing.election_min = Span(election_ms_min * 1_000);
         flags(&config)
@@ -78,9 +80,15 @@ mod tests {
     /// A voter with a shorter election timeout would vote while a leader still trusts its lease.
     #[tokio::test]
     async fn lease_reads_require_same_election_timeout() {
-        let link = harness().peers.links.find(2).unwrap();
+        let link = harness().peers.links.find(NodeId(2)).unwrap();
         let compare = |flags: String, theirs: &HeaderMap| {
-            link.set_flag_mismatch(ClusterFlags { me: 1, flags }.difference(theirs));
+            link.set_flag_mismatch(
+                ClusterFlags {
+                    me: NodeId(1),
+                    flags,
+                }
+                .difference(theirs),
+            );
             link.flag_mismatch()
         };
         let headers_with = |name, flags: &str| {

@@ -9,6 +9,7 @@
 
 use crate::lock;
 use raftwerk_wire::frame::PeerHello;
+use raftwerk_wire::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -26,9 +27,9 @@ pub(crate) struct Contacts(Mutex<State>);
 struct State {
     /// The members, and the removed nodes that this leader is still notifying of their removal.
     /// With `None`, every node counts as a member, as is the case until the members are known.
-    members: Option<BTreeSet<u64>>,
+    members: Option<BTreeSet<NodeId>>,
     /// Open incoming connections by node. Dropping an entry closes its connection.
-    open: BTreeMap<u64, Vec<Incoming>>,
+    open: BTreeMap<NodeId, Vec<Incoming>>,
     /// The number of connections so far, which gives each a unique number.
     connection_count: u64,
 }
@@ -43,7 +44,7 @@ struct Incoming {
 }
 
 impl State {
-    fn counts_as_member(&self, node: u64) -> bool {
+    fn counts_as_member(&self, node: NodeId) -> bool {
         self.members.as_ref().is_none_or(|all| all.contains(&node))
     }
 }
@@ -51,13 +52,13 @@ impl State {
 impl Contacts {
     /// Whether `node` counts as a member, so that this node stays connected to it and persists its
     /// address. Every node does until the members are known.
-    pub fn counts_as_member(&self, node: u64) -> bool {
+    pub fn counts_as_member(&self, node: NodeId) -> bool {
         lock(&self.0).counts_as_member(node)
     }
 
     /// Counts only these nodes as members, and closes the connections of all others. Returns
     /// whether the set of members has changed.
-    pub fn restrict_to(&self, nodes: BTreeSet<u64>) -> bool {
+    pub fn restrict_to(&self, nodes: BTreeSet<NodeId>) -> bool {
         let mut state = lock(&self.0);
         state.open.retain(|id, _| nodes.contains(id));
         let previous = state.members.replace(nodes.clone());
@@ -70,7 +71,7 @@ impl Contacts {
 
     /// Registers a connection that a node has opened, and returns its number. Dropping `close`
     /// closes it.
-    pub fn register(&self, node: u64, close: oneshot::Sender<()>) -> u64 {
+    pub fn register(&self, node: NodeId, close: oneshot::Sender<()>) -> u64 {
         let mut state = lock(&self.0);
         state.connection_count += 1;
         let number = state.connection_count;
@@ -85,14 +86,14 @@ impl Contacts {
     /// Records that a connection's handshake was accepted.
     pub fn mark_accepted(&self, peer_hello: &PeerHello, number: u64) {
         let mut state = lock(&self.0);
-        let connections = state.open.get_mut(&peer_hello.node.0).into_iter().flatten();
+        let connections = state.open.get_mut(&peer_hello.node).into_iter().flatten();
         for connection in connections.filter(|connection| connection.number == number) {
             connection.accepted_boot_id = Some(peer_hello.boot);
         }
     }
 
     /// Whether a node has an open connection to this one, and its handshake was accepted.
-    pub fn is_connected(&self, node: u64) -> bool {
+    pub fn is_connected(&self, node: NodeId) -> bool {
         let state = lock(&self.0);
         let mut connections = state.open.get(&node).into_iter().flatten();
         connections.any(|connection| connection.accepted_boot_id.is_some())
@@ -100,7 +101,7 @@ impl Contacts {
 
     /// Unregisters a closed connection. Returns whether its node should now be forgotten, because
     /// it does not count as a member and has no other open connection.
-    pub fn unregister(&self, node: u64, number: u64) -> bool {
+    pub fn unregister(&self, node: NodeId, number: u64) -> bool {
         let mut state = lock(&self.0);
         if let Some(connections) = state.open.get_mut(&node) {
             connections.retain(|connection| connection.number != number);
@@ -118,7 +119,7 @@ impl Contacts {
         // Each process has its own random boot ID.
         let has_other_process = || {
             let state = lock(&self.0);
-            let connections = state.open.get(&peer_hello.node.0).into_iter().flatten();
+            let connections = state.open.get(&peer_hello.node).into_iter().flatten();
             let mut boot_ids = connections.filter_map(|connection| connection.accepted_boot_id);
             boot_ids.any(|boot_id| boot_id != peer_hello.boot)
         };

@@ -261,7 +261,7 @@ async fn admit(
         let _ = timeout(PEER_CONNECT, handshake.socket.close(Some(reason))).await;
         return Err(Disconnect::RejectedByThisNode(message));
     }
-    let node = handshake.peer_hello.node.0;
+    let node = handshake.peer_hello.node;
     if node != link.id {
         let reason = format!("found node {node} at {peer_url}");
         return Err(Disconnect::Incompatible(reason));
@@ -438,7 +438,8 @@ fn classify_close(last: Option<Result<Ws, tokio_tungstenite::tungstenite::Error>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_core::{ClusterId, Config, NodeId};
+    use raftwerk_core::{ClusterId, Config};
+    use raftwerk_wire::ids::{NodeId, ReplicaId};
 
     /// Node 2 connected before the log received an entry that it cannot read.
     #[tokio::test]
@@ -454,7 +455,7 @@ mod tests {
             .await;
         let role = tokio_tungstenite::tungstenite::protocol::Role::Client;
         let mut socket = Socket::from_raw_socket(stream.unwrap(), role, None).await;
-        let link = peers.links.find(2).unwrap();
+        let link = peers.links.find(NodeId(2)).unwrap();
         let peer_level = 6;
         lock(&peers.levels.known).record_peer(link.id, peer_level);
         assert!(send_queued(peers, &link, &mut socket).await.is_ok());
@@ -467,7 +468,7 @@ mod tests {
     /// The backoff stays bounded however often the connection has failed.
     #[test]
     fn c10_reconnects_within_two_heartbeats() {
-        let node = NodeId(1);
+        let node = ReplicaId(1);
         let cluster = ClusterId(1);
         for config in [
             Config::server(node, cluster, 1),
@@ -487,7 +488,7 @@ mod tests {
     /// its known address.
     #[test]
     fn c10_rejection_at_candidate_does_not_delay_known_address() {
-        let timing = Config::server(NodeId(1), ClusterId(1), 1).timing;
+        let timing = Config::server(ReplicaId(1), ClusterId(1), 1).timing;
         let mut known_only = Backoff::new(&timing);
         let mut alternating = Backoff::new(&timing);
         let wrong_node = Disconnect::Incompatible("found node 1".to_string());

@@ -13,6 +13,7 @@ use super::Peers;
 use crate::seeds::{self, Seed};
 use futures_util::future::join_all;
 use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -62,7 +63,7 @@ pub(super) async fn run(peers: Arc<Peers>, join: Vec<String>) {
 }
 
 /// Queries all nodes that a URL resolves to, and records the addresses of unreachable members.
-async fn query(peers: &Arc<Peers>, url: &str, unreachable: &BTreeSet<u64>) {
+async fn query(peers: &Arc<Peers>, url: &str, unreachable: &BTreeSet<NodeId>) {
     let (seeds, _) = seeds::resolve(&[url.to_string()], peers.requires_tls()).await;
     let queries = seeds.iter().map(|seed| async move {
         if let Ok(status) = seed.status(&peers.client).await {
@@ -87,8 +88,8 @@ fn url_of(seed: &Seed, status: &Status) -> String {
 
 /// The members that are not connected. Until the membership is known, the configured peers count as
 /// members.
-fn unreachable_members(peers: &Peers) -> BTreeSet<u64> {
-    let me = peers.hello.node.0;
+fn unreachable_members(peers: &Peers) -> BTreeSet<NodeId> {
+    let me = peers.hello.node;
     let members = peers.roster.members();
     // A node that is not a member has no need to find the members.
     if members.as_ref().is_some_and(|all| !all.contains(&me)) {
@@ -103,7 +104,7 @@ fn unreachable_members(peers: &Peers) -> BTreeSet<u64> {
 }
 
 /// Learns addresses and used IDs from the status of the node at a URL.
-fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTreeSet<u64>) {
+fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTreeSet<NodeId>) {
     if status.cluster != peers.hello.cluster.to_string() {
         return;
     }
@@ -135,7 +136,8 @@ fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTree
 mod tests {
     use super::*;
     use crate::snapshot_transfer::tests::harness;
-    use raftwerk_core::{LogId, Members, Membership, NodeId};
+    use raftwerk_core::{LogId, Members, Membership};
+    use raftwerk_wire::ids::ReplicaId;
 
     #[tokio::test]
     async fn every_member_is_asked_for_used_ids() {
@@ -143,13 +145,13 @@ mod tests {
         let peers = &harness.peers;
         peers.roster.set_membership(Membership {
             id: LogId::new(1, 1),
-            members: Members::of_voters([1, 2, 3].map(NodeId)),
+            members: Members::of_voters([1, 2, 3].map(ReplicaId)),
         });
         // Delivers a node's report, and returns whether any member has yet to report.
         let is_waiting_after_report = |node: u64, used_ids: &[[u64; 2]]| {
             let status = Status {
                 cluster: peers.hello.cluster.to_string(),
-                node,
+                node: NodeId(node),
                 used_ids: used_ids.to_vec(),
                 ..Status::default()
             };

@@ -9,10 +9,10 @@ use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::NodeInput;
 use raftwerk_channels::observe::Observer;
-use raftwerk_core::NodeId;
 use raftwerk_disk::snapshots::ChunkQueue;
 use raftwerk_disk::wal::MAIN;
 use raftwerk_wire::frame::{Chunk, Frame};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -42,9 +42,9 @@ pub struct Group {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Relay {
     /// The node that passes requests on. It hosts a replica of the range.
-    pub via: u64,
+    pub via: NodeId,
     /// The leader's node.
-    pub leader: u64,
+    pub leader: NodeId,
 }
 
 #[derive(Default)]
@@ -52,13 +52,13 @@ struct GroupState {
     local_replica: Option<Arc<LocalReplica>>,
     /// The newest replica ID on each node, learned from the range map or from messages, whichever
     /// comes first.
-    replica_id_by_node: BTreeMap<u64, u64>,
+    replica_id_by_node: BTreeMap<NodeId, ReplicaId>,
 }
 
 /// A replica that runs on this node.
 pub struct LocalReplica {
     /// The replica's ID in its group.
-    pub id: u64,
+    pub id: ReplicaId,
     /// The queue for its messages and events.
     pub inbox: Arc<Inbox>,
     /// The source of its observe stream.
@@ -83,7 +83,7 @@ impl Group {
     }
 
     /// Records which node hosts a replica.
-    pub fn locate(&self, replica: u64, node: u64) {
+    pub fn locate(&self, replica: ReplicaId, node: NodeId) {
         let mut state = lock(&self.state);
         // Replica IDs only grow, so a lower one belongs to a replica that was removed from that
         // node.
@@ -114,25 +114,25 @@ impl Groups {
     ///
     /// # Panics
     /// If the group ID is 0 or out of range.
-    pub fn get(&self, group: u32) -> &Group {
-        self.ranges[group as usize - 1].get_or_init(Box::default)
+    pub fn get(&self, group: GroupId) -> &Group {
+        self.ranges[group.index() - 1].get_or_init(Box::default)
     }
 
     /// The ID of a group's replica on this node, whose own ID is `node`.
-    pub fn local_id(&self, group: u32, node: u64) -> Option<u64> {
+    pub fn local_id(&self, group: GroupId, node: NodeId) -> Option<ReplicaId> {
         match group {
-            MAIN => Some(node),
+            MAIN => Some(node.main_replica()),
             _ => self.get(group).replica().map(|replica| replica.id),
         }
     }
 
     /// The indirect route to a group's leader, if one is in use. `main` never has one.
-    pub fn relay(&self, group: u32) -> Option<Relay> {
+    pub fn relay(&self, group: GroupId) -> Option<Relay> {
         (group != MAIN).then(|| *self.get(group).relay.borrow())?
     }
 
     /// An indirect route to this node, if any range uses one.
-    pub fn relay_to(&self, node: u64) -> Option<Relay> {
+    pub fn relay_to(&self, node: NodeId) -> Option<Relay> {
         let mut relays = self.existing().filter_map(|group| *group.relay.borrow());
         relays.find(|relay| relay.leader == node)
     }
@@ -144,42 +144,42 @@ impl Groups {
 
     /// The node that hosts a group member, or 0 if it is unknown. Member IDs are node IDs in the
     /// default group, `MAIN`, and replica IDs in a range's group.
-    pub fn node_of(&self, group: u32, member: NodeId) -> u64 {
+    pub fn node_of(&self, group: GroupId, member: ReplicaId) -> NodeId {
         if group == MAIN {
-            return member.0;
+            return NodeId::of_main_replica(member);
         }
         let state = lock(&self.get(group).state);
         let found = state
             .replica_id_by_node
             .iter()
-            .find(|(_, replica)| **replica == member.0);
-        found.map_or(0, |(node, _)| *node)
+            .find(|(_, replica)| **replica == member);
+        found.map_or(NodeId(0), |(node, _)| *node)
     }
 
     /// Delivers a node's reports about the ranges that it leads. They are dropped if the inbox is
     /// full.
-    pub(crate) fn deliver_reports(&self, node: u64, reports: Vec<LeaderReport>) {
+    pub(crate) fn deliver_reports(&self, node: NodeId, reports: Vec<LeaderReport>) {
         self.main
             .push_event(PriorityEvent::Node(NodeInput::Reports(node, reports)));
     }
 
     /// Delivers a Raft message. Returns false if the replica does not exist or its inbox is full.
-    pub(crate) fn deliver_message(&self, node: u64, frame: Box<Frame>) -> bool {
+    pub(crate) fn deliver_message(&self, node: NodeId, frame: Box<Frame>) -> bool {
         if frame.group == MAIN {
             return self.main.push_message(frame).is_ok();
         }
         let group = self.get(frame.group);
         // In a range's group, `from` and `to` are replica IDs. Remember which node hosts the
         // sender, so that a response can be routed back.
-        group.locate(frame.message.from.0, node);
+        group.locate(frame.message.from, node);
         let replica = group
             .replica()
-            .filter(|replica| replica.id == frame.message.to.0);
+            .filter(|replica| replica.id == frame.message.to);
         replica.is_some_and(|replica| replica.inbox.push_message(frame).is_ok())
     }
 
     /// Delivers a snapshot chunk to its group's snapshot thread.
-    pub(crate) fn deliver_chunk(&self, node: u64, chunk: Chunk) {
+    pub(crate) fn deliver_chunk(&self, node: NodeId, chunk: Chunk) {
         if chunk.group == MAIN {
             if let Some(queue) = self.main_chunks.get() {
                 queue.push(node, chunk);
@@ -190,7 +190,7 @@ impl Groups {
     }
 
     /// Sends an event to this node's replica of a group.
-    pub(crate) fn report(&self, group: u32, report: PriorityEvent) {
+    pub(crate) fn report(&self, group: GroupId, report: PriorityEvent) {
         if group == MAIN {
             self.main.push_event(report);
         } else if let Some(replica) = self.get(group).replica() {
@@ -199,14 +199,14 @@ impl Groups {
     }
 
     /// Reports an event about a node to every group, using that node's ID in the group.
-    pub(crate) fn report_peer(&self, node: u64, event: impl Fn(NodeId) -> PriorityEvent) {
-        self.main.push_event(event(NodeId(node)));
+    pub(crate) fn report_peer(&self, node: NodeId, event: impl Fn(ReplicaId) -> PriorityEvent) {
+        self.main.push_event(event(node.main_replica()));
         for group in self.existing() {
             let state = lock(&group.state);
             if let (Some(local), Some(peer)) =
                 (&state.local_replica, state.replica_id_by_node.get(&node))
             {
-                local.inbox.push_event(event(NodeId(*peer)));
+                local.inbox.push_event(event(*peer));
             }
         }
     }

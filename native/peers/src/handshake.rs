@@ -8,9 +8,9 @@ use crate::link::Link;
 use hyper::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
-use raftwerk_core::NodeId;
 use raftwerk_node::admission::{HandshakeError, check_handshake};
 use raftwerk_wire::frame::{self, Incoming, PeerHello};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::peer_url::PeerUrl;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -45,15 +45,15 @@ pub enum ProtocolError {
     #[error("it sent a second handshake")]
     SecondHandshake,
     #[error("it sent a message for group {0}, which does not exist")]
-    UnknownGroup(u32),
-    #[error("it sent a message from node {0}")]
-    WrongSender(u64),
+    UnknownGroup(GroupId),
+    #[error("it sent a message from node {}", (.0).0)]
+    WrongSender(ReplicaId),
 }
 
 /// This node's handshake for a peer.
-pub fn handshake_for(peers: &Peers, to: u64) -> PeerHello {
+pub fn handshake_for(peers: &Peers, to: NodeId) -> PeerHello {
     PeerHello {
-        to: NodeId(to),
+        to,
         ..peers.hello.clone()
     }
 }
@@ -66,7 +66,7 @@ pub async fn validate_response(
     validate_sender(peers, peer_hello).await?;
     // The peer rejects a node whose data directory has changed since their last connection. It has
     // responded instead, so as far as the peer knows, this node has lost no data.
-    notify_node(peers, NodeInput::HandshakeAccepted(peer_hello.node.0));
+    notify_node(peers, NodeInput::HandshakeAccepted(peer_hello.node));
     Ok(())
 }
 
@@ -75,7 +75,7 @@ pub async fn validate_sender(
     peers: &Arc<Peers>,
     peer_hello: &PeerHello,
 ) -> Result<(), HandshakeError> {
-    let node = peer_hello.node.0;
+    let node = peer_hello.node;
     let mut url = check_handshake(&peers.hello, peer_hello)?;
     // While a peer migrates to TLS (`--tls-migration`), it still advertises `http://`, which will
     // stop working afterward. So a node that uses TLS itself records the address as `https://`.
@@ -161,7 +161,7 @@ pub fn add_known_member_header(peers: &Peers, link: &Link, url: &PeerUrl, header
 
 /// Handles a connection from a node of another cluster. If that node knew a member at this address,
 /// then `--bootstrap` ran on that member's wiped disk, or with a wrong `--data`.
-pub fn handle_other_cluster(peers: &Peers, peer: u64, headers: &HeaderMap) {
+pub fn handle_other_cluster(peers: &Peers, peer: NodeId, headers: &HeaderMap) {
     let created_cluster = peers.records.admission().created_cluster;
     if created_cluster
         && headers.contains_key(KNOWN_MEMBER_HEADER)
@@ -174,7 +174,7 @@ pub fn handle_other_cluster(peers: &Peers, peer: u64, headers: &HeaderMap) {
 
 /// Handles a peer's close code. `headers` are from the peer's request. If the peer remembers this
 /// node with another disk ID, this node may have to stop participating.
-pub fn handle_close(peers: &Peers, peer: u64, code: u16, headers: &HeaderMap) {
+pub fn handle_close(peers: &Peers, peer: NodeId, code: u16, headers: &HeaderMap) {
     if code == CLOSE_OTHER_DISK {
         let peer_is_leader = headers.contains_key(LEADER_HEADER);
         notify_node(peers, NodeInput::DataLossReported(peer, peer_is_leader));
@@ -223,20 +223,21 @@ mod tests {
         // Node 2, the leader, rejects this node (node 1) for a reason other than data loss.
         handle_close(
             &harness.peers,
-            2,
-            close_code(&HandshakeError::SameId(1)),
+            NodeId(2),
+            close_code(&HandshakeError::SameId(NodeId(1))),
             &headers,
         );
         assert!(harness.inbox.take().events.is_empty());
         // Now node 2 remembers this node with another data directory.
         handle_close(
             &harness.peers,
-            2,
-            close_code(&HandshakeError::DiskChanged(1)),
+            NodeId(2),
+            close_code(&HandshakeError::DiskChanged(NodeId(1))),
             &headers,
         );
         let event = harness.inbox.take().events.pop_front();
-        let Some(PriorityEvent::Node(NodeInput::DataLossReported(2, peer_is_leader))) = event
+        let Some(PriorityEvent::Node(NodeInput::DataLossReported(NodeId(2), peer_is_leader))) =
+            event
         else {
             panic!("the event loop should get node 2's report");
         };

@@ -9,9 +9,10 @@ use crate::tasks::Tasks;
 use crate::{Links, lock};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::{Entry, Members, NodeId, Payload};
+use raftwerk_core::{Entry, Members, Payload};
 use raftwerk_kv::Store;
 use raftwerk_node::admission::{FIRST_LEVEL, HandshakeError, Levels, MIN_PEER_LEVEL, level_of};
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::newer::LEVEL;
 use std::sync::{Arc, Mutex};
 use tracing::{Span, info};
@@ -50,7 +51,7 @@ pub struct PeerLevels {
 impl PeerLevels {
     /// Loads the levels that node `me` has recorded.
     pub(crate) fn new(
-        me: u64,
+        me: NodeId,
         links: Arc<Links>,
         settings: Arc<LocalSettings>,
         records: Arc<PeerRecords>,
@@ -90,7 +91,7 @@ impl PeerLevels {
     /// The peer is too old for the entries in the log.
     pub(crate) fn on_handshake(
         self: &Arc<Self>,
-        id: u64,
+        id: NodeId,
         headers: &HeaderMap,
     ) -> Result<(), HandshakeError> {
         let mut levels = lock(&self.known);
@@ -115,7 +116,7 @@ impl PeerLevels {
 
     /// Removes these nodes' levels and links under one lock, so that a concurrent handshake cannot
     /// record a level for a node without a link. Returns the removed links.
-    pub(crate) fn remove_with_links(&self, ids: &[u64]) -> Vec<Arc<Link>> {
+    pub(crate) fn remove_with_links(&self, ids: &[NodeId]) -> Vec<Arc<Link>> {
         let mut levels = lock(&self.known);
         ids.iter().for_each(|id| levels.forget(*id));
         self.links.remove(ids)
@@ -124,7 +125,7 @@ impl PeerLevels {
     /// The level of this node, or a peer's last known level. `None` if the peer has never
     /// connected.
     #[must_use]
-    pub fn of(&self, id: u64) -> Option<u8> {
+    pub fn of(&self, id: NodeId) -> Option<u8> {
         lock(&self.known).of(id)
     }
 
@@ -137,7 +138,7 @@ impl PeerLevels {
         request: Payload,
         members: &Members,
         store_format: u8,
-    ) -> Result<Payload, u64> {
+    ) -> Result<Payload, NodeId> {
         lock(&self.known).negotiate_format(request, members, store_format)
     }
 
@@ -154,8 +155,10 @@ impl PeerLevels {
 
     /// Whether a node is known to be too old for the entries in the log.
     #[must_use]
-    pub fn is_too_old(&self, node: NodeId) -> bool {
-        lock(&self.known).check(node.0).is_err()
+    pub fn is_too_old(&self, node: ReplicaId) -> bool {
+        lock(&self.known)
+            .check(NodeId::of_main_replica(node))
+            .is_err()
     }
 
     /// Locks out the Raftwerk versions that are too old to read these entries. Such a version can
@@ -189,14 +192,17 @@ mod tests {
     async fn unsupported_peer_is_told_upgrade_path() {
         let harness = harness();
         let levels = &harness.peers.levels;
-        assert_eq!(levels.of(2), None);
+        assert_eq!(levels.of(NodeId(2)), None);
         let mut headers = HeaderMap::new();
         // A peer without the level header runs the first release, which is too old.
-        assert!(levels.on_handshake(2, &headers).is_err());
+        assert!(levels.on_handshake(NodeId(2), &headers).is_err());
         // Level 5 is below the oldest supported level, so the error names a commit to upgrade to
         // first.
         headers.insert(LEVEL_HEADER, 5.into());
-        let message = levels.on_handshake(2, &headers).unwrap_err().to_string();
+        let message = levels
+            .on_handshake(NodeId(2), &headers)
+            .unwrap_err()
+            .to_string();
         assert!(message.contains("(d4c2f89d) first"), "{message}");
         assert_eq!(
             crate::handshake::truncate_reason(&message),
@@ -206,7 +212,7 @@ mod tests {
 
         // Level 5 stays recorded for the rejected peer, but must not block writes. They use the
         // oldest supported format. The store is new, so it has applied no request of any format.
-        let members = Members::of_voters([1, 2, 3].map(NodeId));
+        let members = Members::of_voters([1, 2, 3].map(ReplicaId));
         let put = Request::from(Command::put("x", "1")).encode();
         let store_format = 0;
         let entry = levels
@@ -216,10 +222,10 @@ mod tests {
 
         // The peer is upgraded to the oldest supported level, and then to this node's level.
         headers.insert(LEVEL_HEADER, u16::from(MIN_PEER_LEVEL).into());
-        assert_eq!(levels.on_handshake(2, &headers), Ok(()));
+        assert_eq!(levels.on_handshake(NodeId(2), &headers), Ok(()));
         levels.add_to(&mut headers);
-        assert_eq!(levels.on_handshake(2, &headers), Ok(()));
-        assert_eq!(levels.of(2), Some(LEVEL));
+        assert_eq!(levels.on_handshake(NodeId(2), &headers), Ok(()));
+        assert_eq!(levels.of(NodeId(2)), Some(LEVEL));
     }
 
     #[test]
@@ -230,9 +236,9 @@ mod tests {
         let identity = Identity {
             format: FORMAT,
             cluster: "ab".to_string(),
-            node: 1,
+            node: NodeId(1),
             disk: "1".to_string(),
-            initial_members: vec![1],
+            initial_members: vec![NodeId(1)],
         };
         lock().write_identity(&identity).unwrap();
         // Any entry in a newer format will do. A session's request that is encoded with a `Detail`

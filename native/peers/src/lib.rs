@@ -77,10 +77,11 @@ use groups::Groups;
 use link::Link;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_wire::ids::NodeId;
 
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::{Members, NodeId, Timing};
+use raftwerk_core::{Members, Timing};
 use raftwerk_disk::identity::Addresses;
 use raftwerk_net::client::Client;
 use raftwerk_wire::frame::PeerHello;
@@ -132,9 +133,9 @@ pub struct PeersConfig {
     /// The Raft timing, from which backoffs and timeouts are derived.
     pub timing: Timing,
     /// The address of each member.
-    pub urls: BTreeMap<u64, PeerUrl>,
+    pub urls: BTreeMap<NodeId, PeerUrl>,
     /// Addresses that a previous run learned, for members that have moved.
-    pub moved: BTreeMap<u64, PeerUrl>,
+    pub moved: BTreeMap<NodeId, PeerUrl>,
     /// This node's [`flags`] that must match on all nodes.
     pub flags: String,
     /// Persistent peer metadata.
@@ -150,8 +151,8 @@ pub struct PeersConfig {
 impl Peers {
     /// The peer URL of any known node, including this one.
     #[must_use]
-    pub fn address(&self, node: u64) -> Option<PeerUrl> {
-        if node == self.hello.node.0 {
+    pub fn address(&self, node: NodeId) -> Option<PeerUrl> {
+        if node == self.hello.node {
             PeerUrl::parse(&self.hello.url).ok()
         } else {
             self.links.url(node)
@@ -161,7 +162,7 @@ impl Peers {
     /// Builds the peer state without opening any connection. All parts log in the caller's span.
     #[must_use]
     pub fn new(config: PeersConfig) -> Peers {
-        let me = config.hello.node.0;
+        let me = config.hello.node;
         let flags = config.flags;
         let mut moved = config.moved;
         let settings = config.settings;
@@ -242,9 +243,9 @@ impl Peers {
     }
 
     /// Adds a peer and starts dialing it. Does nothing if the peer is already known.
-    pub fn add_peer(self: &Arc<Self>, id: u64, url: &PeerUrl) -> Result<(), TooManyPeers> {
+    pub fn add_peer(self: &Arc<Self>, id: NodeId, url: &PeerUrl) -> Result<(), TooManyPeers> {
         // Node IDs start at 1, so 0 never names a peer.
-        if id == 0 || id == self.hello.node.0 || self.links.find(id).is_some() {
+        if id == NodeId(0) || id == self.hello.node || self.links.find(id).is_some() {
             return Ok(());
         }
         self.dial(self.links.add(id, url)?);
@@ -271,8 +272,8 @@ impl Peers {
     }
 
     /// From now on, stays connected to only these nodes, and forgets all others.
-    pub fn serve_only(self: &Arc<Self>, nodes: BTreeSet<u64>) {
-        let forgotten: Vec<u64> = self.links.ids().filter(|id| !nodes.contains(id)).collect();
+    pub fn serve_only(self: &Arc<Self>, nodes: BTreeSet<NodeId>) {
+        let forgotten: Vec<NodeId> = self.links.ids().filter(|id| !nodes.contains(id)).collect();
         let have_members_changed = self.contacts.restrict_to(nodes);
         for removed in self.drop_links(&forgotten) {
             info!(parent: &self.span, "forgetting node {}, which is not a member", removed.id);
@@ -283,7 +284,7 @@ impl Peers {
     }
 
     /// Stops dialing these nodes, and forgets their links and feature levels. Returns the links.
-    fn drop_links(&self, ids: &[u64]) -> Vec<Arc<Link>> {
+    fn drop_links(&self, ids: &[NodeId]) -> Vec<Arc<Link>> {
         let removed = self.levels.remove_with_links(ids);
         for link in &removed {
             self.tasks.abort_dialer(link.id);
@@ -317,14 +318,14 @@ impl Peers {
     #[must_use]
     pub fn nodes(&self) -> Members {
         let members = self.roster.members();
-        let ids = members.unwrap_or_else(|| self.links.ids().chain([self.hello.node.0]).collect());
-        Members::of_voters(ids.into_iter().map(NodeId))
+        let ids = members.unwrap_or_else(|| self.links.ids().chain([self.hello.node]).collect());
+        Members::of_voters(ids.into_iter().map(NodeId::main_replica))
     }
 
     /// Returns whether a peer is connected, and the reason if it is not. For a connected peer, the
     /// message describes mismatched flags, if any.
     #[must_use]
-    pub fn connection_state(&self, id: u64) -> (bool, Option<String>) {
+    pub fn connection_state(&self, id: NodeId) -> (bool, Option<String>) {
         let Some(link) = self.links.find(id) else {
             let reason = "this node does not know its address";
             return (false, Some(reason.to_string()));

@@ -4,6 +4,7 @@ use crate::address::PeerAddress;
 use crate::limits::PEER_BULK_FRAMES;
 use crate::lock;
 use crate::queue::Queue;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -20,7 +21,7 @@ const STARTUP_GRACE: Duration = Duration::from_secs(30);
 
 /// The outgoing connection to one peer.
 pub(crate) struct Link {
-    pub id: u64,
+    pub id: NodeId,
     address: Mutex<PeerAddress>,
     queue: Mutex<Queue>,
     /// Snapshot chunks and their acknowledgments, which are sent only when no Raft message is
@@ -45,7 +46,7 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub fn new(id: u64, address: PeerAddress, span: Span) -> Link {
+    pub fn new(id: NodeId, address: PeerAddress, span: Span) -> Link {
         Link {
             id,
             address: Mutex::new(address),

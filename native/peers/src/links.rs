@@ -12,6 +12,7 @@ use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::Message;
 use raftwerk_wire::frame;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::LeaderReport;
@@ -29,13 +30,13 @@ const MAX_PEERS: usize = 64;
 #[error("the limit of {MAX_PEERS} peers is reached")]
 pub struct TooManyPeers;
 
-type ById = BTreeMap<u64, Arc<Link>>;
+type ById = BTreeMap<NodeId, Arc<Link>>;
 
 /// The outgoing connections of a node.
 pub struct Links {
     by_id: RwLock<ById>,
     /// The peers whose links are cut by fault injection. Lock this before `by_id`.
-    cuts: Mutex<BTreeSet<u64>>,
+    cuts: Mutex<BTreeSet<NodeId>>,
     /// Lock this last.
     history: Mutex<LinkHistory>,
     groups: Arc<Groups>,
@@ -46,7 +47,7 @@ pub struct Links {
 
 impl Links {
     pub(crate) fn new(
-        addresses: impl Iterator<Item = (u64, PeerAddress)>,
+        addresses: impl Iterator<Item = (NodeId, PeerAddress)>,
         groups: Arc<Groups>,
         observer: Arc<Observer>,
         metrics: Arc<Metrics>,
@@ -79,7 +80,7 @@ impl Links {
         self.metrics.connected.set(connected.count() as u64);
     }
 
-    pub(crate) fn find(&self, id: u64) -> Option<Arc<Link>> {
+    pub(crate) fn find(&self, id: NodeId) -> Option<Arc<Link>> {
         self.by_id().get(&id).cloned()
     }
 
@@ -92,29 +93,29 @@ impl Links {
     }
 
     /// IDs of all peers.
-    pub fn ids(&self) -> impl Iterator<Item = u64> {
+    pub fn ids(&self) -> impl Iterator<Item = NodeId> {
         self.all().into_iter().map(|link| link.id)
     }
 
     /// URL of a peer.
     #[must_use]
-    pub fn url(&self, id: u64) -> Option<PeerUrl> {
+    pub fn url(&self, id: NodeId) -> Option<PeerUrl> {
         self.find(id).map(|link| link.url())
     }
 
     /// The URL to show for a peer. It keeps its host name while [`Self::url`] is an IP address.
     #[must_use]
-    pub fn published_url(&self, id: u64) -> Option<PeerUrl> {
+    pub fn published_url(&self, id: NodeId) -> Option<PeerUrl> {
         self.find(id).map(|link| link.published_url())
     }
 
     /// Checks that the peer `id` already has a link, or that one more link can be added.
-    pub fn check_capacity_for(&self, id: u64) -> Result<(), TooManyPeers> {
+    pub fn check_capacity_for(&self, id: NodeId) -> Result<(), TooManyPeers> {
         check_capacity(&self.by_id(), id)
     }
 
     /// The link to a peer, which is added if there is none.
-    pub(crate) fn add(&self, id: u64, url: &PeerUrl) -> Result<Arc<Link>, TooManyPeers> {
+    pub(crate) fn add(&self, id: NodeId, url: &PeerUrl) -> Result<Arc<Link>, TooManyPeers> {
         let mut links = self.by_id_mut();
         check_capacity(&links, id)?;
         let new = Link::new(id, PeerAddress::new(url.clone(), None), self.span.clone());
@@ -122,16 +123,16 @@ impl Links {
     }
 
     /// Removes the links to these nodes, and returns them.
-    pub(crate) fn remove(&self, ids: &[u64]) -> Vec<Arc<Link>> {
+    pub(crate) fn remove(&self, ids: &[NodeId]) -> Vec<Arc<Link>> {
         let mut links = self.by_id_mut();
         for id in ids {
-            lock(&self.history).record(*id, Instant::now(), None);
+            lock(&self.history).record(id.0, Instant::now(), None);
         }
         ids.iter().filter_map(|id| links.remove(id)).collect()
     }
 
     /// Sends a message, best effort: it is queued or dropped at once.
-    pub fn send(&self, group: u32, serial: u64, message: Message) {
+    pub fn send(&self, group: GroupId, serial: u64, message: Message) {
         let to = self.groups.node_of(group, message.to);
         let outgoing = Outgoing::new(group, serial, message);
         let Some(link) = self.find(to) else {
@@ -152,7 +153,7 @@ impl Links {
     }
 
     /// Queues a low-priority frame for a peer. It is dropped if the peer is not connected.
-    pub fn send_bulk(&self, to: u64, frame: Vec<u8>) {
+    pub fn send_bulk(&self, to: NodeId, frame: Vec<u8>) {
         let Some(link) = self.find(to) else { return };
         if !self.is_cut(to) && link.is_up() {
             link.push_bulk(frame);
@@ -193,7 +194,7 @@ impl Links {
     fn record_state(&self, link: &Link, since: Instant) {
         let cuts = lock(&self.cuts);
         let is_up = link.is_up() && !cuts.contains(&link.id);
-        lock(&self.history).record(link.id, since, Some(is_up));
+        lock(&self.history).record(link.id.0, since, Some(is_up));
     }
 
     pub(crate) fn on_connected(&self, link: &Link) {
@@ -228,17 +229,17 @@ impl Links {
     }
 
     /// Changes the set of cut peers. To simulate a partition, this node drops all messages to them.
-    pub fn cut(&self, change: impl FnOnce(&mut BTreeSet<u64>)) {
+    pub fn cut(&self, change: impl FnOnce(&mut BTreeSet<NodeId>)) {
         let to: Vec<u64> = {
             let mut cuts = lock(&self.cuts);
             change(&mut cuts);
             cuts.retain(|peer| self.find(*peer).is_some());
-            cuts.iter().copied().collect()
+            cuts.iter().map(|node| node.0).collect()
         };
         for link in self.all() {
             self.record_state(&link, Instant::now());
         }
-        for link in to.iter().filter_map(|peer| self.find(*peer)) {
+        for link in to.iter().filter_map(|peer| self.find(NodeId(*peer))) {
             let waiting = link.queue().clear();
             link.bulk().clear();
             for outgoing in waiting {
@@ -253,16 +254,16 @@ impl Links {
 
     /// The peers to which this node sends nothing.
     #[must_use]
-    pub fn cuts(&self) -> Vec<u64> {
+    pub fn cuts(&self) -> Vec<NodeId> {
         lock(&self.cuts).iter().copied().collect()
     }
 
-    fn is_cut(&self, to: u64) -> bool {
+    fn is_cut(&self, to: NodeId) -> bool {
         lock(&self.cuts).contains(&to)
     }
 }
 
-fn check_capacity(links: &ById, id: u64) -> Result<(), TooManyPeers> {
+fn check_capacity(links: &ById, id: NodeId) -> Result<(), TooManyPeers> {
     if links.contains_key(&id) || links.len() < MAX_PEERS {
         return Ok(());
     }
@@ -271,15 +272,16 @@ fn check_capacity(links: &ById, id: u64) -> Result<(), TooManyPeers> {
 
 #[cfg(test)]
 mod tests {
+    use raftwerk_wire::ids::NodeId;
     use std::sync::Barrier;
 
     #[tokio::test]
     async fn connected_gauge_counts_simultaneous_connections() {
         let harness = crate::snapshot_transfer::tests::harness();
         let links = &harness.peers.links;
-        let url = links.url(2).unwrap();
+        let url = links.url(NodeId(2)).unwrap();
         // With many links and threads, a thread is likely to be preempted while it counts.
-        let added = Vec::from_iter((10..60).map(|id| links.add(id, &url).unwrap()));
+        let added = Vec::from_iter((10..60).map(|id| links.add(NodeId(id), &url).unwrap()));
         let reconnecting = &added[..8];
         let barrier = Barrier::new(reconnecting.len());
         let gauges_seen_by = |link| {
@@ -306,7 +308,7 @@ mod tests {
     #[tokio::test]
     async fn peer_with_different_flags_is_not_reported_as_stopped() {
         let harness = crate::snapshot_transfer::tests::harness();
-        let link = harness.peers.links.find(2).unwrap();
+        let link = harness.peers.links.find(NodeId(2)).unwrap();
         let mismatch = "--lease-reads on".to_string();
         for (flag_mismatch, expected_events) in [(None, 1), (Some(mismatch), 0)] {
             link.set_flag_mismatch(flag_mismatch);

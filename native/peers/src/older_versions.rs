@@ -3,6 +3,7 @@
 use crate::records::PeerRecords;
 use raftwerk_disk::identity::Levels;
 use raftwerk_node::admission::{FIRST_LEVEL, UsedIds};
+use raftwerk_wire::ids::NodeId;
 
 impl PeerRecords {
     /// The first release did not record feature levels. Every peer that it knew ran that release
@@ -21,7 +22,7 @@ impl PeerRecords {
         let mut ids = self.initial_members();
         ids.extend(self.admission().known_peers());
         let mut used = UsedIds::default();
-        used.add(ids.into_iter().map(|id| [id, id]));
+        used.add(ids.into_iter().map(|NodeId(id)| [id, id]));
         // If this fails, the next start does it again.
         let _ = self.save_used_ids(|| used.clone());
         used
@@ -47,7 +48,10 @@ mod tests {
         write("peers.json", r#"{"2":"5","4":"6"}"#);
         // Nodes 1 to 3 are the initial members, and node 4 is a known peer.
         assert_eq!(open().used_ids().0, [[1, 4]]);
-        assert_eq!(open().levels(), [(2, FIRST_LEVEL), (4, FIRST_LEVEL)].into());
+        assert_eq!(
+            open().levels(),
+            [(NodeId(2), FIRST_LEVEL), (NodeId(4), FIRST_LEVEL)].into()
+        );
         // The first call has saved the used IDs, so a peer that appears later is not added.
         write("peers.json", r#"{"2":"5","4":"6","9":"7"}"#);
         assert_eq!(

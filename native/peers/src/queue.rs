@@ -4,6 +4,7 @@ use crate::limits::{PEER_QUEUE_BYTES, PEER_QUEUE_MESSAGES};
 use raftwerk_channels::inbox::message_bytes;
 use raftwerk_core::{Body, Message};
 use raftwerk_disk::wal::MAIN;
+use raftwerk_wire::ids::GroupId;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub struct Outgoing {
     /// The sender's group ID.
-    pub group: u32,
+    pub group: GroupId,
     /// A serial number that identifies the message in the observe stream.
     pub serial: u64,
     /// The Raft message.
@@ -24,7 +25,7 @@ pub struct Outgoing {
 impl Outgoing {
     /// A message that is queued now.
     #[must_use]
-    pub fn new(group: u32, serial: u64, message: Message) -> Outgoing {
+    pub fn new(group: GroupId, serial: u64, message: Message) -> Outgoing {
         let bytes = message_bytes(&message);
         Outgoing {
             group,
@@ -107,13 +108,14 @@ impl Queue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_core::{ClusterId, Entry, EntryBody, Index, Lane, LogId, NodeId, Round, Term};
+    use raftwerk_core::{ClusterId, Entry, EntryBody, Index, Lane, LogId, Round, Term};
+    use raftwerk_wire::ids::ReplicaId;
 
     fn message(body: Body) -> Message {
         Message {
             cluster: ClusterId(1),
-            from: NodeId(1),
-            to: NodeId(2),
+            from: ReplicaId(1),
+            to: ReplicaId(2),
             term: Term(1),
             body,
         }

@@ -10,6 +10,7 @@ use raftwerk_disk::identity::{
     Addresses, DATA_LOSS_FILE, DataDir, DataError, FORMAT, Identity, Levels,
 };
 use raftwerk_node::admission::{Admission, Exclusion, PeerDiskIds, UsedIds};
+use raftwerk_wire::ids::NodeId;
 use std::io;
 use std::ops::Deref;
 use std::sync::Mutex;
@@ -138,7 +139,7 @@ impl PeerRecords {
     }
 
     /// The cluster's initial members.
-    pub(crate) fn initial_members(&self) -> Vec<u64> {
+    pub(crate) fn initial_members(&self) -> Vec<NodeId> {
         let identity = lock(&self.identity);
         identity
             .as_ref()
@@ -197,9 +198,10 @@ impl PeerRecords {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_core::{LogId, Members, NodeId};
+    use raftwerk_core::{LogId, Members};
     use raftwerk_disk::identity::MAX_FILE_BYTES;
     use raftwerk_node::admission::MAX_KNOWN_PEERS;
+    use raftwerk_wire::ids::ReplicaId;
 
     /// The largest possible records must stay within the file size limit, or the next start could
     /// not read them.
@@ -213,7 +215,7 @@ mod tests {
         let disk_ids = ids
             .clone()
             .take(MAX_KNOWN_PEERS)
-            .map(|id| (id, format!("{id:016x}")));
+            .map(|id| (NodeId(id), format!("{id:016x}")));
         let mut used = UsedIds::default();
         used.add(ids.map(|id| [id, id]));
         let records = open();
@@ -222,12 +224,12 @@ mod tests {
             .write("peers.json", &disk_ids.collect::<PeerDiskIds>())
             .unwrap();
         records.save_used_ids(|| used.clone()).unwrap();
-        let peer = 2;
+        let peer = NodeId(2);
         let feature_level = 3;
         let levels = Levels::from([(peer, feature_level)]);
         records.save_levels(|| levels.clone()).unwrap();
         // A record that would exceed the limit is rejected, and is not written.
-        let oversized = Addresses::from([(1, "x".repeat(MAX_FILE_BYTES as usize))]);
+        let oversized = Addresses::from([(NodeId(1), "x".repeat(MAX_FILE_BYTES as usize))]);
         assert!(
             records
                 .save_addresses(|| oversized)
@@ -250,7 +252,7 @@ mod tests {
         assert_eq!(records.dir.members(), None);
         let members = |index, voters: &[u64]| Membership {
             id: LogId::new(1, index),
-            members: Members::of_voters(voters.iter().copied().map(NodeId)),
+            members: Members::of_voters(voters.iter().copied().map(ReplicaId)),
         };
         let older = members(4, &[1]);
         let newer = members(9, &[1, 2, 3]);

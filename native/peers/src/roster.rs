@@ -3,14 +3,15 @@
 use crate::lock;
 use crate::tasks::Tasks;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::{Members, Membership, NodeId};
+use raftwerk_core::{Members, Membership};
 use raftwerk_node::admission::UsedIds;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 /// What node `me` knows about current and former members.
 pub struct Roster {
-    me: u64,
+    me: NodeId,
     known: Mutex<Known>,
     settings: Arc<LocalSettings>,
     tasks: Arc<Tasks>,
@@ -18,16 +19,16 @@ pub struct Roster {
 
 #[derive(Default)]
 struct Known {
-    members: Option<BTreeSet<u64>>,
+    members: Option<BTreeSet<NodeId>>,
     used: UsedIds,
     /// Members that have reported their used IDs. The others may know of members that joined and
     /// left while this node was away.
-    id_reporters: BTreeSet<u64>,
+    id_reporters: BTreeSet<NodeId>,
 }
 
 impl Roster {
     pub(crate) fn new(
-        me: u64,
+        me: NodeId,
         used: UsedIds,
         settings: Arc<LocalSettings>,
         tasks: Arc<Tasks>,
@@ -46,7 +47,7 @@ impl Roster {
 
     /// The newest committed members, if this node knows any.
     #[must_use]
-    pub fn members(&self) -> Option<BTreeSet<u64>> {
+    pub fn members(&self) -> Option<BTreeSet<NodeId>> {
         lock(&self.known).members.clone()
     }
 
@@ -60,7 +61,7 @@ impl Roster {
     /// still knows the members if its log is found corrupt at startup.
     pub fn set_membership(&self, membership: Membership) {
         let ids = membership.members.all().into_iter().map(|node| node.0);
-        lock(&self.known).members = Some(ids.collect());
+        lock(&self.known).members = Some(ids.map(NodeId).collect());
         self.tasks
             .save_in_background(move |records| records.save_membership(&membership));
     }
@@ -81,12 +82,12 @@ impl Roster {
 
     /// Marks the IDs of these committed members as used.
     pub fn mark_ids_used(self: &Arc<Self>, members: &Members) {
-        let single_id_range = |node: NodeId| [node.0, node.0];
+        let single_id_range = |node: ReplicaId| [node.0, node.0];
         self.add_used(members.all().into_iter().map(single_id_range));
     }
 
     /// Merges the used IDs that another node has reported, as inclusive ranges.
-    pub(crate) fn merge_reported_ids(self: &Arc<Self>, node: u64, ranges: Vec<[u64; 2]>) {
+    pub(crate) fn merge_reported_ids(self: &Arc<Self>, node: NodeId, ranges: Vec<[u64; 2]>) {
         // An empty list comes from a version that does not track used IDs, and is not a report.
         if !ranges.is_empty() {
             lock(&self.known).id_reporters.insert(node);

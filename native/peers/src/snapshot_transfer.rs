@@ -13,10 +13,11 @@ use crate::tasks::Tasks;
 use crate::{Links, lock};
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::{Lane, NodeId, SnapshotMeta, Streamed};
+use raftwerk_core::{Lane, SnapshotMeta, Streamed};
 use raftwerk_disk::limits::FILE_CHECK_INTERVAL;
 use raftwerk_disk::wal::open_shared;
 use raftwerk_wire::frame::{Chunk, ChunkAck};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::snapshot::{
     MAX_HEADER_BYTES, SnapshotFileError, SnapshotHasher, SnapshotHeader,
 };
@@ -40,10 +41,10 @@ const ACK_QUEUE_LEN: usize = 16;
 /// The snapshots that this node is sending.
 pub struct SnapshotTransfers {
     /// The running transfers, by group and node.
-    transfers: Mutex<BTreeMap<(u32, u64), RunningTransfer>>,
+    transfers: Mutex<BTreeMap<(GroupId, NodeId), RunningTransfer>>,
     links: Arc<Links>,
     groups: Arc<Groups>,
-    node: u64,
+    node: NodeId,
     /// Provides the diverged replicas, and range names for log messages.
     settings: Arc<LocalSettings>,
     tasks: Arc<Tasks>,
@@ -68,11 +69,11 @@ impl Drop for RunningTransfer {
 /// A snapshot that is being sent, and its receiver.
 #[derive(Clone)]
 struct Transfer {
-    group: u32,
+    group: GroupId,
     /// The receiver's ID in its group. In a range (shard), this is a replica ID, not a node ID.
-    member: NodeId,
+    member: ReplicaId,
     /// The node that hosts that member.
-    to: u64,
+    to: NodeId,
     /// The leader's replication session with that member.
     lane: Lane,
     meta: SnapshotMeta,
@@ -108,7 +109,7 @@ enum TransferError {
 
 impl SnapshotTransfers {
     pub(crate) fn new(
-        node: u64,
+        node: NodeId,
         links: Arc<Links>,
         groups: Arc<Groups>,
         settings: Arc<LocalSettings>,
@@ -132,8 +133,8 @@ impl SnapshotTransfers {
     /// `paths`: its final path, or the temporary one that it has while it is being installed.
     pub fn start(
         self: &Arc<Self>,
-        group: u32,
-        member: NodeId,
+        group: GroupId,
+        member: ReplicaId,
         lane: Lane,
         meta: SnapshotMeta,
         paths: [PathBuf; 2],
@@ -158,7 +159,7 @@ impl SnapshotTransfers {
     }
 
     /// Aborts the transfers of a group that this node no longer leads.
-    pub fn abort_group(&self, group: u32) {
+    pub fn abort_group(&self, group: GroupId) {
         lock(&self.transfers).retain(|(transfer_group, _), _| *transfer_group != group);
     }
 
@@ -168,7 +169,7 @@ impl SnapshotTransfers {
 
     /// Passes a peer's acknowledgment to its transfer, unless it belongs to another replication
     /// session (`lane`).
-    pub(crate) fn on_ack(&self, from: u64, ack: ChunkAck) {
+    pub(crate) fn on_ack(&self, from: NodeId, ack: ChunkAck) {
         if let Some(running) = lock(&self.transfers).get(&(ack.group, from))
             && running.lane == ack.lane
         {
@@ -230,7 +231,7 @@ impl SnapshotTransfers {
         self.groups.report(group, report);
     }
 
-    fn is_diverged(&self, group: u32) -> bool {
+    fn is_diverged(&self, group: GroupId) -> bool {
         self.groups
             .local_id(group, self.node)
             .is_some_and(|replica| self.settings.is_diverged(group, replica))

@@ -3,6 +3,7 @@
 use crate::lock;
 use crate::records::PeerRecords;
 use raftwerk_disk::identity::DataError;
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::runtime::Handle;
@@ -23,7 +24,7 @@ pub(crate) struct Tasks {
 #[derive(Default)]
 struct Running {
     runtime: Option<Handle>,
-    dialers: BTreeMap<u64, JoinHandle<()>>,
+    dialers: BTreeMap<NodeId, JoinHandle<()>>,
     /// The address discovery task.
     discovery: Option<JoinHandle<()>>,
 }
@@ -57,7 +58,7 @@ impl Tasks {
     }
 
     /// Starts the task that dials a peer, aborting any earlier one.
-    pub fn start_dialer(&self, id: u64, dialer: impl Future<Output = ()> + Send + 'static) {
+    pub fn start_dialer(&self, id: NodeId, dialer: impl Future<Output = ()> + Send + 'static) {
         let mut running = lock(&self.running);
         if let Some(runtime) = running.runtime.clone()
             && let Some(previous) = running.dialers.insert(id, runtime.spawn(dialer))
@@ -66,7 +67,7 @@ impl Tasks {
         }
     }
 
-    pub fn abort_dialer(&self, id: u64) {
+    pub fn abort_dialer(&self, id: NodeId) {
         if let Some(task) = lock(&self.running).dialers.remove(&id) {
             task.abort();
         }

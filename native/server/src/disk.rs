@@ -16,7 +16,7 @@ use crate::options::{NodeOptions, ValidOptions};
 use bootstrap::bootstrap_wal;
 use messages::{REPAIRED, bootstrap_message, loss_error};
 use raftwerk_channels::error::NodeError;
-use raftwerk_core::{Condition, NodeId};
+use raftwerk_core::Condition;
 use raftwerk_disk::boot::OtherNodes;
 use raftwerk_disk::evidence::{Evidence, LOG_DELETED};
 use raftwerk_disk::identity::{self, DataDir, Identity, snapshot_dir_name};
@@ -25,6 +25,7 @@ use raftwerk_disk::recover::switch;
 use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, TornTail, Wal, WalError, free_reserve};
 use raftwerk_node::admission::StartState;
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::record::{FORMAT, FileIdentity};
 use std::collections::BTreeMap;
@@ -43,9 +44,9 @@ pub struct Disk {
     /// The stored state of the cluster-wide group `main`.
     pub main: GroupDisk,
     /// The URLs of the peers, from the options and from earlier runs.
-    pub urls: BTreeMap<u64, PeerUrl>,
+    pub urls: BTreeMap<NodeId, PeerUrl>,
     /// The stored URL of each peer for which the options give a different one.
-    pub moved: BTreeMap<u64, PeerUrl>,
+    pub moved: BTreeMap<NodeId, PeerUrl>,
     /// An earlier run learned that the node was removed from the cluster.
     pub removed: bool,
     /// Whether the node starts without Raft state. Such a node is either new or has lost its data,
@@ -88,7 +89,7 @@ impl Disk {
         // If the log is corrupt, the repair must know whether another node could restore the lost
         // entries.
         let others = OtherNodes {
-            me: NodeId(options.id),
+            me: options.id.main_replica(),
             recorded_membership: dir.members(),
             has_peer_addresses: urls.len() > 1,
         };
@@ -143,7 +144,7 @@ impl Disk {
     pub fn hello(&self, options: &NodeOptions, checked: &ValidOptions, boot: u64) -> PeerHello {
         PeerHello {
             cluster: options.cluster,
-            node: NodeId(options.id),
+            node: options.id,
             boot,
             disk: self.identity.disk_id(),
             // The recipient is filled in for each connection.
@@ -243,7 +244,7 @@ fn open_log(
     let file_identity = FileIdentity {
         format: FORMAT,
         cluster: options.cluster,
-        node: NodeId(options.id),
+        node: options.id,
     };
     let mut was_corrupt = false;
     let mut open = || -> Result<_, WalError> {
@@ -295,7 +296,7 @@ fn open_log(
 }
 
 /// URLs by node id.
-type Urls = BTreeMap<u64, PeerUrl>;
+type Urls = BTreeMap<NodeId, PeerUrl>;
 
 /// Merges the URLs from the options with those that earlier runs stored in `addresses.json`.
 ///

@@ -42,6 +42,7 @@ use raftwerk_node::Node;
 use raftwerk_node::node::{AttemptId, MAIN, NodeConfig};
 use raftwerk_node::settings::Settings;
 use raftwerk_peers::Peers;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::record::Replica;
 use std::collections::{BTreeSet, VecDeque};
 use std::pin::pin;
@@ -101,7 +102,7 @@ impl EventLoop {
     pub fn new(
         options: NodeConfig,
         main: ReplicaParts,
-        ranges: Vec<(u32, Replica)>,
+        ranges: Vec<(GroupId, Replica)>,
         channels: Channels,
     ) -> EventLoop {
         let mut node = Node::new(options);

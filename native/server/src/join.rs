@@ -28,6 +28,7 @@ use raftwerk_node::admission::joining::{UrlTaken, check_id, check_url};
 use raftwerk_peers::Peers;
 use raftwerk_peers::seeds::{self, Seed};
 use raftwerk_wire::client::{MemberChange, Problem, Status};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
@@ -312,7 +313,7 @@ async fn check_cluster(
 async fn add(
     client: &Client,
     seed: &Seed,
-    id: u64,
+    id: NodeId,
     url: &str,
     body: Vec<u8>,
 ) -> Result<(), AddError> {
@@ -387,7 +388,7 @@ mod tests {
         other.set_nonblocking(true).expect("a socket");
         let address = other.local_addr().expect("bound");
         let data = dir.path().to_path_buf();
-        let mut options = NodeOptions::new(4, data, ClusterId(1), Vec::new());
+        let mut options = NodeOptions::new(NodeId(4), data, ClusterId(1), Vec::new());
         options.join = vec![format!("http://{address}")];
         assert_eq!(
             fetch_cluster_info(

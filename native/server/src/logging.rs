@@ -9,6 +9,7 @@ mod line;
 use crate::limits::{LOG_FLUSH_TIMEOUT, LOG_LINES};
 use clap::{Args, ValueEnum};
 use line::{Line, LogSource};
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use std::io::Write;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -74,14 +75,14 @@ pub fn flush() {
 
 /// The span for a node's log lines, enabled at every level. `id` is 0 until one is assigned.
 #[must_use]
-pub fn node(id: u64) -> Span {
-    error_span!(parent: None, "node", node = id)
+pub fn node(id: NodeId) -> Span {
+    error_span!(parent: None, "node", node = id.0)
 }
 
 /// The span for a range replica's log lines.
 #[must_use]
-pub fn replica(node: u64, range: &str, replica: u64) -> Span {
-    error_span!(parent: None, "replica", node, range, replica)
+pub fn replica(node: NodeId, range: &str, replica: ReplicaId) -> Span {
+    error_span!(parent: None, "replica", node = node.0, range, replica = replica.0)
 }
 
 /// Counts queued and dropped lines.

@@ -20,10 +20,11 @@ use clap::{Args, Command, FromArgMatches};
 use raftwerk_api::limits::MAX_NODE_ID;
 use raftwerk_api::{ApiOptions, PageFn};
 use raftwerk_core::autopilot::Policy;
-use raftwerk_core::{ClusterId, Config, Limits, NodeId, Span, Timing};
+use raftwerk_core::{ClusterId, Config, Limits, Span, Timing};
 use raftwerk_disk::limits::{RESERVE_BYTES, RESERVE_RECORDS};
 use raftwerk_net::tls::TlsOptions;
 use raftwerk_wire::entries::MAX_COMMAND_BYTES;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -50,11 +51,11 @@ pub struct NodeOptions {
     pub bootstrap: bool,
     /// Initial members, such as 1=host:port,2=host:port. Not needed on restart.
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = member)]
-    pub initial_cluster: Vec<(u64, String)>,
+    pub initial_cluster: Vec<(NodeId, String)>,
     /// Bootstrap with only this majority of the initial members, given by the bootstrap IDs in
     /// their logs. Use it only if the other initial members have never been started.
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = bootstrap_id)]
-    pub bootstrap_members: Vec<(u64, String)>,
+    pub bootstrap_members: Vec<(NodeId, String)>,
     /// Join a running cluster as a learner through these nodes. A host name expands to all its
     /// addresses; srv://DOMAIN or srv://DOMAIN@NAMESERVER expands to its SRV targets.
     #[arg(
@@ -125,7 +126,7 @@ pub struct NodeOptions {
 
     /// From `--id`, the data directory or the cluster. 0 until it is known.
     #[arg(skip)]
-    pub id: u64,
+    pub id: NodeId,
     /// From `--cluster`, the data directory or the cluster.
     #[arg(skip = ClusterId(0))]
     pub cluster: ClusterId,
@@ -159,9 +160,9 @@ pub struct NodeOptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterInfo {
     /// The IDs of the initial members.
-    pub initial_members: Vec<u64>,
+    pub initial_members: Vec<NodeId>,
     /// The URLs of the current members.
-    pub urls: Vec<(u64, String)>,
+    pub urls: Vec<(NodeId, String)>,
 }
 
 /// The default listen address, which only this machine can reach.
@@ -184,7 +185,12 @@ const MAX_DURATION_MS: u64 = 24 * 3_600_000;
 impl NodeOptions {
     /// Options with defaults for everything that has one.
     #[must_use]
-    pub fn new(id: u64, data: PathBuf, cluster: ClusterId, members: Vec<(u64, String)>) -> Self {
+    pub fn new(
+        id: NodeId,
+        data: PathBuf,
+        cluster: ClusterId,
+        members: Vec<(NodeId, String)>,
+    ) -> Self {
         let defaults =
             Self::augment_args(Command::new("node")).get_matches_from(["node", "--data=."]);
         NodeOptions {
@@ -202,7 +208,7 @@ impl NodeOptions {
     /// One message for each invalid option.
     pub fn check(&self) -> Result<ValidOptions, Vec<String>> {
         let mut errors = Vec::new();
-        if self.id == 0 || self.initial_cluster.iter().any(|(id, _)| *id == 0) {
+        if self.id == NodeId(0) || self.initial_cluster.iter().any(|(id, _)| *id == NodeId(0)) {
             errors.push("0 is not a valid node ID; IDs start at 1".to_string());
         }
         let uses_initial_cluster =
@@ -264,13 +270,13 @@ impl NodeOptions {
     }
 
     /// The first node ID that a JavaScript number cannot represent exactly.
-    fn oversized_id(&self) -> Option<u64> {
+    fn oversized_id(&self) -> Option<NodeId> {
         let named = self.initial_cluster.iter().map(|(id, _)| *id);
-        named.chain([self.id]).find(|id| *id > MAX_NODE_ID)
+        named.chain([self.id]).find(|id| id.0 > MAX_NODE_ID)
     }
 
     /// Validates the flags of an initial member, and returns the members' URLs.
-    fn check_initial_member(&self, errors: &mut Vec<String>) -> BTreeMap<u64, PeerUrl> {
+    fn check_initial_member(&self, errors: &mut Vec<String>) -> BTreeMap<NodeId, PeerUrl> {
         let mut urls = BTreeMap::new();
         for (id, text) in &self.initial_cluster {
             match PeerUrl::parse(text) {
@@ -315,7 +321,7 @@ impl NodeOptions {
     }
 
     /// Validates the flags of a joining node, and returns the members' URLs.
-    fn check_joining(&self, errors: &mut Vec<String>) -> BTreeMap<u64, PeerUrl> {
+    fn check_joining(&self, errors: &mut Vec<String>) -> BTreeMap<NodeId, PeerUrl> {
         if !self.initial_cluster.is_empty() {
             let message = "a joining node cannot be an initial member: use either --initial-cluster \
                        or --join";
@@ -350,7 +356,7 @@ impl NodeOptions {
     /// The configuration of the Raft core. `seed` initializes its random number generator.
     #[must_use]
     pub fn config(&self, seed: u64) -> Config {
-        let mut config = Config::server(NodeId(self.id), self.cluster, seed);
+        let mut config = Config::server(self.id.main_replica(), self.cluster, seed);
         // Use the protocol's maximum, not this node's limit for requests. A follower with a higher
         // limit may forward a larger request to this node.
         config.limits.command_bytes = MAX_COMMAND_BYTES as u64;
@@ -428,11 +434,11 @@ fn with_flags(reason: &str) -> String {
 }
 
 /// Parses `NODE=DISK`: a node ID, and the disk ID of its data directory.
-fn bootstrap_id(text: &str) -> Result<(u64, String), &'static str> {
+fn bootstrap_id(text: &str) -> Result<(NodeId, String), &'static str> {
     const EXPECTED: &str = "expected a bootstrap ID from a node's log, such as 1=6c0f2d9a51e84b37";
     let (node, disk) = text.trim().split_once('=').ok_or(EXPECTED)?;
     match (node.parse::<u64>(), u64::from_str_radix(disk, 16)) {
-        (Ok(node), Ok(disk)) => Ok((node, format!("{disk:016x}"))),
+        (Ok(node), Ok(disk)) => Ok((NodeId(node), format!("{disk:016x}"))),
         _ => Err(EXPECTED),
     }
 }
@@ -448,7 +454,7 @@ pub struct ValidOptions {
     /// The core's configuration. Its random seed is still a placeholder.
     pub config: Config,
     /// The URL of each member, including this node.
-    pub urls: BTreeMap<u64, PeerUrl>,
+    pub urls: BTreeMap<NodeId, PeerUrl>,
 }
 
 #[cfg(test)]
@@ -458,9 +464,9 @@ mod tests {
     fn options(id: u64, members: &[(u64, &str)]) -> NodeOptions {
         let members = members
             .iter()
-            .map(|(id, url)| (*id, (*url).to_string()))
+            .map(|(id, url)| (NodeId(*id), (*url).to_string()))
             .collect();
-        NodeOptions::new(id, PathBuf::from("unused"), ClusterId(7), members)
+        NodeOptions::new(NodeId(id), PathBuf::from("unused"), ClusterId(7), members)
     }
 
     #[test]

@@ -10,12 +10,13 @@ use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::{Condition, Config, Entry, NodeId};
+use raftwerk_core::{Condition, Config, Entry};
 use raftwerk_disk::boot::OtherNodes;
 use raftwerk_disk::identity::{generate_id, group_cluster_id, snapshot_dir_name};
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_peers::Peers;
 use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::record::Replica;
 use std::collections::BTreeMap;
@@ -38,7 +39,7 @@ pub struct Replicas {
     pub booted: UnboundedSender<ReplicaParts>,
     /// The name of each booted range, by group number, for logging its removal. By then, the range
     /// map no longer has the name if the range was merged into another.
-    pub names: Mutex<BTreeMap<u32, String>>,
+    pub names: Mutex<BTreeMap<GroupId, String>>,
 }
 
 impl Replicas {
@@ -80,7 +81,7 @@ impl Replicas {
     /// Replaces the log of a group.
     fn set_replica(
         &self,
-        group: u32,
+        group: GroupId,
         replica: Replica,
         entries: Vec<Entry>,
     ) -> Result<(), NodeError> {
@@ -91,11 +92,11 @@ impl Replicas {
 
     /// Boots a replica of `range` that already exists in the WAL. `id` is its replica ID, which is
     /// its Raft ID within the range's group, and differs from the node ID.
-    fn start(&self, range: &KeyRange, id: u64) -> Result<ReplicaParts, NodeError> {
+    fn start(&self, range: &KeyRange, id: ReplicaId) -> Result<ReplicaParts, NodeError> {
         let span = logging::replica(self.options.id, &range.name, id);
         let _span_guard = span.clone().entered();
         let config = Config {
-            id: NodeId(id),
+            id,
             cluster: group_cluster_id(self.options.cluster, range.group),
             // The autopilot manages only `main`. The range map decides the members of a range.
             autopilot: None,
@@ -111,7 +112,7 @@ impl Replicas {
             retention: self.options.api.bounds.retention(),
             inbox,
             observer: Arc::new(
-                Observer::new(id, self.boot, Arc::clone(&metrics)).without_history(),
+                Observer::new(id.0, self.boot, Arc::clone(&metrics)).without_history(),
             ),
             metrics,
             status: Status {
@@ -123,14 +124,14 @@ impl Replicas {
     }
 
     /// Reads the replica's log and snapshot, and repairs the log if the two disagree.
-    fn load(&self, range: &KeyRange, id: u64) -> Result<GroupDisk, NodeError> {
+    fn load(&self, range: &KeyRange, id: ReplicaId) -> Result<GroupDisk, NodeError> {
         let group = range.group;
         let log = &self.writers.log;
         let state = log.call(move |wal| Ok(wal.group(group).clone()));
         let state = state.map_err(|err| NodeError::disk(&err.to_string()))?;
         // Tells the repair whether another replica could restore lost entries.
         let others = OtherNodes {
-            me: NodeId(id),
+            me: id,
             recorded_membership: None,
             has_peer_addresses: range.replicas.len() > 1,
         };
@@ -155,7 +156,7 @@ impl Replicas {
 }
 
 /// Removes the snapshots of a group whose replica is gone.
-pub fn remove_snapshots(data: &Path, group: u32) -> Result<(), NodeError> {
+pub fn remove_snapshots(data: &Path, group: GroupId) -> Result<(), NodeError> {
     let dir = data.join(snapshot_dir_name(group));
     if !dir.exists() {
         return Ok(());

@@ -2,18 +2,25 @@
 
 use raftwerk_channels::members;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_core::Raft;
 use raftwerk_core::trace::Role;
-use raftwerk_core::{NodeId, Raft};
 use raftwerk_kv::Store;
 use raftwerk_node::comparison::GroupMember;
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::explain::{role_name, suspicion};
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The status of a node. `constant` holds the fields that never change; the caller fills in the
 /// connections. `was_suspect` is true if the log had lost entries at startup.
 #[must_use]
-pub fn status(constant: &Status, was_suspect: bool, raft: &Raft, store: &Store) -> Status {
+pub fn status(
+    constant: &Status,
+    was_suspect: bool,
+    raft: &Raft,
+    store: &Store,
+    node_of: impl Fn(ReplicaId) -> NodeId,
+) -> Status {
     let view = raft.view();
     // A log is suspect while it lacks entries that corruption has destroyed. `constant.disk`
     // describes the log as it was at startup, so add a note if it has recovered since.
@@ -32,12 +39,12 @@ pub fn status(constant: &Status, was_suspect: bool, raft: &Raft, store: &Store) 
         // The API spells roles with underscores, such as `pre_candidate`.
         role: role_name(view.role()).replace('-', "_"),
         term: view.term().0,
-        leader: view.leader().map(|node| node.0),
+        leader: view.leader().map(&node_of),
         last: view.last().index.0,
         commit: view.commit().0,
         applied: view.applied().0,
         revision: store.revision(),
-        members: member_list(raft),
+        members: member_list(raft, node_of),
         ..constant.clone()
     }
 }
@@ -48,13 +55,14 @@ pub const LOST_ENTRIES_MESSAGE: &str = "it has lost entries that it acknowledged
                           and start a new one with an ID that was never used";
 
 /// The current members. The caller fills in their URLs.
-fn member_list(raft: &Raft) -> Vec<MemberStatus> {
+fn member_list(raft: &Raft, node_of: impl Fn(ReplicaId) -> NodeId) -> Vec<MemberStatus> {
     let membership = raft.view().membership();
     // `broken` lists the peers that have lost entries which they acknowledged to this leader.
     let with_data_loss = raft.view().broken();
-    let mut members = membership.map_or_else(Vec::new, |config| members::list(&config.members));
+    let mut members =
+        membership.map_or_else(Vec::new, |config| members::list(&config.members, &node_of));
     for member in &mut members {
-        let has_lost_entries = with_data_loss.contains(&NodeId(member.id));
+        let has_lost_entries = with_data_loss.iter().any(|id| node_of(*id) == member.id);
         member.last_error = has_lost_entries.then(|| LOST_ENTRIES_MESSAGE.to_string());
     }
     members
@@ -67,10 +75,10 @@ pub fn group_members(raft: &Raft) -> Vec<GroupMember> {
         return Vec::new();
     };
     let peers = view.peers();
-    let member = |id: NodeId| {
+    let member = |id: ReplicaId| {
         let peer = peers.iter().find(|peer| peer.id == id);
         GroupMember {
-            id: id.0,
+            id,
             is_voter: membership.members.is_voter(id),
             // The leader is not among its own peers, and has its whole log.
             match_index: peer.map_or(view.last().index, |peer| peer.matched).0,

@@ -37,6 +37,7 @@ use raftwerk_peers::Peers;
 use raftwerk_peers::records::PeerRecords;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::PeerHello;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::record::Replica;
 use std::collections::BTreeMap;
@@ -251,7 +252,7 @@ impl SharedState {
             settings: Arc::default(),
             inbox: Arc::clone(&node.inbox),
             node: Arc::new(node),
-            observer: Arc::new(Observer::new(options.id, boot, Arc::clone(&metrics))),
+            observer: Arc::new(Observer::new(options.id.0, boot, Arc::clone(&metrics))),
             metrics,
             activity: Arc::default(),
             retention: options.api.bounds.retention(),
@@ -264,8 +265,8 @@ impl SharedState {
         &self,
         checked: &ValidOptions,
         hello: PeerHello,
-        urls: BTreeMap<u64, PeerUrl>,
-        moved: BTreeMap<u64, PeerUrl>,
+        urls: BTreeMap<NodeId, PeerUrl>,
+        moved: BTreeMap<NodeId, PeerUrl>,
         records: PeerRecords,
     ) -> Arc<Peers> {
         Arc::new(Peers::new(raftwerk_peers::PeersConfig {
@@ -343,7 +344,7 @@ impl SharedState {
 }
 
 /// Lists the range replicas that the WAL records, by group number.
-fn replicas_in_log(disk: &Disk) -> Vec<(u32, Replica)> {
+fn replicas_in_log(disk: &Disk) -> Vec<(GroupId, Replica)> {
     let ranges = disk.wal.groups().filter(|(group, _)| *group != MAIN);
     ranges.map(|(group, log)| (group, log.replica)).collect()
 }
@@ -351,7 +352,7 @@ fn replicas_in_log(disk: &Disk) -> Vec<(u32, Replica)> {
 /// Removes the snapshots of destroyed replicas, because a crash may have interrupted their removal.
 fn remove_leftover_snapshots(
     options: &NodeOptions,
-    replicas: &[(u32, Replica)],
+    replicas: &[(GroupId, Replica)],
 ) -> Result<(), NodeError> {
     for (group, _) in replicas.iter().filter(|(_, replica)| replica.destroyed) {
         remove_snapshots(&options.data, *group)?;

@@ -5,6 +5,7 @@ use super::output::{Failure, Output};
 use anyhow::anyhow;
 use clap::Args;
 use raftwerk_disk::inspect::{self, Inspection, MembersRecord, Replica, SharedWal, Snapshot};
+use raftwerk_wire::ids::ReplicaId;
 use raftwerk_wire::metrics::pluralize;
 use raftwerk_wire::ranges::MAIN;
 use serde_json::json;
@@ -261,7 +262,7 @@ fn format_shared_wal(log: &SharedWal) -> Vec<String> {
 
 /// Describes one range replica: its term, vote, log and snapshots.
 fn replica(item: &Replica) -> Vec<String> {
-    let node = |id: u64| match item.nodes.get(&id) {
+    let node = |id: u64| match item.nodes.get(&ReplicaId(id)) {
         Some(node) => format!("node {node}"),
         None => format!("replica {id}"),
     };
@@ -275,7 +276,8 @@ fn replica(item: &Replica) -> Vec<String> {
     // Within a range's Raft group, members have replica IDs that differ from their node IDs. If log
     // entries are printed, show the mapping, because membership entries use replica IDs.
     let ids = item.nodes.iter();
-    let ids = Vec::from_iter(ids.map(|(id, node)| format!("node {node} is member {id}")));
+    let ids =
+        Vec::from_iter(ids.map(|(ReplicaId(id), node)| format!("node {node} is member {id}")));
     if !ids.is_empty() && !item.entries.is_empty() {
         facts.push(ids.join(", "));
     }

@@ -9,6 +9,7 @@ use hyper::http::Method;
 use raftwerk_server::options::urls::url;
 use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::client::{MemberChange, MemberList, TransferTo, Transferred};
+use raftwerk_wire::ids::NodeId;
 use serde::Serialize;
 use serde_json::json;
 use std::io::{IsTerminal, stdout};
@@ -24,7 +25,7 @@ pub enum MemberCommand {
     /// Add a node as a learner. `raftwerk node --join` does this automatically.
     Add {
         /// ID for the new node. IDs cannot be reused.
-        id: u64,
+        id: NodeId,
         /// Address of the new node, as host:port or a URL.
         #[arg(value_parser = url)]
         url: String,
@@ -36,7 +37,7 @@ pub enum MemberCommand {
     /// Promote a learner to voter once it has caught up.
     Promote {
         /// ID of the learner.
-        id: u64,
+        id: NodeId,
         #[command(flatten)]
         flags: ChangeFlags,
         #[command(flatten)]
@@ -45,7 +46,7 @@ pub enum MemberCommand {
     /// Demote a voter to learner.
     Demote {
         /// ID of the voter.
-        id: u64,
+        id: NodeId,
         #[command(flatten)]
         flags: ChangeFlags,
         #[command(flatten)]
@@ -54,7 +55,7 @@ pub enum MemberCommand {
     /// Remove a voter or a learner.
     Remove {
         /// ID of the member.
-        id: u64,
+        id: NodeId,
         #[command(flatten)]
         flags: ChangeFlags,
         #[command(flatten)]
@@ -64,10 +65,10 @@ pub enum MemberCommand {
     Replace {
         /// ID of the voter to remove.
         #[arg(value_name = "OLD")]
-        id: u64,
+        id: NodeId,
         /// ID of the learner to promote.
         #[arg(value_name = "NEW")]
-        by: u64,
+        by: NodeId,
         #[command(flatten)]
         flags: ChangeFlags,
         #[command(flatten)]
@@ -168,7 +169,7 @@ pub async fn member(
 }
 
 /// Transfers leadership to `node`, or to the most up-to-date voter.
-pub async fn transfer(endpoints: &Endpoints, node: Option<u64>) -> Result<Output, Failure> {
+pub async fn transfer(endpoints: &Endpoints, node: Option<NodeId>) -> Result<Output, Failure> {
     older_versions::check_transfer(endpoints).await?;
     let request = body(&TransferTo { to: node })?;
     let (_, response) = endpoints

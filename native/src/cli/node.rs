@@ -15,6 +15,7 @@ use raftwerk_server::options::names::NameOptions;
 use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions};
 use raftwerk_server::signals::{Signals, ignore_hangup};
 use raftwerk_server::{ExitReason, archive_if_removed};
+use raftwerk_wire::ids::NodeId;
 use std::io;
 use std::os::unix::process::CommandExt;
 use tokio::task::spawn_blocking;
@@ -27,7 +28,7 @@ pub struct NodeCommand {
     /// restart. If omitted with --join, the cluster assigns an ID, and a removed node rejoins
     /// automatically.
     #[arg(long, value_name = "N", conflicts_with = "bootstrap")]
-    id: Option<u64>,
+    id: Option<NodeId>,
     /// Cluster ID: up to 32 random hexadecimal digits, the same on all nodes. Not needed on
     /// restart.
     #[arg(long, value_name = "HEX", value_parser = cluster_id, conflicts_with = "bootstrap")]
@@ -84,7 +85,7 @@ impl NodeCommand {
         };
         Ok(NodeOptions {
             // Zeros are placeholders, which `Self::options` resolves from the data directory.
-            id: self.id.unwrap_or(0),
+            id: self.id.unwrap_or(NodeId(0)),
             cluster: self.cluster.unwrap_or(ClusterId(0)),
             listen: listen.address,
             listen_tls: listen.tls,
@@ -141,7 +142,9 @@ impl NodeCommand {
             ),
             // A new node joins. Its node ID, and its cluster ID unless `--cluster` is set, remain the
             // placeholder 0 until the cluster supplies them.
-            None if cluster_assigns_id && !has_orphaned_log => (Some(0), Some(options.cluster)),
+            None if cluster_assigns_id && !has_orphaned_log => {
+                (Some(NodeId(0)), Some(options.cluster))
+            }
             None => (id_flag, cluster_flag),
         };
         // Without a flag that creates or joins a cluster, the directory must describe an existing node.

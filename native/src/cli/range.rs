@@ -16,6 +16,7 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use migration::MigrationFlags;
 use raftwerk_server::options::placement::{bounds, name};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::metrics::RangeMetrics;
 use raftwerk_wire::ranges::{KeyRange, REPLICAS, RangeChange, RangesView};
 use serde_json::json;
@@ -89,9 +90,9 @@ pub enum RangeCommand {
         /// Range name.
         name: String,
         /// Source node ID.
-        from: u64,
+        from: NodeId,
         /// Destination node ID.
-        to: u64,
+        to: NodeId,
         #[command(flatten)]
         client_flags: ClientFlags,
     },
@@ -104,7 +105,7 @@ pub enum RangeCommand {
 #[derive(Debug, Args)]
 pub struct DrainFlags {
     /// Node ID.
-    node: u64,
+    node: NodeId,
     /// Allow the node to host replicas again.
     #[arg(long)]
     undo: bool,

@@ -9,6 +9,7 @@ use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::generate_id;
 use raftwerk_disk::recover::{RecoverError, Survivor, switch};
 use raftwerk_server::options::DEFAULT_LISTEN;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::metrics::pluralize;
 use serde_json::json;
 use std::fmt::Write as _;
@@ -135,7 +136,7 @@ fn resume_interrupted(dir: &Path) -> Result<Option<Output>> {
 
 fn success_output(
     dir: &Path,
-    node: u64,
+    node: NodeId,
     cluster: ClusterId,
     contents: Option<(usize, u64)>,
 ) -> Output {
@@ -198,11 +199,12 @@ fn report(survivor: &Survivor) -> String {
         .members
         .all()
         .into_iter()
-        .filter(|member| member.0 != node);
+        .map(NodeId::of_main_replica)
+        .filter(|member| *member != node);
     let others: Vec<String> = others
-        .map(|member| match survivor.addresses.get(&member.0) {
-            Some(url) => format!("{} ({url})", member.0),
-            None => member.0.to_string(),
+        .map(|member| match survivor.addresses.get(&member) {
+            Some(url) => format!("{member} ({url})"),
+            None => member.to_string(),
         })
         .collect();
     if !others.is_empty() {

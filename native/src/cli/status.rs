@@ -11,6 +11,7 @@ use super::older_versions::unreported_problems;
 use super::output::{Failure, Output};
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::client::{MemberStatus, Status};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::MAIN;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -208,7 +209,7 @@ fn most_up_to_date(reports: &BTreeMap<String, Report>, cluster: Option<&str>) ->
     })
 }
 
-fn is_member(status: &Status, node: u64) -> bool {
+fn is_member(status: &Status, node: NodeId) -> bool {
     status.members.iter().any(|member| member.id == node)
 }
 

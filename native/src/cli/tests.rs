@@ -2,6 +2,7 @@
 
 use super::*;
 use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ids::NodeId;
 use std::path::Path;
 
 fn parse(line: &str) -> anyhow::Result<CliCommand> {
@@ -76,8 +77,11 @@ fn node_flags_become_options() {
         panic!("node")
     };
     let options = flags.options().unwrap();
-    assert_eq!((options.id, options.cluster.0), (2, 255));
-    assert_eq!(options.initial_cluster[1], (2, "http://h:7902".to_string()));
+    assert_eq!((options.id, options.cluster.0), (NodeId(2), 255));
+    assert_eq!(
+        options.initial_cluster[1],
+        (NodeId(2), "http://h:7902".to_string())
+    );
     assert!(options.api.enable_chaos && options.page.is_some());
     assert_eq!(options.election_ms_max, Some(400));
     for bad in ["1=http://h:1,2", "x=http://h:1", "1http"] {
@@ -115,7 +119,10 @@ fn host_and_port_expand_to_a_url() {
     };
     let (_, request) = command.split();
     let url = "http://h:4".to_string();
-    assert_eq!(request.unwrap().change, MemberChange::Add { id: 4, url });
+    assert_eq!(
+        request.unwrap().change,
+        MemberChange::Add { id: NodeId(4), url }
+    );
 }
 
 /// Values are arbitrary, but a misspelled flag is still rejected where no value is expected.

@@ -19,6 +19,7 @@ use raftwerk_channels::leadership::{Leadership, LeadershipReceiver};
 use raftwerk_core::trace::Role;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::recording::Window;
@@ -230,7 +231,7 @@ impl EventHub {
         };
         Leadership {
             term: newest_view.term,
-            leader: leader.filter(|&node| self.fleet.is_up(node)),
+            leader: leader.filter(|&node| self.fleet.is_up(node)).map(NodeId),
         }
     }
 

@@ -13,6 +13,7 @@ use raftwerk_net::open_files::SocketLimits;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::proxy::ProxyRequest;
 use raftwerk_wire::client::{HEADER_NODE, Problem};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::view::NodeCondition;
 use std::sync::{Arc, LazyLock};
@@ -208,7 +209,7 @@ impl Forwarder {
     async fn wait_until_deposed(&self, node: u64) {
         let mut updates = self.hub.leaderships();
         let known = *updates.borrow();
-        if known.leader != Some(node) {
+        if known.leader != Some(NodeId(node)) {
             return std::future::pending().await;
         }
         leadership::wait_for_leader_after(&mut updates, known.term).await;
@@ -222,7 +223,7 @@ impl Forwarder {
             .filter(|process| process.condition == NodeCondition::Up);
         let mut up: Vec<u64> = up.map(|process| process.node).collect();
         let leader = self.hub.leadership().leader;
-        up.sort_by_key(|&node| Some(node) != leader);
+        up.sort_by_key(|&node| Some(node) != leader.map(|id| id.0));
         up
     }
 

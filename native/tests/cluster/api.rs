@@ -15,6 +15,7 @@ mod watch;
 use crate::common::{Cluster, number, problem, wait_for};
 use axum::http::Method;
 use raftwerk_wire::client::{ListPage, SessionOpened, WriteResult};
+use raftwerk_wire::ids::NodeId;
 
 fn written(response: &raftwerk_net::client::Response) -> WriteResult {
     assert_eq!(response.status, 200, "{:?}", response.body);
@@ -62,7 +63,7 @@ async fn any_node_serves_any_client() {
     let status = cluster.status(1).await;
     assert_eq!(
         (status.node, status.disk.as_str(), status.revision),
-        (1, "clean", 4)
+        (NodeId(1), "clean", 4)
     );
     assert!(
         status

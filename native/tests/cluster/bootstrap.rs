@@ -7,6 +7,7 @@ use crate::common::{Cluster, problem, wait_until};
 use crate::launcher::with_stable_leader;
 use axum::http::Method;
 use raftwerk_server::options::ClusterInfo;
+use raftwerk_wire::ids::NodeId;
 use std::time::{Duration, Instant};
 
 /// Waits until both nodes have sent several pre-votes, and asserts that neither replied. A single
@@ -144,7 +145,7 @@ async fn grown_cluster() -> Cluster {
     cluster.leader_of(&[1]).await;
     for id in [2, 3] {
         let cluster_info = ClusterInfo {
-            initial_members: vec![1],
+            initial_members: vec![NodeId(1)],
             urls: cluster.urls[..id as usize - 1].to_vec(),
         };
         let seed = 1;
@@ -239,7 +240,7 @@ async fn wiped_nodes_cannot_bootstrap_with_new_member_list() {
 async fn member_list_is_unavailable_before_joining() {
     let mut cluster = Cluster::new(2);
     let cluster_info = ClusterInfo {
-        initial_members: vec![1],
+        initial_members: vec![NodeId(1)],
         urls: cluster.urls[..1].to_vec(),
     };
     let seed = 1;

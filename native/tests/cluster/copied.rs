@@ -6,6 +6,7 @@ use crate::common::Cluster;
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_server::RunningNode;
 use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::NodeId;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -25,7 +26,9 @@ fn copy(from: &Path, to: &Path) {
 
 fn last_error(status: &Status, id: u64) -> &str {
     let mut members = status.members.iter();
-    let member = members.find(|member| member.id == id).expect("a member");
+    let member = members
+        .find(|member| member.id == NodeId(id))
+        .expect("a member");
     member.last_error.as_deref().unwrap_or_default()
 }
 

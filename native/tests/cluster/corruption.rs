@@ -4,12 +4,13 @@
 
 use crate::common::{Cluster, wait_until};
 use crate::launcher::with_stable_leader;
-use raftwerk_core::{ClusterId, Entry, EntryBody, LogId, Members, NodeId, Write, WriteSeq};
+use raftwerk_core::{ClusterId, Entry, EntryBody, LogId, Members, Write, WriteSeq};
 use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, Wal};
 use raftwerk_kv::Request;
 use raftwerk_server::options::ClusterInfo;
 use raftwerk_server::options::NodeOptions;
 use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::record::{self, FORMAT, FileIdentity, Header, Record, RecordKind};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -41,7 +42,7 @@ pub fn options_with_initial_members(
     let mut options = cluster.options(id);
     options
         .initial_cluster
-        .retain(|(id, _)| initial_members.contains(id));
+        .retain(|(id, _)| initial_members.contains(&id.0));
     options.snapshot_entries = Some(20);
     options.snapshot_keep = Some(0);
     options
@@ -174,7 +175,7 @@ async fn sole_voter_cannot_recover_from_a_learner() {
     let node_count = 2;
     let mut cluster = with_snapshots(&initial_members, node_count).await;
     let cluster_info = ClusterInfo {
-        initial_members: vec![1],
+        initial_members: vec![NodeId(1)],
         urls: cluster.urls[..1].to_vec(),
     };
     let seed = 1;
@@ -332,7 +333,7 @@ fn append_second_voter(cluster: &Cluster, id: u64) {
     };
     let (mut wal, _) = Wal::open(files, identity, Sizes::default()).expect("a good log");
     let last = wal.group(MAIN).last_index();
-    let members = Members::of_voters([1, 2].map(NodeId));
+    let members = Members::of_voters([1, 2].map(ReplicaId));
     let entry = Entry {
         id: LogId {
             term: wal.group(MAIN).hard_state.term,

@@ -3,6 +3,7 @@
 use crate::common::{Cluster, Writers, number, problem, wait_for};
 use raftwerk_core::ClusterId;
 use raftwerk_wire::client::{MemberStatus, Status};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::record::{HEADER_BYTES, Header};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -116,7 +117,7 @@ async fn one_of_three_has_no_leader() {
     let other = status
         .members
         .iter()
-        .find(|peer| peer.id == 3)
+        .find(|peer| peer.id == NodeId(3))
         .expect("a member");
     assert!(!other.connected);
     assert_eq!(cluster.client(2).get("/healthz").await.status, 200);
@@ -132,7 +133,7 @@ async fn misconfigured_peers_are_rejected_and_reported() {
     let mut wrong_members = cluster.options(3);
     // Node 3 is told that the initial members are 1 and 3.
     wrong_members.initial_cluster.pop();
-    wrong_members.initial_cluster[1] = (3, cluster.url(3).to_string());
+    wrong_members.initial_cluster[1] = (NodeId(3), cluster.url(3).to_string());
     cluster.start_with(wrong_members);
     let names_both = |status: &Status| {
         is_rejected(status, 2, "wrong cluster") && is_rejected(status, 3, "initial-cluster")
@@ -144,7 +145,7 @@ async fn misconfigured_peers_are_rejected_and_reported() {
 
 /// Whether a node reports `reason` for peer `id`. Asserts that the peer is not connected.
 fn is_rejected(status: &Status, id: u64, reason: &str) -> bool {
-    let member = status.members.iter().find(|member| member.id == id);
+    let member = status.members.iter().find(|member| member.id == NodeId(id));
     let member = member.expect("a member");
     assert!(!member.connected, "{status:?}");
     member

@@ -1,6 +1,7 @@
 //! The console's metrics: aggregated over all nodes, and subject to permissions.
 
 use crate::common::{Cluster, wait_until};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::metrics::{ClusterMetrics, LEASE_KEYS, MAX_LISTED};
 
 /// `root:secret`, and `ada:secret`.
@@ -83,7 +84,7 @@ async fn requests_are_counted_once() {
     assert!(metrics.seconds.iter().any(has_median_latency));
     // One of the three voters can fail without stopping writes.
     assert_eq!(metrics.spare_voters, Some(1));
-    for (node, (id, url)) in metrics.nodes.iter().zip(&cluster.urls) {
+    for (node, (NodeId(id), url)) in metrics.nodes.iter().zip(&cluster.urls) {
         assert_eq!((node.id, &node.url), (*id, url));
         assert!(node.disk_used > 0 && node.disk_free > 0, "{node:?}");
     }

@@ -9,6 +9,7 @@ use raftwerk_core::{HardState, Index, Suspicion, Term};
 use raftwerk_disk::inspect::{CorruptionReport, Inspection, inspect};
 use raftwerk_disk::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
 use raftwerk_server::options::NodeOptions;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::record::{HEADER_BYTES, Header};
 use std::ops::RangeInclusive;
 
@@ -58,7 +59,7 @@ async fn intact_directory_is_described() {
     let identity = found.identity.as_ref().expect("there");
     assert_eq!(
         (identity.node, &identity.initial_members[..]),
-        (leader, &[1, 2, 3][..])
+        (NodeId(leader), &[1, 2, 3].map(NodeId)[..])
     );
     assert!(!found.in_use && !found.removed && found.suspect.is_none());
     // `kept` lists the copies of corrupt files that earlier repairs have saved.

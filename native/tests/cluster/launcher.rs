@@ -7,6 +7,7 @@ use raftwerk_launcher::Port;
 use raftwerk_server::RunningNode;
 use raftwerk_server::options::NodeOptions;
 use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -21,7 +22,7 @@ pub const MAY_BE_UNREACHABLE: bool = false;
 pub struct Launcher {
     /// The parent of the data directories. The first node to start creates it.
     pub path: PathBuf,
-    pub urls: Vec<(u64, String)>,
+    pub urls: Vec<(NodeId, String)>,
     listeners: BTreeMap<u64, TcpListener>,
     nodes: BTreeMap<u64, RunningNode>,
     /// Keeps other tests off the port of a stopped node.
@@ -38,7 +39,7 @@ impl Cluster {
         let bind = |port: &Port| TcpListener::bind(("127.0.0.1", port.number)).expect("free");
         Cluster::from(Launcher {
             path: directory.path().join("cluster"),
-            urls: (1..).zip(ports.iter().map(url)).collect(),
+            urls: (1..).map(NodeId).zip(ports.iter().map(url)).collect(),
             listeners: (1..).zip(ports.iter().map(bind)).collect(),
             nodes: BTreeMap::new(),
             _ports: ports,
@@ -113,7 +114,7 @@ pub fn with_stable_leader(mut options: NodeOptions) -> NodeOptions {
 impl Launcher {
     pub fn options(&self, id: u64) -> NodeOptions {
         let data = self.data(id);
-        let mut options = NodeOptions::new(id, data, ClusterId(0xfeed), self.urls.clone());
+        let mut options = NodeOptions::new(NodeId(id), data, ClusterId(0xfeed), self.urls.clone());
         options.listen = self.urls[id as usize - 1].1["http://".len()..]
             .parse()
             .expect("the value should be valid");
@@ -136,13 +137,13 @@ impl Launcher {
     }
 
     pub fn try_start_with(&mut self, options: NodeOptions) -> Result<(), NodeError> {
-        let listener = match self.listeners.remove(&options.id) {
+        let listener = match self.listeners.remove(&options.id.0) {
             Some(listener) => listener,
             None => raftwerk_server::start::listen(options.listen)?,
         };
         raftwerk_server::logging::start(Default::default());
         self.nodes
-            .insert(options.id, RunningNode::start(options, listener)?);
+            .insert(options.id.0, RunningNode::start(options, listener)?);
         Ok(())
     }
 

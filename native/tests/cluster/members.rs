@@ -7,6 +7,7 @@ use raftwerk_net::client::Response;
 use raftwerk_server::options::ClusterInfo;
 use raftwerk_server::options::NodeOptions;
 use raftwerk_wire::client::{Problem, Status};
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
 
 /// Reserves four nodes and starts the three initial members.
@@ -34,7 +35,7 @@ fn options_of_joining_node(cluster: &Cluster) -> NodeOptions {
     options.join = vec![cluster.url(1).to_string(), cluster.url(2).to_string()];
     options.advertise = Some(cluster.url(4).to_string());
     options.cluster_info = Some(ClusterInfo {
-        initial_members: vec![1, 2, 3],
+        initial_members: vec![NodeId(1), NodeId(2), NodeId(3)],
         urls: cluster.urls[..3].to_vec(),
     });
     options
@@ -55,7 +56,7 @@ async fn wait_for_membership(
 }
 
 fn lists_member(status: &Status, id: u64) -> bool {
-    status.members.iter().any(|member| member.id == id)
+    status.members.iter().any(|member| member.id == NodeId(id))
 }
 
 /// The peer addresses that a node has stored.
@@ -200,7 +201,7 @@ async fn of_two_conflicting_additions_one_is_rejected() {
                 status
                     .members
                     .iter()
-                    .any(|listed| listed.id == id && listed.url == url)
+                    .any(|listed| listed.id == NodeId(id) && listed.url == url)
             };
             wait_for_membership(&cluster, node, lists).await;
         }

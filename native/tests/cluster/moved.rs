@@ -3,10 +3,13 @@
 use crate::common::Cluster;
 use raftwerk_launcher::Port;
 use raftwerk_wire::client::{MemberStatus, Status};
+use raftwerk_wire::ids::NodeId;
 
 fn member(status: &Status, id: u64) -> &MemberStatus {
     let mut members = status.members.iter();
-    members.find(|member| member.id == id).expect("a member")
+    members
+        .find(|member| member.id == NodeId(id))
+        .expect("a member")
 }
 
 /// Peers learn a node's new address from its handshake, even if their own flags still list the old

@@ -3,8 +3,9 @@
 
 use crate::common::{Cluster, problem};
 use futures_util::{SinkExt, StreamExt};
-use raftwerk_core::{Body, ClusterId, Message, NodeId, Term};
+use raftwerk_core::{Body, ClusterId, Message, Term};
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PROTOCOL, PeerHello, initial_members_checksum};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::newer::LEVEL;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -34,7 +35,7 @@ fn hello() -> PeerHello {
         boot: 7,
         disk: 9,
         to: NodeId(1),
-        initial_members_checksum: initial_members_checksum([1, 2, 3]),
+        initial_members_checksum: initial_members_checksum([1, 2, 3].map(NodeId)),
         url: "http://127.0.0.1:9".to_string(),
     }
 }
@@ -95,7 +96,7 @@ async fn invalid_handshake_is_rejected_with_a_reason() {
     };
     let other_members = PeerHello {
         node: NodeId(9),
-        initial_members_checksum: initial_members_checksum([1, 2]),
+        initial_members_checksum: initial_members_checksum([1, 2].map(NodeId)),
         ..hello()
     };
     let mut unknown_version = hello().encode();
@@ -133,8 +134,8 @@ async fn invalid_frame_after_handshake_closes_connection() {
     cluster.start(1);
     let message = |from| Message {
         cluster: CLUSTER,
-        from: NodeId(from),
-        to: NodeId(1),
+        from: ReplicaId(from),
+        to: ReplicaId(1),
         term: Term(0),
         body: Body::VoteReply { granted: false },
     };
@@ -144,15 +145,18 @@ async fn invalid_frame_after_handshake_closes_connection() {
     let valid_frame = |from, group| {
         frame::encode(group, serial, boot, &message(from)).expect("the frame should fit")
     };
-    let mut corrupt = valid_frame(2, main_group);
+    let mut corrupt = valid_frame(2, GroupId(main_group));
     *corrupt
         .last_mut()
         .expect("there should be at least one item") ^= 1;
     for (input, expected) in [
         (Ws::binary(corrupt), "damaged"),
         // The handshake was made as node 2, and the highest valid group ID is 4,096.
-        (Ws::binary(valid_frame(3, main_group)), "from node 3"),
-        (Ws::binary(valid_frame(2, 4_097)), "group 4097"),
+        (
+            Ws::binary(valid_frame(3, GroupId(main_group))),
+            "from node 3",
+        ),
+        (Ws::binary(valid_frame(2, GroupId(4_097))), "group 4097"),
         (Ws::binary(hello().encode()), "second handshake"),
         (Ws::text("hello"), "sent text"),
     ] {

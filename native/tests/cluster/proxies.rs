@@ -4,6 +4,7 @@ use crate::common::{Cluster, wait_for};
 use raftwerk_core::ClusterId;
 use raftwerk_launcher::Port;
 use raftwerk_server::options::NodeOptions;
+use raftwerk_wire::ids::NodeId;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -51,10 +52,11 @@ async fn proxy_restarts_cause_no_election() {
         task: JoinSet::new(),
     }));
     let url = |proxy: &Proxy| format!("http://127.0.0.1:{}", proxy.port.number);
-    let urls = Vec::from_iter((1..).zip(proxies.iter().map(url)));
+    let urls = Vec::from_iter((1..).map(NodeId).zip(proxies.iter().map(url)));
     for (id, proxy) in (1..).zip(&mut proxies) {
         proxy.start().await;
-        let mut options = NodeOptions::new(id, cluster.data(id), ClusterId(1), urls.clone());
+        let mut options =
+            NodeOptions::new(NodeId(id), cluster.data(id), ClusterId(1), urls.clone());
         options.listen = proxy.target;
         options.api.enable_chaos = true;
         options.disk_reserve = Some(0);

@@ -6,6 +6,7 @@ use futures_util::StreamExt;
 use futures_util::future::join_all;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{Item, ListPage, Status};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::observe::{Report, ReportKind};
 use raftwerk_wire::view::NodeView;
 use std::collections::BTreeMap;
@@ -125,11 +126,11 @@ impl Cluster {
             }
             leaders
         };
-        let agree = |leaders: &Vec<Option<u64>>| {
-            leaders[0].is_some_and(|leader| nodes.contains(&leader))
+        let agree = |leaders: &Vec<Option<NodeId>>| {
+            leaders[0].is_some_and(|leader| nodes.contains(&leader.0))
                 && leaders.iter().all(|leader| *leader == leaders[0])
         };
-        wait_until(probe, agree).await[0].unwrap()
+        wait_until(probe, agree).await[0].unwrap().0
     }
 
     /// Reads a node's metric, named without the `raftwerk_` prefix.

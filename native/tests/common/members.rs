@@ -23,7 +23,7 @@ pub async fn members(cluster: &Cluster, id: u64) -> Option<MemberList> {
 
 pub fn of_kind(list: &MemberList, kind: &str) -> Vec<u64> {
     let matching = list.members.iter().filter(|member| member.kind == kind);
-    matching.map(|member| member.id).collect()
+    matching.map(|member| member.id.0).collect()
 }
 
 #[derive(Clone, Copy)]

@@ -4,6 +4,7 @@ use crate::common::wait_blocking;
 use crate::namespaces::{Network, sh, status, try_sh, wait_for_log};
 use raftwerk_disk::identity::JOINING_FILE;
 use raftwerk_node::admission::joining::JoinState;
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -27,7 +28,10 @@ fn seven_nodes_bootstrap_and_survive_address_changes() {
         BTreeSet::from_iter(ids.values().copied()),
         (1..=7).collect()
     );
-    assert_eq!(status(1).unwrap().initial_members, [1, 2, 3]);
+    assert_eq!(
+        status(1).unwrap().initial_members,
+        [NodeId(1), NodeId(2), NodeId(3)]
+    );
     sh("raftwerk put city Basel");
     // Every data directory moves to the next machine, so all addresses change.
     (1..=7).for_each(|n| net.kill(n));

@@ -114,7 +114,7 @@ impl Network {
                 let is_complete = status.members.len() == self.nodes_by_machine.len()
                     && status.members.iter().all(|member| member.connected);
                 (is_complete && status.leader.is_some() && !status.removed)
-                    .then_some((*machine, status.node))
+                    .then_some((*machine, status.node.0))
             };
             self.nodes_by_machine.keys().map(id).collect()
         })

@@ -2,6 +2,7 @@
 
 use crate::common::grpc::{pb, response, watch_key_request};
 use crate::common::{Cluster, TIMEOUT, Writers, wait_for};
+use raftwerk_wire::ids::NodeId;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
@@ -237,7 +238,8 @@ async fn a_diverged_node_stops_leading_and_writing_backups() {
     wait_for("both groups have other leaders", async || {
         let role = cluster.range_metric(victim, "zoo", "role").await;
         let leader = cluster.status(other).await.leader;
-        leader.is_some_and(|leader| leader != victim) && role.is_some_and(|role| role != LEADER)
+        leader.is_some_and(|leader| leader != NodeId(victim))
+            && role.is_some_and(|role| role != LEADER)
     })
     .await;
     cluster.expect_log(

@@ -4,6 +4,7 @@ use super::membership::change;
 use crate::common::members::{Learners, TIMING, Voters, wait_for_members};
 use crate::common::{Cluster, TIMEOUT};
 use crate::launcher::wait_for_unread;
+use raftwerk_wire::ids::NodeId;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
@@ -34,7 +35,10 @@ async fn until_connected(cluster: &Cluster, id: u64, other: u64) {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let node_status = cluster.try_status(id).await.unwrap_or_default();
-        let member = node_status.members.iter().find(|member| member.id == other);
+        let member = node_status
+            .members
+            .iter()
+            .find(|member| member.id == NodeId(other));
         if member.is_some_and(|member| member.connected && member.url == cluster.url(other)) {
             return;
         }

@@ -5,6 +5,7 @@ use crate::common::members::{Learners, STABLE_TIMING, TIMING, Voters, wait_for_m
 use crate::common::{Cluster, problem, wait_until};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::Transferred;
+use raftwerk_wire::ids::NodeId;
 
 const AUTOPILOT: [&str; 6] = [
     "--autopilot",
@@ -92,7 +93,7 @@ async fn manual_membership_changes_and_their_errors() {
     let response = cluster.client(1).post(path, "{\"to\":4}").await;
     assert_eq!(response.status, 200, "{response:?}");
     let transferred: Transferred = serde_json::from_slice(&response.body).unwrap();
-    assert_eq!(transferred.leader, spare);
+    assert_eq!(transferred.leader, NodeId(spare));
     let response = cluster.client(1).post(path, "{\"to\":9}").await;
     assert_eq!(response.status, 400, "{response:?}");
 
@@ -246,7 +247,10 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
         200
     );
     let members = cluster.status(1).await.members;
-    assert!(members.iter().all(|member| member.id != 3), "{members:?}");
+    assert!(
+        members.iter().all(|member| member.id != NodeId(3)),
+        "{members:?}"
+    );
 }
 
 #[test]

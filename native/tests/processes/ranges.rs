@@ -22,6 +22,7 @@ mod streams;
 mod survivor;
 
 use crate::common::{Cluster, wait_until};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{Health, RangesView};
 use std::process::{Command, Stdio};
 
@@ -132,6 +133,6 @@ impl Cluster {
 fn non_replica_node(view: &RangesView, range: &str) -> u64 {
     let range = view.map.named(range).unwrap();
     (1..)
-        .find(|node| range.replica_on(*node).is_none())
+        .find(|node| range.replica_on(NodeId(*node)).is_none())
         .unwrap()
 }

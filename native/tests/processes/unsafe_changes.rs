@@ -4,6 +4,7 @@ use super::membership::change;
 use crate::common::members::{Learners, STABLE_TIMING, TIMING, Voters, wait_for_members};
 use crate::common::{Cluster, problem, wait_for};
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::ids::NodeId;
 use std::time::Duration;
 
 /// Sends a change that must be rejected with 409, and returns the error.
@@ -91,7 +92,11 @@ async fn promotion_of_unreachable_learner_is_rejected_or_cancelled() {
     );
     for id in 1..=3 {
         let list = wait_for_members(&cluster, id, Voters(&[1, 2, 3]), Learners(&[8])).await;
-        let member = list.members.iter().find(|member| member.id == 8).unwrap();
+        let member = list
+            .members
+            .iter()
+            .find(|member| member.id == NodeId(8))
+            .unwrap();
         assert!(
             !member.connected && member.last_error.is_some(),
             "{member:?}"

@@ -5,6 +5,7 @@
 //! release in `RAFTWERK_PREVIOUS`.
 
 use crate::common::{Cluster, TIMEOUT, Writers, wait_for};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::newer::LEVEL;
 use rustix::process::Signal;
 use std::time::Instant;
@@ -126,7 +127,7 @@ impl Upgrade {
     async fn reports_too_old(&self, observer: u64, id: u64) -> bool {
         let status = self.cluster.try_status(observer).await;
         let mut members = status.into_iter().flat_map(|status| status.members);
-        let member = members.find(|member| member.id == id);
+        let member = members.find(|member| member.id == NodeId(id));
         let last_error = member.and_then(|member| member.last_error);
         last_error
             .is_some_and(|reason| reason.contains(&format!("node {id} is too old: upgrade all")))

@@ -12,6 +12,7 @@ use crate::node::MAIN;
 use crate::settings::Settings;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Request};
+use raftwerk_wire::ids::GroupId;
 
 /// What a node knows about whether authentication is enabled.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,7 +32,7 @@ pub struct ServedRead<'a> {
     /// Who has sent it.
     pub caller: &'a Caller,
     /// The group that was read.
-    pub group: u32,
+    pub group: GroupId,
     /// `None` for a stale read, which may use stale permissions.
     pub path: Option<ReadPath>,
     /// Another step of the same request reads `main` anyway, for example at the node that forwarded
@@ -53,7 +54,7 @@ impl KnownSettings {
     /// `group`. That is needed for an anonymous caller if authentication may be enabled, because
     /// this node's settings may lag and still allow the change.
     #[must_use]
-    pub fn must_confirm_change(self, caller: &Caller, group: u32) -> bool {
+    pub fn must_confirm_change(self, caller: &Caller, group: GroupId) -> bool {
         let may_have_missed_notice = self.may_have_missed_notice && group != MAIN;
         caller.is_anonymous() && (self.may_require_auth() || may_have_missed_notice)
     }
@@ -134,7 +135,7 @@ mod tests {
         };
         let read = ServedRead {
             caller: &Caller::Anonymous,
-            group: 1,
+            group: GroupId(1),
             path: Some(ReadPath::Leader),
             is_confirmed_elsewhere: false,
         };

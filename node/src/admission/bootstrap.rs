@@ -9,6 +9,7 @@
 //! needs two disjoint groups of `--expect` nodes, or a lost data directory. The cost is that
 //! bootstrap blocks on any unreachable address, and on a crashed proposer.
 
+use raftwerk_wire::ids::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -30,10 +31,11 @@ pub struct BootstrapPlan {
 impl BootstrapPlan {
     /// The ID of the node with this token, if it is an initial member.
     #[must_use]
-    pub fn id_of(&self, token: u64) -> Option<u64> {
+    pub fn id_of(&self, token: u64) -> Option<NodeId> {
         let mut ids = self.member_tokens.iter().zip(1..);
         ids.find(|(member_token, _)| **member_token == token)
             .map(|(_, id)| id)
+            .map(NodeId)
     }
 }
 
@@ -52,7 +54,7 @@ pub struct UnassignedNode {
 }
 
 /// Every plan lists its proposer first, which gives that node this ID.
-const PROPOSER_ID: u64 = 1;
+const PROPOSER_ID: NodeId = NodeId(1);
 
 impl UnassignedNode {
     /// This node's plan, if this node has proposed it.

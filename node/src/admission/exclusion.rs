@@ -1,5 +1,6 @@
 //! Why a node is excluded from its cluster, with instructions for the operator.
 
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::fmt;
 
@@ -16,7 +17,7 @@ pub enum Exclusion {
     /// It has lost its data.
     EmptyDisk {
         /// The peers that know it with a different disk ID.
-        reporters: Vec<u64>,
+        reporters: Vec<NodeId>,
         /// The marker file that keeps it excluded.
         marker_file: String,
     },
@@ -26,7 +27,7 @@ pub enum Exclusion {
         marker_file: String,
     },
     /// Its data directory is new, and these initial members have not confirmed it yet.
-    Waiting(Vec<u64>),
+    Waiting(Vec<NodeId>),
 }
 
 impl Exclusion {
@@ -46,8 +47,8 @@ impl Exclusion {
 impl fmt::Display for Exclusion {
     /// What happened, and what to do.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nodes = |ids: &[u64]| {
-            let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
+        let nodes = |ids: &[NodeId]| {
+            let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
             let name = if ids.len() == 1 { "node" } else { "nodes" };
             format!("{name} {}", ids.join(", "))
         };

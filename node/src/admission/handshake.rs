@@ -6,6 +6,7 @@
 use super::MIN_PEER_LEVEL;
 use raftwerk_core::ClusterId;
 use raftwerk_wire::frame::PeerHello;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::fmt;
 
@@ -15,35 +16,35 @@ pub enum HandshakeError {
     /// The two belong to different clusters.
     WrongCluster {
         /// The peer and its cluster.
-        theirs: (u64, ClusterId),
+        theirs: (NodeId, ClusterId),
         /// This node and its cluster.
-        ours: (u64, ClusterId),
+        ours: (NodeId, ClusterId),
     },
     /// The peer meant to connect to a different node.
     WrongAddress {
         /// The peer.
-        node: u64,
+        node: NodeId,
         /// The node that it dialed.
-        wanted: u64,
+        wanted: NodeId,
         /// This node.
-        found: u64,
+        found: NodeId,
     },
     /// Both nodes have this ID.
-    SameId(u64),
+    SameId(NodeId),
     /// The peer's own URL is invalid, for this reason.
-    BadUrl(u64, String),
+    BadUrl(NodeId, String),
     /// Another process is connected with the ID of the peer.
-    AlreadyConnected(u64),
+    AlreadyConnected(NodeId),
     /// The peer's disk ID has changed, so it has lost its data.
-    DiskChanged(u64),
+    DiskChanged(NodeId),
     /// The peer and this node were started with different initial members.
-    InitialMembersMismatch(u64, u64),
+    InitialMembersMismatch(NodeId, NodeId),
     /// The table of known peers is full.
     TooManyPeers,
     /// The peer cannot read the log.
     TooOld {
         /// The peer.
-        node: u64,
+        node: NodeId,
         /// Its feature level.
         level: u8,
         /// The level of the entries in the log.
@@ -59,8 +60,8 @@ pub enum HandshakeError {
 ///
 /// The reason for rejecting the peer.
 pub fn check_handshake(ours: &PeerHello, theirs: &PeerHello) -> Result<PeerUrl, HandshakeError> {
-    let me = ours.node.0;
-    let node = theirs.node.0;
+    let me = ours.node;
+    let node = theirs.node;
     if theirs.cluster != ours.cluster {
         return Err(HandshakeError::WrongCluster {
             theirs: (node, theirs.cluster),
@@ -70,7 +71,7 @@ pub fn check_handshake(ours: &PeerHello, theirs: &PeerHello) -> Result<PeerUrl, 
     if theirs.to != ours.node {
         return Err(HandshakeError::WrongAddress {
             node,
-            wanted: theirs.to.0,
+            wanted: theirs.to,
             found: me,
         });
     }

@@ -8,6 +8,7 @@ use super::bootstrap::{self, BootstrapStep};
 use super::{BootstrapPlan, UnassignedNode, UsedIds};
 use raftwerk_core::ClusterId;
 use raftwerk_wire::client::{MemberStatus, Status};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -35,20 +36,20 @@ pub struct JoinState {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Assignment {
     /// Its ID.
-    pub id: u64,
+    pub id: NodeId,
     /// Its cluster, in hexadecimal.
     pub cluster: String,
     /// The cluster's initial members.
     #[serde(rename = "founders")]
-    pub initial_members: Vec<u64>,
+    pub initial_members: Vec<NodeId>,
     /// The URLs of other members.
-    pub urls: Vec<(u64, String)>,
+    pub urls: Vec<(NodeId, String)>,
 }
 
 impl Assignment {
     /// Assigns `id` in the cluster that `status` describes.
     #[must_use]
-    pub fn new(id: u64, status: &Status) -> Assignment {
+    pub fn new(id: NodeId, status: &Status) -> Assignment {
         let known = status
             .members
             .iter()
@@ -152,9 +153,9 @@ impl Discovery {
                 // is its ID.
                 let url = |other: UnassignedNode| Some((plan.id_of(other.token)?, other.url));
                 JoinDecision::Start(Assignment {
-                    id: 1,
+                    id: NodeId(1),
                     urls: others.into_iter().filter_map(url).collect(),
-                    initial_members: (1..=plan.member_tokens.len() as u64).collect(),
+                    initial_members: (1..=plan.member_tokens.len() as u64).map(NodeId).collect(),
                     cluster: plan.cluster,
                 })
             }
@@ -206,9 +207,9 @@ impl Discovery {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IdTaken {
     /// The member at this URL has it.
-    InUse(u64, String),
+    InUse(NodeId, String),
     /// A former member had it.
-    Used(u64),
+    Used(NodeId),
 }
 
 impl fmt::Display for IdTaken {
@@ -232,7 +233,7 @@ impl fmt::Display for IdTaken {
 /// # Errors
 ///
 /// Another node has or had the ID.
-pub fn check_id(id: u64, local_url: &str, status: &Status) -> Result<(), IdTaken> {
+pub fn check_id(id: NodeId, local_url: &str, status: &Status) -> Result<(), IdTaken> {
     let known = status.members.iter().find(|member| member.id == id);
     match known.map(|member| member.url.as_str()) {
         Some(url) if url.is_empty() || url == local_url.trim_end_matches('/') => Ok(()),
@@ -246,7 +247,7 @@ pub fn check_id(id: u64, local_url: &str, status: &Status) -> Result<(), IdTaken
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UrlTaken {
     /// That member.
-    pub owner: u64,
+    pub owner: NodeId,
     /// Its URL.
     pub url: String,
 }
@@ -272,7 +273,7 @@ impl fmt::Display for UrlTaken {
 ///
 /// # Errors
 /// Another member has it.
-pub fn check_url(id: Option<u64>, url: &str, members: &[MemberStatus]) -> Result<(), UrlTaken> {
+pub fn check_url(id: Option<NodeId>, url: &str, members: &[MemberStatus]) -> Result<(), UrlTaken> {
     let socket = |text: &str| {
         let url = PeerUrl::parse(text).ok()?;
         Some((url.host().to_ascii_lowercase(), url.port()))
@@ -293,15 +294,15 @@ pub fn check_url(id: Option<u64>, url: &str, members: &[MemberStatus]) -> Result
     })
 }
 
-fn was_used(id: u64, status: &Status) -> bool {
-    UsedIds(status.used_ids.clone()).contains(id)
+fn was_used(id: NodeId, status: &Status) -> bool {
+    UsedIds(status.used_ids.clone()).contains(id.0)
 }
 
 /// Whether `status` is from a leader whose latest membership no longer includes node `id`. That
 /// membership may be uncommitted, so the node keeps its data until [`is_committed`] holds for a
 /// later status of the same leader.
 #[must_use]
-pub fn has_removed(status: &Status, id: u64) -> bool {
+pub fn has_removed(status: &Status, id: NodeId) -> bool {
     status.leader == Some(status.node)
         && was_used(id, status)
         && status.members.iter().all(|member| member.id != id)
@@ -321,7 +322,7 @@ mod tests {
     #[test]
     fn a_url_is_taken_in_any_spelling_except_by_its_owner() {
         let member = |(id, url): (u64, &str)| MemberStatus {
-            id,
+            id: NodeId(id),
             url: url.to_string(),
             ..MemberStatus::default()
         };
@@ -335,8 +336,12 @@ mod tests {
             (Some(4), "http://a:2", None),
             (None, "", None),
         ] {
-            let taken = check_url(id, url, &members).err();
-            assert_eq!(taken.map(|taken| taken.owner), owner, "{id:?} {url}");
+            let taken = check_url(id.map(NodeId), url, &members).err();
+            assert_eq!(
+                taken.map(|taken| taken.owner),
+                owner.map(NodeId),
+                "{id:?} {url}"
+            );
         }
     }
 
@@ -358,7 +363,7 @@ mod tests {
             matches!(decide(&round), JoinDecision::Wait(reason) if reason.contains("no leader"))
         );
         // Now the discovered node knows a leader. `RequestId` names it by its index, 0.
-        round.members[0].leader = Some(1);
+        round.members[0].leader = Some(NodeId(1));
         assert!(matches!(decide(&round), JoinDecision::RequestId(members) if members == [0]));
     }
 }

@@ -36,6 +36,7 @@ use raftwerk_kv::{
     Command, IMPORT_VERSION, LEASE_LOG_VERSION, MIGRATED_VERSION, MigrationStep, REQUEST_VERSION,
     Request, Store, TRANSACTION_VERSION,
 };
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
 
 const _: () = assert!(REQUEST_VERSION <= raftwerk_wire::newer::LEVEL);
@@ -50,10 +51,10 @@ pub const MIN_PEER_LEVEL: u8 = 6;
 /// which formats a version can read: level N reads request formats up to N.
 #[derive(Clone, Debug)]
 pub struct Levels {
-    local_id: u64,
+    local_id: NodeId,
     local_level: u8,
     /// The last known level of each peer.
-    peers: BTreeMap<u64, u8>,
+    peers: BTreeMap<NodeId, u8>,
     /// The minimum level for peers, because the log may contain entries of that level.
     required_level: u8,
 }
@@ -62,9 +63,9 @@ impl Levels {
     /// Restores the levels of this node, its peers and its log.
     #[must_use]
     pub fn new(
-        local_id: u64,
+        local_id: NodeId,
         local_level: u8,
-        peers: BTreeMap<u64, u8>,
+        peers: BTreeMap<NodeId, u8>,
         required_level: u8,
     ) -> Levels {
         Levels {
@@ -77,7 +78,7 @@ impl Levels {
 
     /// The level of this node or the last known level of a peer, or `None` if it never connected.
     #[must_use]
-    pub fn of(&self, node: u64) -> Option<u8> {
+    pub fn of(&self, node: NodeId) -> Option<u8> {
         if node == self.local_id {
             return Some(self.local_level);
         }
@@ -86,18 +87,18 @@ impl Levels {
 
     /// The peer levels, which the driver persists.
     #[must_use]
-    pub fn peers(&self) -> &BTreeMap<u64, u8> {
+    pub fn peers(&self) -> &BTreeMap<NodeId, u8> {
         &self.peers
     }
 
     /// Records a peer's level from its handshake. Returns whether the stored levels must be
     /// rewritten. Call [`check`](Self::check) next.
-    pub fn record_peer(&mut self, node: u64, level: u8) -> bool {
+    pub fn record_peer(&mut self, node: NodeId, level: u8) -> bool {
         self.peers.insert(node, level) != Some(level)
     }
 
     /// Forgets a node that is not a member.
-    pub fn forget(&mut self, node: u64) {
+    pub fn forget(&mut self, node: NodeId) {
         self.peers.remove(&node);
     }
 
@@ -106,7 +107,7 @@ impl Levels {
     /// # Errors
     ///
     /// The peer is too old.
-    pub fn check(&self, node: u64) -> Result<(), HandshakeError> {
+    pub fn check(&self, node: NodeId) -> Result<(), HandshakeError> {
         match self.peers.get(&node) {
             Some(&level) if level < self.required_level => Err(HandshakeError::TooOld {
                 node,
@@ -130,9 +131,9 @@ impl Levels {
 
     /// The lowest level among the members, and the ID of a member with that level. A member that
     /// never connected is assumed to run the first release.
-    fn oldest(&self, members: &Members) -> Option<(u8, u64)> {
-        let members = members.all().into_iter();
-        let levels = members.map(|node| (self.of(node.0).unwrap_or(FIRST_LEVEL), node.0));
+    fn oldest(&self, members: &Members) -> Option<(u8, NodeId)> {
+        let members = members.all().into_iter().map(NodeId::of_main_replica);
+        let levels = members.map(|node| (self.of(node).unwrap_or(FIRST_LEVEL), node));
         levels.min()
     }
 
@@ -150,16 +151,16 @@ impl Levels {
     }
 
     /// A member whose level is unknown, if nothing else keeps this node from using `level`.
-    fn unknown_blocker(&self, level: u8, members: &Members) -> Option<u64> {
+    fn unknown_blocker(&self, level: u8, members: &Members) -> Option<NodeId> {
         if level <= self.required_level || level > self.local_level {
             return None;
         }
         let mut unknown = None;
-        for node in members.all() {
-            match self.of(node.0) {
+        for node in members.all().into_iter().map(NodeId::of_main_replica) {
+            match self.of(node) {
                 Some(known) if known < level => return None,
                 Some(_) => {}
-                None => unknown = Some(node.0),
+                None => unknown = Some(node),
             }
         }
         unknown
@@ -185,7 +186,7 @@ impl Levels {
         request: Payload,
         members: &Members,
         store_format: u8,
-    ) -> Result<Payload, u64> {
+    ) -> Result<Payload, NodeId> {
         // Below `TRANSACTION_VERSION`, the store has no past versions to lose.
         if (TRANSACTION_VERSION..MIGRATED_VERSION).contains(&store_format)
             && starts_migration(&request)
@@ -243,11 +244,11 @@ pub fn level_of(entries: &[Entry]) -> u8 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_core::NodeId;
     use raftwerk_kv::{Detail, Keys, Transaction};
+    use raftwerk_wire::ids::ReplicaId;
 
     /// The ID of the only other node.
-    const PEER: u64 = 2;
+    const PEER: NodeId = NodeId(2);
 
     /// The request format of a store that needs no upgrade at level 6.
     const STORE_FORMAT: u8 = 6;
@@ -259,7 +260,7 @@ mod tests {
 
     fn levels_at(local_level: u8) -> Levels {
         let local_id = 1;
-        Levels::new(local_id, local_level, BTreeMap::new(), FIRST_LEVEL)
+        Levels::new(NodeId(local_id), local_level, BTreeMap::new(), FIRST_LEVEL)
     }
 
     /// The format in which node 1 proposes a request, or the ID of a member that cannot read it.
@@ -268,8 +269,8 @@ mod tests {
         request: Vec<u8>,
         member_ids: &[u64],
         store_format: u8,
-    ) -> Result<u8, u64> {
-        let members = Members::of_voters(member_ids.iter().copied().map(NodeId));
+    ) -> Result<u8, NodeId> {
+        let members = Members::of_voters(member_ids.iter().copied().map(ReplicaId));
         let entry = levels.negotiate_format(request.into(), &members, store_format);
         entry.map(|entry| Request::version_of(&entry))
     }
@@ -284,20 +285,20 @@ mod tests {
     fn nothing_above_the_lowest_level_is_proposed() {
         let mut levels = levels();
         assert_eq!(
-            proposed_format(&mut levels, format_3_request(), &[1, PEER], STORE_FORMAT),
+            proposed_format(&mut levels, format_3_request(), &[1, PEER.0], STORE_FORMAT),
             Err(PEER)
         );
         assert_eq!(levels.of(PEER), None, "never connected");
         // Only the first report of a level changes the stored levels.
         assert!(levels.record_peer(PEER, 2) && !levels.record_peer(PEER, 2));
         assert_eq!(
-            proposed_format(&mut levels, format_3_request(), &[1, PEER], STORE_FORMAT),
+            proposed_format(&mut levels, format_3_request(), &[1, PEER.0], STORE_FORMAT),
             Err(PEER)
         );
         assert_eq!(levels.check(PEER), Ok(()), "the log holds nothing newer");
         levels.record_peer(PEER, 3);
         assert_eq!(
-            proposed_format(&mut levels, format_3_request(), &[1, PEER], STORE_FORMAT),
+            proposed_format(&mut levels, format_3_request(), &[1, PEER.0], STORE_FORMAT),
             Ok(3)
         );
     }
@@ -329,7 +330,7 @@ mod tests {
             levels.record_peer(PEER, level);
             let request = Request::from(command.clone()).encode();
             assert_eq!(
-                proposed_format(&mut levels, request, &[1, PEER], store_format),
+                proposed_format(&mut levels, request, &[1, PEER.0], store_format),
                 expected,
                 "{level}"
             );
@@ -358,7 +359,7 @@ mod tests {
             levels.record_peer(PEER, level);
             let request = Request::from(command.clone()).encode();
             assert_eq!(
-                proposed_format(&mut levels, request, &[1, PEER], STORE_FORMAT),
+                proposed_format(&mut levels, request, &[1, PEER.0], STORE_FORMAT),
                 Ok(expected)
             );
         }
@@ -390,8 +391,8 @@ mod tests {
             levels.require(log_level);
             levels.record_peer(PEER, peer_level);
             let request = Request::from(command.clone()).encode();
-            let format = proposed_format(&mut levels, request, &[1, PEER, 3], store_format);
-            assert_eq!(format, expected, "{command:?}");
+            let format = proposed_format(&mut levels, request, &[1, PEER.0, 3], store_format);
+            assert_eq!(format, expected.map_err(NodeId), "{command:?}");
         }
     }
 

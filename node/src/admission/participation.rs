@@ -29,6 +29,7 @@
 use super::{Exclusion, HandshakeError, StartState};
 use raftwerk_core::{Span, Term, Time};
 use raftwerk_wire::frame::PeerHello;
+use raftwerk_wire::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a new node accepts a data loss report from any peer.
@@ -39,16 +40,16 @@ pub const MAX_KNOWN_PEERS: usize = 1_024;
 
 /// Each peer's disk ID at first contact, in hexadecimal. A disk ID is a random number that
 /// identifies a data directory, so a peer with a different disk ID has lost its data.
-pub type PeerDiskIds = BTreeMap<u64, String>;
+pub type PeerDiskIds = BTreeMap<NodeId, String>;
 
 /// Decides whether this node may participate in Raft, and which peers it accepts.
 #[derive(Clone, Debug, Default)]
 pub struct Admission {
     peer_disks: PeerDiskIds,
     /// The peers that have yet to accept this node's handshake.
-    awaited_peers: BTreeSet<u64>,
+    awaited_peers: BTreeSet<NodeId>,
     /// The peers that reported that this node lost its data.
-    reporters: BTreeSet<u64>,
+    reporters: BTreeSet<NodeId>,
     /// When the node started, if its log showed no earlier part in Raft at that time.
     empty_start_time: Option<Time>,
     /// A Raft message has shown that the cluster has held an election.
@@ -62,7 +63,7 @@ impl Admission {
     /// Restores the persisted state: peer disk IDs, the peers that reported data loss, and the
     /// removal flag.
     #[must_use]
-    pub fn new(peer_disks: PeerDiskIds, reporters: Vec<u64>, removed: bool) -> Admission {
+    pub fn new(peer_disks: PeerDiskIds, reporters: Vec<NodeId>, removed: bool) -> Admission {
         Admission {
             peer_disks,
             reporters: reporters.into_iter().collect(),
@@ -119,9 +120,9 @@ impl Admission {
         &self,
         ours: &PeerHello,
         theirs: &PeerHello,
-        needed: impl Fn(u64) -> bool,
+        needed: impl Fn(NodeId) -> bool,
     ) -> Result<Option<PeerDiskIds>, HandshakeError> {
-        let node = theirs.node.0;
+        let node = theirs.node;
         let disk = format!("{:016x}", theirs.disk);
         let known_disk = self.peer_disks.get(&node);
         if known_disk.is_some_and(|known_disk| *known_disk != disk) && !self.tolerates_disk_change()
@@ -129,7 +130,7 @@ impl Admission {
             return Err(HandshakeError::DiskChanged(node));
         }
         if theirs.initial_members_checksum != ours.initial_members_checksum {
-            return Err(HandshakeError::InitialMembersMismatch(node, ours.node.0));
+            return Err(HandshakeError::InitialMembersMismatch(node, ours.node));
         }
         if known_disk == Some(&disk) {
             return Ok(None);
@@ -156,14 +157,14 @@ impl Admission {
     }
 
     /// The peers whose disk IDs are known.
-    pub fn known_peers(&self) -> impl Iterator<Item = u64> {
+    pub fn known_peers(&self) -> impl Iterator<Item = NodeId> {
         self.peer_disks.keys().copied()
     }
 
     /// Records that a peer accepted this node's handshake, which shows that the peer never saw this
     /// node with another disk ID. Returns true if this was the last awaited peer, and this node now
     /// takes part in Raft.
-    pub fn on_handshake_accepted(&mut self, node: u64) -> bool {
+    pub fn on_handshake_accepted(&mut self, node: NodeId) -> bool {
         self.awaited_peers.remove(&node) && self.is_open()
     }
 
@@ -174,7 +175,7 @@ impl Admission {
     pub fn on_data_loss_reported(
         &mut self,
         now: Time,
-        reporter: u64,
+        reporter: NodeId,
         reporter_is_leader: bool,
     ) -> bool {
         // A reporter that does not lead may be left over from an earlier cluster. Trust it only if
@@ -187,7 +188,7 @@ impl Admission {
 
     /// The peers that reported that this node lost its data.
     #[must_use]
-    pub fn data_loss_reporters(&self) -> Vec<u64> {
+    pub fn data_loss_reporters(&self) -> Vec<NodeId> {
         self.reporters.iter().copied().collect()
     }
 
@@ -230,7 +231,7 @@ impl Admission {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_core::{ClusterId, NodeId};
+    use raftwerk_core::ClusterId;
 
     /// The handshake message of `node`. A disk ID is a random number that identifies a data
     /// directory, so a new one means that the node lost its data.
@@ -257,7 +258,7 @@ mod tests {
     fn started(mut admission: Admission, required_peers: &[u64], log: Log) -> Admission {
         let has_no_history = log == Log::Empty;
         let start = StartState {
-            required_peers: required_peers.to_vec(),
+            required_peers: required_peers.iter().copied().map(NodeId).collect(),
             is_new: has_no_history,
             has_no_history,
         };
@@ -267,7 +268,7 @@ mod tests {
 
     /// Handles a peer's handshake at node 2. Peer 1 is never evicted from the table.
     fn handshake(admission: &mut Admission, theirs: &PeerHello) -> Result<(), HandshakeError> {
-        if let Some(disk_ids) = admission.check_peer(&hello(2, 0), theirs, |id| id == 1)? {
+        if let Some(disk_ids) = admission.check_peer(&hello(2, 0), theirs, |id| id == NodeId(1))? {
             admission.set_known_peers(disk_ids);
         }
         Ok(())
@@ -279,13 +280,19 @@ mod tests {
     fn new_node_waits_for_all_initial_members() {
         let mut admission = started(Admission::default(), &[1, 3], Log::Empty);
         let unused_marker_path = String::new;
-        assert!(!admission.on_handshake_accepted(3) && !admission.on_handshake_accepted(4));
+        assert!(
+            !admission.on_handshake_accepted(NodeId(3))
+                && !admission.on_handshake_accepted(NodeId(4))
+        );
         assert_eq!(
             admission.exclusion(unused_marker_path),
-            Some(Exclusion::Waiting(vec![1]))
+            Some(Exclusion::Waiting(vec![NodeId(1)]))
         );
-        assert!(admission.on_handshake_accepted(1) && admission.is_open());
-        assert!(!admission.on_handshake_accepted(1), "reported only once");
+        assert!(admission.on_handshake_accepted(NodeId(1)) && admission.is_open());
+        assert!(
+            !admission.on_handshake_accepted(NodeId(1)),
+            "reported only once"
+        );
     }
 
     /// Before any election, a peer that returns with a new disk ID cannot have forgotten a vote.
@@ -303,7 +310,7 @@ mod tests {
         assert_eq!(handshake(&mut admission, &hello(1, 6)), Ok(()));
         assert_eq!(
             handshake(&mut admission, &hello(1, 5)),
-            Err(HandshakeError::DiskChanged(1))
+            Err(HandshakeError::DiskChanged(NodeId(1)))
         );
     }
 
@@ -313,8 +320,11 @@ mod tests {
         let mut admission = Admission::default();
         assert_eq!(handshake(&mut admission, &hello(1, 5)), Ok(()));
         for (disk_id, expected) in [
-            (5, HandshakeError::InitialMembersMismatch(1, 2)),
-            (6, HandshakeError::DiskChanged(1)),
+            (
+                5,
+                HandshakeError::InitialMembersMismatch(NodeId(1), NodeId(2)),
+            ),
+            (6, HandshakeError::DiskChanged(NodeId(1))),
         ] {
             // Peer 1 now lists other initial members, so its checksum differs from ours, which is
             // 0.
@@ -331,7 +341,9 @@ mod tests {
     #[test]
     fn full_table_evicts_lowest_unneeded_peer() {
         let max = MAX_KNOWN_PEERS as u64;
-        let disk_ids = (1..=max).map(|id| (id, format!("{:016x}", 5))).collect();
+        let disk_ids = (1..=max)
+            .map(|id| (NodeId(id), format!("{:016x}", 5)))
+            .collect();
         let reporters = Vec::new();
         let is_removed = false;
         let mut admission = Admission::new(disk_ids, reporters, is_removed);
@@ -344,7 +356,7 @@ mod tests {
         assert!(
             admission
                 .known_peers()
-                .eq([1].into_iter().chain(3..=max + 1))
+                .eq([1].into_iter().chain(3..=max + 1).map(NodeId))
         );
     }
 
@@ -355,18 +367,18 @@ mod tests {
         let mut admission = started(Admission::default(), &[1], Log::Empty);
         let reporter = 3;
         let is_leader = false;
-        assert!(admission.on_data_loss_reported(Time(0), reporter, is_leader));
+        assert!(admission.on_data_loss_reported(Time(0), NodeId(reporter), is_leader));
         assert!(
-            !admission.on_data_loss_reported(Time(0), reporter, is_leader),
+            !admission.on_data_loss_reported(Time(0), NodeId(reporter), is_leader),
             "reported only once"
         );
-        assert!(!admission.on_handshake_accepted(1) && !admission.is_open());
+        assert!(!admission.on_handshake_accepted(NodeId(1)) && !admission.is_open());
 
         let reporters = admission.data_loss_reporters();
         let is_removed = false;
         let restarted = Admission::new(PeerDiskIds::new(), reporters, is_removed);
         let mut restarted = started(restarted, &[], Log::Used);
-        assert!(!restarted.on_handshake_accepted(1) && !restarted.is_open());
+        assert!(!restarted.on_handshake_accepted(NodeId(1)) && !restarted.is_open());
         assert!(
             !restarted.tolerates_disk_change(),
             "peer disk IDs are still enforced"
@@ -383,7 +395,7 @@ mod tests {
         ] {
             let mut admission = started(Admission::default(), &[], log);
             for is_leader in [false, true] {
-                let is_trusted = admission.on_data_loss_reported(now, 4, is_leader);
+                let is_trusted = admission.on_data_loss_reported(now, NodeId(4), is_leader);
                 assert_eq!(is_trusted, is_leader);
                 assert_eq!(admission.is_open(), !is_trusted);
             }

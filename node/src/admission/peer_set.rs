@@ -5,6 +5,7 @@
 //! in a leader change.
 
 use raftwerk_core::{Output, Time, View};
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeSet;
 
 /// Tracks the membership of `main`, whose member IDs are node IDs.
@@ -65,7 +66,7 @@ impl PeerSet {
     /// The peers to connect to: the committed members, and removed nodes that the leader still has
     /// to notify of their removal. Returns `None` to keep the current connections, and an empty set
     /// when this node has been removed and must disconnect.
-    pub fn update(&mut self, now: Time, view: View) -> Option<BTreeSet<u64>> {
+    pub fn update(&mut self, now: Time, view: View) -> Option<BTreeSet<NodeId>> {
         if self.leave_at.take_if(|at| now >= *at).is_some() {
             return Some(BTreeSet::new());
         }
@@ -84,6 +85,6 @@ impl PeerSet {
         let members = membership.members.all().into_iter();
         // The core's peers include the removed nodes that it still notifies.
         let peers = view.peers().into_iter().map(|peer| peer.id);
-        Some(members.chain(peers).map(|node| node.0).collect())
+        Some(members.chain(peers).map(NodeId::of_main_replica).collect())
     }
 }

@@ -1,11 +1,12 @@
 //! A new node's initial log, and what a node's log implies at startup.
 
-use raftwerk_core::{Condition, Durable, HardState, Members, NodeId, Raft, Term};
+use raftwerk_core::{Condition, Durable, HardState, Members, Raft, Term};
+use raftwerk_wire::ids::NodeId;
 
 /// The log of a new node. Initial members all start with the same membership entry. A joining node
 /// starts with only a term, which distinguishes a new log from a deleted one.
 #[must_use]
-pub fn initial_log(joins: bool, initial_members: &[u64]) -> Durable {
+pub fn initial_log(joins: bool, initial_members: &[NodeId]) -> Durable {
     if joins {
         let term = Term(1);
         let vote = None;
@@ -15,7 +16,7 @@ pub fn initial_log(joins: bool, initial_members: &[u64]) -> Durable {
         };
     }
     Durable::bootstrap(&Members::of_voters(
-        initial_members.iter().copied().map(NodeId),
+        initial_members.iter().copied().map(NodeId::main_replica),
     ))
 }
 
@@ -31,13 +32,13 @@ pub struct StartState {
     pub has_no_history: bool,
     /// The peers that must accept the node's handshake before it takes part in Raft: all other
     /// initial members if it `is_new`, and otherwise none.
-    pub required_peers: Vec<u64>,
+    pub required_peers: Vec<NodeId>,
 }
 
 impl StartState {
     /// Inspects the log of node `me`.
     #[must_use]
-    pub fn of(me: u64, initial_members: &[u64], log: &Durable) -> StartState {
+    pub fn of(me: NodeId, initial_members: &[NodeId], log: &Durable) -> StartState {
         let is_new = log.hard_state == HardState::default() && log.snapshot.is_none();
         let has_no_entries = log.snapshot.is_none() && log.entries.is_empty();
         // A "suspect" log has lost entries to corruption, so it may have had some although it is

@@ -3,6 +3,7 @@
 use super::Leadership;
 use crate::{ReadError, WriteOutcome};
 use raftwerk_core::Refusal;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 
 /// How an attempt failed.
@@ -28,7 +29,7 @@ impl AttemptOutcome {
         match err {
             Refusal::NotLeader { hint, term } => AttemptOutcome::NotLeader(Leadership {
                 term: term.0,
-                leader: hint.map(|node| node.0),
+                leader: hint.map(NodeId::of_main_replica),
             }),
             Refusal::LeaderLost | Refusal::Transferring => AttemptOutcome::NotExecuted,
             _ => AttemptOutcome::Rejected,

@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::ReadError;
-use raftwerk_core::{NodeId, Refusal, Term};
+use raftwerk_core::{Refusal, Term};
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::problem::ErrorKind;
 
 const NO_LEADER: Leadership = Leadership {
@@ -10,9 +11,12 @@ const NO_LEADER: Leadership = Leadership {
     leader: None,
 };
 
-fn led_by(NodeId(node): NodeId, Term(term): Term) -> Leadership {
+fn led_by(ReplicaId(node): ReplicaId, Term(term): Term) -> Leadership {
     let leader = Some(node);
-    Leadership { term, leader }
+    Leadership {
+        term,
+        leader: leader.map(NodeId),
+    }
 }
 
 fn ms(millis: u64) -> Time {
@@ -27,7 +31,7 @@ fn retry(executor: Executor, effect: Effect, retry_window: RetryWindow) -> Retry
         effect,
         retry_window,
     };
-    Retry::new(ms(0), Some(1), policy)
+    Retry::new(ms(0), Some(NodeId(1)), policy)
 }
 
 fn for_leader(effect: Effect) -> Retry<Error> {
@@ -81,20 +85,20 @@ fn request_follows_known_leader_or_hint() {
     let local = RetryStep::Local { until: ms(5_000) };
     let first = |known| for_leader(Effect::Once).next(ms(0), known);
     assert_eq!(
-        first(led_by(NodeId(2), Term(3))),
-        forward_to(led_by(NodeId(2), Term(3)), ms(4_500))
+        first(led_by(ReplicaId(2), Term(3))),
+        forward_to(led_by(ReplicaId(2), Term(3)), ms(4_500))
     );
-    assert_eq!(first(led_by(NodeId(1), Term(3))), local);
+    assert_eq!(first(led_by(ReplicaId(1), Term(3))), local);
     let mut retry = for_leader(Effect::Once);
     assert_eq!(retry.next(ms(0), NO_LEADER), local);
-    let hint = AttemptOutcome::NotLeader(led_by(NodeId(3), Term(2)));
+    let hint = AttemptOutcome::NotLeader(led_by(ReplicaId(3), Term(2)));
     assert_eq!(
         retry.after_failure(ms(1), NO_LEADER, hint, ""),
-        forward_to(led_by(NodeId(3), Term(2)), ms(4_500))
+        forward_to(led_by(ReplicaId(3), Term(2)), ms(4_500))
     );
     // Node 3 replies with another hint. The request waits for `RETRY_DELAY` (200 ms), or until this
     // node knows the leader of a term after 2, the term of the leader that it has just tried.
-    let hint = AttemptOutcome::NotLeader(led_by(NodeId(2), Term(3)));
+    let hint = AttemptOutcome::NotLeader(led_by(ReplicaId(2), Term(3)));
     assert_eq!(
         retry.after_failure(ms(2), NO_LEADER, hint, ""),
         wait(ms(202), Term(2))
@@ -107,8 +111,8 @@ fn a_node_without_a_replica_forwards_even_to_itself() {
     let local_replica = None;
     let new = || Retry::new(ms(0), local_replica, for_leader(Effect::Once).policy);
     assert_eq!(
-        new().next(ms(0), led_by(NodeId(1), Term(3))),
-        forward_to(led_by(NodeId(1), Term(3)), ms(4_500))
+        new().next(ms(0), led_by(ReplicaId(1), Term(3))),
+        forward_to(led_by(ReplicaId(1), Term(3)), ms(4_500))
     );
     assert_eq!(new().next(ms(0), NO_LEADER), wait(ms(200), Term(0)));
 }
@@ -116,21 +120,21 @@ fn a_node_without_a_replica_forwards_even_to_itself() {
 #[test]
 fn a_write_is_repeated_only_if_it_was_not_executed() {
     let mut retry = for_leader(Effect::Once);
-    retry.next(ms(0), led_by(NodeId(2), Term(3)));
+    retry.next(ms(0), led_by(ReplicaId(2), Term(3)));
     let lost = retry.after_failure(
         ms(10),
-        led_by(NodeId(2), Term(3)),
+        led_by(ReplicaId(2), Term(3)),
         AttemptOutcome::NotExecuted,
         "lost",
     );
     assert_eq!(lost, wait(ms(210), Term(3)));
     assert_eq!(
-        retry.next(ms(50), led_by(NodeId(3), Term(4))),
-        forward_to(led_by(NodeId(3), Term(4)), ms(4_500))
+        retry.next(ms(50), led_by(ReplicaId(3), Term(4))),
+        forward_to(led_by(ReplicaId(3), Term(4)), ms(4_500))
     );
     let unknown = retry.after_failure(
         ms(60),
-        led_by(NodeId(3), Term(4)),
+        led_by(ReplicaId(3), Term(4)),
         AttemptOutcome::Unknown,
         "timeout",
     );
@@ -139,7 +143,7 @@ fn a_write_is_repeated_only_if_it_was_not_executed() {
 
 #[test]
 fn a_rejection_never_hides_an_earlier_unknown_outcome() {
-    let known = led_by(NodeId(2), Term(3));
+    let known = led_by(ReplicaId(2), Term(3));
     // The first attempt times out. Each case has the time (ms) and outcome of the second attempt,
     // and the error that the client must see.
     for (effect, now, second_outcome, expected) in [
@@ -165,7 +169,7 @@ fn a_rejection_never_hides_an_earlier_unknown_outcome() {
         assert_eq!(unknown, wait(ms(210), Term(3)));
         assert_eq!(
             retry.next(ms(210), known),
-            forward_to(led_by(NodeId(2), Term(3)), ms(4_500))
+            forward_to(led_by(ReplicaId(2), Term(3)), ms(4_500))
         );
         assert_eq!(
             retry.after_failure(ms(now), known, second_outcome, "rejected"),
@@ -183,11 +187,11 @@ fn a_forwarded_request_is_tried_once_and_only_here() {
             RetryWindow::Short,
         )
     };
-    let known = led_by(NodeId(2), Term(3));
+    let known = led_by(ReplicaId(2), Term(3));
     // `run` fails every attempt after 1 ms, and returns the time (ms) and error at which the
     // request ends. A time of 1 therefore means that there was no retry.
     let result = run(forwarded(), known, AttemptOutcome::NotLeader(known));
-    assert_eq!(result, (1, RequestError::NotLeader(Some(2))));
+    assert_eq!(result, (1, RequestError::NotLeader(Some(NodeId(2)))));
     for outcome in [AttemptOutcome::NotExecuted, AttemptOutcome::Unknown] {
         assert_eq!(
             run(forwarded(), known, outcome),
@@ -199,7 +203,7 @@ fn a_forwarded_request_is_tried_once_and_only_here() {
 #[test]
 fn each_retry_window_ends() {
     let leaderless = AttemptOutcome::NotLeader(NO_LEADER);
-    let known = led_by(NodeId(2), Term(3));
+    let known = led_by(ReplicaId(2), Term(3));
     // Each case has a retry window, and the time (ms) at which a request gives up in three
     // situations: there is no leader, the leader is unreachable, or the leader is not ready.
     for (retry_window, without_leader, unreachable, unready) in [
@@ -232,7 +236,7 @@ fn each_retry_window_ends() {
 #[test]
 fn local_read_waits_for_any_leader() {
     let local = RetryStep::Local { until: ms(4_500) };
-    let known = led_by(NodeId(2), Term(1));
+    let known = led_by(ReplicaId(2), Term(1));
     let mut read = retry(Executor::Local, Effect::None, RetryWindow::Short);
     assert_eq!(read.next(ms(0), known), local);
     let needs_leader = false;

@@ -3,9 +3,10 @@
 
 use super::{MembershipError, apply_change};
 use crate::admission::UsedIds;
+use raftwerk_core::Members;
 use raftwerk_core::quorum::reached;
-use raftwerk_core::{Members, NodeId};
 use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::view::{ChangeView, NodeView};
 
 /// Checks that a majority of the old voters, a majority of the new voters, and every added voter
@@ -23,7 +24,7 @@ pub fn check_change(
     since: u64,
 ) -> Result<(), MembershipError> {
     let current = members(leader);
-    let next = apply_change(&current, change, |id| used.contains(id))?;
+    let next = apply_change(&current, change, |id| used.contains(id.0))?;
     if next == current {
         return Ok(());
     }
@@ -32,7 +33,7 @@ pub fn check_change(
     }
     // A node counts only if it has responded since time `since`. A "suspect" node does not, because
     // it is still recovering entries that it lost to corruption.
-    let responds = |node: NodeId| {
+    let responds = |node: ReplicaId| {
         let mut peers = leader.peers.iter();
         let has_responded = peers.any(|peer| {
             peer.id == node.0 && !peer.suspect && peer.last_contact.is_some_and(|at| at >= since)
@@ -41,7 +42,9 @@ pub fn check_change(
     };
     let mut new_voters = next.voters.iter().filter(|node| !current.is_voter(**node));
     if let Some(unresponsive) = new_voters.find(|node| !responds(**node)) {
-        return Err(MembershipError::UnreachableVoter(unresponsive.0));
+        return Err(MembershipError::UnreachableVoter(NodeId::of_main_replica(
+            *unresponsive,
+        )));
     }
     // The change commits only with majorities of both the old and the new voters.
     let joint = Members {
@@ -53,8 +56,13 @@ pub fn check_change(
     }
     let unresponsive = joint.voters.iter().filter(|node| !responds(**node));
     Err(MembershipError::NoMajority {
-        voters: next.voters.iter().map(|node| node.0).collect(),
-        unreachable: unresponsive.map(|node| node.0).collect(),
+        voters: next
+            .voters
+            .iter()
+            .copied()
+            .map(NodeId::of_main_replica)
+            .collect(),
+        unreachable: unresponsive.copied().map(NodeId::of_main_replica).collect(),
     })
 }
 
@@ -66,12 +74,12 @@ fn cancels_pending(leader: &NodeView, change: &MemberChange) -> bool {
     };
     let mut catching_up = leader.change.iter().flat_map(|change| &change.rounds);
     // Each element is a node that is catching up, with its round number and target index.
-    catching_up.any(|(node, _, _)| node == id)
+    catching_up.any(|(node, _, _)| *node == id.0)
 }
 
 /// The current members, from the leader's view.
 fn members(leader: &NodeView) -> Members {
-    let ids = |ids: &[u64]| ids.iter().copied().map(NodeId).collect();
+    let ids = |ids: &[u64]| ids.iter().copied().map(ReplicaId).collect();
     Members {
         voters: ids(&leader.voters),
         outgoing: ids(&leader.outgoing),
@@ -149,8 +157,8 @@ fn describe_wait(leader: &NodeView, change: &ChangeView) -> String {
 
 /// `node 1`, `nodes 1 and 2`, `nodes 1, 2 and 3`.
 #[must_use]
-pub fn format_nodes(ids: &[u64]) -> String {
-    let all: Vec<String> = ids.iter().map(u64::to_string).collect();
+pub fn format_nodes(ids: &[impl ToString]) -> String {
+    let all: Vec<String> = ids.iter().map(ToString::to_string).collect();
     match all.split_last() {
         None => "no node".to_string(),
         Some((only, [])) => format!("node {only}"),
@@ -204,29 +212,44 @@ mod tests {
         // response. Nodes 3 and 5 last responded before `SINCE`, so they are unresponsive.
         let view = leader(&[1, 2, 3], &[4, 5], &[(2, 101), (3, 50), (4, 102), (5, 50)]);
         let no_majority = |voters: &[u64]| {
-            let voters = voters.to_vec();
-            let unresponsive = vec![3];
+            let voters = voters.iter().copied().map(NodeId).collect();
+            let unresponsive = vec![NodeId(3)];
             Err(MembershipError::NoMajority {
                 voters,
                 unreachable: unresponsive,
             })
         };
         for (change, expected) in [
-            (MemberChange::Remove { id: 3 }, Ok(())),
-            (MemberChange::Remove { id: 2 }, no_majority(&[1, 3])),
-            (MemberChange::Remove { id: 1 }, no_majority(&[2, 3])),
-            (MemberChange::Demote { id: 2 }, no_majority(&[1, 3])),
-            (MemberChange::Remove { id: 5 }, Ok(())),
-            (MemberChange::Promote { id: 4 }, Ok(())),
+            (MemberChange::Remove { id: NodeId(3) }, Ok(())),
+            (MemberChange::Remove { id: NodeId(2) }, no_majority(&[1, 3])),
+            (MemberChange::Remove { id: NodeId(1) }, no_majority(&[2, 3])),
+            (MemberChange::Demote { id: NodeId(2) }, no_majority(&[1, 3])),
+            (MemberChange::Remove { id: NodeId(5) }, Ok(())),
+            (MemberChange::Promote { id: NodeId(4) }, Ok(())),
             (
-                MemberChange::Promote { id: 5 },
-                Err(MembershipError::UnreachableVoter(5)),
+                MemberChange::Promote { id: NodeId(5) },
+                Err(MembershipError::UnreachableVoter(NodeId(5))),
             ),
-            (MemberChange::Replace { id: 3, by: 4 }, Ok(())),
-            (MemberChange::Replace { id: 2, by: 4 }, Ok(())),
             (
-                MemberChange::Replace { id: 3, by: 5 },
-                Err(MembershipError::UnreachableVoter(5)),
+                MemberChange::Replace {
+                    id: NodeId(3),
+                    by: NodeId(4),
+                },
+                Ok(()),
+            ),
+            (
+                MemberChange::Replace {
+                    id: NodeId(2),
+                    by: NodeId(4),
+                },
+                Ok(()),
+            ),
+            (
+                MemberChange::Replace {
+                    id: NodeId(3),
+                    by: NodeId(5),
+                },
+                Err(MembershipError::UnreachableVoter(NodeId(5))),
             ),
         ] {
             assert_eq!(
@@ -237,7 +260,7 @@ mod tests {
         }
         // Both peers last responded just before `SINCE`.
         let stale = leader(&[1, 2, 3], &[], &[(2, SINCE - 1), (3, SINCE - 1)]);
-        let remove = MemberChange::Remove { id: 2 };
+        let remove = MemberChange::Remove { id: NodeId(2) };
         assert!(
             check_change(&stale, &remove, &used(), SINCE).is_err(),
             "the last responses are too old"
@@ -247,15 +270,15 @@ mod tests {
         let no_quorum = leader(&[1, 2, 3], &[4], &[(2, 50), (3, 50), (4, 101)]);
         let url = "http://h:1".to_string();
         for change in [
-            MemberChange::Add { id: 5, url },
-            MemberChange::Promote { id: 4 },
-            MemberChange::Remove { id: 4 },
+            MemberChange::Add { id: NodeId(5), url },
+            MemberChange::Promote { id: NodeId(4) },
+            MemberChange::Remove { id: NodeId(4) },
         ] {
             let result = check_change(&no_quorum, &change, &used(), SINCE);
             let Err(MembershipError::NoMajority { unreachable, .. }) = result else {
                 panic!("{result:?}");
             };
-            assert_eq!(unreachable, [2, 3]);
+            assert_eq!(unreachable, [NodeId(2), NodeId(3)]);
         }
     }
 
@@ -277,15 +300,25 @@ mod tests {
         );
         // While that change is pending, only changes that do nothing or cancel it are allowed.
         let any_time = 0;
-        let promote_voter = MemberChange::Promote { id: 2 };
+        let promote_voter = MemberChange::Promote { id: NodeId(2) };
         assert_eq!(
             check_change(&view, &promote_voter, &used(), any_time),
             Ok(()),
             "nothing to do"
         );
-        let other = check_change(&view, &MemberChange::Remove { id: 2 }, &used(), any_time);
+        let other = check_change(
+            &view,
+            &MemberChange::Remove { id: NodeId(2) },
+            &used(),
+            any_time,
+        );
         assert_eq!(other, Err(MembershipError::Pending(text)));
-        let cancelled = check_change(&view, &MemberChange::Remove { id: 4 }, &used(), any_time);
+        let cancelled = check_change(
+            &view,
+            &MemberChange::Remove { id: NodeId(4) },
+            &used(),
+            any_time,
+        );
         assert_eq!(cancelled, Ok(()), "it waits for node 4");
     }
 }

@@ -7,6 +7,7 @@ use super::{Caller, MAIN, Node, Output};
 use crate::admission::{Admission, PeerDiskIds};
 use crate::replica::ReplicaInput;
 use raftwerk_core::Time;
+use raftwerk_wire::ids::{GroupId, NodeId};
 
 impl<C: Caller> Node<C> {
     /// The node's admission state.
@@ -17,7 +18,7 @@ impl<C: Caller> Node<C> {
 
     /// Gives an input to a replica. Raft messages are dropped while this node waits for its peers
     /// to accept it, or if it has lost its data ([`Admission::is_open`]).
-    pub(super) fn input(&mut self, now: Time, group: u32, input: ReplicaInput) {
+    pub(super) fn input(&mut self, now: Time, group: GroupId, input: ReplicaInput) {
         if let ReplicaInput::Message(message) = &input
             && !self.admission.is_open()
         {
@@ -37,7 +38,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// A peer has completed this node's handshake.
-    pub(super) fn on_handshake_accepted(&mut self, node: u64) {
+    pub(super) fn on_handshake_accepted(&mut self, node: NodeId) {
         // A node that already accepts Raft messages waits for no handshake.
         if self.admission.is_open() {
             return;
@@ -51,7 +52,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Handles a peer's report that it knows this node with a different disk.
-    pub(super) fn on_data_loss_reported(&mut self, now: Time, peer: u64, peer_is_leader: bool) {
+    pub(super) fn on_data_loss_reported(&mut self, now: Time, peer: NodeId, peer_is_leader: bool) {
         // After `--bootstrap`, no other voter vouches for this node, and the cluster that it may have
         // left may be unable to elect a leader without it.
         let is_unconfirmed = self.admission.created_cluster && {
@@ -79,7 +80,7 @@ impl<C: Caller> Node<C> {
     /// Updates the set of peers to connect to. A node that has lost its data stops its core
     /// instead, because the membership in its new log may not be the cluster's.
     pub(super) fn update_peers(&mut self, now: Time) {
-        let Some(main) = &mut self.groups[MAIN as usize].replica else {
+        let Some(main) = &mut self.groups[MAIN.index()].replica else {
             return;
         };
         if !self.admission.has_lost_data() {

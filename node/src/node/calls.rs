@@ -21,6 +21,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_core::{ReadPath, Refusal, Time};
 use raftwerk_kv::{Command, Request};
 use raftwerk_wire::client::{ChangeRequest, Problem};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::KeyRange;
 use table::{CallState, OpenCall, StepResult};
@@ -29,10 +30,10 @@ use table::{CallState, OpenCall, StepResult};
 /// and `is_diverged` a replica ID.
 pub fn best_replica_node(
     range: &KeyRange,
-    leader: Option<u64>,
-    is_reachable: impl Fn(u64) -> bool,
-    is_diverged: impl Fn(u64) -> bool,
-) -> Option<u64> {
+    leader: Option<NodeId>,
+    is_reachable: impl Fn(NodeId) -> bool,
+    is_diverged: impl Fn(ReplicaId) -> bool,
+) -> Option<NodeId> {
     let reachable = range
         .replicas
         .iter()
@@ -139,7 +140,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Fails the attempts at a local replica that has stopped.
-    pub(super) fn fail_local_attempts(&mut self, group: u32) {
+    pub(super) fn fail_local_attempts(&mut self, group: GroupId) {
         for (id, state) in self.calls.of_group(group) {
             if let CallState::Local = state {
                 let was_submitted = true;
@@ -154,7 +155,7 @@ impl<C: Caller> Node<C> {
 
     /// Handles a leader change: waiting calls retry now, and calls at the deposed leader get a
     /// short grace period.
-    pub(super) fn wake_calls(&mut self, now: Time, group: u32, leadership: Leadership) {
+    pub(super) fn wake_calls(&mut self, now: Time, group: GroupId, leadership: Leadership) {
         for (id, state) in self.calls.of_group(group) {
             match state {
                 CallState::Waiting { term } if leadership.is_after(term) => {

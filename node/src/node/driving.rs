@@ -8,6 +8,7 @@ use crate::{Host, ReplicaInput, Reply};
 use raftwerk_core::trace::{Event, Timer};
 use raftwerk_core::{Index, SnapshotMeta, Time};
 use raftwerk_kv::Store;
+use raftwerk_wire::ids::GroupId;
 use std::sync::Arc;
 
 /// Work for one replica. After each step, call [`Node::poll_replica`] until it returns `None`.
@@ -52,7 +53,13 @@ pub(super) enum Phase {
 
 impl<C: Caller> Node<C> {
     /// Runs a step at a group's replica. Returns whether the replica received new work.
-    pub fn step(&mut self, now: Time, group: u32, step: ReplicaWork, host: &mut impl Host) -> bool {
+    pub fn step(
+        &mut self,
+        now: Time,
+        group: GroupId,
+        step: ReplicaWork,
+        host: &mut impl Host,
+    ) -> bool {
         match step {
             ReplicaWork::Queued => return self.dispatch_queued(now, group, host),
             ReplicaWork::Flush => {
@@ -83,7 +90,7 @@ impl<C: Caller> Node<C> {
     pub fn poll_replica(
         &mut self,
         now: Time,
-        group: u32,
+        group: GroupId,
         host: &mut impl Host,
     ) -> Option<ReplicaOutput<C>> {
         loop {
@@ -119,11 +126,11 @@ impl<C: Caller> Node<C> {
     }
 
     /// The next trace event of a group's core.
-    pub fn poll_event(&mut self, group: u32) -> Option<Event> {
+    pub fn poll_event(&mut self, group: GroupId) -> Option<Event> {
         self.replica_mut(group).poll_event()
     }
 
-    fn dispatch_queued(&mut self, now: Time, group: u32, host: &mut impl Host) -> bool {
+    fn dispatch_queued(&mut self, now: Time, group: GroupId, host: &mut impl Host) -> bool {
         if let Some(Work::Campaign) = self.next_work(group) {
             self.group(group).should_campaign = false;
             self.replica_mut(group)
@@ -138,8 +145,8 @@ impl<C: Caller> Node<C> {
         true
     }
 
-    fn advance_replica(&mut self, now: Time, group: u32, host: &mut impl Host) {
-        let state = &mut self.groups[group as usize];
+    fn advance_replica(&mut self, now: Time, group: GroupId, host: &mut impl Host) {
+        let state = &mut self.groups[group.index()];
         let calls = &self.calls;
         let replica = state.replica.as_mut().expect("the replica is running");
         replica.drop_abandoned(|recipient| match recipient {
@@ -150,8 +157,8 @@ impl<C: Caller> Node<C> {
         self.advance_shared_leases(now, group, host);
     }
 
-    fn poll_raft(&mut self, now: Time, group: u32) -> Option<raftwerk_core::Output> {
-        let replica = self.groups[group as usize].replica.as_mut()?;
+    fn poll_raft(&mut self, now: Time, group: GroupId) -> Option<raftwerk_core::Output> {
+        let replica = self.groups[group.index()].replica.as_mut()?;
         let output = replica.poll()?;
         if group == MAIN
             && let Some(is_removed) = self.peer_set.observe(now, replica.raft().view(), &output)
@@ -164,7 +171,7 @@ impl<C: Caller> Node<C> {
         Some(output)
     }
 
-    fn poll_reply(&mut self, group: u32) -> Option<(Option<C>, Reply)> {
+    fn poll_reply(&mut self, group: GroupId) -> Option<(Option<C>, Reply)> {
         let (recipient, reply) = self.replica_mut(group).poll_reply()?;
         let caller = match recipient {
             Recipient::Attempt(attempt) => self.on_reply(attempt, &reply),

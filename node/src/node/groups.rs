@@ -5,7 +5,8 @@ use super::{AttemptId, Caller, Environment, MAIN, Node, Output};
 use crate::forward::Leadership;
 use crate::replica::Replica;
 use crate::request::{AdminRequest, ReplicaRequest};
-use raftwerk_core::{NodeId, Term, Time};
+use raftwerk_core::{Term, Time};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{LeaderReport, ReconfigureStep};
 use std::collections::VecDeque;
 use std::ops::Index;
@@ -62,23 +63,23 @@ impl Default for Group {
 }
 
 /// Returns a group's local replica. Panics if it is not running.
-impl<C> Index<u32> for Node<C> {
+impl<C> Index<GroupId> for Node<C> {
     type Output = Replica<Recipient>;
 
-    fn index(&self, group: u32) -> &Self::Output {
-        let replica = self.groups[group as usize].replica.as_ref();
+    fn index(&self, group: GroupId) -> &Self::Output {
+        let replica = self.groups[group.index()].replica.as_ref();
         replica.expect("the replica is running")
     }
 }
 
 impl<C: Caller> Node<C> {
-    pub(super) fn replica_mut(&mut self, group: u32) -> &mut Replica<Recipient> {
-        let replica = self.groups[group as usize].replica.as_mut();
+    pub(super) fn replica_mut(&mut self, group: GroupId) -> &mut Replica<Recipient> {
+        let replica = self.groups[group.index()].replica.as_mut();
         replica.expect("the replica is running")
     }
 
     /// Stops a range's replica and returns it, because dropping a large store is slow.
-    pub(super) fn stop(&mut self, group: u32) -> Option<Box<Replica<Recipient>>> {
+    pub(super) fn stop(&mut self, group: GroupId) -> Option<Box<Replica<Recipient>>> {
         let batched = self.range_batch.take_writes_of(group);
         let state = self.group(group);
         let replica = state.replica.take();
@@ -99,8 +100,8 @@ impl<C: Caller> Node<C> {
     /// The work that the next [`ReplicaWork::Queued`](super::ReplicaWork::Queued) step would give
     /// to a replica. A driver uses this to record its inputs.
     #[must_use]
-    pub fn next_work(&self, group: u32) -> Option<Work<'_>> {
-        let state = self.groups.get(group as usize)?;
+    pub fn next_work(&self, group: GroupId) -> Option<Work<'_>> {
+        let state = self.groups.get(group.index())?;
         // A term above 0 means that an election has already been held.
         if state.should_campaign && state.replica.as_ref()?.raft().view().term() == Term(0) {
             return Some(Work::Campaign);
@@ -110,7 +111,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Handles a report from the leader of a range.
-    pub(super) fn on_leader_report(&mut self, now: Time, node: u64, report: LeaderReport) {
+    pub(super) fn on_leader_report(&mut self, now: Time, node: NodeId, report: LeaderReport) {
         let group = report.group;
         let term = report.term;
         let leader = Some(node);
@@ -121,27 +122,32 @@ impl<C: Caller> Node<C> {
     }
 
     /// The state of a group, which is created on first use.
-    pub(super) fn group(&mut self, group: u32) -> &mut Group {
-        while self.groups.len() <= group as usize {
+    pub(super) fn group(&mut self, group: GroupId) -> &mut Group {
+        while self.groups.len() <= group.index() {
             self.groups.push(Group::default());
         }
-        &mut self.groups[group as usize]
+        &mut self.groups[group.index()]
     }
 
     /// Whether the replica of a group on this node has this ID.
-    pub(super) fn is_running(&mut self, group: u32, replica: u64) -> bool {
+    pub(super) fn is_running(&mut self, group: GroupId, replica: ReplicaId) -> bool {
         let replica_state = self.group(group).replica.as_ref();
-        replica_state.is_some_and(|replica_state| replica_state.raft().view().id().0 == replica)
+        replica_state.is_some_and(|replica_state| replica_state.raft().view().id() == replica)
     }
 
     /// Whether this node runs a replica of the group that is known to hold wrong data.
-    pub(super) fn is_diverged(&mut self, group: u32, env: &impl Environment) -> bool {
+    pub(super) fn is_diverged(&mut self, group: GroupId, env: &impl Environment) -> bool {
         let replica = self.group(group).replica.as_ref();
-        replica.is_some_and(|replica| env.is_diverged(group, replica.raft().view().id().0))
+        replica.is_some_and(|replica| env.is_diverged(group, replica.raft().view().id()))
     }
 
     /// Queues a request for a replica. Returns false if the replica is not running.
-    pub(super) fn enqueue(&mut self, group: u32, request: ReplicaRequest, to: Recipient) -> bool {
+    pub(super) fn enqueue(
+        &mut self,
+        group: GroupId,
+        request: ReplicaRequest,
+        to: Recipient,
+    ) -> bool {
         let Some(replica) = &self.group(group).replica else {
             return false;
         };
@@ -162,7 +168,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Queues a request for the next run of a running replica.
-    pub(super) fn push_request(&mut self, group: u32, request: ReplicaRequest, to: Recipient) {
+    pub(super) fn push_request(&mut self, group: GroupId, request: ReplicaRequest, to: Recipient) {
         let state = self.group(group);
         state.requests.push_back((request, to));
         // With a longer queue, the driver has already been told to run this replica.
@@ -172,7 +178,12 @@ impl<C: Caller> Node<C> {
     }
 
     /// Submits a placement step to the local leader of a range.
-    pub(super) fn apply_placement_step(&mut self, group: u32, replica: u64, step: ReconfigureStep) {
+    pub(super) fn apply_placement_step(
+        &mut self,
+        group: GroupId,
+        replica: ReplicaId,
+        step: ReconfigureStep,
+    ) {
         if self.is_running(group, replica) {
             let request = match step {
                 ReconfigureStep::Reconfigure(members) => {
@@ -185,7 +196,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Lets the replica of a new range start an election, unless one has already been held.
-    pub(super) fn campaign(&mut self, group: u32) {
+    pub(super) fn campaign(&mut self, group: GroupId) {
         let state = self.group(group);
         if state.replica.is_some() {
             state.should_campaign = true;
@@ -195,13 +206,15 @@ impl<C: Caller> Node<C> {
 
     /// Gives placement fresh reports of the ranges that this node leads.
     pub(super) fn report_own_ranges(&mut self, now: Time) {
-        (MAIN + 1..self.groups.len() as u32).for_each(|group| self.report(now, group));
+        (1..self.groups.len() as u32)
+            .map(GroupId)
+            .for_each(|group| self.report(now, group));
     }
 
     /// Updates placement's report of a range if the local replica leads, and otherwise stops
     /// sending that report.
-    fn report(&mut self, now: Time, group: u32) {
-        let Some(replica) = &self.groups[group as usize].replica else {
+    fn report(&mut self, now: Time, group: GroupId) {
+        let Some(replica) = &self.groups[group.index()].replica else {
             return;
         };
         let generation = self.view().map.generation;
@@ -214,13 +227,13 @@ impl<C: Caller> Node<C> {
     /// Handles a leader change reported by a group's core.
     pub(super) fn on_leader_change(
         &mut self,
-        group: u32,
+        group: GroupId,
         Term(term): Term,
-        member: Option<NodeId>,
+        member: Option<ReplicaId>,
     ) {
         let leader = match member {
             // The members of a range are replica IDs, which the range map translates to node IDs.
-            Some(NodeId(replica)) if group != MAIN => {
+            Some(replica) if group != MAIN => {
                 let range = self.view().map.group(group);
                 // If the map is too old to list that replica, wait for the leader's own report,
                 // which names its node.
@@ -229,14 +242,14 @@ impl<C: Caller> Node<C> {
                 };
                 Some(node)
             }
-            member => member.map(|node| node.0),
+            member => member.map(NodeId::of_main_replica),
         };
         self.set_leader(group, Leadership { term, leader });
     }
 
     /// Updates the known leader of a group. This node also learns a range's leader from that
     /// leader's reports, which may be ahead of the local replica, so an older term is ignored.
-    fn set_leader(&mut self, group: u32, leadership: Leadership) {
+    fn set_leader(&mut self, group: GroupId, leadership: Leadership) {
         let state = self.group(group);
         if (group == MAIN || leadership.term >= state.leadership.term)
             && leadership != state.leadership
@@ -253,7 +266,7 @@ impl<C: Caller> Node<C> {
         if !std::mem::take(&mut self.calls.has_new_leaders) {
             return;
         }
-        for group in 0..self.groups.len() as u32 {
+        for group in (0..self.groups.len() as u32).map(GroupId) {
             if !std::mem::take(&mut self.group(group).has_new_leader) {
                 continue;
             }

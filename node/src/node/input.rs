@@ -9,6 +9,7 @@ use crate::{MemoryUsage, Replica};
 use raftwerk_core::Time;
 use raftwerk_kv::KeyValue;
 use raftwerk_wire::client::ChangeRequest;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap};
 use raftwerk_wire::record;
 
@@ -22,13 +23,13 @@ pub enum Input<C> {
     /// Delay throttled writes until this time, for a backup. It replaces any earlier pause.
     PauseWrites(Time),
     /// An event for this group's replica. Messages are dropped until the node is admitted.
-    Replica(u32, crate::ReplicaInput),
+    Replica(GroupId, crate::ReplicaInput),
     /// At startup: the WAL contains this replica of a group, or its tombstone.
-    Restore(u32, record::Replica),
+    Restore(GroupId, record::Replica),
     /// Run this replica of a group.
-    Start(u32, Box<Replica<Recipient>>),
+    Start(GroupId, Box<Replica<Recipient>>),
     /// Stop this group's replica. It comes back in [`Output::Stopped`].
-    Stop(u32),
+    Stop(GroupId),
     /// The last [`Output::Replica`] has been carried out.
     ReplicaStepDone,
     /// Queue for a lock. Carry out each [`Output::Lock`], and finish with [`Input::LeaveLock`].
@@ -36,7 +37,7 @@ pub enum Input<C> {
         /// A unique number below 2^63.
         number: u64,
         /// The group, and the ID of the replica to read.
-        replica: (u32, u64),
+        replica: (GroupId, ReplicaId),
         /// The lock recipe.
         waiter: Box<Waiter>,
         /// Dropped when the lock call and its cleanup have ended.
@@ -53,12 +54,12 @@ pub enum Input<C> {
     /// These peer disk IDs are now durable. Ends with [`Output::Done`].
     PeerDisksPersisted(PeerDiskIds, C),
     /// This peer has completed a handshake.
-    HandshakeAccepted(u64),
+    HandshakeAccepted(NodeId),
     /// A peer knows this node with another disk ID, so this node has lost its data. The fields are
     /// the peer's ID and whether the peer is the leader.
-    DataLossReported(u64, bool),
+    DataLossReported(NodeId, bool),
     /// This peer reports the ranges that it leads.
-    Reports(u64, Vec<LeaderReport>),
+    Reports(NodeId, Vec<LeaderReport>),
     /// A new memory measurement.
     Memory(MemoryUsage),
     /// Update [`Node::view`]. Ends with [`Output::Done`].
@@ -122,7 +123,7 @@ impl<C: Caller> Node<C> {
                     if let Some(replica) = &mut group.replica
                         && replica.fit_memory(now, usage)
                     {
-                        self.outputs.push_back(Output::Run(number));
+                        self.outputs.push_back(Output::Run(GroupId(number)));
                     }
                 }
             }

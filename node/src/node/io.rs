@@ -10,6 +10,7 @@ use crate::request::{AdminOutcome, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_core::{ReadPath, Refusal, Span, Time};
 use raftwerk_kv::{Command, Payload, Range};
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{KeyRange, LeaderReport};
 use std::collections::BTreeSet;
@@ -39,17 +40,17 @@ pub trait Caller {
 /// healthy cluster.
 pub trait Environment {
     /// Whether a peer has responded recently.
-    fn is_reachable(&self, _node: u64) -> bool {
+    fn is_reachable(&self, _node: NodeId) -> bool {
         true
     }
 
     /// Whether a [comparison](crate::comparison) has shown that this replica holds wrong data.
-    fn is_diverged(&self, _group: u32, _replica: u64) -> bool {
+    fn is_diverged(&self, _group: GroupId, _replica: ReplicaId) -> bool {
         false
     }
 
     /// The leader of a range, if the driver reaches it only through another node.
-    fn relayed_leader(&self, _group: u32) -> Option<u64> {
+    fn relayed_leader(&self, _group: GroupId) -> Option<NodeId> {
         None
     }
 
@@ -77,7 +78,7 @@ impl Environment for () {}
 #[derive(Clone, Debug)]
 pub struct Call {
     /// The group.
-    pub group: u32,
+    pub group: GroupId,
     /// The request for the replica.
     pub request: ReplicaRequest,
     /// Who may execute it, and whether it may be repeated.
@@ -122,14 +123,14 @@ pub enum LocalReplicaPolicy {
     Any,
     /// Only the replica with this ID. While a call waits, a recovery may replace that replica with
     /// an empty one, which would report existing keys as absent.
-    Only(u64),
+    Only(ReplicaId),
 }
 
 impl Call {
     /// A call with default options, which may use the local replica. A write is executed at most
     /// once.
     #[must_use]
-    pub fn new(group: u32, request: ReplicaRequest, retry_window: RetryWindow) -> Call {
+    pub fn new(group: GroupId, request: ReplicaRequest, retry_window: RetryWindow) -> Call {
         let (executor, effect) = match request {
             ReplicaRequest::Write(_) | ReplicaRequest::Admin(_) | ReplicaRequest::Guarded(..) => {
                 (Executor::Leader, Effect::Once)
@@ -162,7 +163,7 @@ impl Call {
 
     /// A call for [`Executor::Direct`]. It is queued at the replica without waiting for `advance`.
     #[must_use]
-    pub fn direct(group: u32, request: ReplicaRequest) -> Call {
+    pub fn direct(group: GroupId, request: ReplicaRequest) -> Call {
         let mut call = Call::new(group, request, RetryWindow::Short);
         call.policy.executor = Executor::Direct;
         call
@@ -179,9 +180,9 @@ pub struct Attempt {
     /// Its ID.
     pub id: AttemptId,
     /// The target group.
-    pub group: u32,
+    pub group: GroupId,
     /// The target node.
-    pub node: u64,
+    pub node: NodeId,
     /// The request to send, copied from the call.
     pub request: ReplicaRequest,
     /// The node made the call itself, so there is no caller.
@@ -301,7 +302,7 @@ pub struct MigrationProgress {
 #[derive(Clone, Debug)]
 pub enum Output<C> {
     /// Run this group's replica, which has work.
-    Run(u32),
+    Run(GroupId),
     /// Send this request to another node.
     Forward(Attempt),
     /// This caller's input has taken effect.
@@ -315,7 +316,7 @@ pub enum Output<C> {
     /// The next step of the lock call with this number.
     Lock(u64, Box<LockStep>),
     /// This peer has timed out, so the connection to it may be dead.
-    PeerTimedOut(u64),
+    PeerTimedOut(NodeId),
     /// A range change has finished, or the node cannot leave.
     RangesChanged(C, Result<(), ChangeError>),
     /// A membership change has finished.
@@ -328,7 +329,7 @@ pub enum Output<C> {
     /// The node has read a migration's next chunk.
     MigrationProgress(MigrationProgress),
     /// The known leader of this group has changed.
-    Leader(u32, Leadership),
+    Leader(GroupId, Leadership),
     /// [`Node::view`](super::Node::view) has changed.
     ViewChanged,
     /// A read of `main` has confirmed the range map, so the local range replicas may run until this
@@ -341,7 +342,7 @@ pub enum Output<C> {
     /// Persist whether this node has been removed from the cluster.
     Removed(bool),
     /// Connect to exactly these peers.
-    Peers(BTreeSet<u64>),
+    Peers(BTreeSet<NodeId>),
     /// Log this at info level.
     Info(String),
     /// Log this as a warning.

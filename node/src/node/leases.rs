@@ -6,6 +6,7 @@ use super::{AttemptError, Caller, MAIN, Node};
 use crate::forward::RequestError;
 use crate::host::Host;
 use raftwerk_core::{Span, Time};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::problem::ErrorKind;
 
 /// The pause between two expiry requests of a group, in which the first can take effect.
@@ -15,7 +16,12 @@ impl<C: Caller> Node<C> {
     /// Maintains the leases that `group` shares with other groups. Clients renew and revoke those
     /// in `main`, which records that in its lease log. This applies the new records, and asks
     /// `main` to end the leases whose deadline has passed.
-    pub(super) fn advance_shared_leases(&mut self, now: Time, group: u32, host: &mut impl Host) {
+    pub(super) fn advance_shared_leases(
+        &mut self,
+        now: Time,
+        group: GroupId,
+        host: &mut impl Host,
+    ) {
         let main = self.group(MAIN);
         let main_has_leader = main.leadership.leader.is_some();
         let main_replica = main.replica.as_ref().filter(|_| main_has_leader);
@@ -42,7 +48,7 @@ impl<C: Caller> Node<C> {
 
     /// Cancels the group's request to end its overdue leases, if one is in progress. It would
     /// otherwise be retried at the next leader of `main`, before clients had a chance to renew.
-    fn cancel_expiry(&mut self, now: Time, group: u32) {
+    fn cancel_expiry(&mut self, now: Time, group: GroupId) {
         let is_expiry = |owner: &CallOwner<C>| matches!(owner, CallOwner::Expiry(expiring) if *expiring == group);
         let is_in_progress = self.group(group).next_expiry == Time::NEVER;
         if is_in_progress && self.calls.cancel(is_expiry) {
@@ -55,7 +61,7 @@ impl<C: Caller> Node<C> {
     pub(super) fn expiry_ended(
         &mut self,
         now: Time,
-        group: u32,
+        group: GroupId,
         error: Option<RequestError<Box<AttemptError>>>,
     ) {
         // A `TooOld` rejection means that some member did not support the lease log, so this group

@@ -14,6 +14,7 @@ use raftwerk_core::Time;
 use raftwerk_kv::{
     Change, Command, CommandResult, KeyValue, Store, StoreError, Watch, Watchers, keys_of,
 };
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -31,8 +32,8 @@ pub(super) struct Locks<C> {
 struct LockCall<C> {
     caller: C,
     /// The group, and the ID of the replica that the call reads.
-    group: u32,
-    replica: u64,
+    group: GroupId,
+    replica: ReplicaId,
     state: State,
 }
 
@@ -45,7 +46,7 @@ enum State {
     /// The call has ended without the lock, and `removal` is deleting its key. `group` has that
     /// key, and changes if the key migrates.
     Removing {
-        group: u32,
+        group: GroupId,
         removal: Command,
         revocation: Option<Command>,
     },
@@ -55,7 +56,7 @@ enum State {
 
 #[derive(Clone)]
 struct GroupWaiters {
-    group: u32,
+    group: GroupId,
     /// The revision of the group's store that the watchers have seen.
     revision: u64,
     watchers: Watchers,
@@ -77,7 +78,7 @@ impl<C: Caller> Node<C> {
     pub(super) fn wait_for_lock(
         &mut self,
         number: u64,
-        (group, replica): (u32, u64),
+        (group, replica): (GroupId, ReplicaId),
         waiter: Waiter,
         caller: C,
     ) {
@@ -132,7 +133,7 @@ impl<C: Caller> Node<C> {
 
     /// The number of watches that waiting lock calls hold in a group.
     #[must_use]
-    pub fn lock_watches(&self, group: u32) -> usize {
+    pub fn lock_watches(&self, group: GroupId) -> usize {
         let in_group = self
             .locks
             .waiters
@@ -159,7 +160,7 @@ impl<C: Caller> Node<C> {
     pub(super) fn advance_locks(&mut self, now: Time) {
         let mut due = Vec::new();
         for waiters in &mut self.locks.waiters {
-            let replica = self.groups[waiters.group as usize].replica.as_ref();
+            let replica = self.groups[waiters.group.index()].replica.as_ref();
             let store = replica.expect("stopping a replica wakes its calls").store();
             waiters.revision = store.revision();
             waiters.watchers.observe(store);
@@ -181,7 +182,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Wakes the calls of a stopped replica. Their next read reports the error.
-    pub(super) fn wake_lock_calls(&mut self, group: u32) {
+    pub(super) fn wake_lock_calls(&mut self, group: GroupId) {
         let in_group = self
             .locks
             .calls
@@ -229,7 +230,7 @@ impl<C: Caller> Node<C> {
         if !self.is_running(group, replica) {
             return self.next_lock_step(number, |waiter| waiter.on_wake(None));
         }
-        let store = self.groups[group as usize]
+        let store = self.groups[group.index()]
             .replica
             .as_ref()
             .expect("the replica is running")
@@ -322,7 +323,7 @@ impl<C: Caller> Node<C> {
             .expect("the call waits for its cleanup");
         let result = result.map(applied_result);
         // Whether the write failed because the key has migrated out of `group`.
-        let has_moved = |group: u32| match &result {
+        let has_moved = |group: GroupId| match &result {
             Ok(applied) => *applied == Some(CommandResult::Rejected(StoreError::Moved)),
             Err(err) => is_rejected_as(err, ErrorKind::OldMap) || map.is_retired(group),
         };

@@ -9,15 +9,16 @@ use super::{Caller, Node, Recipient};
 use crate::batching::Batcher;
 use crate::request::ReplicaRequest;
 use raftwerk_core::Time;
+use raftwerk_wire::ids::GroupId;
 
 /// The queued writes of all ranges. The limits on requests in progress bound the queue.
 #[derive(Clone)]
 pub(super) struct RangeBatch {
-    pub batcher: Batcher<(u32, ReplicaRequest, Recipient)>,
+    pub batcher: Batcher<(GroupId, ReplicaRequest, Recipient)>,
     /// The ranges in the last batch that may not have committed it yet. Earlier batches are
     /// forgotten, so a range that is slow or has no quorum delays the others only once for each
     /// batch that it is in.
-    uncommitted: Vec<u32>,
+    uncommitted: Vec<GroupId>,
 }
 
 impl RangeBatch {
@@ -29,7 +30,7 @@ impl RangeBatch {
     }
 
     /// Removes and returns the queued writes of one range.
-    pub fn take_writes_of(&mut self, group: u32) -> Vec<(ReplicaRequest, Recipient)> {
+    pub fn take_writes_of(&mut self, group: GroupId) -> Vec<(ReplicaRequest, Recipient)> {
         let writes = self.batcher.extract(|(target, ..)| *target == group);
         writes
             .into_iter()
@@ -43,8 +44,8 @@ impl<C: Caller> Node<C> {
     pub(super) fn advance_range_batch(&mut self, now: Time) {
         let batch = &mut self.range_batch;
         // Writes in `requests` have left the batch, but have not been proposed yet.
-        let has_committed = |group: &mut u32| {
-            let state = &self.groups[*group as usize];
+        let has_committed = |group: &mut GroupId| {
+            let state = &self.groups[group.index()];
             let replica = state.replica.as_ref();
             state.requests.is_empty() && !replica.is_some_and(|replica| replica.is_replicating())
         };

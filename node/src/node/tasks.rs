@@ -15,6 +15,7 @@ use crate::settings::{Settings, hides_keys};
 use raftwerk_core::{Outcome, ReadPath, Time};
 use raftwerk_kv::{Command, CommandResult, IMPORT_VERSION, MigrationStep, StoreError};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{RangeChange, RangeMap};
 
@@ -227,7 +228,8 @@ impl<C: Caller> Node<C> {
             }
             Task::TransferLeadership(to) => {
                 let id = self.add_task(purpose, TaskState::Administering);
-                let request = ReplicaRequest::Admin(AdminRequest::Transfer(Some(to)));
+                let request =
+                    ReplicaRequest::Admin(AdminRequest::Transfer(Some(to.main_replica())));
                 let mut call = Call::new(MAIN, request, RetryWindow::Short);
                 // Do not forward: this leader decided on the transfer, and a new leader decides for
                 // itself.
@@ -238,7 +240,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Starts a write that the node itself needs, and whose result goes to `owner`.
-    pub(super) fn write(&mut self, owner: CallOwner<C>, group: u32, command: Command) {
+    pub(super) fn write(&mut self, owner: CallOwner<C>, group: GroupId, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
         let mut call = Call::new(
             group,

@@ -14,6 +14,7 @@ use crate::placement::{ReplicaStep, Timing};
 use crate::{Host, Replica, ReplicaInput, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_core::{ClusterId, Config, Durable, HardState, Members, Message, Raft, Span};
 use raftwerk_kv::{Command, CommandResult, Store};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{KeyRange, RangeChange};
 
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +48,7 @@ struct TestEnvironment {
 }
 
 impl Environment for TestEnvironment {
-    fn is_diverged(&self, _group: u32, _replica: u64) -> bool {
+    fn is_diverged(&self, _group: GroupId, _replica: ReplicaId) -> bool {
         self.is_diverged
     }
 
@@ -68,9 +69,9 @@ struct Cluster {
     /// This node sends and receives nothing.
     isolated_node: Option<usize>,
     /// The Raft messages of this group are lost.
-    isolated_group: Option<u32>,
+    isolated_group: Option<GroupId>,
     /// Messages in flight, as (sender index, group, message).
-    messages: Vec<(usize, u32, Message)>,
+    messages: Vec<(usize, GroupId, Message)>,
     results: Vec<Result<Reply, RequestError<Box<AttemptError>>>>,
     /// The outcomes of range changes.
     changes: Vec<Result<(), ChangeError>>,
@@ -87,7 +88,7 @@ impl Cluster {
             cluster
                 .nodes
                 .iter()
-                .all(|node| node.groups[MAIN as usize].leadership.leader.is_some())
+                .all(|node| node.groups[MAIN.index()].leadership.leader.is_some())
         });
         cluster
     }
@@ -105,7 +106,7 @@ impl Cluster {
                 chunk_bytes: 1_000,
                 ..NodeConfig::default()
             };
-            options.placement.id = id;
+            options.placement.id = NodeId(id);
             options.placement.migrates_new_ranges = true;
             options.placement.timing = Timing {
                 round: Span::millis(20),
@@ -115,17 +116,17 @@ impl Cluster {
                 ..Timing::default()
             };
             cluster.nodes.push(Node::new(options));
-            let durable = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
-            cluster.start(id as usize - 1, MAIN, id, durable);
+            let durable = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(ReplicaId)));
+            cluster.start(id as usize - 1, MAIN, ReplicaId(id), durable);
         }
         cluster
     }
 
-    fn start(&mut self, node_index: usize, group: u32, id: u64, durable: Durable) {
+    fn start(&mut self, node_index: usize, group: GroupId, id: ReplicaId, durable: Durable) {
         let seed = id;
-        let config = Config::demo(NodeId(id), ClusterId(u128::from(group) + 1), seed);
+        let config = Config::demo(id, ClusterId(u128::from(group.0) + 1), seed.0);
         let options = crate::ReplicaOptions {
-            node: node_index as u64 + 1,
+            node: NodeId(node_index as u64 + 1),
             group,
             needs_confirmed_map: group != MAIN,
             starting: self.starting,
@@ -141,8 +142,8 @@ impl Cluster {
 
     /// The index in `nodes` of the leader of `main`, as the first node knows it.
     fn leader(&self) -> usize {
-        let leadership = self.nodes[0].groups[MAIN as usize].leadership;
-        leadership.leader.unwrap() as usize - 1
+        let leadership = self.nodes[0].groups[MAIN.index()].leadership;
+        leadership.leader.unwrap().index()
     }
 
     /// Steps the cluster until the condition holds. Fails after 20 simulated seconds.
@@ -168,7 +169,7 @@ impl Cluster {
                     .replica
                     .is_some()
                 {
-                    self.run_replica(node_index, group, &messages);
+                    self.run_replica(node_index, GroupId(group), &messages);
                 }
             }
         }
@@ -183,7 +184,7 @@ impl Cluster {
         match output {
             // Node IDs start at 1, and indexes at 0. Forwarded requests arrive immediately.
             Output::Forward(attempt) => {
-                let to = attempt.node as usize - 1;
+                let to = attempt.node.index();
                 let caller = TestCaller::Node(node_index, attempt.id);
                 if self.is_connected(node_index, to) {
                     let call = Call::direct(attempt.group, attempt.request);
@@ -197,7 +198,7 @@ impl Cluster {
                     if to != node_index && self.is_connected(node_index, to) {
                         self.nodes[to].on_leader_report(
                             self.now,
-                            node_index as u64 + 1,
+                            NodeId(node_index as u64 + 1),
                             report.clone(),
                         );
                     }
@@ -235,7 +236,12 @@ impl Cluster {
     }
 
     /// Delivers a replica's messages, runs it, and performs its outputs like a server's driver.
-    fn run_replica(&mut self, node_index: usize, group: u32, messages: &[(usize, u32, Message)]) {
+    fn run_replica(
+        &mut self,
+        node_index: usize,
+        group: GroupId,
+        messages: &[(usize, GroupId, Message)],
+    ) {
         let now = self.now;
         let id = self.nodes[node_index][group].raft().view().id();
         for (from, _, message) in messages
@@ -291,11 +297,11 @@ impl Cluster {
         }
     }
 
-    fn start_put(&mut self, node_index: usize, group: u32, key: &str) {
+    fn start_put(&mut self, node_index: usize, group: GroupId, key: &str) {
         self.start_write(node_index, group, Command::put(key, "1"));
     }
 
-    fn start_write(&mut self, node_index: usize, group: u32, command: Command) {
+    fn start_write(&mut self, node_index: usize, group: GroupId, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
         let call = Call::new(
             group,
@@ -388,7 +394,7 @@ fn write_to_isolated_leader_fails_after_election() {
 #[test]
 fn pinned_read_rejects_other_replica() {
     let mut cluster = Cluster::new();
-    let replica = LocalReplicaPolicy::Only(9);
+    let replica = LocalReplicaPolicy::Only(ReplicaId(9));
     cluster.call(
         0,
         Call {
@@ -428,7 +434,7 @@ fn keys_migrate_to_new_range_and_back() {
         Err(AttemptError::Replied(Reply::Write(WriteOutcome::StaleMap)))
     ));
     for node_index in 0..3 {
-        cluster.start_put(node_index, 1, "b3");
+        cluster.start_put(node_index, GroupId(1), "b3");
         cluster.next_result().unwrap();
     }
     let key_counts = |cluster: &Cluster, group| {
@@ -436,7 +442,7 @@ fn keys_migrate_to_new_range_and_back() {
     };
     // On all three nodes, `main` has only `z`, and the range has `b1` to `b3`.
     cluster.run_until(|cluster| {
-        key_counts(cluster, MAIN) == [1; 3] && key_counts(cluster, 1) == [3; 3]
+        key_counts(cluster, MAIN) == [1; 3] && key_counts(cluster, GroupId(1)) == [3; 3]
     });
 
     cluster.change_ranges(follower, RangeChange::Remove { name });

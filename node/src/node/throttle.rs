@@ -4,6 +4,7 @@
 use super::{AttemptId, Call};
 use crate::ReplicaRequest;
 use raftwerk_core::Time;
+use raftwerk_wire::ids::GroupId;
 use std::collections::BTreeMap;
 
 const SMALL_BYTES: usize = 16 << 10;
@@ -38,12 +39,12 @@ impl Queue {
 pub(super) struct Throttle {
     pub paused_until: Time,
     /// By group and class. Idle queues are removed.
-    queues: BTreeMap<(u32, Class), Queue>,
+    queues: BTreeMap<(GroupId, Class), Queue>,
 }
 
 /// The queue of a throttled write, as (group, size class), and its weight: the bytes that it counts
 /// against the queue's capacity. Small writes weigh nothing. Returns `None` for any other call.
-fn classify(call: &Call) -> Option<((u32, Class), usize)> {
+fn classify(call: &Call) -> Option<((GroupId, Class), usize)> {
     let (class, weight) = match &call.request {
         ReplicaRequest::Write(entry) if call.is_throttled => match entry.len() {
             ..=SMALL_BYTES => (Class::Small, 0),

@@ -3,13 +3,14 @@
 use raftwerk_core::Span;
 use raftwerk_kv::{ChunkCursor, Command, CommandResult, MigrationChunk};
 use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap, ReconfigureStep};
 
 /// Placement's startup options.
 #[derive(Clone, Debug, Default)]
 pub struct PlacementConfig {
     /// The node ID.
-    pub id: u64,
+    pub id: NodeId,
     /// The node's zone, or empty.
     pub zone: String,
     /// Whether the node may be taken away without notice.
@@ -61,7 +62,7 @@ pub struct Timing {
 #[derive(Clone, Copy, Debug)]
 pub struct MemberState {
     /// The node.
-    pub id: u64,
+    pub id: NodeId,
     /// It votes in `main`.
     pub voter: bool,
     /// It has responded recently.
@@ -82,14 +83,14 @@ pub enum PlacementOutput {
     /// no reply: the leader's next report shows the outcome.
     Reconfigure {
         /// The range.
-        group: u32,
+        group: GroupId,
         /// The leader's replica ID.
-        replica: u64,
+        replica: ReplicaId,
         /// The membership change or leadership transfer.
         step: ReconfigureStep,
     },
     /// Let the local replica of this new range start an election, unless one has already been held.
-    Campaign(u32),
+    Campaign(GroupId),
     /// Send these reports to all other nodes. They may be lost.
     Reports(Vec<LeaderReport>),
     /// An operator's request has finished.
@@ -116,14 +117,14 @@ pub enum Task {
     /// Change the members of `main`.
     ChangeMembers(MemberChange),
     /// Transfer the leadership of `main` to the node with this ID.
-    TransferLeadership(u64),
+    TransferLeadership(NodeId),
     /// Execute a command in this group (0 is `main`). Ends with [`TaskOutcome::Applied`].
-    Write(u32, Command),
+    Write(GroupId, Command),
     /// Call [`Store::migration_chunk`](raftwerk_kv::Store::migration_chunk) at a replica on this node. Ends with
     /// [`TaskOutcome::Chunk`].
     ReadChunk {
         /// Its group.
-        group: u32,
+        group: GroupId,
         /// The migration ID.
         id: u64,
         /// Where the chunk starts.

@@ -7,6 +7,7 @@
 use super::migration::{MigrationAttempt, NextAction};
 use super::{JobId, Placement, PlacementError, PlacementOutput, Task, TaskOutcome};
 use raftwerk_core::Time;
+use raftwerk_wire::ids::ReplicaId;
 use raftwerk_wire::ranges::{
     Action, Decision, MAIN, MigrationEvent, MigrationPhase, NodeLabel, RangeChange,
     RangeChangeError,
@@ -286,7 +287,11 @@ impl Placement {
                 let mut map = self.view.map.clone();
                 map.apply(&decision);
                 let limit = self.options.max_replica_id.unwrap_or(u64::MAX);
-                if let Some(range) = map.ranges.iter().find(|range| range.last_replica > limit) {
+                if let Some(range) = map
+                    .ranges
+                    .iter()
+                    .find(|range| range.last_replica > ReplicaId(limit))
+                {
                     let reason = format!("range {} has used all {limit} replica IDs", range.name);
                     return self.finish(now, job, Err(PlacementError::Impossible(reason)));
                 }

@@ -13,6 +13,7 @@ use super::{Placement, Task, TaskOutcome};
 use crate::node::MAIN;
 use raftwerk_core::Time;
 use raftwerk_kv::{ChunkCursor, Command, CommandResult, Lease, MigrationChunk, MigrationStep};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::{KeyMigration, MigrationEvent, MigrationPhase};
 
 /// How often the copy progress is written to the map.
@@ -49,7 +50,7 @@ enum MigrationStage {
     /// The other group discards its copy.
     Dropping,
     /// After a rejection: a read of this group, to name an offending key in the error message.
-    FindingKey(u32),
+    FindingKey(GroupId),
     /// After a rejection: a chunk with the first half of `last_chunk_leases`, to find the
     /// conflicting lease.
     FindingLease,
@@ -74,7 +75,7 @@ impl Placement {
         // If the source is a range (group 1 or above), its leader copies the keys. The leader of
         // `main` (group 0) coordinates everything else.
         let is_coordinator = match (migration.phase, migration.source) {
-            (MigrationPhase::Copying, source @ 1..) => self
+            (MigrationPhase::Copying, source @ GroupId(1..)) => self
                 .local_reports()
                 .iter()
                 .any(|report| report.group == source),
@@ -273,7 +274,7 @@ impl MigrationAttempt {
         (self.migration.id, self.migration.phase)
     }
 
-    fn write(&self, group: u32, step: MigrationStep) -> NextAction {
+    fn write(&self, group: GroupId, step: MigrationStep) -> NextAction {
         let id = self.migration.id;
         NextAction::Task(Task::Write(group, Command::Migration { id, step }))
     }

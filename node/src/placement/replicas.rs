@@ -6,6 +6,7 @@
 
 use super::{Placement, PlacementConfig, PlacementOutput, group_entry};
 use raftwerk_core::Time;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::ranges::KeyRange;
 
 /// An operation on the range replica with this ID. If it fails, the node must stop.
@@ -13,18 +14,18 @@ use raftwerk_wire::ranges::KeyRange;
 pub enum ReplicaStep {
     /// Durably create its log. An initial member starts with the initial membership, and any other
     /// with an empty log.
-    Create(u64),
+    Create(ReplicaId),
     /// Run it from its log.
-    Start(u64),
+    Start(ReplicaId),
     /// Stop it, and replace its log with a durable tombstone.
-    Destroy(u64),
+    Destroy(ReplicaId),
 }
 
 /// The latest replica of a range on this node.
 #[derive(Clone, Default)]
 pub(super) struct ReplicaSlot {
     /// The replica ID, or 0 if this node never had a replica of the range.
-    pub id: u64,
+    pub id: ReplicaId,
     /// Whether the replica has been created and not destroyed yet.
     pub exists: bool,
     is_running: bool,
@@ -85,9 +86,9 @@ impl Placement {
         let map = &self.view.map;
         let is_gone = |group| map.is_retired(group);
         let mut all = (1..).zip(&mut self.local_replicas);
-        let (group, local) = all.find(|(group, local)| local.exists && is_gone(*group))?;
+        let (group, local) = all.find(|(group, local)| local.exists && is_gone(GroupId(*group)))?;
         let range = KeyRange {
-            group,
+            group: GroupId(group),
             name: format!("number {group}"),
             ..KeyRange::default()
         };
@@ -98,7 +99,7 @@ impl Placement {
         for (group, local) in (1..).zip(&mut self.local_replicas) {
             if local.campaign_due().is_some_and(|due| due <= now) {
                 local.campaign = Campaign::None;
-                self.outputs.push(PlacementOutput::Campaign(group));
+                self.outputs.push(PlacementOutput::Campaign(GroupId(group)));
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use super::*;
 use raftwerk_core::Span;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{RangeChange, RangeMap};
 
 /// Placement on node 1, the leader of three voters, with a driver that completes every task
@@ -27,7 +28,7 @@ fn add(name: &str, from: &str, to: &str) -> RangeChange {
 impl Harness {
     fn new(ranges: Vec<RangeChange>) -> Harness {
         let options = PlacementConfig {
-            id: 1,
+            id: NodeId(1),
             ranges,
             timing: Timing {
                 retry: Span::millis(100),
@@ -68,7 +69,7 @@ impl Harness {
 
     fn refresh_view(&mut self) {
         let members = [1, 2, 3].map(|id| MemberState {
-            id,
+            id: NodeId(id),
             voter: true,
             is_reachable: true,
         });
@@ -76,7 +77,7 @@ impl Harness {
         let generation = self.map.generation;
         let leader = Some(1);
         self.placement
-            .set_members(self.now, generation, leader, &members);
+            .set_members(self.now, generation, leader.map(NodeId), &members);
     }
 }
 
@@ -126,7 +127,10 @@ fn full_disk_transfers_are_rate_limited() {
     (0..5).for_each(|_| harness.round());
     assert!(matches!(
         harness.outputs[..],
-        [PlacementOutput::Task(_, Task::TransferLeadership(2))]
+        [PlacementOutput::Task(
+            _,
+            Task::TransferLeadership(NodeId(2))
+        )]
     ));
     // This harness never moves leadership, as if it had come back. After ten seconds, node 1 tries
     // a second transfer.
@@ -134,12 +138,15 @@ fn full_disk_transfers_are_rate_limited() {
     (0..5).for_each(|_| harness.round());
     assert!(matches!(
         harness.outputs[..],
-        [_, PlacementOutput::Task(_, Task::TransferLeadership(2))]
+        [
+            _,
+            PlacementOutput::Task(_, Task::TransferLeadership(NodeId(2)))
+        ]
     ));
     // Once the map can be written again, the node records its full disk there.
     harness.proposal_outcome = TaskOutcome::Done;
     harness.round();
-    assert!(harness.map.label(1).full);
+    assert!(harness.map.label(NodeId(1)).full);
 }
 
 /// When an older release writes the range map, it drops the `preemptible` flag from this node's
@@ -150,7 +157,7 @@ fn preemptible_label_is_restored_after_an_older_node_drops_it() {
     harness.placement.options.preemptible = true;
     for generation in [1, 2] {
         (0..3).for_each(|_| harness.round());
-        assert!(harness.map.label(1).preemptible);
+        assert!(harness.map.label(NodeId(1)).preemptible);
         assert_eq!(harness.map.generation, generation);
         harness.map.labels[0].preemptible = false;
     }
@@ -164,7 +171,7 @@ fn stale_members_force_a_view_refresh() {
     harness.round();
     let job = harness
         .placement
-        .request(harness.now, RangeChange::Drain { node: 2 });
+        .request(harness.now, RangeChange::Drain { node: NodeId(2) });
     assert_eq!(
         harness.placement.poll(),
         Some(PlacementOutput::Task(job, Task::ReadBarrier))

@@ -3,6 +3,7 @@
 
 use super::{MemberState, Placement, PlacementOutput, group_entry};
 use raftwerk_core::Time;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::{Health, HealthTracker, LeaderReport, NodeState, RangeMap, RangesView};
 
 /// Metadata of a range's latest leader report.
@@ -59,7 +60,7 @@ impl Placement {
         &mut self,
         now: Time,
         generation: u64,
-        leader: Option<u64>,
+        leader: Option<NodeId>,
         members: &[MemberState],
     ) {
         // These members were read for an older map. Do not let them replace members that were read
@@ -112,7 +113,7 @@ impl Placement {
     }
 
     /// Stores a local or remote leader's report. Returns false if a later term is known.
-    pub fn on_leader_report(&mut self, now: Time, node: u64, report: LeaderReport) -> bool {
+    pub fn on_leader_report(&mut self, now: Time, node: NodeId, report: LeaderReport) -> bool {
         let latest = group_entry(&mut self.last_reports, report.group);
         if report.term < latest.term {
             return false;
@@ -137,7 +138,7 @@ impl Placement {
     }
 
     /// Stops resending a range's report, because the local replica no longer leads.
-    pub fn stop_reporting(&mut self, group: u32) {
+    pub fn stop_reporting(&mut self, group: GroupId) {
         group_entry(&mut self.last_reports, group).is_local = false;
     }
 
@@ -145,7 +146,7 @@ impl Placement {
     pub(super) fn local_reports(&self) -> Vec<LeaderReport> {
         // `last_reports` starts at group 1, because `main` (group 0) sends no reports.
         let is_local =
-            |report: &&LeaderReport| self.last_reports[report.group as usize - 1].is_local;
+            |report: &&LeaderReport| self.last_reports[report.group.index() - 1].is_local;
         self.view.reports.iter().filter(is_local).cloned().collect()
     }
 
@@ -159,7 +160,7 @@ impl Placement {
 
     fn expire_reports(&mut self, now: Time) {
         let is_fresh =
-            |report: &LeaderReport| now < self.last_reports[report.group as usize - 1].expires_at;
+            |report: &LeaderReport| now < self.last_reports[report.group.index() - 1].expires_at;
         self.view.reports.retain(is_fresh);
     }
 }

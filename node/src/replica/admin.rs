@@ -6,8 +6,9 @@ use crate::members::{self, MembershipError};
 use crate::request::{AdminOutcome, AdminRequest, AdminResult, Reply};
 use crate::waiting::RequestState;
 use raftwerk_core::trace::Role;
-use raftwerk_core::{Index, Members, NodeId, Outcome, Refusal, Span, Ticket, Time};
+use raftwerk_core::{Index, Members, Outcome, Refusal, Span, Ticket, Time};
 use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use std::cmp::Reverse;
 
 /// The longest delay of a transfer. Replacing a slow or stopping leader matters more than late expiry.
@@ -17,7 +18,7 @@ const MAX_TRANSFER_DELAY: Span = Span::millis(1_000);
 #[derive(Clone, Debug)]
 pub(super) struct PendingTransfer<C> {
     pub caller: C,
-    to: Option<u64>,
+    to: Option<ReplicaId>,
     /// The commit index at the time of the request.
     commit: Index,
     deadline: Time,
@@ -98,7 +99,7 @@ impl<C> Replica<C> {
         let ticket = self.next_ticket();
         let target = match request {
             AdminRequest::Transfer(to) => {
-                let to = to.map(NodeId).or_else(|| self.successor(now, host));
+                let to = to.or_else(|| self.successor(now, host));
                 let result = self.raft.transfer(now, ticket, to);
                 result.map_err(AdminOutcome::Rejected)?;
                 return Ok(Accepted::Transfer);
@@ -108,7 +109,7 @@ impl<C> Replica<C> {
                 if let MemberChange::Demote { id } | MemberChange::Remove { id } = change {
                     // If an earlier change is waiting for node `id` to catch up and become a voter,
                     // cancel that change.
-                    self.raft.call_off(now, ticket, NodeId(id));
+                    self.raft.call_off(now, ticket, id.main_replica());
                 }
                 let target = self.members_after(&change, host);
                 target.map_err(|err| self.reject_change(err))?
@@ -147,7 +148,7 @@ impl<C> Replica<C> {
         let all = target.all().into_iter();
         let mut new = all.filter(|id| !current.contains(*id));
         match new.find(|id| host.is_too_old(*id)) {
-            Some(old) => Err(MembershipError::TooOld(old.0)),
+            Some(old) => Err(MembershipError::TooOld(NodeId::of_main_replica(old))),
             None => Ok(target),
         }
     }
@@ -155,7 +156,7 @@ impl<C> Replica<C> {
     /// The default target of a leadership transfer (thesis 3.10): the connected voter with the
     /// highest matchIndex. A node that has just stopped still looks alive to the core, but its
     /// connection is closed. `None` leaves the choice to the core.
-    fn successor(&self, now: Time, host: &impl Host) -> Option<NodeId> {
+    fn successor(&self, now: Time, host: &impl Host) -> Option<ReplicaId> {
         let view = self.raft.view();
         let members = &view.membership()?.members;
         let limit = view.config().timing.election_min;

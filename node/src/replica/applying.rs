@@ -5,9 +5,10 @@ use crate::host::Host;
 use crate::request::{AppliedWrite, WriteOutcome};
 use crate::settings::Settings;
 use crate::waiting::RequestState;
-use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId, Time};
+use raftwerk_core::{Body, EntryBody, Index, LogId, Message, Time};
 use raftwerk_kv::{Command, CommandResult, DecodedEntry, Store};
 use raftwerk_wire::entries::first_corrupt;
+use raftwerk_wire::ids::ReplicaId;
 use std::sync::Arc;
 
 impl<C> Replica<C> {
@@ -149,7 +150,7 @@ pub(super) fn load_settings(tracked: &mut Option<Arc<Settings>>, store: &Store) 
 /// checksum. When the leader has to send an entry again, it therefore checks whether its own copy
 /// is corrupt.
 #[derive(Clone, Debug, Default)]
-pub(super) struct LastSent(Vec<(NodeId, Index)>);
+pub(super) struct LastSent(Vec<(ReplicaId, Index)>);
 
 impl LastSent {
     /// Records a message's entries. Returns the first retransmitted entry that is corrupt.

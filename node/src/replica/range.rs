@@ -7,6 +7,7 @@
 use super::Replica;
 use crate::settings::Settings;
 use raftwerk_core::{Refusal, Time};
+use raftwerk_wire::ids::ReplicaId;
 use std::sync::Arc;
 
 impl<C> Replica<C> {
@@ -27,7 +28,7 @@ impl<C> Replica<C> {
         let range = settings.ranges.group(self.options.group);
         // The map has removed (retired) this replica. It keeps running until its node destroys it,
         // so pause it now.
-        let has_retired = range.is_some_and(|range| range.has_retired(id));
+        let has_retired = range.is_some_and(|range| range.has_retired(ReplicaId(id)));
         self.confirmed_until = if has_retired { Time(0) } else { until };
     }
 

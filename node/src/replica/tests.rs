@@ -17,6 +17,7 @@ use raftwerk_core::{
     Body, ClusterId, Config, Durable, EntryBody, Members, Payload, ReadPath, Refusal, Span, Term,
 };
 use raftwerk_kv::Command;
+use raftwerk_wire::ids::ReplicaId;
 
 #[derive(Default)]
 struct TestHost {
@@ -57,9 +58,9 @@ struct Harness {
 
 impl Harness {
     fn new(options: ReplicaOptions) -> Harness {
-        let durable = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
+        let durable = Durable::bootstrap(&Members::of_voters([ReplicaId(1)]));
         let seed = 1;
-        let mut config = Config::demo(NodeId(1), ClusterId(1), seed);
+        let mut config = Config::demo(ReplicaId(1), ClusterId(1), seed);
         config.switches.lease_reads = true;
         config.switches.snapshots = true;
         let raft = Raft::boot(config, durable, Time(0)).unwrap();
@@ -181,8 +182,8 @@ fn corrupt_command() -> Payload {
 fn message(to: u64, term: Term, body: Body) -> Message {
     Message {
         cluster: ClusterId(1),
-        from: NodeId(9),
-        to: NodeId(to),
+        from: ReplicaId(9),
+        to: ReplicaId(to),
         term,
         body,
     }

@@ -18,6 +18,7 @@ use raftwerk_core::{
     Round, Term, Time, WriteSeq,
 };
 use raftwerk_kv::{Command, Request};
+use raftwerk_wire::ids::GroupId;
 use std::collections::BTreeSet;
 
 fn check_name(check: Check) -> &'static str {
@@ -217,7 +218,7 @@ fn detects_diverged_state_machine() {
     let replica = raftwerk_node::Replica::new(replica.raft().clone(), store, options);
     let now = world.now();
     let group = 0;
-    let start = raftwerk_node::node::Input::Start(group, replica.into());
+    let start = raftwerk_node::node::Input::Start(GroupId(group), replica.into());
     world
         .main_mut()
         .node_mut(node as usize - 1)

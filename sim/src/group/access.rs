@@ -2,6 +2,7 @@
 
 use super::{Group, GroupView};
 use crate::world::{MAIN_INDEX, World};
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use std::ops::{Deref, DerefMut};
 
 /// Mutable access to one group of a world. Nodes are named by their replica IDs.
@@ -51,16 +52,16 @@ impl World {
     ///
     /// # Panics
     /// If no version of the routing table has listed this replica.
-    pub fn group_of(&mut self, group: u32, replica: u64) -> GroupMut<'_> {
+    pub fn group_of(&mut self, group: GroupId, replica: ReplicaId) -> GroupMut<'_> {
         // Replica IDs continue across recoveries, so the oldest group with this ID owns it.
         let index = self.groups.iter().position(|candidate| {
-            candidate.number == group && replica <= candidate.nodes.len() as u64
+            candidate.number == group && replica <= ReplicaId(candidate.nodes.len() as u64)
         });
         self.group_at_mut(index.expect("a map has named this replica"))
     }
 
     /// The index of the newest group with this number.
-    pub(crate) fn current_group_index(&self, number: u32) -> Option<usize> {
+    pub(crate) fn current_group_index(&self, number: GroupId) -> Option<usize> {
         self.groups.iter().rposition(|group| group.number == number)
     }
 

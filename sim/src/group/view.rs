@@ -7,6 +7,7 @@ use crate::node::{Node, NodeRef};
 use crate::{Setup, Violation, World};
 use raftwerk_core::{Members, NodeId, Raft, StableHasher};
 use raftwerk_kv::{Keys, Store};
+use raftwerk_wire::ids::GroupId;
 
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
@@ -43,7 +44,7 @@ impl<'a> GroupView<'a> {
     /// Identifies the group as (group number, recovery count). The number alone is not unique: when
     /// an operator recovers a range by force, a new group takes over the old group's number.
     #[must_use]
-    pub fn incarnation(self) -> (u32, u64) {
+    pub fn incarnation(self) -> (GroupId, u64) {
         (self.number, self.recoveries)
     }
 

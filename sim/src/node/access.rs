@@ -27,7 +27,7 @@ pub(crate) struct NodeMut<'a> {
 impl Node {
     /// Pairs this simulated disk and clock with the server process that contains the replica.
     pub fn with_process<'a>(&'a self, machines: &'a [Machine]) -> NodeRef<'a> {
-        NodeRef::new(self, &machines[self.machine_id as usize - 1])
+        NodeRef::new(self, &machines[self.machine_id.index()])
     }
 }
 

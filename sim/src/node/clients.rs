@@ -13,6 +13,7 @@ use raftwerk_node::node::{self, Call, Input, Recipient, ReplicaOutput, ReplicaWo
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as runtime, Accepted, Host, ReadError, Replica};
 use raftwerk_node::{ReadSubject, ReplicaRequest, RequestState, WriteOutcome};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::view::NodeCondition;
 use std::hash::{Hash, Hasher};
 use std::ops::DerefMut;
@@ -70,7 +71,7 @@ pub(crate) type SimReplica = Replica<Recipient>;
 pub(crate) struct CheckedHost<'a> {
     node: u64,
     /// The group of the replica in its process.
-    pub group: u32,
+    pub group: GroupId,
     disk_full: bool,
     /// The used node IDs and the members' versions. Only group `main`, which manages the cluster's
     /// membership, has them.
@@ -95,20 +96,20 @@ impl Host for CheckedHost<'_> {
     }
 
     /// Whether a node ID has been used before, and so must not be added again.
-    fn is_used(&self, id: u64) -> bool {
+    fn is_used(&self, id: NodeId) -> bool {
         self.registry
             .as_ref()
-            .is_some_and(|registry| registry.used_ids.contains(id))
+            .is_some_and(|registry| registry.used_ids.contains(id.0))
     }
 
     /// Whether a node's version is too old for the features that the cluster uses.
-    fn is_too_old(&self, node: raftwerk_core::NodeId) -> bool {
+    fn is_too_old(&self, node: ReplicaId) -> bool {
         // A node's *level* is the newest request format that its version supports.
         let levels = self
             .registry
             .as_ref()
             .and_then(|registry| registry.levels.as_ref());
-        levels.is_some_and(|levels| levels.check(node.0).is_err())
+        levels.is_some_and(|levels| levels.check(NodeId::of_main_replica(node)).is_err())
     }
 
     /// Encodes a command in a format that every member understands. The error is the ID of a member
@@ -118,7 +119,7 @@ impl Host for CheckedHost<'_> {
         mut command: Payload,
         members: &raftwerk_core::Members,
         store: &Store,
-    ) -> Result<Payload, u64> {
+    ) -> Result<Payload, NodeId> {
         use raftwerk_kv::{MIGRATED_VERSION, Request};
         if let Some(registry) = &mut self.registry {
             command = registry.encode_for_members(command, members, store)?;
@@ -314,7 +315,7 @@ impl NodeMut<'_> {
                 self.machine.replies.push((
                     caller,
                     ServedReply {
-                        replica,
+                        replica: ReplicaId(replica),
                         reply,
                         store,
                     },

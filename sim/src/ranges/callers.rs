@@ -4,16 +4,16 @@ use super::Cluster;
 use crate::node::Caller;
 use crate::world::Notice;
 use crate::{Action, ActionError};
-use raftwerk_core::NodeId;
 use raftwerk_node::node::{ChangeError, Input, MAIN};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::ranges::LeaderReport;
 
 /// What the simulated operator knows about a machine. A machine belongs to the cluster while it is
 /// a member of `main`, the Raft group that stores the routing table.
 #[derive(Clone, Default)]
 pub(super) struct MachineState {
-    pub id: u64,
+    pub id: NodeId,
     /// The ID of the operator's range change request that this machine has not responded to yet.
     request_in_flight: Option<u64>,
     /// Whether this machine, as leader, is processing a request to add a new machine.
@@ -27,7 +27,7 @@ pub(super) struct MachineState {
 }
 
 impl MachineState {
-    pub fn new(id: u64) -> MachineState {
+    pub fn new(id: NodeId) -> MachineState {
         MachineState {
             id,
             ..MachineState::default()
@@ -42,7 +42,7 @@ impl Cluster {
         for notice in std::mem::take(&mut self.world.sharding.notices) {
             match notice {
                 Notice::Crashed(node) => {
-                    let machine = &mut self.machines[node as usize - 1];
+                    let machine = &mut self.machines[node.index()];
                     self.totals.interrupted_requests +=
                         u64::from(machine.request_in_flight.is_some());
                     machine.request_in_flight = None;
@@ -50,10 +50,10 @@ impl Cluster {
                     machine.is_stopping = false;
                 }
                 Notice::MembersChanged(node) => {
-                    self.machines[node as usize - 1].is_adding_member = false
+                    self.machines[node.index()].is_adding_member = false
                 }
                 Notice::RangesChanged(node, Caller::Operator(number), outcome) => {
-                    self.respond_to_operator(node as usize - 1, number, outcome)
+                    self.respond_to_operator(node.index(), number, outcome)
                 }
                 // A node that is not allowed to leave shuts down anyway.
                 Notice::RangesChanged(
@@ -63,7 +63,7 @@ impl Cluster {
                 ) => {
                     self.rejection =
                         Some(format!("node {node} stops, but stays a member: {reason}"));
-                    self.apply_action(Action::Crash(node));
+                    self.apply_action(Action::Crash(node.0));
                 }
                 Notice::RangesChanged(..) => {}
                 Notice::MigrationProgress(progress) => self.migration_progress = Some(progress),
@@ -91,12 +91,15 @@ impl Cluster {
     ///
     /// # Errors
     /// The world has too few IDs.
-    pub fn set_machines(&mut self, in_use: &[u64]) -> Result<(), ActionError> {
-        while in_use.iter().any(|id| *id > self.machines.len() as u64) {
+    pub fn set_machines(&mut self, in_use: &[NodeId]) -> Result<(), ActionError> {
+        while in_use
+            .iter()
+            .any(|id| *id > NodeId(self.machines.len() as u64))
+        {
             self.act(super::Event::Join)?;
         }
         for id in 1..=self.machines.len() as u64 {
-            let is_gone = !in_use.contains(&id);
+            let is_gone = !in_use.contains(&NodeId(id));
             let was_gone = std::mem::replace(&mut self.machines[id as usize - 1].is_gone, is_gone);
             if is_gone && !was_gone {
                 self.apply_action(Action::Crash(id));
@@ -112,7 +115,7 @@ impl Cluster {
             let machine = &mut self.machines[id as usize - 1];
             // If a test manages the membership itself, every machine counts as joined, so that the
             // operator neither adds it nor switches it off.
-            if self.is_membership_delegated || members.contains(NodeId(id)) {
+            if self.is_membership_delegated || members.contains(ReplicaId(id)) {
                 machine.has_joined = true;
             } else if machine.has_joined && !machine.is_gone {
                 machine.is_gone = true;
@@ -130,13 +133,13 @@ impl Cluster {
         // A frozen node never responds, so abandon its request. It is sent again below.
         let mut has_request_in_flight = false;
         for index in 0..self.machines.len() {
-            let is_up = self.is_up(index as u64 + 1);
+            let is_up = self.is_up(NodeId(index as u64 + 1));
             let machine = &mut self.machines[index];
             machine.request_in_flight = machine.request_in_flight.filter(|_| is_up);
             has_request_in_flight |= machine.request_in_flight.is_some();
         }
         let newest = self.group(MAIN).newest_leader();
-        let Some(leader) = newest.filter(|node| self.is_idle_leader(*node)) else {
+        let Some(leader) = newest.filter(|node| self.is_idle_leader(NodeId(*node))) else {
             return;
         };
         // Add one new machine at a time, as a learner.
@@ -144,7 +147,7 @@ impl Cluster {
         let joining = candidates.find(|machine| {
             !machine.has_joined
                 && self.is_up(machine.id)
-                && self.world.main().reaches(machine.id, leader)
+                && self.world.main().reaches(machine.id.0, leader)
         });
         let joining = joining.map(|machine| machine.id);
         let machine = &mut self.machines[leader as usize - 1];
@@ -156,7 +159,7 @@ impl Cluster {
             let force = false;
             let change = MemberChange::Add { id, url };
             self.world.send_input(
-                leader,
+                NodeId(leader),
                 Input::ChangeMembers(ChangeRequest { change, force }.into(), Caller::Discard),
             );
             machine.is_adding_member = true;
@@ -165,7 +168,7 @@ impl Cluster {
         if !has_request_in_flight && let Some(change) = self.queued_changes.first() {
             self.request_count += 1;
             self.world.send_input(
-                leader,
+                NodeId(leader),
                 Input::ChangeRanges(change.clone().into(), Caller::Operator(self.request_count)),
             );
             machine.request_in_flight = Some(self.request_count);
@@ -202,14 +205,16 @@ impl Cluster {
             let mut map = self.view().map.clone();
             map.apply(&decision);
             let limit = self.world.main().setup.max_id();
-            map.ranges.iter().any(|range| range.last_replica > limit)
+            map.ranges
+                .iter()
+                .any(|range| range.last_replica > ReplicaId(limit))
         })
     }
 
     /// Whether a node leads `main`, with no membership change or leadership transfer in progress.
-    pub(super) fn is_idle_leader(&self, node: u64) -> bool {
+    pub(super) fn is_idle_leader(&self, node: NodeId) -> bool {
         let main = self.group(MAIN);
-        let Some((raft, store)) = main.raft(node).zip(main.store(node)) else {
+        let Some((raft, store)) = main.raft(node.0).zip(main.store(node.0)) else {
             return false;
         };
         let has_no_admin_request =

@@ -12,6 +12,7 @@ use super::{Cluster, ClusterError, Event, MIN_NODES, MachineState};
 use crate::node::Stage;
 use raftwerk_kv::Store;
 use raftwerk_node::node::MAIN;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
 
 impl Cluster {
@@ -70,7 +71,7 @@ impl Cluster {
             } else {
                 Health::Dead
             };
-            let process = &self.world.machines[machine.id as usize - 1].process;
+            let process = &self.world.machines[machine.id.index()].process;
             let is_idle = process.as_ref().is_none_or(|process| process.is_idle());
             let is_busy = machine.is_stopping || (self.is_up(machine.id) && !is_idle);
             view.health(machine.id) == health && !is_busy
@@ -204,7 +205,7 @@ impl Cluster {
     /// ranges.
     fn has_retired_all(&self) -> bool {
         let map = self.map();
-        let knows_all_migrations = |node: u64| {
+        let knows_all_migrations = |node: NodeId| {
             let known = &self.view_of(node).map;
             known.migration_count == map.migration_count && known.migration.is_none()
         };
@@ -214,7 +215,7 @@ impl Cluster {
 
     /// Whether a node still has a replica of a range that no longer exists.
     #[must_use]
-    pub fn has_retired_replica(&self, node: u64) -> bool {
+    pub fn has_retired_replica(&self, node: NodeId) -> bool {
         let groups = self.world.groups.iter();
         let retired = groups
             .filter(|group| group.replaced_at.is_none() && self.map().is_retired(group.number));
@@ -237,10 +238,10 @@ impl Cluster {
             let Some(range) = self.map().group(write.group) else {
                 return self
                     .nodes()
-                    .all(|(id, _)| group.store(id).is_some_and(has_write));
+                    .all(|(id, _)| group.store(id.0).is_some_and(has_write));
             };
             let mut voters = range.target_voters().into_iter();
-            voters.all(|id| group.store(id).is_some_and(has_write))
+            voters.all(|id| group.store(id.0).is_some_and(has_write))
         })
     }
 
@@ -249,7 +250,7 @@ impl Cluster {
     fn check_placement(&self) -> Result<(), ClusterError> {
         let map = self.map();
         let node_count = self.nodes().count();
-        let eligible_nodes: Vec<u64> = self
+        let eligible_nodes: Vec<NodeId> = self
             .nodes()
             .map(|(id, _)| id)
             .filter(|id| map.label(*id).accepts_replicas())
@@ -270,7 +271,7 @@ impl Cluster {
             let has_no_extra_replica = range.replicas.len() == replica_count.max(1);
             (is_fully_replicated || stays_single)
                 && has_no_extra_replica
-                && voters.iter().map(|id| id.0).eq(range.target_voters())
+                && voters.iter().copied().eq(range.target_voters())
         };
         // The nodes' replica counts must differ by at most one, unless zones or ranges that cannot
         // move restrict the placement.

@@ -4,6 +4,7 @@ use super::{Cluster, MachineState};
 use crate::node::Caller;
 use crate::setup::MILLION;
 use crate::{Action, ActionError, HostAction};
+use raftwerk_wire::ids::NodeId;
 
 use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::RangeChange;
@@ -18,19 +19,19 @@ pub enum Event {
     /// A new machine starts, and asks to join.
     Join,
     /// A node asks to leave, and stops when it is removed. If it may not leave, it just stops.
-    Stop(u64),
+    Stop(NodeId),
     /// A machine loses power.
-    Crash(u64),
+    Crash(NodeId),
     /// A machine is paused.
-    Freeze(u64),
+    Freeze(NodeId),
     /// A crashed or frozen machine runs again.
-    Start(u64),
+    Start(NodeId),
     /// Partitions these machines from the rest. An empty list heals the network.
-    CutOff(Vec<u64>),
+    CutOff(Vec<NodeId>),
     /// A client writes a key.
     Write {
         /// The node whose range map routes the write.
-        node: u64,
+        node: NodeId,
         /// The key.
         key: String,
     },
@@ -41,7 +42,7 @@ pub enum Event {
     Machine(Action),
     /// An action on this machine that only an installed [`Platform`](crate::Platform) can perform,
     /// such as failing a real file write.
-    Host(u64, HostAction),
+    Host(NodeId, HostAction),
 }
 
 impl Event {
@@ -81,7 +82,7 @@ impl Cluster {
                     return Err(ActionError::TooManyMachines);
                 }
                 let id = self.machines.len() as u64 + 1;
-                self.machines.push(MachineState::new(id));
+                self.machines.push(MachineState::new(NodeId(id)));
                 self.apply_action(Action::Join(id));
                 // `Action::Join` puts the new machine on the leader's side of a partition, and the
                 // leader may be among the machines in `cut_off`. The new machine is not in that
@@ -100,11 +101,11 @@ impl Cluster {
             }
             Event::Crash(node) => {
                 self.require_machine(node)?;
-                self.apply_action(Action::Crash(node));
+                self.apply_action(Action::Crash(node.0));
             }
             Event::Freeze(node) => {
                 self.require_running(node)?;
-                self.apply_action(Action::Freeze(node));
+                self.apply_action(Action::Freeze(node.0));
             }
             Event::Start(node) => {
                 self.require_machine(node)?;
@@ -112,9 +113,8 @@ impl Cluster {
             }
             Event::CutOff(nodes) => {
                 // Sort the IDs, and drop duplicates and unknown machines.
-                let nodes = Vec::from_iter(
-                    (1..=self.machines.len() as u64).filter(|id| nodes.contains(id)),
-                );
+                let nodes =
+                    Vec::from_iter(self.world.machine_ids().filter(|id| nodes.contains(id)));
                 if nodes != self.cut_off {
                     self.cut_off = nodes;
                     self.apply_cut_off();
@@ -167,10 +167,10 @@ impl Cluster {
     }
 
     /// Restarts a crashed machine or resumes a frozen one.
-    fn start(&mut self, node: u64) {
+    fn start(&mut self, node: NodeId) {
         self.apply_action(match self.world.main_node(node).condition {
-            Crashed => Action::Restart(node),
-            Frozen => Action::Thaw(node),
+            Crashed => Action::Restart(node.0),
+            Frozen => Action::Thaw(node.0),
             _ => return,
         });
     }
@@ -179,7 +179,7 @@ impl Cluster {
     fn apply_cut_off(&mut self) {
         self.apply_action(match self.cut_off[..] {
             [] => Action::Heal,
-            _ => Action::Partition(vec![self.cut_off.clone()]),
+            _ => Action::Partition(vec![self.cut_off.iter().map(|node| node.0).collect()]),
         });
     }
 
@@ -197,11 +197,11 @@ impl Cluster {
             self.apply_action(Action::Heal);
         }
         for (node, _) in Vec::from_iter(self.nodes()) {
-            self.apply_action(Action::ResumeDisk(node));
+            self.apply_action(Action::ResumeDisk(node.0));
             if self.world.main_node(node).clock.drifts() {
                 let normal_rate = MILLION;
                 self.apply_action(Action::SetClockRate {
-                    node,
+                    node: node.0,
                     rate: normal_rate,
                 });
             }
@@ -219,7 +219,7 @@ impl Cluster {
         Some(first_letter.unwrap_or(key).to_string()).filter(|at| *at > range.from)
     }
 
-    fn require_machine(&mut self, node: u64) -> Result<&mut MachineState, ActionError> {
+    fn require_machine(&mut self, node: NodeId) -> Result<&mut MachineState, ActionError> {
         let found = self
             .machines
             .iter_mut()
@@ -227,10 +227,10 @@ impl Cluster {
         found.ok_or(ActionError::NoSuchMachine)
     }
 
-    fn require_running(&mut self, node: u64) -> Result<&mut MachineState, ActionError> {
+    fn require_running(&mut self, node: NodeId) -> Result<&mut MachineState, ActionError> {
         self.require_machine(node)?;
         self.is_up(node)
-            .then(|| &mut self.machines[node as usize - 1])
+            .then(|| &mut self.machines[node.index()])
             .ok_or(ActionError::MachineNotRunning)
     }
 }

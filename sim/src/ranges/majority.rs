@@ -2,15 +2,16 @@
 
 use super::{Cluster, Event};
 use raftwerk_node::node::MAIN;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::KeyRange;
 
 impl Cluster {
     /// Ends all faults, but keeps as many machines down as the groups' memberships allow, and
     /// returns them. Prefers machines that are already down, and then the leader of `main`.
-    pub fn heal_majority(&mut self) -> Vec<u64> {
+    pub fn heal_majority(&mut self) -> Vec<NodeId> {
         let mut nodes = Vec::from_iter(self.nodes().map(|(id, _)| id));
         let leader = self.group(MAIN).newest_leader();
-        nodes.sort_by_key(|id| (self.is_up(*id), leader != Some(*id)));
+        nodes.sort_by_key(|id| (self.is_up(*id), leader != Some(id.0)));
         self.heal();
         // Crash each machine in turn, unless that would leave some Raft group without a quorum.
         let mut down = Vec::new();
@@ -25,7 +26,7 @@ impl Cluster {
 
     /// Whether every group has a quorum without these machines.
     #[must_use]
-    pub fn has_quorums_without(&self, down: &[u64]) -> bool {
+    pub fn has_quorums_without(&self, down: &[NodeId]) -> bool {
         // A machine also cannot vote if it was removed, is not admitted yet, or has lost its disk.
         let is_down = |node| {
             down.contains(&node)

@@ -11,6 +11,7 @@ use crate::setup::MILLION;
 use crate::{Action, Group, GroupView, Op, OperationOutcome};
 use raftwerk_kv::CommandResult;
 use raftwerk_node::node::Input;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 
 /// The client that keeps writing to a replaced group, as if its routing table were stale.
@@ -19,14 +20,14 @@ const STALE_CLIENT: u64 = 1;
 impl Cluster {
     /// Makes a running node propose a new range map (the routing table). This is how an operator
     /// forces the recovery of a range that has lost its quorum.
-    pub fn propose_range_map(&mut self, node: u64, map: RangeMap) {
+    pub fn propose_range_map(&mut self, node: NodeId, map: RangeMap) {
         self.world
             .send_input(node, Input::ProposeMap(map.into(), Caller::Discard));
     }
 
     /// The Raft groups that served a range until forced recoveries replaced them, oldest first.
     /// They all have the same group number as the range's current group.
-    pub fn replaced_groups(&self, group_number: u32) -> impl Iterator<Item = GroupView<'_>> {
+    pub fn replaced_groups(&self, group_number: GroupId) -> impl Iterator<Item = GroupView<'_>> {
         self.all_replaced_groups()
             .filter(move |replaced| replaced.number == group_number)
             .map(|replaced| self.world.group_at(replaced.index))
@@ -78,7 +79,8 @@ impl Cluster {
             // The range as this node's own routing table describes it.
             let range = self.view_of(node).map.group(group_number);
             let is_in_new_group = |range: &KeyRange| {
-                range.recoveries > replaced.recoveries && range.node_of(replica_id) == Some(node)
+                range.recoveries > replaced.recoveries
+                    && range.node_of(ReplicaId(replica_id)) == Some(node)
             };
             if replica.stage == Stage::Started && range.is_some_and(is_in_new_group) {
                 return Err(ClusterError::Violation(format!(

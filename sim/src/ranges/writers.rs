@@ -7,6 +7,7 @@ use super::Cluster;
 use crate::{Op, OperationOutcome};
 use raftwerk_kv::{CommandResult, Keys};
 use raftwerk_node::node::MAIN;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{DNS_PREFIX, RangeMap};
 
 /// The number of concurrent writes. Each writer uses the same client ID in every group.
@@ -18,7 +19,7 @@ pub struct AckedWrite {
     /// The key.
     pub key: String,
     /// The group that must have the key, after any migrations.
-    pub group: u32,
+    pub group: GroupId,
     /// The revision of the write.
     pub revision: u64,
 }
@@ -28,18 +29,18 @@ pub struct AckedWrite {
 pub struct Route {
     /// The number of the Raft group that owns the key. Group 0, `main`, owns the keys outside all
     /// ranges.
-    pub group: u32,
+    pub group: GroupId,
     /// The group's replica on the contacted node, if that replica serves clients.
-    pub local_replica: Option<u64>,
+    pub local_replica: Option<ReplicaId>,
     /// The replica that is most likely to get a write to the leader.
-    pub leader: u64,
+    pub leader: ReplicaId,
 }
 
 /// A pending write.
 #[derive(Clone)]
 pub(super) struct Write {
     /// The Raft group to which the write was sent.
-    group: u32,
+    group: GroupId,
     value: String,
     /// The record to keep once the write is acknowledged, at which point its revision is set.
     record: AckedWrite,
@@ -58,7 +59,7 @@ pub(super) struct Writers {
 impl Writers {
     /// Forgets the writes to Raft group `group`, which an operator has replaced by force. The new
     /// group may lack any of them, so the checks must not expect them.
-    pub fn on_range_recovered(&mut self, group: u32) {
+    pub fn on_range_recovered(&mut self, group: GroupId) {
         self.acked_writes.retain(|record| record.group != group);
         for write in &mut self.waiting {
             // A key migration may have moved the key since the write was sent, so the group that
@@ -69,7 +70,7 @@ impl Writers {
 
     /// A key migration has moved keys from group `source` to group `target`, as the new routing
     /// table `map` shows. Writes to those keys must now be found in `target`.
-    pub fn on_migration_switched(&mut self, source: u32, target: u32, map: &RangeMap) {
+    pub fn on_migration_switched(&mut self, source: GroupId, target: GroupId, map: &RangeMap) {
         let pending = self.waiting.iter_mut().flatten();
         let pending = pending.map(|write| &mut write.record);
         for AckedWrite { key, group, .. } in pending.chain(&mut self.acked_writes) {
@@ -96,15 +97,15 @@ impl Cluster {
     /// # Panics
     /// If there is no such node.
     #[must_use]
-    pub fn route(&self, node: u64, key: &str) -> Route {
+    pub fn route(&self, node: NodeId, key: &str) -> Route {
         let view = self.view_of(node);
         // A key outside all ranges belongs to `main`, which has a replica on every node. Routing
         // fails only for requests that span groups, which one key cannot.
         let Ok(Some(range)) = view.map.route(&[Keys::One(key.as_bytes().into())]) else {
             return Route {
                 group: MAIN,
-                local_replica: Some(node),
-                leader: node,
+                local_replica: Some(node.main_replica()),
+                leader: node.main_replica(),
             };
         };
         // Send to the range's leader as last reported to this node, or else to its first replica.
@@ -124,8 +125,8 @@ impl Cluster {
         if self.rng.chance(self.writers.rate) {
             let node = self.rng.within(1, self.machines.len() as u64);
             let key = self.random_key();
-            if self.is_up(node) {
-                self.begin_write(node, key);
+            if self.is_up(NodeId(node)) {
+                self.begin_write(NodeId(node), key);
             }
         }
     }
@@ -144,18 +145,23 @@ impl Cluster {
         // records, which always stays in `main`.
         let prefix = self
             .map()
-            .group(group)
+            .group(GroupId(group))
             .map_or(DNS_PREFIX, |range| &range.from);
         format!("{prefix}{key_suffix}")
     }
 
-    pub(super) fn begin_write(&mut self, node: u64, key: String) -> Option<()> {
+    pub(super) fn begin_write(&mut self, node: NodeId, key: String) -> Option<()> {
         self.send_write(node, key, None)
     }
 
     /// Sends a write from the first idle writer, routed by the routing table of `node`. Generates a
     /// new value unless `resent_value` is given. Returns `None` if the write could not be sent.
-    fn send_write(&mut self, node: u64, key: String, resent_value: Option<String>) -> Option<()> {
+    fn send_write(
+        &mut self,
+        node: NodeId,
+        key: String,
+        resent_value: Option<String>,
+    ) -> Option<()> {
         let writer = self.writers.waiting.iter().position(Option::is_none)?;
         // A new value is the current time in milliseconds, so two writers could write the same
         // value. Tests that have added their own clients identify each write by its value, so for
@@ -233,10 +239,10 @@ impl Cluster {
             // An earlier attempt of this write may have been executed, because `main` rejects a key
             // without first checking the client's session for a duplicate. Resending the same value
             // could then write it twice, so start a new write with a new value.
-            return self.begin_write(group_view.last_operation(client)?.node, record.key);
+            return self.begin_write(NodeId(group_view.last_operation(client)?.node), record.key);
         }
         // The group `main` stores the routing table, so its leader has the newest version.
         let node = self.group(MAIN).newest_leader()?;
-        self.send_write(node, record.key, Some(value))
+        self.send_write(NodeId(node), record.key, Some(value))
     }
 }

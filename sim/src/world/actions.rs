@@ -5,6 +5,7 @@
 //! have the same effects but follow a plan (`inject`).
 
 use super::{GroupMut, MAIN_INDEX, NO_CAUSE};
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 
 use crate::action::{self, Action, ActionError};
 use crate::disk::NextWrite;
@@ -12,7 +13,7 @@ use crate::faults::Fault;
 use crate::node::Caller;
 use crate::setup::MILLION;
 use raftwerk_core::trace::Timer;
-use raftwerk_core::{Members, NodeId, ReadPath};
+use raftwerk_core::{Members, ReadPath};
 use raftwerk_node::{ReadSubject, ReplicaInput, ReplicaRequest};
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Frozen, Up};
 
@@ -44,13 +45,13 @@ impl GroupMut<'_> {
     /// Tells a running node that a peer has stopped, which may be false. This is for tests:
     /// simulated crashes are silent, and recordings do not contain hints.
     pub fn hint_stopped(&mut self, node: u64, peer: u64) {
-        self.hint(node, ReplicaInput::PeerStopped(NodeId(peer)));
+        self.hint(node, ReplicaInput::PeerStopped(ReplicaId(peer)));
     }
 
     /// Like [`hint_stopped`](Self::hint_stopped), but reports a restored connection.
     pub fn hint_reconnected(&mut self, node: u64, peer: u64) {
         let is_up = true;
-        self.hint(node, ReplicaInput::Link(NodeId(peer), is_up));
+        self.hint(node, ReplicaInput::Link(ReplicaId(peer), is_up));
     }
 
     fn hint(&mut self, node: u64, hint: ReplicaInput) {
@@ -233,7 +234,7 @@ impl GroupMut<'_> {
     pub(super) fn crash(&mut self, node: u64) {
         let node_index = node as usize - 1;
         if self.index == MAIN_INDEX {
-            self.world.end_process(node);
+            self.world.end_process(NodeId(node));
         }
         let now = self.world.now;
         let model = self.setup.disk;
@@ -358,9 +359,9 @@ impl GroupMut<'_> {
 /// Builds a membership from node IDs.
 pub(super) fn members(voters: &[u64], learners: &[u64]) -> Members {
     // `of_voters` is used only to sort the learners and remove duplicates.
-    let learners = Members::of_voters(learners.iter().copied().map(NodeId)).voters;
+    let learners = Members::of_voters(learners.iter().copied().map(ReplicaId)).voters;
     Members {
         learners,
-        ..Members::of_voters(voters.iter().copied().map(NodeId))
+        ..Members::of_voters(voters.iter().copied().map(ReplicaId))
     }
 }

@@ -8,6 +8,7 @@ use super::GroupMut;
 use crate::action::ActionError;
 use crate::faults::{AdminAction, AdminRequest};
 use crate::node::Caller;
+use raftwerk_wire::ids::ReplicaId;
 
 use raftwerk_core::{Members, Raft, Refusal, Ticket, Time};
 use raftwerk_node::{self as runtime, ReplicaRequest};
@@ -15,7 +16,7 @@ use raftwerk_node::{self as runtime, ReplicaRequest};
 impl GroupMut<'_> {
     /// Asks a node to transfer leadership.
     pub(super) fn request_transfer(&mut self, node: u64, to: Option<u64>) {
-        self.submit_admin_request(node, runtime::AdminRequest::Transfer(to));
+        self.submit_admin_request(node, runtime::AdminRequest::Transfer(to.map(ReplicaId)));
     }
 
     /// Asks a node to change the members.

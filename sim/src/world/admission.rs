@@ -4,6 +4,7 @@ use super::{GroupMut, World};
 use raftwerk_core::{Durable, Members, Payload};
 use raftwerk_kv::{Request, Store};
 use raftwerk_node::admission::{Levels, UsedIds};
+use raftwerk_wire::ids::NodeId;
 
 /// What a server knows about the cluster's members beyond the Raft membership: used IDs and
 /// versions.
@@ -27,7 +28,7 @@ impl MemberRegistry {
         command: Payload,
         members: &Members,
         store: &Store,
-    ) -> Result<Payload, u64> {
+    ) -> Result<Payload, NodeId> {
         let Some(levels) = &mut self.levels else {
             return Ok(command);
         };
@@ -40,13 +41,13 @@ impl MemberRegistry {
 
 impl World {
     /// What a machine knows about used IDs and the members' versions.
-    pub fn member_registry(&mut self, machine: u64) -> &mut MemberRegistry {
-        &mut self.machines[machine as usize - 1].member_registry
+    pub fn member_registry(&mut self, machine: NodeId) -> &mut MemberRegistry {
+        &mut self.machines[machine.index()].member_registry
     }
 
     /// Whether a running machine ignores Raft messages because it is not admitted to the cluster:
     /// its peers have yet to accept its handshake, or have reported that it lost its disk.
-    pub(crate) fn is_excluded(&self, machine: u64) -> bool {
+    pub(crate) fn is_excluded(&self, machine: NodeId) -> bool {
         self.admission(machine)
             .is_some_and(|admission| !admission.is_open())
     }

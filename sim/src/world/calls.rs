@@ -7,7 +7,7 @@
 use super::{GroupMut, GroupView, NO_CAUSE};
 use crate::action::{self, Action};
 use crate::node::Caller;
-use raftwerk_core::{Members, NodeId, Time};
+use raftwerk_core::{Members, Time};
 use raftwerk_kv::KeyValue;
 use raftwerk_node::forward::RequestError;
 use raftwerk_node::locks::Waiter;
@@ -16,6 +16,7 @@ use raftwerk_node::node::{
     AttemptError, Call, Input, LocalReplicaPolicy, LockStep, MAIN, ReplicaWork, Work,
 };
 use raftwerk_node::{AdminRequest, ReplicaRequest};
+use raftwerk_wire::ids::ReplicaId;
 
 use raftwerk_wire::view::NodeCondition;
 
@@ -67,8 +68,8 @@ impl GroupView<'_> {
 impl GroupMut<'_> {
     /// Sends a test workload's request to a node's replica, as one event. The reply carries
     /// `number`. Returns false if the node accepts no input now.
-    pub fn call(&mut self, node: u64, number: u64, request: ReplicaRequest) -> bool {
-        if !self.as_view().accepts_input(node) {
+    pub fn call(&mut self, node: ReplicaId, number: u64, request: ReplicaRequest) -> bool {
+        if !self.as_view().accepts_input(node.0) {
             return false;
         }
         self.begin_event(self.world.now);
@@ -76,7 +77,7 @@ impl GroupMut<'_> {
         // The caller waits for the reply without a deadline.
         let until = Time::NEVER;
         self.request(
-            node,
+            node.0,
             request,
             Caller::Workload {
                 group,
@@ -90,14 +91,20 @@ impl GroupMut<'_> {
 
     /// Like [`call`](Self::call), but through the server's routing, forwarding and retries. The
     /// client waits until `deadline`, in simulation time. Returns false if the node is not running.
-    pub fn begin_call(&mut self, node: u64, number: u64, mut call: Call, deadline: u64) -> bool {
-        let node = &self.nodes[node as usize - 1];
+    pub fn begin_call(
+        &mut self,
+        node: ReplicaId,
+        number: u64,
+        mut call: Call,
+        deadline: u64,
+    ) -> bool {
+        let node = &self.nodes[node.0 as usize - 1];
         if node.condition != NodeCondition::Up {
             return false;
         }
         call.group = node.group;
         // If the machine serves the call itself, it must use exactly this replica.
-        call.replica = LocalReplicaPolicy::Only(node.id);
+        call.replica = LocalReplicaPolicy::Only(ReplicaId(node.id));
         let caller = Caller::Workload {
             group: self.index,
             number,
@@ -110,8 +117,8 @@ impl GroupMut<'_> {
 
     /// Passes an input to a *lock waiter*, the server's state machine for a client that waits for a
     /// distributed lock. `number` is the workload's ID for it. Does nothing if the node is down.
-    pub fn send_lock_input(&mut self, node: u64, number: u64, input: LockInput) {
-        let machine = self.nodes[node as usize - 1].machine_id;
+    pub fn send_lock_input(&mut self, node: ReplicaId, number: u64, input: LockInput) {
+        let machine = self.nodes[node.0 as usize - 1].machine_id;
         let group = self.number;
         // Put the group's index in the high bits of the waiter's ID. `lock_event` uses it to route
         // the waiter's outputs back to this group.
@@ -205,12 +212,15 @@ impl GroupMut<'_> {
             // No action can express a request that is valid only while a lease is held. Only the
             // test workloads of `raftwerk-lab` send such requests.
             ReplicaRequest::Guarded(..) => return None,
-            ReplicaRequest::Admin(AdminRequest::Transfer(to)) => Action::Transfer { node, to: *to },
+            ReplicaRequest::Admin(AdminRequest::Transfer(to)) => Action::Transfer {
+                node,
+                to: to.map(|id| id.0),
+            },
             ReplicaRequest::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),
             ReplicaRequest::Admin(AdminRequest::Change(change)) => {
                 let active = &self.as_view().raft(node)?.view().membership()?.members;
                 // The action names the whole new membership, so compute it from the single change.
-                let is_id_used = |_id: u64| false;
+                let is_id_used = |_| false;
                 let target = apply_change(active, change, is_id_used).ok()?;
                 reconfigure(node, &target)
             }
@@ -239,7 +249,7 @@ impl GroupMut<'_> {
 
 /// The action that asks a leader to change to these members.
 pub(super) fn reconfigure(node: u64, members: &Members) -> Action {
-    let ids = |nodes: &[NodeId]| nodes.iter().map(|id| id.0).collect();
+    let ids = |nodes: &[ReplicaId]| nodes.iter().map(|id| id.0).collect();
     Action::Reconfigure {
         node,
         voters: ids(&members.voters),

@@ -83,8 +83,8 @@ impl<'a> GroupView<'a> {
         !self
             .world
             .network
-            .is_cut(Endpoint::Node(from), Endpoint::Node(to))
-            && !self.world.network.is_clogged(from, to)
+            .is_cut(Endpoint::Node(from.0), Endpoint::Node(to.0))
+            && !self.world.network.is_clogged(from.0, to.0)
     }
 
     /// The settings that a running node has applied, if it runs

@@ -13,6 +13,7 @@ use raftwerk_kv::Store;
 use raftwerk_node::forward::{AttemptOutcome, Executor, Pending, RequestError, RetryWindow};
 use raftwerk_node::node::{Attempt, AttemptError, AttemptId, AttemptResult, Call, Input};
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::LeaderReport;
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
@@ -29,15 +30,14 @@ const HEARTBEAT_INTERVAL: u64 = PEER_TIMEOUT / 3;
 impl World {
     /// Sends the status of the Raft groups that a machine leads to all other machines. Without
     /// reports, sends a heartbeat if one is due.
-    pub(super) fn send_reports(&mut self, from: u64, reports: &[LeaderReport]) {
-        let is_due =
-            !reports.is_empty() || self.now >= self.machines[from as usize - 1].next_heartbeat;
+    pub(super) fn send_reports(&mut self, from: NodeId, reports: &[LeaderReport]) {
+        let is_due = !reports.is_empty() || self.now >= self.machines[from.index()].next_heartbeat;
         let is_sharded = self.main().setup.zones.is_some();
         if !is_due || !is_sharded {
             return;
         }
-        self.machines[from as usize - 1].next_heartbeat = self.now + HEARTBEAT_INTERVAL;
-        for to in (1..=self.machines.len() as u64).filter(|to| *to != from) {
+        self.machines[from.index()].next_heartbeat = self.now + HEARTBEAT_INTERVAL;
+        for to in self.machine_ids().filter(|to| *to != from) {
             if self.main_node(to).condition == Up {
                 self.send_in_order(from, to, Packet::Reports(reports.to_vec()));
             }
@@ -46,10 +46,10 @@ impl World {
 
     /// Forwards a request to a peer, connecting first if necessary. The connection may break
     /// instead.
-    pub(super) fn forward(&mut self, from: u64, attempt: Attempt) {
+    pub(super) fn forward(&mut self, from: NodeId, attempt: Attempt) {
         let to = attempt.node;
         let is_down = self.main_node(to).condition == Crashed;
-        let can_connect = self.main().reaches(from, to) && self.main().reaches(to, from);
+        let can_connect = self.main().reaches(from.0, to.0) && self.main().reaches(to.0, from.0);
         // Connections break at the message loss rate. In key migration tests, some break even if
         // no messages are lost.
         let min_break_rate = if self.main().setup.has_migrations {
@@ -58,7 +58,7 @@ impl World {
             0
         };
         let break_rate = self.network.model.loss_per_million.max(min_break_rate);
-        let machine = &mut self.machines[from as usize - 1];
+        let machine = &mut self.machines[from.index()];
         let connection = &mut machine.peers.entry(to).or_default().connection;
         if is_down || (connection.is_none() && !can_connect) {
             return self.fail(from, attempt.id, AttemptOutcome::NotExecuted);
@@ -91,14 +91,14 @@ impl World {
 
     /// Delivers a reply to whoever made the request at a machine: a peer that forwarded it, a test
     /// workload, or a test platform.
-    pub(super) fn respond(&mut self, machine: u64, caller: Caller, served: ServedReply) {
+    pub(super) fn respond(&mut self, machine: NodeId, caller: Caller, served: ServedReply) {
         match caller {
             Caller::Forwarded(id) => {
                 self.send_in_order(machine, id.sender, Packet::Response(id, Ok(served.into())))
             }
             Caller::Workload { group, number, .. } => {
                 let events = &mut self.groups[group].checks.node_events;
-                events.add(served.replica, &served.store, || {
+                events.add(served.replica.0, &served.store, || {
                     NodeEvent::Replied(number, served.reply)
                 });
             }
@@ -115,7 +115,7 @@ impl World {
     /// Tells a peer that its forwarded request has failed.
     pub(super) fn reject(
         &mut self,
-        machine: u64,
+        machine: NodeId,
         id: RequestId,
         error: RequestError<Box<AttemptError>>,
     ) {
@@ -123,7 +123,7 @@ impl World {
             RequestError::Failed(failure) => match *failure {
                 // A rejection is passed on as the reply. It needs no replica ID or store.
                 AttemptError::Replied(reply) => Ok(Box::new(ServedReply {
-                    replica: 0,
+                    replica: ReplicaId(0),
                     reply,
                     store: Store::new(),
                 })),
@@ -141,8 +141,8 @@ impl World {
     }
 
     /// Sends a packet with a random delay, but never ahead of an earlier packet to the same peer.
-    fn send_in_order(&mut self, from: u64, to: u64, packet: Packet) {
-        let machine = &mut self.machines[from as usize - 1];
+    fn send_in_order(&mut self, from: NodeId, to: NodeId, packet: Packet) {
+        let machine = &mut self.machines[from.index()];
         let model = &self.network.model;
         let last = &mut machine.peers.entry(to).or_default().last_arrival;
         let due = (self.now + machine.rng.within(model.delay_min, model.delay_max)).max(*last);
@@ -150,9 +150,14 @@ impl World {
         self.send_packet(from, to, due, packet);
     }
 
-    pub(super) fn send_packet(&mut self, from: u64, to: u64, due: u64, packet: Packet) {
-        self.network
-            .send_packet(&mut self.queue, self.now, due, (from, to), packet.into());
+    pub(super) fn send_packet(&mut self, from: NodeId, to: NodeId, due: u64, packet: Packet) {
+        self.network.send_packet(
+            &mut self.queue,
+            self.now,
+            due,
+            (from.0, to.0),
+            packet.into(),
+        );
     }
 
     /// Handles a packet that arrives from another machine.
@@ -171,6 +176,7 @@ impl World {
         else {
             unreachable!("packets travel between machines")
         };
+        let [from, to] = [from, to].map(NodeId);
         let condition = self.main_node(to).condition;
         if is_blocked {
             if packet.is_forwarding()
@@ -182,12 +188,12 @@ impl World {
                     &mut self.queue,
                     envelope.sent,
                     self.now + RETRANSMIT_INTERVAL,
-                    (from, to),
+                    (from.0, to.0),
                     packet,
                 );
             }
         } else if packet.is_forwarding() {
-            let inbox = &mut self.machines[to as usize - 1].inbox;
+            let inbox = &mut self.machines[to.index()].inbox;
             if condition != Crashed && inbox.len() < MAX_INBOX {
                 inbox.push((from, *packet));
             }
@@ -199,9 +205,9 @@ impl World {
     }
 
     /// Passes a packet to a machine's process. Returns `None` if the process or connection is gone.
-    pub(super) fn receive(&mut self, from: u64, to: u64, packet: Packet) -> Option<()> {
+    pub(super) fn receive(&mut self, from: NodeId, to: NodeId, packet: Packet) -> Option<()> {
         let now = self.main_node(to).time(self.now);
-        let machine = &mut self.machines[to as usize - 1];
+        let machine = &mut self.machines[to.index()];
         match packet {
             Packet::Reports(reports) => {
                 machine.peers.entry(from).or_default().reachable_until = self.now + PEER_TIMEOUT;
@@ -243,8 +249,8 @@ impl World {
     }
 
     /// Breaks the connection over which one machine forwards to another.
-    pub(super) fn disconnect(&mut self, from: u64, to: u64) {
-        let peer = self.machines[from as usize - 1].peers.get_mut(&to);
+    pub(super) fn disconnect(&mut self, from: NodeId, to: NodeId) {
+        let peer = self.machines[from.index()].peers.get_mut(&to);
         if let Some(mut connection) = peer.and_then(|peer| peer.connection.take()) {
             connection
                 .pending
@@ -254,7 +260,7 @@ impl World {
     }
 
     /// Tells a process that its forwarding attempt has failed.
-    fn fail(&mut self, machine: u64, attempt: AttemptId, outcome: AttemptOutcome) {
+    fn fail(&mut self, machine: NodeId, attempt: AttemptId, outcome: AttemptOutcome) {
         let kind = match outcome {
             AttemptOutcome::Unknown => ErrorKind::OutcomeUnknown,
             _ => ErrorKind::NoLeader,

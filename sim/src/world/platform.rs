@@ -10,6 +10,7 @@ use raftwerk_node::Reply;
 use raftwerk_node::admission::{Admission, PeerDiskIds};
 use raftwerk_node::node::{Call, Input, NodeConfig};
 use raftwerk_node::placement::ReplicaStep;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::record::Replica;
 use raftwerk_wire::view::NodeCondition::Up;
@@ -25,12 +26,23 @@ use std::rc::Rc;
 #[expect(unused_variables, reason = "the default hooks do nothing")]
 pub trait Platform: Any {
     /// A process is about to start with these options.
-    fn start_process(&mut self, world: &mut World, machine: u64, options: &mut NodeConfig) -> bool {
+    fn start_process(
+        &mut self,
+        world: &mut World,
+        machine: NodeId,
+        options: &mut NodeConfig,
+    ) -> bool {
         true
     }
 
     /// A replica is about to start from its disk.
-    fn start_replica(&mut self, world: &mut World, machine: u64, group: u32, replica: u64) -> bool {
+    fn start_replica(
+        &mut self,
+        world: &mut World,
+        machine: NodeId,
+        group: GroupId,
+        replica: ReplicaId,
+    ) -> bool {
         true
     }
 
@@ -38,7 +50,7 @@ pub trait Platform: Any {
     fn replica_step(
         &mut self,
         world: &mut World,
-        machine: u64,
+        machine: NodeId,
         range: &KeyRange,
         step: ReplicaStep,
     ) -> bool {
@@ -46,25 +58,25 @@ pub trait Platform: Any {
     }
 
     /// One of the machine's replicas is about to learn that its fsync has completed.
-    fn before_sync(&mut self, world: &mut World, machine: u64) -> bool {
+    fn before_sync(&mut self, world: &mut World, machine: NodeId) -> bool {
         true
     }
 
     /// An event at a running machine has ended.
-    fn after_event(&mut self, world: &mut World, machine: u64) -> bool {
+    fn after_event(&mut self, world: &mut World, machine: NodeId) -> bool {
         true
     }
 
     /// A machine is about to crash, or has failed to start. Its replicas are still readable.
-    fn before_crash(&mut self, world: &mut World, machine: u64) {}
+    fn before_crash(&mut self, world: &mut World, machine: NodeId) {}
 
     /// Whether an arriving message between two nodes is delivered. `raft` is `None` unless it is a
     /// Raft message.
     fn accepts(
         &mut self,
         world: &mut World,
-        from: u64,
-        to: u64,
+        from: NodeId,
+        to: NodeId,
         sent_at: u64,
         raft: Option<&Message>,
     ) -> bool {
@@ -72,15 +84,15 @@ pub trait Platform: Any {
     }
 
     /// A message from [`World::send`] arrives, whether or not a process runs there.
-    fn receive(&mut self, world: &mut World, from: u64, to: u64, message: &dyn Any) -> bool {
+    fn receive(&mut self, world: &mut World, from: NodeId, to: NodeId, message: &dyn Any) -> bool {
         true
     }
 
     /// A [`World::platform_call`] has succeeded.
-    fn reply(&mut self, world: &mut World, machine: u64, number: u64, reply: &Reply) {}
+    fn reply(&mut self, world: &mut World, machine: NodeId, number: u64, reply: &Reply) {}
 
     /// Performs an action. Returns whether it had an effect on this platform.
-    fn act(&mut self, world: &mut World, machine: u64, action: HostAction) -> bool {
+    fn act(&mut self, world: &mut World, machine: NodeId, action: HostAction) -> bool {
         false
     }
 }
@@ -118,9 +130,9 @@ pub enum Handshake {
     /// The node has durably recorded the IDs of its peers' disks, by which it detects a lost disk.
     DiskIdsStored(PeerDiskIds),
     /// This peer has accepted the node.
-    Accepted(u64),
+    Accepted(NodeId),
     /// This peer knows the node by a different disk ID. The flag is whether the peer is the leader.
-    DataLossReported(u64, bool),
+    DataLossReported(NodeId, bool),
 }
 
 /// The installed test hooks. They may own open files, which cannot be copied, so a clone of a world
@@ -190,12 +202,12 @@ impl World {
     /// Like [`run_hooks`](Self::run_hooks), but crashes the machine if a hook returns false.
     pub(super) fn run_hooks_or_crash(
         &mut self,
-        machine: u64,
+        machine: NodeId,
         call: impl FnMut(&mut dyn Platform, &mut World) -> bool,
     ) -> bool {
         let survives = self.run_hooks(call);
         if !survives {
-            let crash = self.main_mut().act(&Action::Crash(machine));
+            let crash = self.main_mut().act(&Action::Crash(machine.0));
             // The crash action is rejected if the machine is already down, because it failed to
             // start. The `before_crash` hooks must run in that case too.
             if crash.is_err() {
@@ -206,7 +218,7 @@ impl World {
     }
 
     /// Offers an action to each installed test platform. Returns false if none performs it.
-    pub(crate) fn act_on_host(&mut self, machine: u64, action: HostAction) -> bool {
+    pub(crate) fn act_on_host(&mut self, machine: NodeId, action: HostAction) -> bool {
         let mut has_acted = false;
         self.run_hooks(|platform, world| {
             has_acted = platform.act(world, machine, action);
@@ -219,7 +231,7 @@ impl World {
         has_acted
     }
 
-    pub(super) fn before_crash(&mut self, machine: u64) {
+    pub(super) fn before_crash(&mut self, machine: NodeId) {
         self.run_hooks(|platform, world| {
             platform.before_crash(world, machine);
             true
@@ -227,7 +239,7 @@ impl World {
     }
 
     /// Runs the `after_event` hooks if the machine is running, and crashes it if one fails.
-    pub(super) fn after_event(&mut self, machine: u64) {
+    pub(super) fn after_event(&mut self, machine: NodeId) {
         self.run_hooks_or_crash(machine, |platform, world| {
             let is_running = world.main_node(machine).condition == Up;
             !is_running || platform.after_event(world, machine)
@@ -246,14 +258,14 @@ impl World {
                 Content::Peer(message) => Some(message),
                 _ => None,
             };
-            platform.accepts(world, from, to, envelope.sent, raft)
+            platform.accepts(world, NodeId(from), NodeId(to), envelope.sent, raft)
         })
     }
 
     /// Sends a message for [`Platform::receive`]. It may be delayed, lost or duplicated.
-    pub fn send(&mut self, from: u64, to: u64, message: Rc<dyn Any>) {
+    pub fn send(&mut self, from: NodeId, to: NodeId, message: Rc<dyn Any>) {
         let model = self.network.model;
-        let machine_index = from as usize - 1;
+        let machine_index = from.index();
         let rng = &mut self.machines[machine_index].rng;
         // No copy if the message is lost, and one more if it is duplicated.
         let copies = u8::from(!rng.chance(model.loss_per_million))
@@ -272,12 +284,12 @@ impl World {
     }
 
     /// Sends a platform's request to a machine. [`Platform::reply`] gets the reply, with `number`.
-    pub fn platform_call(&mut self, machine: u64, number: u64, call: Call) {
+    pub fn platform_call(&mut self, machine: NodeId, number: u64, call: Call) {
         self.send_input(machine, Input::Call(call, Caller::Platform(number)));
     }
 
     /// Sets the range replicas and tombstones that a starting process finds in its WAL.
-    pub fn restore_replicas(&mut self, machine: u64, replicas: Vec<(u32, Replica)>) {
+    pub fn restore_replicas(&mut self, machine: NodeId, replicas: Vec<(GroupId, Replica)>) {
         // A *tombstone* records that a replica was destroyed. A tombstone may have reached the disk
         // although its write reported an error. The simulator then never saw the replica being
         // destroyed, so mark the replica now.
@@ -285,16 +297,16 @@ impl World {
         {
             self.group_of(*group, *id).mark_destroyed(*id);
         }
-        self.machines[machine as usize - 1].replica_records = replicas;
+        self.machines[machine.index()].replica_records = replicas;
     }
 
     /// The state that decides whether a machine's process may take part in Raft; `None` while the
     /// machine is down.
     #[must_use]
-    pub fn admission(&self, machine: u64) -> Option<&Admission> {
+    pub fn admission(&self, machine: NodeId) -> Option<&Admission> {
         Some(
             self.machines
-                .get(machine as usize - 1)?
+                .get(machine.index())?
                 .process
                 .as_ref()?
                 .admission(),
@@ -302,7 +314,7 @@ impl World {
     }
 
     /// Reports the result of a handshake to a machine's process.
-    pub fn handshake(&mut self, machine: u64, result: Handshake) {
+    pub fn handshake(&mut self, machine: NodeId, result: Handshake) {
         let input = match result {
             Handshake::DiskIdsStored(disks) => Input::PeerDisksPersisted(disks, Caller::Discard),
             Handshake::Accepted(peer) => Input::HandshakeAccepted(peer),

@@ -8,17 +8,18 @@ use crate::node::{Caller, Node, Process, Stage};
 use raftwerk_kv::Store;
 use raftwerk_node::node::{Environment, Input, MAIN, Output, Work};
 use raftwerk_node::{ReplicaRequest, Reply};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// Tells a server process which peers have sent a recent heartbeat.
 struct SimEnvironment<'a> {
     now: u64,
-    peers: &'a BTreeMap<u64, Peer>,
+    peers: &'a BTreeMap<NodeId, Peer>,
 }
 
 impl Environment for SimEnvironment<'_> {
-    fn is_reachable(&self, node: u64) -> bool {
+    fn is_reachable(&self, node: NodeId) -> bool {
         self.peers
             .get(&node)
             .is_some_and(|peer| self.now < peer.reachable_until)
@@ -29,24 +30,28 @@ impl World {
     /// Makes machines run the whole node from now on: routing, forwarding, lock waiters and
     /// placement.
     pub fn run_processes(&mut self) {
-        for machine in 1..=self.machines.len() as u64 {
-            self.machines[machine as usize - 1].runs_event_loop = true;
+        for machine in self.machine_ids() {
+            self.machines[machine.index()].runs_event_loop = true;
             self.wake(machine);
         }
     }
 
     /// A machine's replica of `main`, the Raft group that every machine runs. Its power state and
     /// clock are those of the whole machine.
-    pub(crate) fn main_node(&self, machine: u64) -> &Node {
-        &self.groups[MAIN_INDEX].nodes[machine as usize - 1]
+    pub(crate) fn main_node(&self, machine: NodeId) -> &Node {
+        &self.groups[MAIN_INDEX].nodes[machine.index()]
     }
 
-    pub(super) fn process(&mut self, machine: u64) -> Option<&mut Process> {
-        self.machines[machine as usize - 1].process_mut()
+    pub(crate) fn machine_ids(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (1..=self.machines.len() as u64).map(NodeId)
+    }
+
+    pub(super) fn process(&mut self, machine: NodeId) -> Option<&mut Process> {
+        self.machines[machine.index()].process_mut()
     }
 
     /// Passes an input to a machine's process, if it has one.
-    pub(crate) fn send_input(&mut self, machine: u64, input: Input<Caller>) {
+    pub(crate) fn send_input(&mut self, machine: NodeId, input: Input<Caller>) {
         let now = self.main_node(machine).time(self.now);
         if let Some(process) = self.process(machine) {
             process.handle(now, input);
@@ -56,15 +61,15 @@ impl World {
 
     /// Schedules an iteration of a process's event loop one microsecond from now. The separate
     /// timestamp makes a replay order it after the event that caused it.
-    pub(super) fn wake(&mut self, machine: u64) {
-        if self.machines[machine as usize - 1].runs_event_loop {
-            self.queue.wake(machine, self.now + 1);
+    pub(super) fn wake(&mut self, machine: NodeId) {
+        if self.machines[machine.index()].runs_event_loop {
+            self.queue.wake(machine.0, self.now + 1);
         }
     }
 
     /// Schedules the next loop iteration of a machine's process.
-    pub(super) fn schedule_process(&mut self, id: u64) {
-        let machine = &self.machines[id as usize - 1];
+    pub(super) fn schedule_process(&mut self, id: NodeId) {
+        let machine = &self.machines[id.index()];
         let Some(process) = machine.process.as_ref().filter(|_| machine.runs_event_loop) else {
             return;
         };
@@ -74,19 +79,19 @@ impl World {
         if is_idle && deadline > clock.at(self.now) {
             // Convert the deadline from local time to simulation time.
             let due = clock.when(deadline);
-            self.queue.wake(id, due);
+            self.queue.wake(id.0, due);
         } else {
             self.wake(id);
         }
     }
 
     /// Takes down a crashing machine's other replicas and its connections.
-    pub(super) fn end_process(&mut self, id: u64) {
-        if !self.machines[id as usize - 1].runs_event_loop {
+    pub(super) fn end_process(&mut self, id: NodeId) {
+        if !self.machines[id.index()].runs_event_loop {
             return;
         }
         self.before_crash(id);
-        self.main_mut().mirror_to_ranges(id, Action::Crash);
+        self.main_mut().mirror_to_ranges(id.0, Action::Crash);
         // The machine's range replicas keep their logs, but must be started again.
         let range_groups = self.groups[MAIN_INDEX + 1..].iter_mut();
         for replica in range_groups.flat_map(|group| &mut group.nodes) {
@@ -94,22 +99,23 @@ impl World {
                 replica.stage = Stage::Created;
             }
         }
-        let machine = &mut self.machines[id as usize - 1];
+        let machine = &mut self.machines[id.index()];
         // The web UI still shows a crashed machine's routing table, so keep a copy.
         Rc::make_mut(&mut machine.last_view).map = machine.view().map.clone();
         machine.peers.clear();
         machine.inbox.clear();
         machine.replies.clear();
-        (1..=self.machines.len() as u64).for_each(|peer| self.disconnect(peer, id));
+        self.machine_ids()
+            .for_each(|peer| self.disconnect(peer, id));
         self.notify(Notice::Crashed(id));
     }
 
     /// One loop iteration of a process. A frozen or busy machine schedules another when it resumes.
-    pub(super) fn run_process(&mut self, id: u64) {
-        if !self.main().accepts_input(id) {
+    pub(super) fn run_process(&mut self, id: NodeId) {
+        if !self.main().accepts_input(id.0) {
             return;
         }
-        let machine_index = id as usize - 1;
+        let machine_index = id.index();
         self.create_groups_for_new_maps();
         for (from, packet) in std::mem::take(&mut self.machines[machine_index].inbox) {
             self.receive(from, id, packet);
@@ -139,7 +145,7 @@ impl World {
 
     /// Performs one output of a process. `has_confirmed_map` is whether it has just confirmed that
     /// its routing table is current.
-    fn handle_output(&mut self, machine: u64, output: Output<Caller>, has_confirmed_map: bool) {
+    fn handle_output(&mut self, machine: NodeId, output: Output<Caller>, has_confirmed_map: bool) {
         match output {
             Output::Run(group) => self.run_replica(machine, group, has_confirmed_map),
             Output::Replica(range, step) => self.step_replica(machine, &range, step),
@@ -167,7 +173,7 @@ impl World {
                 // The reply comes from the machine's replica of `main`, which has the machine's ID.
                 // Only reads need a store.
                 let served = ServedReply {
-                    replica: machine,
+                    replica: machine.main_replica(),
                     reply: Reply::Admin(outcome),
                     store: Store::new(),
                 };
@@ -181,7 +187,7 @@ impl World {
 
     /// Runs the work that a process has queued for its replica of a Raft group. `has_confirmed_map`
     /// is whether the process has just confirmed that its routing table is current.
-    fn run_replica(&mut self, machine: u64, group: u32, has_confirmed_map: bool) {
+    fn run_replica(&mut self, machine: NodeId, group: GroupId, has_confirmed_map: bool) {
         let Some((_, replica)) = self
             .replicas_on(machine)
             .into_iter()
@@ -194,7 +200,7 @@ impl World {
         // move, so the process must confirm its copy first. The copy may become outdated right
         // after the confirmation, which is unavoidable. The violation is therefore a change that is
         // based on a copy that is both outdated and unconfirmed.
-        let process = self.machines[machine as usize - 1]
+        let process = self.machines[machine.index()]
             .process
             .as_ref()
             .expect("its replica runs");
@@ -210,7 +216,7 @@ impl World {
                 "node {machine} changes the members of group {group} using a stale range map"
             ));
         }
-        self.group_of(group, replica).drain_inputs(replica);
+        self.group_of(group, replica).drain_inputs(replica.0);
     }
 }
 
@@ -235,7 +241,7 @@ impl GroupMut<'_> {
             }
         }
         let has_files = self.world.run_hooks_or_crash(machine, |platform, world| {
-            platform.start_replica(world, machine, group, id)
+            platform.start_replica(world, machine, group, ReplicaId(id))
         });
         if !has_files {
             return false;

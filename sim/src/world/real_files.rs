@@ -9,6 +9,7 @@ use crate::snapshot::Snapshot;
 use raftwerk_core::{Durable, LogId, SnapshotMeta, Write};
 use raftwerk_kv::Store;
 use raftwerk_node::ReplicaInput;
+use raftwerk_wire::ids::ReplicaId;
 use raftwerk_wire::view::NodeCondition;
 use std::sync::Arc;
 
@@ -27,22 +28,22 @@ pub struct SnapshotFiles<'a> {
 impl<'a> GroupView<'a> {
     /// The state that a node's disk has reported as synced.
     #[must_use]
-    pub fn synced(self, node: u64) -> Durable {
-        self.nodes[node as usize - 1].disk.device().read()
+    pub fn synced(self, node: ReplicaId) -> Durable {
+        self.nodes[node.0 as usize - 1].disk.device().read()
     }
 
     /// The writes that a node's disk has not yet reported as synced, oldest first.
-    pub fn unsynced(self, node: u64) -> impl Iterator<Item = &'a Write> {
-        self.group.nodes[node as usize - 1].disk.unsynced()
+    pub fn unsynced(self, node: ReplicaId) -> impl Iterator<Item = &'a Write> {
+        self.group.nodes[node.0 as usize - 1].disk.unsynced()
     }
 
     /// The snapshots of a node that need a file.
     #[must_use]
-    pub fn snapshot_files(self, node: u64) -> SnapshotFiles<'a> {
+    pub fn snapshot_files(self, node: ReplicaId) -> SnapshotFiles<'a> {
         fn file(snapshot: &Arc<Snapshot>) -> (&SnapshotMeta, &[u8]) {
             (&snapshot.meta, &snapshot.bytes)
         }
-        let node = &self.group.nodes[node as usize - 1];
+        let node = &self.group.nodes[node.0 as usize - 1];
         let (local, received) = node.snapshots.unsynced();
         let staged = node.disk.device().staged.iter();
         SnapshotFiles {
@@ -58,12 +59,12 @@ impl GroupMut<'_> {
     /// real files. `store` is the snapshot's state, and `applied` the WAL's last applied entry.
     pub fn restore_disk(
         &mut self,
-        node: u64,
+        node: ReplicaId,
         durable: Durable,
         store: &Store,
         applied: Option<LogId>,
     ) {
-        let disk = &mut self.nodes[node as usize - 1].disk;
+        let disk = &mut self.nodes[node.0 as usize - 1].disk;
         disk.restore(durable, store);
         disk.applied = applied;
         // The real files must not have lost any committed entry.
@@ -72,8 +73,8 @@ impl GroupMut<'_> {
 
     /// Records whether a node's WAL is low on space, and so uses its emergency reserve. A node that
     /// is running and not busy is told at once when the WAL becomes low.
-    pub fn set_disk_low(&mut self, node: u64, low: bool) {
-        let node_index = node as usize - 1;
+    pub fn set_disk_low(&mut self, node: ReplicaId, low: bool) {
+        let node_index = node.0 as usize - 1;
         let node = &mut self.nodes[node_index];
         let was_low = std::mem::replace(&mut node.disk.uses_reserve, low);
         if low && !was_low && node.condition == NodeCondition::Up && node.busy_until.is_none() {
@@ -103,7 +104,7 @@ mod tests {
         let seed = 0;
         let mut world = World::new(&Setup::playground(nodes, seed));
         world.main_mut().act(&Action::Crash(1)).unwrap();
-        let mut durable = world.main().synced(1);
+        let mut durable = world.main().synced(ReplicaId(1));
         durable.hard_state.term = Term(1);
         durable.entries.push(Entry {
             id: LogId::new(1, 2),
@@ -111,7 +112,7 @@ mod tests {
         });
         world
             .main_mut()
-            .restore_disk(1, durable, &Store::new(), Some(applied));
+            .restore_disk(ReplicaId(1), durable, &Store::new(), Some(applied));
         world.main_mut().act(&Action::Restart(1)).unwrap();
         // Enough events for the node to elect itself and commit.
         for _ in 0..50 {

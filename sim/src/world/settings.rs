@@ -8,6 +8,7 @@ use crate::machine::Machine;
 use crate::node::{Node, Presence};
 use crate::setup::MILLION;
 use raftwerk_core::{Span, Timing};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::view::NodeCondition::Crashed;
 use raftwerk_wire::view::{LinkQuality, RunSettings, Timeouts};
 use std::sync::Arc;
@@ -123,7 +124,7 @@ impl GroupMut<'_> {
         let machine = Machine {
             // Either all machines run an event loop or none does.
             runs_event_loop: self.world.machines[0].runs_event_loop,
-            ..Machine::new(&self.setup, node)
+            ..Machine::new(&self.setup, NodeId(node))
         };
         self.world.machines.push(machine);
         self.add_node(Node::new(&self.setup, node));

@@ -12,6 +12,7 @@ use crate::node::{Caller, Node, Presence, Stage};
 use raftwerk_core::{Durable, HardState};
 use raftwerk_node::node::{ChangeError, Input, MigrationProgress};
 use raftwerk_node::placement::ReplicaStep;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::record::Replica;
 use raftwerk_wire::view::NodeCondition::Crashed;
@@ -30,30 +31,30 @@ pub(crate) struct Sharding {
 #[derive(Clone, Debug)]
 pub(crate) enum Notice {
     /// This machine has crashed.
-    Crashed(u64),
+    Crashed(NodeId),
     /// This machine has finished a request to add a member.
-    MembersChanged(u64),
+    MembersChanged(NodeId),
     /// This machine has finished a caller's request to change the ranges.
-    RangesChanged(u64, Caller, Result<(), ChangeError>),
+    RangesChanged(NodeId, Caller, Result<(), ChangeError>),
     MigrationProgress(MigrationProgress),
     /// The routing table at this log index hands migrated keys from one group to another.
     MigrationSwitched {
-        source: u32,
-        target: u32,
+        source: GroupId,
+        target: GroupId,
         index: u64,
     },
     /// A forced recovery has replaced the group with this number.
-    RangeRecovered(u32),
+    RangeRecovered(GroupId),
 }
 
 impl World {
     /// The group numbers and IDs of the replicas that run on a machine.
     #[must_use]
-    pub fn replicas_on(&self, machine: u64) -> Vec<(u32, u64)> {
+    pub fn replicas_on(&self, machine: NodeId) -> Vec<(GroupId, ReplicaId)> {
         let nodes = self.groups.iter().flat_map(|group| &group.nodes);
         nodes
             .filter(|node| node.machine_id == machine && node.condition != Crashed)
-            .map(|node| (node.group, node.id))
+            .map(|node| (node.group, ReplicaId(node.id)))
             .collect()
     }
 
@@ -107,8 +108,8 @@ impl World {
         };
         let mut group = self.group_at_mut(index);
         let first_new_id = group.nodes.len() as u64 + 1;
-        for id in first_new_id..=range.last_replica {
-            group.plan_replica(range, id);
+        for id in first_new_id..=range.last_replica.0 {
+            group.plan_replica(range, ReplicaId(id));
         }
     }
 
@@ -117,8 +118,8 @@ impl World {
         let mut setup = (*self.groups[MAIN_INDEX].initial_setup).clone();
         // Mix the group number and the recovery count into the seed, so that every group draws
         // different random numbers.
-        setup.seed ^= (u64::from(range.group) << 32) ^ (range.recoveries << 48);
-        setup.nodes = range.last_initial_replica;
+        setup.seed ^= (u64::from(range.group.0) << 32) ^ (range.recoveries << 48);
+        setup.nodes = range.last_initial_replica.0;
         if range.recoveries > 0 {
             // This group replaces one that an operator has given up. Its replica IDs continue after
             // the old group's, so its members are not simply the nodes 1 to n. Start with the
@@ -127,7 +128,7 @@ impl World {
             setup.nodes = 1;
             // The IDs up to `last_lost_replica` belong to the old group. Set bits 0 to
             // `last_lost_replica` in the set of replicas that clients must not try.
-            setup.dead_replicas = (2 << range.last_lost_replica) - 1;
+            setup.dead_replicas = (2 << range.last_lost_replica.0) - 1;
         }
         // Only runs with the real server's options or with key migrations tell the replicas their
         // group number and creation time. In other runs, the setup keeps the values of `main`.
@@ -144,7 +145,7 @@ impl World {
     }
 
     /// Creates, starts or destroys a range replica at the request of its machine's process.
-    pub(super) fn step_replica(&mut self, machine: u64, range: &KeyRange, step: ReplicaStep) {
+    pub(super) fn step_replica(&mut self, machine: NodeId, range: &KeyRange, step: ReplicaStep) {
         let have_hooks_passed = self.run_hooks_or_crash(machine, |platform, world| {
             platform.replica_step(world, machine, range, step)
         });
@@ -159,12 +160,12 @@ impl World {
         let destroyed = stage == Stage::Destroyed;
         // Creation and removal are durable, so that a restart finds them.
         if stage != Stage::Started {
-            self.machines[machine as usize - 1]
+            self.machines[machine.index()]
                 .replica_records
                 .push((range.group, Replica { id, destroyed }));
         }
         let mut group = self.group_of(range.group, id);
-        let node = &mut group.nodes[id as usize - 1];
+        let node = &mut group.nodes[id.0 as usize - 1];
         let previous_stage = std::mem::replace(&mut node.stage, stage);
         // A replica is normally created only once, from the `Planned` stage. If a bug creates
         // it again, reset its disk, so that the checks can detect the lost log and vote.
@@ -177,8 +178,8 @@ impl World {
         // Only a started replica runs. The action fails harmlessly if the replica is already in
         // the wanted state.
         let _ = group.act(&match stage {
-            Stage::Started => Action::Restart(id),
-            _ => Action::Crash(id),
+            Stage::Started => Action::Restart(id.0),
+            _ => Action::Crash(id.0),
         });
         self.send_input(machine, Input::ReplicaStepDone);
     }
@@ -210,7 +211,7 @@ impl GroupMut<'_> {
         for index in MAIN_INDEX + 1..self.world.groups.len() {
             for node_index in 0..self.world.groups[index].nodes.len() {
                 let node = &self.world.groups[index].nodes[node_index];
-                if node.machine_id == machine && node.stage != Stage::Destroyed {
+                if node.machine_id == NodeId(machine) && node.stage != Stage::Destroyed {
                     // Ignore the error: most faults do not apply to a replica that is not running.
                     let _ = self
                         .world
@@ -227,13 +228,13 @@ impl GroupMut<'_> {
     /// The group's actions are recorded, so that the group can be replayed without the rest of the
     /// cluster. Such a replay knows only running and crashed nodes. So the replica is recorded as a
     /// node that joins and crashes at once; an initial member only crashes.
-    fn plan_replica(&mut self, range: &KeyRange, id: u64) {
-        if id > self.setup.nodes {
+    fn plan_replica(&mut self, range: &KeyRange, id: ReplicaId) {
+        if id > ReplicaId(self.setup.nodes) {
             let setup = Arc::make_mut(&mut self.setup);
-            setup.nodes = id;
+            setup.nodes = id.0;
             // `spares` counts the nodes that are not initial members.
             setup.spares += 1;
-            self.record_action(Action::Join(id));
+            self.record_action(Action::Join(id.0));
             // In a replay, `Join` gives the new node the same broken links as the leader, but the
             // links of its real machine may differ. So record that all links are restored, and
             // clear `recorded_cuts`. The next `record_cuts` then records the broken links afresh.
@@ -241,15 +242,15 @@ impl GroupMut<'_> {
                 self.record_action(Action::Heal);
             }
         }
-        self.record_action(Action::Crash(id));
-        let mut node = Node::new(&self.setup, id);
+        self.record_action(Action::Crash(id.0));
+        let mut node = Node::new(&self.setup, id.0);
         node.draw_as_if_started_and_crashed(&self.setup.disk);
         node.group = range.group;
         node.presence = Presence::Present;
         // An ID that the routing table does not place on any machine, such as one from before a
         // forced recovery, becomes a placeholder on machine 1 that never starts.
         let machine = range.node_of(id);
-        node.machine_id = machine.unwrap_or(1);
+        node.machine_id = machine.unwrap_or(NodeId(1));
         node.stage = if machine.is_some() {
             Stage::Planned
         } else {
@@ -268,10 +269,10 @@ impl GroupMut<'_> {
     }
 
     /// Marks a replica as destroyed. In key migration tests, clients then stop trying it.
-    pub(super) fn mark_destroyed(&mut self, replica: u64) {
-        self.nodes[replica as usize - 1].stage = Stage::Destroyed;
+    pub(super) fn mark_destroyed(&mut self, replica: ReplicaId) {
+        self.nodes[replica.0 as usize - 1].stage = Stage::Destroyed;
         if self.setup.has_migrations {
-            Arc::make_mut(&mut self.setup).dead_replicas |= 1 << replica;
+            Arc::make_mut(&mut self.setup).dead_replicas |= 1 << replica.0;
         }
     }
 }
@@ -286,9 +287,10 @@ impl GroupView<'_> {
             .flat_map(|a| self.nodes.iter().map(move |b| (a, b)));
         pairs
             .filter(|(a, b)| {
-                self.world
-                    .network
-                    .is_cut(Endpoint::Node(a.machine_id), Endpoint::Node(b.machine_id))
+                self.world.network.is_cut(
+                    Endpoint::Node(a.machine_id.0),
+                    Endpoint::Node(b.machine_id.0),
+                )
             })
             .map(|(a, b)| (a.id, b.id))
             .collect()
@@ -313,7 +315,7 @@ fn cuts_as_actions(cuts: &[(u64, u64)], nodes: u64) -> Vec<Action> {
 }
 
 /// The disk that a range's replica is created with.
-fn initial_log(range: &KeyRange, id: u64) -> Durable {
+fn initial_log(range: &KeyRange, id: ReplicaId) -> Durable {
     // Replicas from before a forced recovery are only placeholders.
     if id <= range.last_lost_replica {
         return Durable::default();

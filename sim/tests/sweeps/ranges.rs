@@ -1,6 +1,7 @@
 //! Sharded clusters, with a fault at many different times.
 
 use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_wire::ids::NodeId;
 
 use crate::sharded::{GROUP_OF_S, act, create_range, loaded_cluster, move_to_4, run_until, ticks};
 
@@ -27,7 +28,7 @@ fn hard_state_survives_power_cut_during_range_change() {
             })
         };
         let before = hard_states(&cluster);
-        (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
+        (1..=5).for_each(|node| act(&mut cluster, Event::Crash(NodeId(node))));
         cluster.heal();
         cluster.tick();
         let has_older_map = cluster.view().map.ranges.len() < 2;

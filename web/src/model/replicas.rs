@@ -18,6 +18,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_sim::{
     Action as SimAction, HistoryError, Lane, Timeline, TimelineMarker, TimelineMarkerKind,
 };
+use raftwerk_wire::ids::ReplicaId;
 use raftwerk_wire::ranges::{RangeMap, check_name};
 use raftwerk_wire::view::{ClusterView, EntryView, EventView, NodeCard, NodeCondition};
 use std::rc::Rc;
@@ -95,16 +96,16 @@ impl Replicas {
         };
         // A new replica gets a higher ID than all earlier ones, so appending keeps `known` sorted.
         for replica in &range.replicas {
-            if self.known.last().is_none_or(|last| last.id < replica.id) {
+            if self.known.last().is_none_or(|last| last.id < replica.id.0) {
                 self.known.push(Replica {
-                    id: replica.id,
-                    node: replica.node,
+                    id: replica.id.0,
+                    node: replica.node.0,
                     is_retired: false,
                 });
             }
         }
         for replica in &mut self.known {
-            replica.is_retired |= range.has_retired(replica.id);
+            replica.is_retired |= range.has_retired(ReplicaId(replica.id));
         }
         // Forget the oldest replicas beyond the limit.
         self.known
@@ -404,6 +405,7 @@ mod tests {
     use raftwerk_sim::History;
     use raftwerk_sim::ranges::{Cluster, Event};
     use raftwerk_wire::explain::explain;
+    use raftwerk_wire::ids::{GroupId, NodeId};
 
     /// The run of a range whose first replica has moved. The mapping puts replicas 1 to 3 on nodes 7
     /// to 9, and replica 4, which replaces replica 1, on node 6. No node ID equals a replica ID.
@@ -412,9 +414,9 @@ mod tests {
         let node_count = 4;
         let range_count = 1;
         let mut cluster = Cluster::playground(node_count, range_count);
-        let drain = raftwerk_wire::ranges::RangeChange::Drain { node: 1 };
+        let drain = raftwerk_wire::ranges::RangeChange::Drain { node: NodeId(1) };
         cluster.act_when_idle(vec![Event::Change(drain)]);
-        cluster.act_when_idle(vec![Event::CutOff(vec![2])]);
+        cluster.act_when_idle(vec![Event::CutOff(vec![NodeId(2)])]);
         (0..30).for_each(|_| cluster.tick());
         cluster.heal();
         // With no events, this only waits until the cluster is idle.
@@ -422,7 +424,10 @@ mod tests {
         // The text lists the nodes of the four replicas in order, and `-` marks a retired replica.
         let replicas = Replicas::parse("carts.-7.8.9.6", 4).unwrap();
         let range_group = 1;
-        (History::of_run(&cluster.run_of(range_group)), replicas)
+        (
+            History::of_run(&cluster.run_of(GroupId(range_group))),
+            replicas,
+        )
     }
 
     #[test]

@@ -23,6 +23,7 @@ use crate::model::action::{Action, Selection};
 use crate::source::ranges::Scene;
 use crate::stage::node::NodeModel;
 use raftwerk_core::trace::Role;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{KeyRange, MAIN};
 use raftwerk_wire::view::NodeCondition;
 use yew::prelude::*;
@@ -144,7 +145,7 @@ impl Scene {
     }
 
     /// The node that leads a group. Ignores a stale report from a node that has crashed.
-    fn leader(&self, owner: Owner) -> Option<u64> {
+    fn leader(&self, owner: Owner) -> Option<NodeId> {
         // A range's report comes from its leader, so the report's `replica` is the leader's ID.
         let node = match owner {
             Some(range) => range.node_of(self.view.report(range.group)?.replica),
@@ -164,7 +165,7 @@ impl Scene {
     }
 
     /// The role of a node's replica in a group, if it has one.
-    fn replica_role(&self, owner: Owner, node: u64) -> Option<ReplicaRole> {
+    fn replica_role(&self, owner: Owner, node: NodeId) -> Option<ReplicaRole> {
         let (is_voter, is_leaving) = match owner {
             Some(range) => {
                 let replica = range.replica_on(node)?;
@@ -192,8 +193,8 @@ impl Scene {
     }
 
     /// Whether a node is running and reachable, even if it has not joined yet.
-    fn is_reachable(&self, node: u64) -> bool {
-        let is_running = |(id, condition): &(u64, NodeCondition)| match condition {
+    fn is_reachable(&self, node: NodeId) -> bool {
+        let is_running = |(id, condition): &(NodeId, NodeCondition)| match condition {
             // A live cluster reports only each node's health, not its condition.
             NodeCondition::Unknown => *id == node && self.view.health(node).is_alive(),
             condition => *id == node && *condition == NodeCondition::Up,

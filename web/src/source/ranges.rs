@@ -18,6 +18,7 @@ pub mod state;
 mod views;
 
 use crate::source::ranges::state::AnimatedWrite;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::metrics::RangeMetrics;
 use raftwerk_wire::ranges::{KeyMigration, MigrationPhase, RangesView};
 use raftwerk_wire::view::NodeCondition;
@@ -28,9 +29,9 @@ use std::rc::Rc;
 pub struct Scene {
     pub view: Rc<RangesView>,
     /// Each node's ID and condition. The condition is only known in a simulation.
-    pub nodes: Vec<(u64, NodeCondition)>,
+    pub nodes: Vec<(NodeId, NodeCondition)>,
     /// The nodes that are partitioned from the rest.
-    pub cut_off: Vec<u64>,
+    pub cut_off: Vec<NodeId>,
     /// The writes that are being animated.
     pub writes: Vec<AnimatedWrite>,
     /// Milliseconds between animation steps, or 0 while paused.

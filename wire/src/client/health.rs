@@ -1,6 +1,7 @@
 //! The health model: one list of problems for `raftwerk status`, the console, the log and metrics.
 
 use super::{MemberStatus, Status};
+use crate::ids::NodeId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -33,7 +34,8 @@ pub struct HealthProblem {
     pub kind: String,
     /// The affected node. Absent for a cluster-wide problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub node: Option<NodeId>,
     /// What is wrong.
     pub message: String,
     /// What to do. Empty if the message already says so.
@@ -45,7 +47,8 @@ pub struct HealthProblem {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ActiveAlarm {
     /// The node that raised it.
-    pub node: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub node: NodeId,
     /// `NOSPACE` or `CORRUPT`.
     pub alarm: String,
 }
@@ -80,7 +83,7 @@ impl Severity {
     }
 }
 
-fn raised_by(node: Option<u64>) -> String {
+fn raised_by(node: Option<NodeId>) -> String {
     node.map_or(String::new(), |node| format!(" for node {node}"))
 }
 
@@ -88,7 +91,7 @@ impl HealthProblem {
     /// The problems of a node whose event loop does not respond: that fact, and all `earlier`
     /// problems, because the node cannot report whether they are resolved.
     #[must_use]
-    pub fn while_unresponsive(node: u64, earlier: &[HealthProblem]) -> Vec<HealthProblem> {
+    pub fn while_unresponsive(node: NodeId, earlier: &[HealthProblem]) -> Vec<HealthProblem> {
         let message = "its event loop does not respond";
         let stalled =
             Severity::Critical.problem("unresponsive", message, "Check its disk and CPU load.");
@@ -99,7 +102,7 @@ impl HealthProblem {
 
     /// The NOSPACE alarm, with the node that raised it if that is known.
     #[must_use]
-    pub fn nospace_alarm(node: Option<u64>) -> HealthProblem {
+    pub fn nospace_alarm(node: Option<NodeId>) -> HealthProblem {
         Severity::Critical.problem(
             "alarm_nospace",
             &format!("The NOSPACE alarm is active{}, so new data is rejected", raised_by(node)),
@@ -109,7 +112,7 @@ impl HealthProblem {
 
     /// The CORRUPT alarm, with the node that raised it if that is known.
     #[must_use]
-    pub fn corrupt_alarm(node: Option<u64>) -> HealthProblem {
+    pub fn corrupt_alarm(node: Option<NodeId>) -> HealthProblem {
         Severity::Critical.problem(
             "alarm_corrupt",
             &format!(
@@ -139,7 +142,7 @@ impl HealthProblem {
 
     /// Attributes the problem to one node.
     #[must_use]
-    pub fn on(mut self, node: u64) -> HealthProblem {
+    pub fn on(mut self, node: NodeId) -> HealthProblem {
         self.node = Some(node);
         self
     }
@@ -266,13 +269,16 @@ mod tests {
 
     #[test]
     fn unresponsive_node_keeps_earlier_problems() {
-        let earlier = [HealthProblem::nospace_alarm(Some(2))];
-        let problems = HealthProblem::while_unresponsive(1, &earlier);
+        let earlier = [HealthProblem::nospace_alarm(Some(NodeId(2)))];
+        let problems = HealthProblem::while_unresponsive(NodeId(1), &earlier);
         assert_eq!(problems[..1], earlier);
         assert_eq!(
             (&*problems[1].kind, problems[1].severity),
             ("unresponsive", Severity::Critical)
         );
-        assert_eq!(HealthProblem::while_unresponsive(1, &problems), problems);
+        assert_eq!(
+            HealthProblem::while_unresponsive(NodeId(1), &problems),
+            problems
+        );
     }
 }

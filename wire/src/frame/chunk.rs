@@ -5,6 +5,7 @@
 //! acknowledged with the number of bytes that the receiver has.
 
 use super::{FrameError, HEADER_BYTES, KIND_CHUNK, KIND_CHUNK_ACK, begin_frame, finish_frame};
+use crate::ids::GroupId;
 use raftwerk_core::{Lane, LogId, SnapshotMeta};
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +16,7 @@ pub const MAX_CHUNK_BYTES: usize = 256 << 10;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chunk {
     /// Raft group.
-    pub group: u32,
+    pub group: GroupId,
     /// The leader's replication session with the receiver. The acknowledgement echoes it, so that
     /// the leader can ignore those of an earlier session.
     pub lane: Lane,
@@ -31,7 +32,7 @@ pub struct Chunk {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChunkAck {
     /// Raft group.
-    pub group: u32,
+    pub group: GroupId,
     /// The chunk's replication session.
     pub lane: Lane,
     /// The snapshot's last entry.
@@ -60,7 +61,7 @@ impl Chunk {
 
     /// Decodes a frame's body.
     pub(super) fn read(body: &[u8]) -> Result<Chunk, FrameError> {
-        let head = postcard::take_from_bytes::<(u32, Lane, SnapshotMeta, u64)>(body);
+        let head = postcard::take_from_bytes::<(GroupId, Lane, SnapshotMeta, u64)>(body);
         let ((group, lane, meta, offset), bytes) = head.map_err(|_| FrameError::Malformed)?;
         if bytes.len() > MAX_CHUNK_BYTES {
             let bytes = HEADER_BYTES + body.len();

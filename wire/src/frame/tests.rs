@@ -1,21 +1,22 @@
 //! Frames round-trip, corruption is detected, and limits hold.
 
 use super::*;
+use crate::ids::{GroupId, NodeId, ReplicaId};
 use proptest::prelude::*;
 use raftwerk_core::{
     Entry, EntryBody, Index, Lane, LogId, Members, Round, SnapshotMeta, Standing, Term,
 };
 
 // Arbitrary values for the envelope of a message frame.
-const GROUP: u32 = 0;
+const GROUP: GroupId = GroupId(0);
 const SERIAL: u64 = 3;
 const BOOT: u64 = 4;
 
 fn append(entries: Vec<Entry>) -> Message {
     Message {
         cluster: ClusterId(0x1234_5678_9abc_def0_1111_2222_3333_4444),
-        from: NodeId(1),
-        to: NodeId(2),
+        from: ReplicaId(1),
+        to: ReplicaId(2),
         term: Term(7),
         body: Body::Append {
             lane: Lane::default(),
@@ -34,7 +35,7 @@ fn entry() -> impl Strategy<Value = Entry> {
         proptest::collection::vec(any::<u8>(), 0..200)
             .prop_map(|bytes| EntryBody::Command(bytes.into())),
         proptest::collection::vec(any::<u64>(), 0..5).prop_map(|ids| EntryBody::Membership(
-            Members::of_voters(ids.into_iter().map(NodeId)).into()
+            Members::of_voters(ids.into_iter().map(ReplicaId)).into()
         )),
     ];
     (any::<u64>(), any::<u64>(), body).prop_map(|(term, index, body)| Entry {
@@ -45,15 +46,15 @@ fn entry() -> impl Strategy<Value = Entry> {
 
 fn hello() -> PeerHello {
     let cluster = ClusterId(u128::MAX);
-    let node = NodeId(3);
-    let to = NodeId(1);
+    let node = ReplicaId(3);
+    let to = ReplicaId(1);
     PeerHello {
         cluster,
-        node,
+        node: NodeId::of_main_replica(node),
         boot: 5,
         disk: 6,
-        to,
-        initial_members_checksum: initial_members_checksum([1, 2, 3]),
+        to: NodeId::of_main_replica(to),
+        initial_members_checksum: initial_members_checksum([1, 2, 3].map(NodeId)),
         url: "http://127.0.0.1:7901".to_string(),
     }
 }
@@ -62,12 +63,12 @@ fn hello() -> PeerHello {
 fn hello_round_trips() {
     assert_eq!(decode(&hello().encode()), Ok(Incoming::Hello(hello())));
     assert_ne!(
-        initial_members_checksum([1, 2, 3]),
-        initial_members_checksum([1, 2, 4])
+        initial_members_checksum([1, 2, 3].map(NodeId)),
+        initial_members_checksum([1, 2, 4].map(NodeId))
     );
     assert_eq!(
-        initial_members_checksum([3, 1, 2]),
-        initial_members_checksum([1, 2, 3])
+        initial_members_checksum([3, 1, 2].map(NodeId)),
+        initial_members_checksum([1, 2, 3].map(NodeId))
     );
 }
 
@@ -133,7 +134,7 @@ fn bit_flips_and_truncation_are_detected() {
 #[test]
 fn chunks_and_acks_round_trip() {
     let mut chunk = Chunk {
-        group: 0,
+        group: GroupId(0),
         lane: Lane::default(),
         meta: SnapshotMeta {
             last: LogId::new(3, 50),
@@ -154,7 +155,7 @@ fn chunks_and_acks_round_trip() {
     chunk.bytes.push(7);
     assert!(decode(&chunk.encode()).is_err(), "a chunk that is too long");
     let ack = ChunkAck {
-        group: 0,
+        group: GroupId(0),
         lane: Lane::default(),
         last: LogId::new(3, 50),
         received_bytes: 77,

@@ -121,6 +121,7 @@ impl RangeMetrics {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::NodeId;
     use crate::metrics::NodeMetrics;
     use crate::ranges::{Health, NodeState};
 
@@ -192,8 +193,12 @@ mod tests {
         let voter = true;
         let health = Health::Steady;
         let mut view = RangesView {
-            nodes: Vec::from_iter((1..=3).map(|id| NodeState { id, voter, health })),
-            leader: Some(1),
+            nodes: Vec::from_iter((1..=3).map(|id| NodeState {
+                id: NodeId(id),
+                voter,
+                health,
+            })),
+            leader: Some(NodeId(1)),
             ..RangesView::default()
         };
         view.map

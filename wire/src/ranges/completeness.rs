@@ -1,12 +1,13 @@
 //! Which keys a saved store is known to hold, given that it may have missed a key migration.
 
 use super::{KeyMigration, KeyRange, MigrationPhase, RangeMap};
+use crate::ids::GroupId;
 use raftwerk_kv::Keys;
 
 impl RangeMap {
     /// The migration whose keys this group already owns, although its store may still lack them.
     #[must_use]
-    pub fn incoming_migration(&self, group: u32) -> Option<&KeyMigration> {
+    pub fn incoming_migration(&self, group: GroupId) -> Option<&KeyMigration> {
         let state = self.migration.as_deref()?;
         (state.phase == MigrationPhase::Switched && state.target == group).then_some(state)
     }

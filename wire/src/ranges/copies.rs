@@ -9,6 +9,7 @@
 //! copy needs no renewal, because its TTL starts to count down only after the switch.
 
 use super::{MigrationPhase, RangeMap};
+use crate::ids::GroupId;
 use raftwerk_kv::{Lease, SharedLease};
 
 /// A breadth-first search for the Raft groups that hold a copy of a lease. Each copy names the
@@ -17,22 +18,22 @@ use raftwerk_kv::{Lease, SharedLease};
 #[derive(Clone, Debug)]
 pub struct CopySearch {
     /// The queried groups, followed by the pending ones.
-    groups: Vec<u32>,
+    groups: Vec<GroupId>,
     queried_count: usize,
     /// Identifies the lease across its copies, once a copy has been found.
     shared_id: Option<SharedLease>,
     /// The groups that responded with a copy.
-    found: Vec<u32>,
+    found: Vec<GroupId>,
     /// The groups that should have a copy: the client's group, and those that a copy points to.
-    should_have_copy: Vec<u32>,
+    should_have_copy: Vec<GroupId>,
     /// The groups that responded without a copy.
-    without_copy: Vec<u32>,
+    without_copy: Vec<GroupId>,
 }
 
 impl CopySearch {
     /// Starts at the group that the client knows.
     #[must_use]
-    pub fn new(group: u32) -> CopySearch {
+    pub fn new(group: GroupId) -> CopySearch {
         CopySearch {
             groups: vec![group],
             queried_count: 0,
@@ -45,7 +46,7 @@ impl CopySearch {
 
     /// The next group to query, or `None` when the search is complete.
     #[must_use]
-    pub fn next_group(&self) -> Option<u32> {
+    pub fn next_group(&self) -> Option<GroupId> {
         self.groups.get(self.queried_count).copied()
     }
 
@@ -108,7 +109,7 @@ impl CopySearch {
     }
 
     /// Queues the groups that the search has not seen yet.
-    fn enqueue_new(&mut self, groups: impl Iterator<Item = u32>) {
+    fn enqueue_new(&mut self, groups: impl Iterator<Item = GroupId>) {
         for other in groups {
             if !self.groups.contains(&other) {
                 self.groups.push(other);
@@ -118,7 +119,7 @@ impl CopySearch {
 
     /// The groups that have the lease, in discovery order.
     #[must_use]
-    pub fn found(&self) -> &[u32] {
+    pub fn found(&self) -> &[GroupId] {
         &self.found
     }
 
@@ -170,7 +171,7 @@ mod tests {
             ..KeyRange::default()
         };
         RangeMap {
-            ranges: vec![range(1, "b", "c"), range(2, "c", "")],
+            ranges: vec![range(GroupId(1), "b", "c"), range(GroupId(2), "c", "")],
             ..RangeMap::default()
         }
     }
@@ -203,7 +204,7 @@ mod tests {
         ];
         let mut search = CopySearch::new(MAIN_GROUP);
         while let Some(group) = search.next_group() {
-            search.on_response(&map(), leases[group as usize].as_ref());
+            search.on_response(&map(), leases[group.index()].as_ref());
         }
         search
     }
@@ -213,14 +214,14 @@ mod tests {
     #[test]
     fn finds_transitive_copies_but_not_unrelated_leases() {
         let complete = search_with(copy_pointing_to(&[1, 2]));
-        assert!(complete.found() == [0, 1, 2] && !complete.has_gap());
+        assert!(complete.found() == [0, 1, 2].map(GroupId) && !complete.has_gap());
         let never_copied = Lease::new(LEASE_ID, TTL_SECONDS);
         // The copies of another lease have another `mark`.
         let mut copy_of_other_lease = copy_pointing_to(&[1, 2]).unwrap();
         std::sync::Arc::make_mut(copy_of_other_lease.copies.as_mut().unwrap()).mark += 1;
         for not_a_copy in [None, Some(never_copied), Some(copy_of_other_lease)] {
             let search = search_with(not_a_copy);
-            assert!(search.found() == [0, 1] && search.has_gap());
+            assert!(search.found() == [0, 1].map(GroupId) && search.has_gap());
         }
     }
 
@@ -231,14 +232,21 @@ mod tests {
         let lease_by_group = [copy_pointing_to(&[0, 1]), None, copy_pointing_to(&[1, 2])];
         // Copies are listed in the order found. Skipping group 1 queues group 2 before group 0.
         for (start_group, groups_with_copy) in [(0, [0, 2]), (1, [2, 0])] {
-            let mut search = CopySearch::new(start_group);
+            let mut search = CopySearch::new(GroupId(start_group));
             while let Some(group) = search.next_group() {
                 match group {
-                    1 => search.skip(&map()),
-                    _ => search.on_response(&map(), lease_by_group[group as usize].as_ref()),
+                    GroupId(1) => search.skip(&map()),
+                    _ => search.on_response(&map(), lease_by_group[group.index()].as_ref()),
                 }
             }
-            assert!(search.found() == groups_with_copy && !search.has_gap());
+            assert!(
+                search
+                    .found()
+                    .iter()
+                    .map(|group| group.0)
+                    .eq(groups_with_copy)
+                    && !search.has_gap()
+            );
         }
     }
 
@@ -284,13 +292,13 @@ mod tests {
         };
         // The search has queried groups 0, 1 and 2. Group 2 is the target, and owns the keys by
         // now.
-        let map = migrating(1, 2, MigrationPhase::Switched);
+        let map = migrating(GroupId(1), GroupId(2), MigrationPhase::Switched);
         assert!(search.awaits_activation(&map) && search.overlaps_migration(&map));
         // The search has queried only the source, group 2.
-        let map = migrating(2, 3, MigrationPhase::Copying);
+        let map = migrating(GroupId(2), GroupId(3), MigrationPhase::Copying);
         assert!(!search.awaits_activation(&map) && search.overlaps_migration(&map));
         // The search has queried neither the source nor the target.
-        let map = migrating(3, 4, MigrationPhase::Switched);
+        let map = migrating(GroupId(3), GroupId(4), MigrationPhase::Switched);
         assert!(!search.awaits_activation(&map) && !search.overlaps_migration(&map));
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{KeyRange, MigrationEvent, NodeLabel, RangeMap, Reason, Replica};
 use crate::client::MemberChange;
+use crate::ids::{GroupId, NodeId, ReplicaId};
 
 /// The number of recent decisions that the map records.
 const MAX_REASONS: usize = 24;
@@ -23,24 +24,24 @@ pub enum Action {
     /// Starts a replica move.
     Move {
         /// The range.
-        group: u32,
+        group: GroupId,
         /// The node that loses its replica.
-        from: Option<u64>,
+        from: Option<NodeId>,
         /// The node that gets one.
-        to: Option<u64>,
+        to: Option<NodeId>,
         /// An operator requested it.
         pinned: bool,
     },
     /// Reverses this group's move.
-    CancelMove(u32),
+    CancelMove(GroupId),
     /// Completes this group's move, after which the removed replica may be destroyed.
-    FinishMove(u32),
+    FinishMove(GroupId),
     /// Sets a range's preferred leader.
     PreferLeader {
         /// The range.
-        group: u32,
+        group: GroupId,
         /// The replica.
-        replica: u64,
+        replica: ReplicaId,
         /// An operator has chosen it.
         pinned: bool,
     },
@@ -49,7 +50,7 @@ pub enum Action {
     /// Changes the members of `main`, the default Raft group. The caller has to carry this out.
     Members(MemberChange),
     /// Transfers the leadership of `main` to this node. The caller has to carry this out.
-    TransferLeadership(u64),
+    TransferLeadership(NodeId),
     /// Starts, advances or ends a key migration.
     Migrate(MigrationEvent),
     /// Sets [`RangeMap::self_healing`].
@@ -101,7 +102,7 @@ impl RangeMap {
                     replica.leaving = Some(replica.node) == from;
                 }
                 if let Some(node) = to {
-                    range.last_replica += 1;
+                    range.last_replica.0 += 1;
                     range.replicas.push(Replica {
                         id: range.last_replica,
                         node,
@@ -181,7 +182,7 @@ impl RangeMap {
         self.ranges.insert(at, new);
     }
 
-    fn range_mut(&mut self, group: u32) -> &mut KeyRange {
+    fn range_mut(&mut self, group: GroupId) -> &mut KeyRange {
         let found = self.ranges.iter_mut().find(|range| range.group == group);
         found.expect("the decision was made for this map")
     }

@@ -1,6 +1,7 @@
 //! The errors of range names and range changes. Operators see these messages.
 
 use super::{MAX_GROUPS, MAX_RANGES};
+use crate::ids::NodeId;
 use raftwerk_kv::MAX_SHORT_KEY_BYTES;
 
 /// The limit on range and zone names.
@@ -44,9 +45,13 @@ pub enum RangeChangeError {
     #[error("range {0} is moving; try again when the move completes")]
     MoveInProgress(String),
     #[error("node {from} must have a replica of {name}, and node {to} must not")]
-    InvalidMove { name: String, from: u64, to: u64 },
+    InvalidMove {
+        name: String,
+        from: NodeId,
+        to: NodeId,
+    },
     #[error("node {0} is unresponsive, drained, still joining, or not a member")]
-    UnusableNode(u64),
+    UnusableNode(NodeId),
     #[error("too few replicas would be reachable after the move")]
     TooFewReplicas,
     #[error(
@@ -55,7 +60,7 @@ pub enum RangeChangeError {
     )]
     NeedsPreemptible(String),
     #[error("there is no member {0}")]
-    NoSuchMember(u64),
+    NoSuchMember(NodeId),
     #[error("too few other nodes could hold its replicas; add a node first")]
     TooFewNodes,
 

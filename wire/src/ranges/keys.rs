@@ -4,6 +4,7 @@
 //! because only the log order decides whether a write preceded a new range.
 
 use super::{KeyRange, MAIN, RangeMap};
+use crate::ids::GroupId;
 use raftwerk_kv::{Keys, Payload, Range, Store};
 
 /// These keys always belong to `main`, so that every node can answer DNS from its memory.
@@ -57,14 +58,14 @@ impl RangeMap {
 
     /// The ID of the Raft group that owns a key.
     #[must_use]
-    pub fn group_of(&self, key: &[u8]) -> u32 {
+    pub fn group_of(&self, key: &[u8]) -> GroupId {
         self.range_of(key)
             .map_or(super::MAIN_GROUP, |range| range.group)
     }
 
     /// Some key that this group owns.
     #[must_use]
-    pub fn key_of(&self, group: u32) -> Payload {
+    pub fn key_of(&self, group: GroupId) -> Payload {
         let parts = self.group(group).map(|range| range.keys().without(&dns()));
         // `main` has no entry in the map, but it always owns the DNS keys.
         match parts.as_deref() {

@@ -14,6 +14,7 @@ use super::error::RangeChangeError;
 use super::{
     Action, Decision, KeyRange, MAIN, MAIN_GROUP, RangeMap, RangesView, Reason, range_keys,
 };
+use crate::ids::GroupId;
 use crate::reason;
 use raftwerk_kv::Keys;
 use serde::{Deserialize, Serialize};
@@ -26,9 +27,11 @@ pub struct KeyMigration {
     /// Migration ID, starting at 1.
     pub id: u64,
     /// Source group ID. 0 is `main`.
-    pub source: u32,
+    #[cfg_attr(feature = "openapi", schema(value_type = u32))]
+    pub source: GroupId,
     /// Target group ID.
-    pub target: u32,
+    #[cfg_attr(feature = "openapi", schema(value_type = u32))]
+    pub target: GroupId,
     /// Start key (inclusive).
     pub from: String,
     /// End key (exclusive), or empty if unbounded.
@@ -97,7 +100,7 @@ impl KeyMigration {
 
     /// The source and target group IDs, ordered so that the interval's current owner comes first.
     #[must_use]
-    pub fn owner_and_other(&self) -> (u32, u32) {
+    pub fn owner_and_other(&self) -> (GroupId, GroupId) {
         match self.phase {
             MigrationPhase::Switched => (self.target, self.source),
             MigrationPhase::Copying | MigrationPhase::Aborting => (self.source, self.target),
@@ -106,7 +109,7 @@ impl KeyMigration {
 
     /// Whether this group owns no interval, so that no request is routed to it.
     #[must_use]
-    pub fn is_unrouted(&self, group: u32) -> bool {
+    pub fn is_unrouted(&self, group: GroupId) -> bool {
         self.unrouted_range
             .as_ref()
             .is_some_and(|range| range.group == group)
@@ -116,15 +119,15 @@ impl KeyMigration {
 impl RangeMap {
     /// The name of a group.
     #[must_use]
-    pub fn name_of(&self, group: u32) -> &str {
+    pub fn name_of(&self, group: GroupId) -> &str {
         self.group(group).map_or(MAIN, |range| &range.name)
     }
 
     /// Whether a group was permanently removed. An ID above `last_group`, the highest one used so
     /// far, may belong to a group that is newer than this map.
     #[must_use]
-    pub fn is_retired(&self, group: u32) -> bool {
-        (1..=self.last_group).contains(&group) && self.group(group).is_none()
+    pub fn is_retired(&self, group: GroupId) -> bool {
+        (1..=self.last_group.0).contains(&group.0) && self.group(group).is_none()
     }
 
     /// The decision that records a migration's progress, or `None` if no migration is in progress.
@@ -185,10 +188,10 @@ impl RangeMap {
     /// The next Raft group ID. IDs are never reused, because a node with an outdated map would send
     /// the new group another range's keys.
     #[must_use]
-    pub fn next_group(&self) -> u32 {
+    pub fn next_group(&self) -> GroupId {
         // `last_group` is 0 until the first migration. No range has been removed by then, so the
         // IDs in use are 1 to the number of ranges.
-        self.last_group.max(self.ranges.len() as u32) + 1
+        GroupId(self.last_group.0.max(self.ranges.len() as u32) + 1)
     }
 
     /// Records a migration's progress in the map.
@@ -201,7 +204,7 @@ impl RangeMap {
                 // Migrations are numbered from 1, so the newest ID is also their count.
                 self.migration_count = migration.id;
                 // A migration may remove a range, so remember the highest group ID ever used.
-                let highest_before = self.next_group() - 1;
+                let highest_before = GroupId(self.next_group().0 - 1);
                 self.last_group = migration.target.max(highest_before);
             }
             MigrationEvent::Copied {

@@ -15,6 +15,7 @@
 //! range's replicas is alive after each move. In a stable cluster, the decisions terminate.
 
 use super::{Action, Decision, Health, KeyRange, NodeLabel, REPLICAS, RangesView, Reason};
+use crate::ids::NodeId;
 use crate::reason;
 
 /// A node with its load.
@@ -103,7 +104,7 @@ impl KeyRange {
     /// an operator's leadership transfer. `pinned` also keeps load balancing from choosing another
     /// leader. Returns `None` if nothing changes, or the node has no replica.
     #[must_use]
-    pub fn prefer_leader_on(&self, node: u64, pinned: bool) -> Option<Decision> {
+    pub fn prefer_leader_on(&self, node: NodeId, pinned: bool) -> Option<Decision> {
         let group = self.group;
         let replica = self.replica_on(node)?.id;
         if (self.preferred, self.leader_pinned) == (replica, pinned) {
@@ -158,7 +159,7 @@ impl<'a> Planner<'a> {
             return Action::FinishMove(range.group).with_reason(reason!("placement.moved", name));
         }
         let staying = range.replicas.iter().filter(|replica| !replica.leaving);
-        let nodes: Vec<u64> = staying.clone().map(|replica| replica.node).collect();
+        let nodes: Vec<NodeId> = staying.clone().map(|replica| replica.node).collect();
         // Look for a dead node that blocks the move. A new replica always has to be alive. The
         // other replicas that stay matter only if too few of them are alive for a majority.
         let mut must_be_alive =
@@ -363,7 +364,7 @@ impl<'a> Planner<'a> {
     pub fn plan_move(
         &self,
         range: &KeyRange,
-        from: Option<u64>,
+        from: Option<NodeId>,
         to: Option<&NodeLoad>,
         cause: Reason,
     ) -> Option<Decision> {
@@ -371,7 +372,7 @@ impl<'a> Planner<'a> {
         let name = &range.name;
         let to = to.map(|host| host.label.node);
         let nodes = range.replicas.iter().map(|replica| replica.node);
-        let after: Vec<u64> = nodes.filter(|node| Some(*node) != from).chain(to).collect();
+        let after: Vec<NodeId> = nodes.filter(|node| Some(*node) != from).chain(to).collect();
         let summary = match (from, to) {
             _ if !self.view.has_live_majority(&after) => return None,
             (_, Some(node)) if self.view.map.awaits_label(node) => return None,
@@ -395,7 +396,7 @@ impl<'a> Planner<'a> {
     pub fn best_target(
         &self,
         range: &KeyRange,
-        from: Option<u64>,
+        from: Option<NodeId>,
         worst_health: Health,
     ) -> Option<&NodeLoad> {
         let are_nodes_scarce = !self.has_enough_nodes(worst_health);
@@ -423,7 +424,12 @@ impl<'a> Planner<'a> {
     /// Whether a replica on `host` would be the range's second one on a preemptible node, which may
     /// be taken away without notice. The replica on node `from` is about to leave and does not
     /// count.
-    fn is_second_preemptible(&self, range: &KeyRange, from: Option<u64>, host: &NodeLoad) -> bool {
+    fn is_second_preemptible(
+        &self,
+        range: &KeyRange,
+        from: Option<NodeId>,
+        host: &NodeLoad,
+    ) -> bool {
         host.label.preemptible
             && self
                 .hosts_of(range)
@@ -432,7 +438,12 @@ impl<'a> Planner<'a> {
 
     /// The number of the range's replicas in the zone of `host`, not counting the one on node
     /// `from`.
-    fn replicas_in_same_zone(&self, range: &KeyRange, from: Option<u64>, host: &NodeLoad) -> usize {
+    fn replicas_in_same_zone(
+        &self,
+        range: &KeyRange,
+        from: Option<NodeId>,
+        host: &NodeLoad,
+    ) -> usize {
         if host.label.zone.is_empty() {
             return 0;
         }
@@ -455,7 +466,7 @@ impl<'a> Planner<'a> {
 
     /// The node that leads a range or is about to: the preferred leader if it is alive, and
     /// otherwise the leader that has last reported.
-    fn leader(&self, range: &KeyRange) -> Option<u64> {
+    fn leader(&self, range: &KeyRange) -> Option<NodeId> {
         let preferred = range.node_of(range.preferred);
         let preferred = preferred.filter(|node| self.view.health(*node).is_alive());
         preferred.or_else(|| range.node_of(self.view.report(range.group)?.replica))
@@ -468,7 +479,7 @@ impl<'a> Planner<'a> {
             .filter_map(|replica| self.host(replica.node))
     }
 
-    pub fn host(&self, node: u64) -> Option<&NodeLoad> {
+    pub fn host(&self, node: NodeId) -> Option<&NodeLoad> {
         self.view.index_of_node(node).map(|at| &self.hosts[at])
     }
 }

@@ -1,6 +1,7 @@
 //! The key migration that a range change would start.
 
 use super::{Action, MigrationEvent, RangeChange, RangeChangeError, RangesView};
+use crate::ids::NodeId;
 use serde::{Deserialize, Serialize};
 
 /// Response to `POST /v1/ranges/plan`.
@@ -24,7 +25,8 @@ pub struct Migration {
     /// End key (exclusive), or empty if unbounded.
     pub to: String,
     /// The nodes that would host a new target. Empty for a merge.
-    pub new_replicas: Vec<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<u64>))]
+    pub new_replicas: Vec<NodeId>,
     /// Null if a member's version cannot measure it.
     pub size: Option<MigrationSize>,
 }

@@ -137,11 +137,16 @@ impl Display for Reason {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::NodeId;
     use crate::ranges::{Action, RangeMap};
 
     /// Adds a reason to the map's history, with an action that changes nothing else in the map.
     fn record(map: &mut RangeMap, reason: Reason) {
-        map.apply(&Action::TransferLeadership(1).with_reason(reason).unwrap());
+        map.apply(
+            &Action::TransferLeadership(NodeId(1))
+                .with_reason(reason)
+                .unwrap(),
+        );
     }
 
     /// A placement decision is stored in English and translated for display. A range named "node 2"

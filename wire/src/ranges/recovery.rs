@@ -7,8 +7,9 @@
 
 use super::error::RangeChangeError;
 use super::{Action, Decision, KeyRange, MigrationPhase, RangeMap, RangesView, Replica};
+use crate::ids::{NodeId, ReplicaId};
 use crate::reason;
-use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members, NodeId};
+use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members};
 use raftwerk_kv::{Command, ImportStep, MigrationStep, Request};
 
 /// Each recovery skips this many terms. Nodes follow the leader with the highest term, which must
@@ -20,14 +21,14 @@ impl KeyRange {
     /// with the same entries. A replica that is added later starts empty, and catches up from the
     /// leader.
     #[must_use]
-    pub fn initial_entries(&self, replica: u64) -> Vec<Entry> {
+    pub fn initial_entries(&self, replica: ReplicaId) -> Vec<Entry> {
         if replica > self.last_initial_replica {
             return Vec::new();
         }
         // A recovery replaces a group that has lost its majority with a new, empty group. Replica
         // IDs are never reused, so the new group's IDs continue after `last_lost_replica`.
         let initial_members = Members::of_voters(
-            (self.last_lost_replica + 1..=self.last_initial_replica).map(NodeId),
+            (self.last_lost_replica.0 + 1..=self.last_initial_replica.0).map(ReplicaId),
         );
         let mut entries = Durable::bootstrap(&initial_members).entries;
 
@@ -47,22 +48,22 @@ impl KeyRange {
 
     /// The same range after a recovery: it has new replicas, with unused IDs, on these nodes. The
     /// zeros mean that it has no preferred leader, and no move in progress.
-    fn with_new_group(&self, nodes: &[u64]) -> KeyRange {
-        let replicas = (self.last_replica + 1..).zip(nodes);
+    fn with_new_group(&self, nodes: &[NodeId]) -> KeyRange {
+        let replicas = (self.last_replica.0 + 1..).map(ReplicaId).zip(nodes);
         let replicas = replicas.map(|(id, node)| Replica {
             id,
             node: *node,
             arriving: false,
             leaving: false,
         });
-        let last_id = self.last_replica + nodes.len() as u64;
+        let last_id = ReplicaId(self.last_replica.0 + nodes.len() as u64);
         KeyRange {
             replicas: replicas.collect(),
             last_initial_replica: last_id,
             last_lost_replica: self.last_replica,
             recoveries: self.recoveries + 1,
             last_replica: last_id,
-            preferred: 0,
+            preferred: ReplicaId(0),
             leader_pinned: false,
             moving: 0,
             pinned: false,
@@ -97,7 +98,7 @@ impl RangeMap {
 
     /// Rewrites the map for a cluster that is recovered onto a single node: every range gets one
     /// new replica there, and the node attributes and decision history are cleared.
-    pub fn recover_all_on(&mut self, node: u64) {
+    pub fn recover_all_on(&mut self, node: NodeId) {
         // A key migration may have one more range, which owns no keys at the moment.
         let unrouted = self
             .migration

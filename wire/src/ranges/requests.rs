@@ -6,6 +6,7 @@ use super::{
     Action, Decision, Health, KeyRange, MAIN, MAX_GROUPS, MAX_RANGES, NodeLabel, REPLICAS,
     RangeChange, RangesView, Replica,
 };
+use crate::ids::{NodeId, ReplicaId};
 use crate::reason;
 use raftwerk_kv::MAX_SHORT_KEY_BYTES;
 
@@ -54,7 +55,7 @@ impl RangesView {
     fn check_range_limit(&self, name: &str) -> Result<(), RangeChangeError> {
         match self.map.named(name) {
             None if self.map.ranges.len() >= MAX_RANGES => Err(RangeChangeError::TooManyRanges),
-            None if self.map.next_group() as usize > MAX_GROUPS => {
+            None if self.map.next_group().index() > MAX_GROUPS => {
                 Err(RangeChangeError::GroupIdsExhausted)
             }
             _ => Ok(()),
@@ -118,7 +119,7 @@ impl RangesView {
             && let Some(host) = planner.best_target(&range, None, Health::Alive)
             && (range.replicas.is_empty() || may_host_further_replica(host))
         {
-            let id = range.last_replica + 1;
+            let id = ReplicaId(range.last_replica.0 + 1);
             range.last_initial_replica = id;
             range.last_replica = id;
             range.replicas.push(Replica {
@@ -143,8 +144,8 @@ impl RangesView {
     fn move_replica(
         &self,
         name: &str,
-        from: u64,
-        to: u64,
+        from: NodeId,
+        to: NodeId,
     ) -> Result<Option<Decision>, RangeChangeError> {
         let range = self
             .map
@@ -180,7 +181,7 @@ impl RangesView {
         }
         // Preemptible nodes may be taken away without notice, so the replicas on permanent nodes
         // must remain a majority.
-        let is_preemptible = |node: u64| self.map.label(node).preemptible;
+        let is_preemptible = |node: NodeId| self.map.label(node).preemptible;
         let nodes = range.replicas.iter().map(|replica| replica.node);
         let permanent = nodes.filter(|node| *node != from && !is_preemptible(*node));
         let has_permanent_majority = 2 * permanent.count() > range.replicas.len();
@@ -202,7 +203,7 @@ impl RangesView {
     }
 
     /// Starts or stops draining a node, which moves all replicas off it.
-    fn drain(&self, node: u64, draining: bool) -> Result<Option<Decision>, RangeChangeError> {
+    fn drain(&self, node: NodeId, draining: bool) -> Result<Option<Decision>, RangeChangeError> {
         self.index_of_node(node)
             .ok_or(RangeChangeError::NoSuchMember(node))?;
         let label = self.map.label(node);

@@ -9,6 +9,7 @@
 
 use super::{Action, Decision, Health, MAIN, NodeLabel, NodeState, RangesView};
 use crate::client::MemberChange;
+use crate::ids::NodeId;
 use crate::reason;
 
 /// More voters make commits slower, and add little safety.
@@ -59,7 +60,7 @@ impl RangesView {
     /// Other disks may be full too, without the map saying so. Leadership therefore goes to the
     /// next voter by ID, so that repeated transfers try every voter in turn.
     #[must_use]
-    pub fn transfer_from_full_disk(&self, full_node: u64) -> Option<Decision> {
+    pub fn transfer_from_full_disk(&self, full_node: NodeId) -> Option<Decision> {
         if self.leader != Some(full_node) || self.map.ranges.is_empty() {
             return None;
         }
@@ -209,7 +210,7 @@ impl RangesView {
 
     /// Whether this learner may become a voter. A permanent node always may. A preemptible node,
     /// which can be taken away without notice, may only if the quorum will not depend on it.
-    fn may_promote(&self, id: u64, wanted: usize) -> bool {
+    fn may_promote(&self, id: NodeId, wanted: usize) -> bool {
         let voters_after = self.voters().len() + 1;
         let permanent = self
             .nodes
@@ -226,7 +227,7 @@ impl RangesView {
 
     /// Whether this voter may become a learner. While some voters are preemptible, a permanent
     /// voter may only if the reliable voters are still a majority afterward.
-    fn may_demote(&self, id: u64) -> bool {
+    fn may_demote(&self, id: NodeId) -> bool {
         let voters_after = self.voters().len() - 1;
         let reliable = self.reliable_voters().filter(|node| node.id != id).count();
         self.is_preemptible(id) || self.preemptible_voters() == 0 || 2 * reliable > voters_after
@@ -247,7 +248,7 @@ impl RangesView {
         voters.filter(|node| self.is_preemptible(node.id)).count()
     }
 
-    fn is_preemptible(&self, id: u64) -> bool {
+    fn is_preemptible(&self, id: NodeId) -> bool {
         self.map.label(id).preemptible
     }
 
@@ -289,7 +290,7 @@ impl RangesView {
     /// Lets a stopping node leave, unless fewer than `min_nodes` live nodes would remain.
     /// This keeps a cluster that is shut down entirely from dissolving.
     #[must_use]
-    pub fn leave(&self, node: u64, min_nodes: usize) -> Option<Decision> {
+    pub fn leave(&self, node: NodeId, min_nodes: usize) -> Option<Decision> {
         let others = self
             .not_leaving()
             .filter(|other| other.id != node && other.health.is_alive());
@@ -309,7 +310,7 @@ impl RangesView {
             .filter(|node| !self.map.label(node.id).leaving)
     }
 
-    fn voters(&self) -> Vec<u64> {
+    fn voters(&self) -> Vec<NodeId> {
         self.nodes
             .iter()
             .filter(|node| node.voter)
@@ -317,7 +318,7 @@ impl RangesView {
             .collect()
     }
 
-    fn keeps_majority_without(&self, id: u64) -> bool {
+    fn keeps_majority_without(&self, id: NodeId) -> bool {
         let mut voters = self.voters();
         voters.retain(|voter| *voter != id);
         self.has_live_majority(&voters)

@@ -8,6 +8,7 @@
 //! it gives away later are rejected by its store instead ([`KeyRange::fenced_keys`]).
 
 use super::{KeyRange, RangeMap, range_keys, subtract};
+use crate::ids::GroupId;
 use raftwerk_kv::Keys;
 
 impl RangeMap {
@@ -45,7 +46,7 @@ impl RangeMap {
     /// Before a merge, extends the target's *span*, the interval that it was split from, by the
     /// source's stored span. A range rejects the keys in its span that other ranges own. The
     /// source's clients will use the target, so the target must reject the same keys.
-    pub(super) fn merge_spans(&mut self, source: u32, target: u32) {
+    pub(super) fn merge_spans(&mut self, source: GroupId, target: GroupId) {
         let source = self.group(source).filter(|range| range.span.is_some());
         let at = self.ranges.iter().position(|range| range.group == target);
         if let Some((source, at)) = source.zip(at) {
@@ -97,7 +98,11 @@ mod tests {
             ..KeyRange::default()
         };
         let mut map = RangeMap {
-            ranges: vec![range(1, "a", "g"), range(2, "g", "m"), range(3, "p", "")],
+            ranges: vec![
+                range(GroupId(1), "a", "g"),
+                range(GroupId(2), "g", "m"),
+                range(GroupId(3), "p", ""),
+            ],
             ..RangeMap::default()
         };
         // The first range covered `a..t` before it was split. That interval is its *span*.

@@ -5,8 +5,9 @@
 //! the result is committed.
 
 use super::{Health, KeyRange, RangesView};
+use crate::ids::{GroupId, ReplicaId};
 use raftwerk_core::trace::{Pace, Role};
-use raftwerk_core::{Members, NodeId, Raft};
+use raftwerk_core::{Members, Raft};
 use raftwerk_kv::Store;
 use serde::{Deserialize, Serialize};
 
@@ -18,19 +19,24 @@ const MAX_LAG_ENTRIES: u64 = 1_000;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LeaderReport {
     /// Raft group ID.
-    pub group: u32,
+    #[cfg_attr(feature = "openapi", schema(value_type = u32))]
+    pub group: GroupId,
     /// Current term.
     pub term: u64,
     /// Leader's replica ID.
-    pub replica: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub replica: ReplicaId,
     /// Range map generation known to the leader.
     pub generation: u64,
     /// Replica IDs of the voters.
-    pub voters: Vec<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<u64>))]
+    pub voters: Vec<ReplicaId>,
     /// Replica IDs of the learners.
-    pub learners: Vec<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<u64>))]
+    pub learners: Vec<ReplicaId>,
     /// Replicas that have not caught up.
-    pub behind: Vec<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<u64>))]
+    pub behind: Vec<ReplicaId>,
     /// Whether the membership is committed and not in joint consensus.
     pub settled: bool,
     /// The revision of the store.
@@ -46,17 +52,16 @@ pub enum ReconfigureStep {
     /// Change to these members.
     Reconfigure(Members),
     /// Transfer leadership to this replica.
-    Transfer(u64),
+    Transfer(ReplicaId),
 }
 
 impl LeaderReport {
     /// The report of a replica, if it leads.
     #[must_use]
-    pub fn of(group: u32, generation: u64, raft: &Raft, store: &Store) -> Option<LeaderReport> {
+    pub fn of(group: GroupId, generation: u64, raft: &Raft, store: &Store) -> Option<LeaderReport> {
         let view = raft.view();
         let membership = view.membership().filter(|_| view.role() == Role::Leader)?;
         let members = &membership.members;
-        let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
 
         // Leadership is never transferred to a peer that is behind: its log is corrupt (`suspect`),
         // the leader is probing it or sending it a snapshot, or it lags too far.
@@ -70,11 +75,11 @@ impl LeaderReport {
         Some(LeaderReport {
             group,
             term: view.term().0,
-            replica: view.id().0,
+            replica: view.id(),
             generation,
-            voters: ids(&members.voters),
-            learners: ids(&members.learners),
-            behind: behind.map(|peer| peer.id.0).collect(),
+            voters: members.voters.clone(),
+            learners: members.learners.clone(),
+            behind: behind.map(|peer| peer.id).collect(),
             settled: membership.index() <= view.commit() && !members.is_joint(),
             revision: store.revision(),
             keys: store.keys() as u64,
@@ -85,7 +90,7 @@ impl LeaderReport {
 impl KeyRange {
     /// The voters after the move in progress.
     #[must_use]
-    pub fn target_voters(&self) -> Vec<u64> {
+    pub fn target_voters(&self) -> Vec<ReplicaId> {
         let staying = self.replicas.iter().filter(|replica| !replica.leaving);
         staying.map(|replica| replica.id).collect()
     }
@@ -107,18 +112,18 @@ impl RangesView {
 
         // Wait while a membership change is running, or if the group has a replica that this map
         // does not know yet.
-        let is_newer_than_map = |id: &u64| *id > range.last_replica;
+        let is_newer_than_map = |id: &ReplicaId| *id > range.last_replica;
         if !report.settled || members.any(is_newer_than_map) {
             return None;
         }
         // From here on, all IDs are replica IDs, and `report.replica` is the leader's.
         let target = range.target_voters();
-        let health = |id: u64| {
+        let health = |id: ReplicaId| {
             range
                 .node_of(id)
                 .map_or(Health::Dead, |node| self.health(node))
         };
-        let may_take_over = |id: u64| {
+        let may_take_over = |id: ReplicaId| {
             id != report.replica && report.voters.contains(&id) && !report.behind.contains(&id)
         };
         // The membership is right, so at most the leader has to change: away from a full disk, or
@@ -145,7 +150,7 @@ impl RangesView {
         }
         // Change the membership only if a majority of the new voters is alive.
         let alive = target.iter().filter(|id| health(**id).is_alive()).count();
-        let members = Members::of_voters(target.iter().copied().map(NodeId));
+        let members = Members::of_voters(target.iter().copied());
         (alive > target.len() / 2).then_some(ReconfigureStep::Reconfigure(members))
     }
 }

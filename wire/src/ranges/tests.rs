@@ -6,6 +6,7 @@ mod recovery;
 mod voters;
 
 use super::*;
+use crate::ids::{GroupId, NodeId, ReplicaId};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use raftwerk_kv::Keys;
@@ -21,14 +22,17 @@ fn cluster(nodes: u64) -> RangesView {
 fn add_voter(view: &mut RangesView) {
     let id = view.nodes.len() as u64 + 1;
     view.nodes.push(NodeState {
-        id,
+        id: NodeId(id),
         voter: true,
         health: Health::Steady,
     });
 }
 
 fn member(view: &mut RangesView, id: u64) -> &mut NodeState {
-    view.nodes.iter_mut().find(|node| node.id == id).unwrap()
+    view.nodes
+        .iter_mut()
+        .find(|node| node.id == NodeId(id))
+        .unwrap()
 }
 
 /// Applies a change unless it is rejected, and checks that repeating it has no effect.
@@ -68,7 +72,7 @@ fn the_name_of_a_range_is_not_taken_for_an_abort() {
     view.map.apply(&end);
     // A later decision quotes an error that contains the word. It must not count as an abort.
     let quoted = Reason::from("the transaction is aborted".to_string());
-    let any_action = Action::TransferLeadership(1);
+    let any_action = Action::TransferLeadership(NodeId(1));
     view.map.apply(&any_action.with_reason(quoted).unwrap());
     assert_eq!(view.map.last_abort(), abort.as_ref());
 }
@@ -102,7 +106,7 @@ fn migration_changes_bounds_once_and_retires_groups() {
     );
     apply_request(&mut view, &RangeChange::Abort {});
     record(&mut view, MigrationEvent::End);
-    assert!(view.map.is_retired(2) && bounds(&view) == ["1 b.."]);
+    assert!(view.map.is_retired(GroupId(2)) && bounds(&view) == ["1 b.."]);
 
     // Repeat the split. Once the map has switched the upper half to group 3, it is too late to
     // abort. `bounds` lists each range as "GROUP FROM..TO".
@@ -118,9 +122,9 @@ fn migration_changes_bounds_once_and_retires_groups() {
         &change(r#"{"do":"merge","name":"r0","into":"top"}"#),
     );
     record(&mut view, switch);
-    assert!(!view.map.is_retired(1) && bounds(&view) == ["3 b.."]);
+    assert!(!view.map.is_retired(GroupId(1)) && bounds(&view) == ["3 b.."]);
     record(&mut view, MigrationEvent::End);
-    assert!(view.map.is_retired(1));
+    assert!(view.map.is_retired(GroupId(1)));
     // A new range does not reuse the ID of a retired group.
     add_range(&mut view, "", "b");
     assert_eq!(bounds(&view), ["4 ..b", "3 b.."]);
@@ -161,12 +165,12 @@ fn only_pinned_leaders_resist_balancing() {
         let mut view = cluster(3);
         for (at, (from, to)) in [("a", "b"), ("b", "c"), ("c", "d")].into_iter().enumerate() {
             add_range(&mut view, from, to);
-            if let Some(decision) = view.map.ranges[at].prefer_leader_on(2, pinned) {
+            if let Some(decision) = view.map.ranges[at].prefer_leader_on(NodeId(2), pinned) {
                 view.map.apply(&decision);
             }
         }
         run_placement(&mut view);
-        let stays = |range: &&KeyRange| range.node_of(range.preferred) == Some(2);
+        let stays = |range: &&KeyRange| range.node_of(range.preferred) == Some(NodeId(2));
         assert_eq!(view.map.ranges.iter().filter(stays).count(), leaders_kept);
     }
 }
@@ -174,14 +178,14 @@ fn only_pinned_leaders_resist_balancing() {
 #[test]
 fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
     let mut view = cluster(2);
-    apply_request(&mut view, &RangeChange::Drain { node: 1 });
+    apply_request(&mut view, &RangeChange::Drain { node: NodeId(1) });
     add_range(&mut view, "a", "b");
     // Node 2 hosts the only replica and leaves.
     let min_nodes = 1;
-    view.map.apply(&view.leave(2, min_nodes).unwrap());
+    view.map.apply(&view.leave(NodeId(2), min_nodes).unwrap());
     run_placement(&mut view);
-    assert_eq!(view.map.groups_on(1).count(), 1);
-    assert_eq!(view.map.groups_on(2).count(), 0);
+    assert_eq!(view.map.groups_on(NodeId(1)).count(), 1);
+    assert_eq!(view.map.groups_on(NodeId(2)).count(), 0);
 }
 
 /// Node 1 is drained (it must host no replicas), and node 2 is leaving the cluster. As the leader,
@@ -189,16 +193,16 @@ fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
 #[test]
 fn only_leaving_leader_transfers_to_drained_node() {
     let mut view = cluster(2);
-    apply_request(&mut view, &RangeChange::Drain { node: 1 });
+    apply_request(&mut view, &RangeChange::Drain { node: NodeId(1) });
     let min_nodes = 1;
-    view.map.apply(&view.leave(2, min_nodes).unwrap());
-    view.leader = Some(2);
+    view.map.apply(&view.leave(NodeId(2), min_nodes).unwrap());
+    view.leader = Some(NodeId(2));
     assert_eq!(
         view.decide(Some(min_nodes)).unwrap().action,
-        Action::TransferLeadership(1)
+        Action::TransferLeadership(NodeId(1))
     );
     // Node 1 stays the leader, and goes on to demote node 2.
-    view.leader = Some(1);
+    view.leader = Some(NodeId(1));
     assert!(matches!(
         view.decide(Some(min_nodes)).unwrap().action,
         Action::Members(_)
@@ -223,7 +227,7 @@ fn a_range_keeps_one_replica_until_there_are_three_nodes() {
         assert_eq!(replica_counts(&view), [1, 1, 1]);
         // With so few nodes, placement prefers a voter of `main`, the default group, to an empty
         // node. So node 2 gets the new range only if it is such a voter.
-        assert_eq!(view.map.groups_on(2).count(), usize::from(voter));
+        assert_eq!(view.map.groups_on(NodeId(2)).count(), usize::from(voter));
         add_voter(&mut view);
         member(&mut view, 3).voter = voter;
         run_placement(&mut view);
@@ -236,10 +240,10 @@ fn a_drained_node_gives_the_only_replica_to_the_second_node() {
     let mut view = cluster(2);
     add_range(&mut view, "a", "b");
     add_range(&mut view, "b", "c");
-    apply_request(&mut view, &RangeChange::Drain { node: 1 });
+    apply_request(&mut view, &RangeChange::Drain { node: NodeId(1) });
     run_placement(&mut view);
-    assert_eq!(view.map.groups_on(1).count(), 0);
-    assert_eq!(view.map.groups_on(2).count(), 2);
+    assert_eq!(view.map.groups_on(NodeId(1)).count(), 0);
+    assert_eq!(view.map.groups_on(NodeId(2)).count(), 2);
 }
 
 /// With one of three nodes down, a new range gets a second replica only if node 2 is a voter of
@@ -258,7 +262,7 @@ fn new_range_has_two_replicas_if_third_node_is_down() {
 #[test]
 fn new_range_has_two_replicas_if_third_node_is_drained() {
     let mut view = cluster(3);
-    apply_request(&mut view, &RangeChange::Drain { node: 1 });
+    apply_request(&mut view, &RangeChange::Drain { node: NodeId(1) });
     add_range(&mut view, "a", "b");
     assert_eq!(replica_counts(&view), [2]);
 }
@@ -274,7 +278,12 @@ fn ranges_take_turns_in_moving() {
     run_placement(&mut view);
     // A range starts with replica IDs 1 to 3, and each move uses a new ID. So each range moved
     // once.
-    assert!(view.map.ranges.iter().all(|range| range.last_replica == 4));
+    assert!(
+        view.map
+            .ranges
+            .iter()
+            .all(|range| range.last_replica == ReplicaId(4))
+    );
 }
 
 /// Six ranges that are all led by node 1 end up with two leaders on each node.
@@ -286,7 +295,7 @@ fn leaders_are_spread_over_the_nodes() {
     }
     let report = |range: &KeyRange| LeaderReport {
         group: range.group,
-        replica: range.replica_on(1).unwrap().id,
+        replica: range.replica_on(NodeId(1)).unwrap().id,
         // The leader knows every version of the map.
         generation: u64::MAX,
         voters: range.target_voters(),
@@ -297,7 +306,7 @@ fn leaders_are_spread_over_the_nodes() {
     // Without a preferred leader, placement goes by the reports, in which node 1 leads every range.
     for range in &mut view.map.ranges {
         let no_preference = 0;
-        range.preferred = no_preference;
+        range.preferred = ReplicaId(no_preference);
     }
     let mut leaders_per_node = [6, 0, 0];
     for _ in 0..10 {
@@ -305,11 +314,11 @@ fn leaders_are_spread_over_the_nodes() {
         view.map.apply(&decision);
         if let Action::PreferLeader { group, replica, .. } = decision.action {
             // Carry out the transfer from node 1 to the preferred replica. IDs start at 1.
-            let at = group as usize - 1;
+            let at = group.index() - 1;
             let node = view.map.ranges[at].node_of(replica).unwrap();
             view.reports[at].replica = replica;
             leaders_per_node[0] -= 1;
-            leaders_per_node[node as usize - 1] += 1;
+            leaders_per_node[node.index()] += 1;
         }
     }
     assert_eq!(leaders_per_node, [2, 2, 2]);
@@ -327,20 +336,23 @@ fn twice_cancelled_move_leaves_three_replicas() {
         &mut view,
         &RangeChange::Move {
             name,
-            from: 1,
-            to: 4,
+            from: NodeId(1),
+            to: NodeId(4),
         },
     );
     // The first cancellation starts the reverse move, and the second cancels that too.
     let group = 1;
-    let cancel = Action::CancelMove(group)
+    let cancel = Action::CancelMove(GroupId(group))
         .with_reason(String::new().into())
         .unwrap();
     (0..2).for_each(|_| view.map.apply(&cancel));
     // Node 2 stops responding, so its replica is the one to remove.
     member(&mut view, 2).health = Health::Silent;
     run_placement(&mut view);
-    assert_eq!(view.map.ranges[0].target_voters(), [1, 3, 4]);
+    assert_eq!(
+        view.map.ranges[0].target_voters(),
+        [ReplicaId(1), ReplicaId(3), ReplicaId(4)]
+    );
 }
 
 proptest! {
@@ -361,7 +373,7 @@ proptest! {
         let nodes = initial_nodes + joining_nodes;
         for node in (1..=nodes).filter(|_| zones > 0) {
             let zone = (node % zones).to_string();
-            view.map.labels.push(NodeLabel { node, zone, ..NodeLabel::default() });
+            view.map.labels.push(NodeLabel { node: NodeId(node), zone, ..NodeLabel::default() });
         }
         run_placement(&mut view);
         if nodes < 3 {
@@ -371,11 +383,11 @@ proptest! {
         for range in &view.map.ranges {
             prop_assert_eq!(range.replicas.len(), REPLICAS);
             let has_replica =
-                |zone: &u64| range.replicas.iter().any(|replica| replica.node % zones == *zone);
+                |zone: &u64| range.replicas.iter().any(|replica| replica.node.0 % zones == *zone);
             // There are at most three zones, so every zone that has a node must have a replica.
             prop_assert_eq!((0..zones).filter(has_replica).count() as u64, zones.min(nodes));
         }
-        let loads = || (1..=nodes).map(|node| view.map.groups_on(node).count());
+        let loads = || (1..=nodes).map(|node| view.map.groups_on(NodeId(node)).count());
         prop_assert!(zones > 1 || loads().max().unwrap() <= loads().min().unwrap() + 1);
     }
 

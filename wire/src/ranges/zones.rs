@@ -4,6 +4,7 @@
 use super::{Action, Decision, Health, RangeMap, RangesView};
 use crate::client::health::{HealthProblem, Severity};
 use crate::client::{MemberChange, MemberStatus};
+use crate::ids::NodeId;
 use crate::reason;
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ const MIN_ZONES: usize = 3;
 
 impl RangesView {
     /// How many other voters would fail together with this node. A node without a zone shares none.
-    pub(super) fn other_voters_in_zone(&self, id: u64) -> usize {
+    pub(super) fn other_voters_in_zone(&self, id: NodeId) -> usize {
         let zone = self.map.label(id).zone;
         if zone.is_empty() {
             return 0;
@@ -25,10 +26,10 @@ impl RangesView {
 
     /// Promotes a learner if the demotion that follows takes a vote from a zone with more voters.
     /// Each such swap makes the zones more even, so the swaps end.
-    pub(super) fn promote_for_zone(&self, id: u64) -> Option<Decision> {
+    pub(super) fn promote_for_zone(&self, id: NodeId) -> Option<Decision> {
         let label = self.map.label(id);
         let in_zone = self.other_voters_in_zone(id);
-        let is_more_crowded = |voter: u64| self.other_voters_in_zone(voter) > in_zone;
+        let is_more_crowded = |voter: NodeId| self.other_voters_in_zone(voter) > in_zone;
         let voters = || self.nodes.iter().filter(|node| node.voter);
         // A learner without a zone may just not have reported it yet.
         if label.zone.is_empty()

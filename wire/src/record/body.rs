@@ -1,6 +1,7 @@
 //! The bodies of WAL records. See `record` for the file layout.
 
-use raftwerk_core::{ClusterId, Entry, HardState, Index, LogId, NodeId, Suspicion};
+use crate::ids::{GroupId, NodeId, ReplicaId};
+use raftwerk_core::{ClusterId, Entry, HardState, Index, LogId, Suspicion};
 use serde::{Deserialize, Serialize};
 
 /// Identifies a WAL file's format and owner. It comes first in every format, so that another
@@ -33,7 +34,7 @@ pub struct FileStart {
 pub struct Replica {
     /// The replica ID. It is 0 in the default group, `main`, whose members are identified by node
     /// ID.
-    pub id: u64,
+    pub id: ReplicaId,
     /// The replica was removed and its data deleted. Remembering that keeps the node from
     /// recreating the replica from an outdated range map, after which it could vote twice in one
     /// term.
@@ -44,7 +45,7 @@ pub struct Replica {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupState {
     /// The group; `main` is 0.
-    pub group: u32,
+    pub group: GroupId,
     /// The replica on this node.
     pub replica: Replica,
     /// The current term and vote.
@@ -65,7 +66,7 @@ pub enum Record {
     /// A group's write, or part of one.
     Change {
         /// The group.
-        group: u32,
+        group: GroupId,
         /// The log change.
         change: Change,
     },
@@ -73,7 +74,7 @@ pub enum Record {
     /// change takes effect atomically with it.
     Replica {
         /// The group.
-        group: u32,
+        group: GroupId,
         /// The group's replica on this node from now on. A new replica starts with an empty log.
         replica: Replica,
         /// The entries that it has lost to corruption, if any.
@@ -84,7 +85,7 @@ pub enum Record {
     /// Entries rewritten from an earlier file, so that the file can be deleted.
     Copy {
         /// The group.
-        group: u32,
+        group: GroupId,
         /// Consecutive entries.
         entries: Vec<Entry>,
     },

@@ -4,6 +4,7 @@ use super::*;
 use crate::profiles::{Driver, PluginEntry, plugin};
 use crate::runner::{CheckError, Context, Phase, Plugin, Script};
 use raftwerk_sim::{History, Run, Setup, URL_FRAGMENT};
+use raftwerk_wire::ids::GroupId;
 
 /// The disks lose synced writes.
 static LYING: Profile = Profile {
@@ -121,7 +122,7 @@ struct NeedsFirstNode;
 
 impl Plugin for NeedsFirstNode {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
-        match cx.cluster.group(0).raft(1) {
+        match cx.cluster.group(GroupId(0)).raft(1) {
             None if cx.phase == Phase::Faults => Err("node 1 is down".into()),
             _ => Ok(()),
         }

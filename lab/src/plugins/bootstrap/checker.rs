@@ -2,10 +2,11 @@
 
 use super::Hosts;
 use crate::runner::Counters;
-use raftwerk_core::{Members, NodeId};
+use raftwerk_core::Members;
 use raftwerk_node::admission::UsedIds;
 use raftwerk_node::admission::joining::Assignment;
 use raftwerk_sim::World;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug)]
@@ -25,20 +26,20 @@ enum Check {
 pub struct Checker {
     cluster: Option<String>,
     /// The node IDs that were assigned to hosts without `--id`.
-    assigned: BTreeSet<u64>,
+    assigned: BTreeSet<NodeId>,
     /// The first disk ID that was seen with each node ID.
-    first_disks: BTreeMap<u64, u64>,
+    first_disks: BTreeMap<NodeId, u64>,
     /// The IDs that have followed a leader.
-    pub active: BTreeSet<u64>,
+    pub active: BTreeSet<NodeId>,
     /// The newest committed membership.
     pub members: Members,
     /// The cluster's commit index when `members` was last updated.
     committed: u64,
     /// All IDs so far, by the commit index of each membership change.
     used_ids: BTreeMap<u64, UsedIds>,
-    pub removed: BTreeSet<u64>,
+    pub removed: BTreeSet<NodeId>,
     /// The IDs whose disk was erased.
-    pub lost: BTreeSet<u64>,
+    pub lost: BTreeSet<NodeId>,
     /// The highest feature level (protocol version) of any proposed entry.
     highest_level: u8,
     pub violation: Option<String>,
@@ -64,12 +65,12 @@ impl Checker {
 
     /// Whether this node ID was first seen with a different disk. The first call for an ID records
     /// its disk.
-    pub fn is_replacement(&mut self, id: u64, disk: u64) -> bool {
+    pub fn is_replacement(&mut self, id: NodeId, disk: u64) -> bool {
         *self.first_disks.entry(id).or_insert(disk) != disk
     }
 
     /// Checks that a node supports the feature level of the entries that it receives.
-    pub fn on_entries(&mut self, id: u64, supported: u8, level: u8) {
+    pub fn on_entries(&mut self, id: NodeId, supported: u8, level: u8) {
         if level > supported {
             self.fail(
                 Check::Readable,
@@ -89,10 +90,10 @@ impl Checker {
             return;
         }
         let mut used = self.used_ids_at(self.committed).clone();
-        for NodeId(id) in self.members.all() {
+        for ReplicaId(id) in self.members.all() {
             // Used IDs are stored as inclusive intervals.
             used.add([[id, id]]);
-            if self.removed.contains(&id) {
+            if self.removed.contains(&NodeId(id)) {
                 self.fail(
                     Check::EachIdOnce,
                     &format!("node {id} was removed, and is a member again"),
@@ -105,7 +106,7 @@ impl Checker {
             .into_iter()
             .filter(|member| !self.members.contains(*member))
         {
-            self.removed.insert(node.0);
+            self.removed.insert(NodeId::of_main_replica(node));
             counters.add("bootstrap.removals", 1);
         }
     }
@@ -126,9 +127,9 @@ impl Checker {
 
 impl Hosts {
     /// Checks the vote and the proposals of a running node.
-    pub(super) fn check_node(&mut self, world: &mut World, id: u64) -> Option<()> {
+    pub(super) fn check_node(&mut self, world: &mut World, id: NodeId) -> Option<()> {
         let disk = self.host_at(id)?.data.identity.as_ref()?.disk;
-        let view = world.main().raft(id)?.view();
+        let view = world.main().raft(id.0)?.view();
         let checker = &mut self.checker;
         // Entry 1 is the initial membership, so a higher commit index came from a leader.
         if view.commit().0 > 1 {
@@ -149,7 +150,7 @@ impl Hosts {
             let hosts = self
                 .hosts
                 .values()
-                .filter(|host| members.contains(NodeId(host.machine)));
+                .filter(|host| members.contains(host.machine.main_replica()));
             let lowest = hosts.map(|host| host.level).min().unwrap_or(level);
             // The first entry of a level may be proposed only if all members support that level.
             // Later entries of that level are always allowed, because an older node that joins

@@ -16,6 +16,7 @@ use raftwerk_node::settings::Settings;
 use raftwerk_node::{AdminOutcome, ReadSubject, ReplicaRequest, Reply, WriteOutcome};
 use raftwerk_sim::World;
 use raftwerk_wire::client::{MemberChange, MemberStatus, Status};
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
 
 /// Timeouts, in microseconds.
@@ -35,7 +36,7 @@ pub enum Message {
     /// The response to `ReserveId`; `None` if the reservation failed.
     Reserved(u64, Option<Assignment>),
     /// Add the node with this ID as a learner.
-    Add(u64),
+    Add(NodeId),
 }
 
 /// One round of status requests, and the responses so far.
@@ -190,10 +191,10 @@ impl Hosts {
             waiting.machine = from;
         }
         self.hosts.get_mut(&host_id)?.machine = id;
-        self.last_machine = self.last_machine.max(id);
+        self.last_machine = self.last_machine.max(id.0);
         // Each new cluster assigns ID 1 exactly once.
         self.counters
-            .add("bootstrap.clusters_created", (id == 1).into());
+            .add("bootstrap.clusters_created", (id == NodeId(1)).into());
         Some(())
     }
 
@@ -276,10 +277,10 @@ impl Hosts {
     }
 
     /// A node's response to `GET /v1/cluster`, with only the fields that a joining node reads.
-    fn status(&mut self, world: &mut World, id: u64) -> Option<Status> {
+    fn status(&mut self, world: &mut World, id: NodeId) -> Option<Status> {
         let identity = self.host_at(id)?.data.identity.as_ref()?;
         let used_ids = world.member_registry(id).used_ids.0.clone();
-        let view = world.main().raft(id)?.view();
+        let view = world.main().raft(id.0)?.view();
         let members = view
             .membership()
             .into_iter()
@@ -288,12 +289,12 @@ impl Hosts {
             cluster: identity.cluster.to_string(),
             node: id,
             term: view.term().0,
-            leader: view.leader().map(|leader| leader.0),
+            leader: view.leader().map(NodeId::of_main_replica),
             last: view.last().index.0,
             commit: view.commit().0,
             members: members
                 .map(|node| MemberStatus {
-                    id: node.0,
+                    id: NodeId::of_main_replica(node),
                     ..MemberStatus::default()
                 })
                 .collect(),
@@ -306,7 +307,12 @@ impl Hosts {
     /// Simulates `POST /v1/cluster/ids`, which reserves a node ID with a linearizable read and then
     /// a compare-and-swap of the settings. The requester keeps sending the same `request_id`,
     /// and gets no response until both have completed.
-    fn reserve_id(&mut self, world: &mut World, machine: u64, request_id: u64) -> Option<Message> {
+    fn reserve_id(
+        &mut self,
+        world: &mut World,
+        machine: NodeId,
+        request_id: u64,
+    ) -> Option<Message> {
         let reservation = self.reservations.entry(request_id).or_insert_with(|| {
             let path = Some(ReadPath::Follower);
             let subject = ReadSubject::Store;
@@ -333,7 +339,7 @@ impl Hosts {
     pub(super) fn on_reply(
         &mut self,
         world: &mut World,
-        machine: u64,
+        machine: NodeId,
         request_id: u64,
         reply: &Reply,
     ) -> Option<()> {
@@ -345,7 +351,7 @@ impl Hosts {
             // current. Pick an unused node ID, and propose new settings that reserve it.
             (Reservation::Reading, Reply::Read(Ok(_))) => {
                 let status = self.status(world, machine)?;
-                let mut settings = Settings::of(world.main().store(machine)?);
+                let mut settings = Settings::of(world.main().store(machine.0)?);
                 let members = status.members.iter().map(|member| member.id);
                 let id =
                     settings.reserve_id(world.member_registry(machine).used_ids.clone(), members);

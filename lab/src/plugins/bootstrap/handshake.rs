@@ -1,10 +1,11 @@
 //! Peer connections. A node's messages reach a peer only after both have accepted each other's hello.
 
 use super::Hosts;
-use raftwerk_core::{Body, NodeId};
+use raftwerk_core::Body;
 use raftwerk_node::admission::{HandshakeError, check_handshake, level_of};
 use raftwerk_sim::{Handshake, World};
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
+use raftwerk_wire::ids::NodeId;
 use std::rc::Rc;
 
 /// A handshake message.
@@ -31,7 +32,7 @@ enum Phase {
 
 impl Hosts {
     /// Dials each unconnected peer with a 50% chance.
-    pub(super) fn dial_peers(&mut self, world: &mut World, from: u64) {
+    pub(super) fn dial_peers(&mut self, world: &mut World, from: NodeId) {
         // A removed node only accepts connections.
         if world
             .admission(from)
@@ -48,16 +49,16 @@ impl Hosts {
     }
 
     /// The hello that `from` sends to `to`. `None` unless `from` is running a node.
-    fn hello(&mut self, from: u64, to: u64) -> Option<PeerHello> {
+    fn hello(&mut self, from: NodeId, to: NodeId) -> Option<PeerHello> {
         let host = self.host_at(from)?;
         let boot = host.node()?.incarnation;
         let identity = host.data.identity.as_ref()?;
         Some(PeerHello {
             cluster: identity.cluster,
-            node: NodeId(from),
+            node: from,
             boot,
             disk: identity.disk,
-            to: NodeId(to),
+            to,
             initial_members_checksum: initial_members_checksum(
                 identity.initial_members.iter().copied(),
             ),
@@ -66,7 +67,13 @@ impl Hosts {
     }
 
     /// Sends one handshake message, if both nodes are running.
-    fn send_phase(&mut self, world: &mut World, from: u64, to: u64, phase: Phase) -> Option<()> {
+    fn send_phase(
+        &mut self,
+        world: &mut World,
+        from: NodeId,
+        to: NodeId,
+        phase: Phase,
+    ) -> Option<()> {
         let receiver_incarnation = self.host_at(to)?.node()?.incarnation;
         let hello = self.hello(from, to)?;
         let level = self.host_at(from)?.level;
@@ -87,8 +94,8 @@ impl Hosts {
     pub(super) fn on_handshake(
         &mut self,
         world: &mut World,
-        peer: u64,
-        id: u64,
+        peer: NodeId,
+        id: NodeId,
         message: &Message,
     ) -> Option<()> {
         let ours = self.hello(id, peer)?;
@@ -122,7 +129,8 @@ impl Hosts {
             // peer always trusts a leader's report, but trusts other nodes only right after an empty
             // start. As in the server, only the node that dials can identify itself as the leader.
             Err(HandshakeError::DiskChanged(_)) => {
-                let is_leader = is_our_dial && world.main().leaders().any(|leader| leader.0 == id);
+                let is_leader =
+                    is_our_dial && world.main().leaders().any(|leader| leader.0 == id.0);
                 self.send_phase(world, id, peer, Phase::Reject { is_leader })?;
             }
             Err(HandshakeError::TooOld { .. }) => {
@@ -141,11 +149,11 @@ impl Hosts {
         ours: &PeerHello,
         theirs: &Message,
     ) -> Option<Result<(), HandshakeError>> {
-        let id = ours.node.0;
-        let peer = theirs.hello.node.0;
+        let id = ours.node;
+        let peer = theirs.hello.node;
         let admission = world.admission(id)?;
         // `check_peer` may forget the disk IDs of peers that are no longer needed. Keep them all.
-        let is_needed = |_: u64| true;
+        let is_needed = |_: NodeId| true;
         match check_handshake(ours, &theirs.hello)
             .and_then(|_| admission.check_peer(ours, &theirs.hello, is_needed))
         {
@@ -171,8 +179,8 @@ impl Hosts {
     pub(super) fn deliver(
         &mut self,
         world: &mut World,
-        from: u64,
-        to: u64,
+        from: NodeId,
+        to: NodeId,
         raft: Option<&raftwerk_core::Message>,
     ) -> Option<()> {
         // Close the connection once the receiver's version is too old for the sender's log.

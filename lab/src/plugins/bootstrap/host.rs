@@ -2,7 +2,7 @@
 
 use super::Hosts;
 use super::discovery::{Message, Round};
-use raftwerk_core::{ClusterId, NodeId, Time};
+use raftwerk_core::{ClusterId, Time};
 use raftwerk_node::admission::joining::JoinState;
 use raftwerk_node::admission::{
     Admission, JoinRequest, Levels, PeerDiskIds, StartState, initial_log, join_request, level_of,
@@ -10,6 +10,7 @@ use raftwerk_node::admission::{
 use raftwerk_node::node::NodeConfig;
 use raftwerk_sim::World;
 use raftwerk_sim::ranges::TICK;
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
 
 /// The cluster of nodes that have `--id`.
@@ -28,7 +29,7 @@ pub enum Flags {
 
 /// A computer that runs one node. It outlives its process, disk and node ID.
 pub struct Host {
-    pub machine: u64,
+    pub machine: NodeId,
     pub flags: Flags,
     /// The feature level (protocol version) of its binary.
     pub level: u8,
@@ -51,8 +52,8 @@ pub struct DataDir {
     // The rest is written in the background, so a crash loses the latest changes.
     is_removed: bool,
     /// The peers that know this node's ID with another disk, which shows that it lost its data.
-    rejected_by: Vec<u64>,
-    peer_feature_levels: BTreeMap<u64, u8>,
+    rejected_by: Vec<NodeId>,
+    peer_feature_levels: BTreeMap<NodeId, u8>,
 }
 
 /// The node's identity file.
@@ -60,7 +61,7 @@ pub struct DataDir {
 pub struct Identity {
     pub cluster: ClusterId,
     pub disk: u64,
-    pub initial_members: Vec<u64>,
+    pub initial_members: Vec<NodeId>,
 }
 
 pub enum Process {
@@ -79,7 +80,7 @@ pub struct Node {
 }
 
 impl Host {
-    pub fn new(machine: u64, flags: Flags, level: u8) -> Host {
+    pub fn new(machine: NodeId, flags: Flags, level: u8) -> Host {
         Host {
             machine,
             flags,
@@ -91,7 +92,7 @@ impl Host {
     }
 
     /// The host's node ID, unless discovery has yet to assign one.
-    pub fn id(&self) -> Option<u64> {
+    pub fn id(&self) -> Option<NodeId> {
         let is_assigned = self
             .data
             .join_state
@@ -113,10 +114,10 @@ impl Host {
     pub fn update_required_feature_level(&mut self, world: &mut World) -> Option<()> {
         // A host without an identity has no log yet.
         self.data.identity.as_ref()?;
-        let applied_level = world.main().store(self.machine)?.request_version();
+        let applied_level = world.main().store(self.machine.0)?.request_version();
         let unsynced_levels = world
             .main()
-            .unsynced(self.machine)
+            .unsynced(self.machine.main_replica())
             .map(|write| level_of(&write.append));
         let known_level = self.data.required_feature_level.max(applied_level);
         self.data.required_feature_level = unsynced_levels.fold(known_level, u8::max);
@@ -134,7 +135,7 @@ impl Hosts {
     pub(super) fn start(
         &mut self,
         world: &mut World,
-        id: u64,
+        id: NodeId,
         options: &mut NodeConfig,
     ) -> Option<()> {
         let host = self
@@ -160,7 +161,7 @@ impl Hosts {
         } = self.host_at(id)?;
         let initial_members = &data.identity.as_ref()?.initial_members;
         // Restore the admission state, which decides whether the node may take part in Raft.
-        let start = StartState::of(id, initial_members, &world.main().synced(id));
+        let start = StartState::of(id, initial_members, &world.main().synced(id.main_replica()));
         options.admission = Admission::new(
             data.known_disks.clone(),
             data.rejected_by.clone(),
@@ -168,7 +169,7 @@ impl Hosts {
         );
         options
             .admission
-            .start(world.main().local_time(id, Time(world.now())), &start);
+            .start(world.main().local_time(id.0, Time(world.now())), &start);
         world.member_registry(id).levels = checks_versions.then(|| {
             Levels::new(
                 id,
@@ -190,7 +191,7 @@ impl Hosts {
 
     /// Writes the identity and the initial log of a host with an empty disk. If the host does not
     /// know its cluster yet, this starts its search for one (discovery), and returns `None`.
-    fn initialize(&mut self, world: &mut World, id: u64) -> Option<()> {
+    fn initialize(&mut self, world: &mut World, id: NodeId) -> Option<()> {
         // The token identifies the host during discovery, until it has a node ID.
         let token = self.rng.bits();
         let disk = self.rng.bits();
@@ -224,12 +225,12 @@ impl Hosts {
         });
         world
             .main_mut()
-            .format_disk(id, log, self.checker.is_replacement(id, disk));
+            .format_disk(id.0, log, self.checker.is_replacement(id, disk));
         Some(())
     }
 
     /// Restarts a removed node without `--id` with an empty data directory, so that it joins again.
-    pub(super) fn start_over(&mut self, id: u64) -> Option<()> {
+    pub(super) fn start_over(&mut self, id: NodeId) -> Option<()> {
         let join_state = Some(JoinState {
             token: self.rng.bits(),
             was_member: true,
@@ -246,12 +247,12 @@ impl Hosts {
     /// Does the work of a node's process after each simulation event. It runs the checker, decides
     /// whether the node must still ask the leader to add it as a member, and runs the background
     /// tasks once per tick. Returns `None` if the process has exited.
-    pub(super) fn run_node(&mut self, world: &mut World, id: u64) -> Option<()> {
+    pub(super) fn run_node(&mut self, world: &mut World, id: NodeId) -> Option<()> {
         // Stop here unless the host is running a node.
         self.host_at(id)?.node()?;
         self.check_node(world, id);
         let node = self.host_at(id)?.node()?;
-        let raft = world.main().raft(id)?;
+        let raft = world.main().raft(id.0)?;
         let view = raft.view();
         let is_removed = world.admission(id)?.is_removed();
         // On the first call, decide from the log whether the node must request to be added.
@@ -276,7 +277,9 @@ impl Hosts {
         let committed_membership = view
             .membership()
             .filter(|membership| membership.index() <= view.commit());
-        if committed_membership.is_some_and(|membership| membership.members.contains(NodeId(id))) {
+        if committed_membership
+            .is_some_and(|membership| membership.members.contains(id.main_replica()))
+        {
             *is_joining = false;
         }
         let is_joining = *is_joining;
@@ -285,7 +288,7 @@ impl Hosts {
             node.next_tick = world.now() + TICK;
             self.run_background_tasks(world, id, is_joining);
         }
-        if was_addition_lost && !self.checker.members.contains(NodeId(id)) {
+        if was_addition_lost && !self.checker.members.contains(id.main_replica()) {
             self.counters
                 .add("bootstrap.restarts_after_lost_addition", 1);
         }
@@ -300,7 +303,12 @@ impl Hosts {
     /// including the protocol versions (feature levels) of its log and its peers. It also dials
     /// peers, and sends requests to the leader. Most tasks run only in some ticks, so that a crash
     /// can come first.
-    fn run_background_tasks(&mut self, world: &mut World, id: u64, is_joining: bool) -> Option<()> {
+    fn run_background_tasks(
+        &mut self,
+        world: &mut World,
+        id: NodeId,
+        is_joining: bool,
+    ) -> Option<()> {
         self.host_at(id)?.update_required_feature_level(world);
         if self.chance_percent(40) {
             let data = &mut self.host_at(id)?.data;
@@ -337,14 +345,10 @@ impl Hosts {
     }
 
     /// A random node that believes it is the leader.
-    pub(super) fn any_leader(&mut self, world: &World) -> Option<u64> {
+    pub(super) fn any_leader(&mut self, world: &World) -> Option<NodeId> {
         let count = world.main().leaders().count().max(1) as u64;
-        Some(
-            world
-                .main()
-                .leaders()
-                .nth(self.rng.below(count) as usize)?
-                .0,
-        )
+        Some(NodeId::of_main_replica(
+            world.main().leaders().nth(self.rng.below(count) as usize)?,
+        ))
     }
 }

@@ -7,7 +7,6 @@ use super::host::{DataDir, Flags, Host};
 use super::{Hosts, with_hosts};
 use crate::plugins::schedule::{Choice, Picker, Schedule};
 use crate::runner::{CheckError, Context, Plugin, Source, Streams};
-use raftwerk_core::NodeId;
 use raftwerk_kv::{Command, Detail, Transaction};
 use raftwerk_node::admission::{Exclusion, FIRST_LEVEL};
 use raftwerk_node::node::{Call, MAIN};
@@ -15,6 +14,7 @@ use raftwerk_node::{AdminRequest, ReplicaRequest};
 use raftwerk_sim::ranges::{Event, MIN_NODES};
 use raftwerk_sim::{HostAction, Stream, World};
 use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::newer::LEVEL;
 
 const HOSTS: u64 = 5;
@@ -64,7 +64,7 @@ impl Plugin for Operator {
             for machine in 1..=HOSTS {
                 let (flags, level) = match has_ids {
                     false => (Flags::WithoutId, LEVEL),
-                    true if hosts.initial_members.contains(&machine) => {
+                    true if hosts.initial_members.contains(&NodeId(machine)) => {
                         let percent_older = 20;
                         (Flags::InitialMember, hosts.random_level(percent_older))
                     }
@@ -73,7 +73,7 @@ impl Plugin for Operator {
                         (Flags::Join, hosts.random_level(percent_older))
                     }
                 };
-                hosts.add(machine, flags, level);
+                hosts.add(NodeId(machine), flags, level);
             }
         });
         installed.expect("a world has room for five machines");
@@ -117,7 +117,7 @@ impl Plugin for Operator {
 }
 
 /// Sends a membership change to `leader`, and ignores the reply.
-pub(super) fn change_members(world: &mut World, leader: u64, change: MemberChange) {
+pub(super) fn change_members(world: &mut World, leader: NodeId, change: MemberChange) {
     let request = ReplicaRequest::Admin(AdminRequest::Change(change));
     let unused_call_id = 0;
     world.platform_call(leader, unused_call_id, Call::direct(MAIN, request));
@@ -126,7 +126,12 @@ pub(super) fn change_members(world: &mut World, leader: u64, change: MemberChang
 impl Hosts {
     /// Performs an operator action on node `id`. Returns `None` if it is impossible, or if the
     /// cluster is not expected to survive it.
-    pub(super) fn operate(&mut self, world: &mut World, id: u64, action: HostAction) -> Option<()> {
+    pub(super) fn operate(
+        &mut self,
+        world: &mut World,
+        id: NodeId,
+        action: HostAction,
+    ) -> Option<()> {
         // The arms that `return` act directly. The other arms yield a membership change, which is
         // sent to a leader below.
         let change = match action {
@@ -157,9 +162,9 @@ impl Hosts {
             _ => return None,
         };
         let leader = self.any_leader(world)?;
-        let members = &world.main().raft(leader)?.view().membership()?.members;
+        let members = &world.main().raft(leader.0)?.view().membership()?.members;
         // Never remove a voter from a cluster that has no more than the minimum number of voters.
-        let is_needed = members.is_voter(NodeId(id)) && members.voters.len() <= MIN_NODES;
+        let is_needed = members.is_voter(id.main_replica()) && members.voters.len() <= MIN_NODES;
         if action == HostAction::Remove && is_needed {
             return None;
         }
@@ -204,8 +209,13 @@ impl Hosts {
     }
 
     /// Finds a node ID whose disk was erased, but that still belongs to a member or a host.
-    fn lost_id(&self) -> Option<u64> {
-        let members = self.checker.members.all().into_iter().map(|node| node.0);
+    fn lost_id(&self) -> Option<NodeId> {
+        let members = self
+            .checker
+            .members
+            .all()
+            .into_iter()
+            .map(NodeId::of_main_replica);
         let mut ids = members.chain(self.hosts.values().filter_map(Host::id));
         ids.find(|id| self.checker.lost.contains(id))
     }
@@ -214,36 +224,36 @@ impl Hosts {
     ///
     /// A new initial member cannot join until the other initial members have accepted it, so no
     /// node may be lost before all of them have joined. Also, only one disk is lost at a time.
-    fn can_tolerate_loss(&self, world: &World, id: u64) -> bool {
+    fn can_tolerate_loss(&self, world: &World, id: NodeId) -> bool {
         let checker = &self.checker;
         let has_joined = |id| checker.active.contains(id) || checker.removed.contains(id);
         self.initial_members.iter().all(has_joined)
             && !self.may_be_second_voter(id)
-            && checker.members.contains(NodeId(id))
+            && checker.members.contains(id.main_replica())
             && self.lost_id().is_none()
             // The node's replacement will use up another ID.
             && self.last_machine < MAX_ID
-            && world.main().has_quorum_without(&[id])
+            && world.main().has_quorum_without(&[id.0])
     }
 
     /// Whether node `id` may be about to become the second voter, because its promotion may still
     /// be queued at the leader. Such a node must not be lost: a cluster of two voters needs both
     /// for a quorum.
-    fn may_be_second_voter(&self, id: u64) -> bool {
+    fn may_be_second_voter(&self, id: NodeId) -> bool {
         self.checker.members.voters.len() == 1 && self.promoted.contains(&id)
     }
 
     /// Whether all peers have recorded the disk ID of node `id`. A peer without that record would
     /// not notice if the node came back with an empty disk. Hosts without `--id` need no record,
     /// because such a host comes back under a new ID.
-    fn is_known_to_all(&self, id: u64) -> bool {
+    fn is_known_to_all(&self, id: NodeId) -> bool {
         // A node's ID is also the number of the simulated machine on which its host runs.
         let mut others = self.hosts.values().filter(|host| host.machine != id);
         others.all(|host| host.flags == Flags::WithoutId || host.data.known_disks.contains_key(&id))
     }
 
     /// Erases a host's disk. The host restarts with the same flags.
-    fn erase(&mut self, machine: u64) -> Option<&mut Host> {
+    fn erase(&mut self, machine: NodeId) -> Option<&mut Host> {
         self.checker.lost.insert(machine);
         let host = self.kill(machine)?;
         host.data = DataDir::default();
@@ -271,13 +281,13 @@ impl Hosts {
             self.hosts.retain(|_, host| host.machine != old);
             let percent_older = 60;
             let level = self.random_level(percent_older);
-            self.add(self.last_machine + 1, Flags::Join, level);
+            self.add(NodeId(self.last_machine + 1), Flags::Join, level);
             return Some(());
         }
         // A new initial member takes part in Raft only after the other initial members have
         // accepted it. If one of those peers has been removed, the member would wait forever, so
         // remove it too.
-        let waits_forever = |id: &u64| {
+        let waits_forever = |id: &NodeId| {
             let exclusion = world
                 .admission(*id)
                 .and_then(|admission| admission.exclusion(String::new));

@@ -9,6 +9,7 @@ use raftwerk_core::Time;
 use raftwerk_kv::{CommandResult, Lease, SharedLease};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::Cluster;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use std::collections::BTreeMap;
 
@@ -22,11 +23,11 @@ const RELEASE_ROUNDS: u64 = 3;
 #[derive(Clone, Copy, PartialEq)]
 pub enum Incarnation {
     Shared(SharedLease),
-    Local { group: u32, recoveries: u64 },
+    Local { group: GroupId, recoveries: u64 },
 }
 
 impl Incarnation {
-    pub fn of(cluster: &Cluster, group: u32, shared: Option<SharedLease>) -> Incarnation {
+    pub fn of(cluster: &Cluster, group: GroupId, shared: Option<SharedLease>) -> Incarnation {
         let recoveries = cluster
             .map()
             .group(group)
@@ -38,7 +39,7 @@ impl Incarnation {
     }
 
     /// The incarnation of a lease that exists only in `group`.
-    pub fn local(cluster: &Cluster, group: u32) -> Incarnation {
+    pub fn local(cluster: &Cluster, group: GroupId) -> Incarnation {
         Incarnation::of(cluster, group, None)
     }
 }
@@ -80,7 +81,7 @@ pub struct ExpectedLeases {
     records: BTreeMap<i64, Record>,
     /// The number of migrations when the copies were last checked.
     checked_migration_count: u64,
-    stale_copies: BTreeMap<u32, StaleCopy>,
+    stale_copies: BTreeMap<GroupId, StaleCopy>,
 }
 
 impl ExpectedLeases {
@@ -232,7 +233,7 @@ impl ExpectedLeases {
     fn check_copies(&self, map: &RangeMap, clients: &Clients) -> Result<(), CheckError> {
         let is_guaranteed = |id: &i64| self.time_left(*id) > 0 && !self.predates_recovery(*id);
         for id in self.records.keys().copied().filter(is_guaranteed) {
-            let copy_in = |group: u32| clients.newest_stores.get(&group)?.lease(id);
+            let copy_in = |group: GroupId| clients.newest_stores.get(&group)?.lease(id);
             let groups = map.ranges.iter().map(|range| range.group).chain([MAIN]);
             let copies = Vec::from_iter(groups.filter_map(copy_in));
             let mut anchors = copies.iter().flat_map(|copy| copy.anchors());
@@ -287,7 +288,7 @@ fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
     let main = cluster.group(MAIN);
     let group = cluster.group(range.group);
     let leader = group.leaders().next()?.0;
-    let node = range.node_of(leader)?;
+    let node = range.node_of(ReplicaId(leader))?;
     let raft = group.raft(leader)?;
     let store = group.store(leader)?;
     let is_migrating = cluster
@@ -295,13 +296,13 @@ fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
         .migration
         .as_ref()
         .is_some_and(|migration| [migration.source, migration.target].contains(&range.group));
-    if is_migrating || main.raft(node)?.view().leader().is_none() {
+    if is_migrating || main.raft(node.0)?.view().leader().is_none() {
         return None;
     }
     // A migration can leave copies of one lease in several Raft groups. The `main` group records
     // which of these shared leases have ended. Look for one that this range still has. `copies` and
     // `shared()` are both `None` for a lease that was never copied.
-    let lease_log = main.store(node)?.lease_log()?;
+    let lease_log = main.store(node.0)?.lease_log()?;
     let has_ended = |lease: &Lease| {
         lease
             .shared()

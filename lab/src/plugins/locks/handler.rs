@@ -8,6 +8,7 @@ use raftwerk_kv::{Command, CommandResult, Operation, Range, StoreError};
 use raftwerk_node::locks::{KeyUpdate, Waiter, revision_of};
 use raftwerk_node::node::LockStep;
 use raftwerk_sim::{LockInput, Stream};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::view::NodeCondition::Frozen;
 
 pub enum Job {
@@ -18,7 +19,7 @@ pub enum Job {
 
 pub enum Outcome {
     Granted {
-        group: u32,
+        group: GroupId,
         revision: u64,
         token: u64,
     },
@@ -103,7 +104,7 @@ impl Handler {
         }
         if now < self.starts_at
             || matches!(
-                cx.cluster.group(group).node_status(replica),
+                cx.cluster.group(group).node_status(replica.0),
                 Some((.., Frozen))
             )
         {
@@ -127,7 +128,7 @@ impl Handler {
     /// Performs the next read or write. Returns the outcome if the call ends instead.
     fn step(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<Outcome> {
         let (group, replica) = self.target;
-        if cx.cluster.group(group).raft(replica).is_none() {
+        if cx.cluster.group(group).raft(replica.0).is_none() {
             return Some(Outcome::Failed);
         }
         // `next_step` is empty at the start of a call. An unlock then reads its key. A lock call

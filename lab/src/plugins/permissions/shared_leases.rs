@@ -12,6 +12,7 @@ use raftwerk_node::node::{Call, MAIN};
 use raftwerk_node::settings::Settings;
 use raftwerk_node::{ReadSubject, ReplicaRequest};
 use raftwerk_sim::Stream;
+use raftwerk_wire::ids::GroupId;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -48,9 +49,9 @@ struct Attempt {
     ticket: LeaseTicket,
     settings: Arc<Settings>,
     /// The group in which the lease is reserved, and which gets the final write.
-    home_group: u32,
+    home_group: GroupId,
     /// The groups that have yet to be checked.
-    groups_to_check: VecDeque<u32>,
+    groups_to_check: VecDeque<GroupId>,
     /// The key to attach. `None` for a revocation.
     key: Option<String>,
     /// The term of the leader that was asked to reserve the lease. The write needs the same term.
@@ -261,7 +262,7 @@ impl Attempt {
         // The term is unknown until the reservation has been sent.
         let Some(term) = self.term else {
             let (_, leader) = cx.leader(self.home_group)?;
-            let raft = cx.cluster.group(self.home_group).raft(leader)?;
+            let raft = cx.cluster.group(self.home_group).raft(leader.0)?;
             self.term = Some(raft.view().term().0);
             self.call = Some(self.send(cx, self.home_group, TicketStep::Reserve, read)?);
             return Some(());
@@ -292,7 +293,7 @@ impl Attempt {
     fn send(
         &self,
         cx: &mut Context,
-        group: u32,
+        group: GroupId,
         step: TicketStep,
         request: ReplicaRequest,
     ) -> Option<u64> {

@@ -13,6 +13,7 @@ use raftwerk_core::{Index, Raft};
 use raftwerk_kv::{KeyValue, Keys, Lease, Store, StoreError};
 use raftwerk_sim::GroupView;
 use raftwerk_sim::ranges::Cluster;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::{KeyMigration, RangesView, subtract};
 
 impl PlannedStore {
@@ -163,7 +164,7 @@ fn committed_in(world: GroupView, raft: &Raft) -> u64 {
 }
 
 /// The error with which the group rejects a key after its last migration step, if any.
-pub fn rejection(cluster: &Cluster, group: u32, key: &str) -> Option<StoreError> {
+pub fn rejection(cluster: &Cluster, group: GroupId, key: &str) -> Option<StoreError> {
     let store = cluster.store_at(group, LAST_MIGRATION_OR_IMPORT)?;
     store.check_keys(&Keys::One(key.as_bytes().into())).err()
 }
@@ -172,7 +173,7 @@ pub fn rejection(cluster: &Cluster, group: u32, key: &str) -> Option<StoreError>
 /// old group. A node with a stale range map may still send requests for them.
 pub fn check_rejects_migrated_keys(
     cluster: &Cluster,
-    group: u32,
+    group: GroupId,
     migrated_keys: &[&str],
 ) -> Result<(), CheckError> {
     for key in migrated_keys {
@@ -186,7 +187,7 @@ pub fn check_rejects_migrated_keys(
 }
 
 /// Checks that the new group's revision is above every revision of its lost predecessors.
-pub fn check_revision(cluster: &Cluster, group: u32) -> Result<(), CheckError> {
+pub fn check_revision(cluster: &Cluster, group: GroupId) -> Result<(), CheckError> {
     let highest_revision = |group: GroupView| {
         (0..)
             .map_while(|index| Some(group.model_change(index)?.revision))

@@ -18,6 +18,7 @@ use raftwerk_node::node::MAIN;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_sim::{OperationOutcome, Purpose, Stream};
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::{KeyMigration, KeyRange, RangeMap, RangesView};
 use std::rc::Rc;
 use std::time::Duration;
@@ -54,7 +55,7 @@ impl PlannedStore {
 
 /// Whether a plan that was made during `migration` is still valid for the group: either no keys are
 /// migrating into the group now, or the same migration is still running.
-fn matches_incoming_migration(map: &RangeMap, group: u32, migration: Option<u64>) -> bool {
+fn matches_incoming_migration(map: &RangeMap, group: GroupId, migration: Option<u64>) -> bool {
     map.incoming_migration(group)
         .is_none_or(|incoming| Some(incoming.id) == migration)
 }
@@ -117,7 +118,7 @@ impl Driver for Recovery {
     type Output = ();
     type Error = RecoveryAbort;
 
-    async fn members(&mut self) -> Result<Vec<u64>, RecoveryAbort> {
+    async fn members(&mut self) -> Result<Vec<NodeId>, RecoveryAbort> {
         let nodes = self
             .sim
             .with(|cx, _| cx.cluster.nodes().map(|(id, _)| id).collect());
@@ -126,12 +127,12 @@ impl Driver for Recovery {
 
     /// Whether the command can still reach a node that the cluster considers lost. It never can,
     /// because the simulated operator is on the same side of any partition as the leader of `main`.
-    async fn is_running(&mut self, _: u64) -> bool {
+    async fn is_running(&mut self, _: NodeId) -> bool {
         false
     }
 
     /// Reads the group's shared leases, which have copies in other groups, from a random live replica.
-    async fn shared_leases(&mut self, group: u32) -> Vec<Lease> {
+    async fn shared_leases(&mut self, group: GroupId) -> Vec<Lease> {
         let choice = self.rng.bits() as usize;
         let store = self.sim.with(move |cx, _| {
             let cluster = &cx.cluster;
@@ -170,7 +171,7 @@ impl Driver for Recovery {
     /// replica of the group that the migrating keys come from instead.
     async fn save(
         &mut self,
-        node: u64,
+        node: NodeId,
         incoming_migration: Option<&KeyMigration>,
     ) -> Result<Saved<Backup>, RecoveryAbort> {
         let group = incoming_migration.map_or(self.range.group, |migration| migration.source);
@@ -398,22 +399,22 @@ impl Recovery {
 
 /// A node's replica of a group, if it is running and a backup can be taken from it without a
 /// quorum.
-pub fn replica_on(cluster: &Cluster, group: u32, node: u64) -> Option<(&Raft, &Store)> {
+pub fn replica_on(cluster: &Cluster, group: GroupId, node: NodeId) -> Option<(&Raft, &Store)> {
     let id = match group {
-        MAIN => node,
+        MAIN => node.main_replica(),
         _ => cluster.map().group(group)?.replica_on(node)?.id,
     };
     let world = cluster.group(group);
     // A backup includes the entries that the replica has not applied, so those must be available.
-    Unapplied::of(world.raft(id)?.view())?;
-    world.raft(id).zip(world.store(id))
+    Unapplied::of(world.raft(id.0)?.view())?;
+    world.raft(id.0).zip(world.store(id.0))
 }
 
 /// Simulates `GET /v1/backup?read=stale&uncommitted=true` on a node.
 fn save(
     cluster: &Cluster,
-    group: u32,
-    node: u64,
+    group: GroupId,
+    node: NodeId,
     migration: Option<u64>,
 ) -> Result<Saved<Backup>, RecoveryAbort> {
     let map = cluster.map();

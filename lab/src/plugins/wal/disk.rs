@@ -4,7 +4,7 @@ use super::durability::Expected;
 use super::snapshots::SnapshotWriter;
 use super::space::{TrimChecker, max_batch_bytes};
 use crate::runner::Counters;
-use raftwerk_core::{ClusterId, Index, LogId, NodeId, Write, WriteSeq};
+use raftwerk_core::{ClusterId, Index, LogId, Write, WriteSeq};
 use raftwerk_disk::boot::{self, LoadedGroup, OtherNodes};
 use raftwerk_disk::identity::applied::{self, APPLIED, Applied, AppliedRecords};
 use raftwerk_disk::snapshots::directory::SnapshotDir;
@@ -14,6 +14,7 @@ use raftwerk_disk::wal::{
 };
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_sim::{HostAction, Purpose, Stream, World};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::record::{FORMAT, FileIdentity, Replica};
 use std::collections::BTreeMap;
@@ -50,13 +51,13 @@ impl<E: Error> From<E> for Failure {
 
 /// A machine's in-memory file systems, and its process if one is running.
 pub struct Disk {
-    machine: u64,
+    machine: NodeId,
     sizes: Sizes,
     /// The bytes that the WAL sets aside, so that it can keep working on a full disk.
     reserve: u64,
     wal_dir: MemFiles,
     data_dir: MemFiles,
-    groups: BTreeMap<u32, GroupState>,
+    groups: BTreeMap<GroupId, GroupState>,
     process: Option<Process>,
     /// Whether a file system call is set to fail.
     has_scheduled_error: bool,
@@ -86,12 +87,12 @@ struct Process {
     applied_at_start: Applied,
     /// Encodes the contents of the applied-index file.
     applied_records: AppliedRecords,
-    replicas: BTreeMap<u32, RunningReplica>,
+    replicas: BTreeMap<GroupId, RunningReplica>,
     trimming: TrimChecker,
 }
 
 struct RunningReplica {
-    id: u64,
+    id: ReplicaId,
     /// The sequence number of the last write that reached the WAL.
     last_written: Option<WriteSeq>,
     snapshots: SnapshotWriter,
@@ -101,8 +102,8 @@ struct RunningReplica {
 
 impl Disk {
     /// Formats a disk with the initial log of `main`.
-    pub fn new(world: &World, machine: u64, seed: u64) -> Disk {
-        let mut rng = Stream::new(seed, Purpose::Disk, machine);
+    pub fn new(world: &World, machine: NodeId, seed: u64) -> Disk {
+        let mut rng = Stream::new(seed, Purpose::Disk, machine.0);
         let disk = Disk {
             machine,
             // Small segments, so that many are created and removed.
@@ -125,7 +126,7 @@ impl Disk {
     }
 
     fn format(&self, world: &World) -> Result<(), Failure> {
-        let log = world.main().synced(self.machine);
+        let log = world.main().synced(self.machine.main_replica());
         let first = Write {
             seq: WriteSeq(0),
             install: None,
@@ -146,7 +147,7 @@ impl Disk {
         let identity = FileIdentity {
             format: FORMAT,
             cluster: CLUSTER,
-            node: NodeId(self.machine),
+            node: self.machine,
         };
         Wal::open(self.wal_dir.clone(), identity, self.sizes)
     }
@@ -197,15 +198,15 @@ impl Disk {
     pub fn load(
         &mut self,
         world: &mut World,
-        group: u32,
-        id: u64,
+        group: GroupId,
+        id: ReplicaId,
         counters: &mut Counters,
     ) -> Result<(), Failure> {
         let process = self.process.as_mut().expect("the process is running");
         let state = self.groups.entry(group).or_default();
         let snapshot_dir = SnapshotDir::new(state.snapshot_dir.clone(), CLUSTER);
         let others = OtherNodes {
-            me: NodeId(id),
+            me: id,
             recorded_membership: None,
             has_peer_addresses: true,
         };
@@ -325,7 +326,7 @@ impl Disk {
         let mut newer = Applied::new();
         for (&group, replica) in &process.replicas {
             let owner = world.group_of(group, replica.id);
-            let applied = owner.as_view().raft(replica.id).and_then(|raft| {
+            let applied = owner.as_view().raft(replica.id.0).and_then(|raft| {
                 let view = raft.view();
                 Some(LogId {
                     term: view.term_at(view.applied())?,
@@ -366,7 +367,7 @@ impl Disk {
                 let mut owner = world.group_of(*group, id);
                 if owner
                     .as_view()
-                    .raft(id)
+                    .raft(id.0)
                     .is_some_and(|raft| raft.view().commit() < applied)
                 {
                     return Err(Failure::Violation(format!(
@@ -471,7 +472,7 @@ impl Disk {
         if kind != CrashKind::ProcessExit {
             let is_migrating = world
                 .main()
-                .settings_of(self.machine)
+                .settings_of(self.machine.0)
                 .is_some_and(|settings| settings.ranges.migration.is_some());
             counters.add("wal.power_cuts", 1);
             counters.add("wal.power_cuts_during_migration", is_migrating.into());
@@ -489,7 +490,7 @@ impl Disk {
 
 impl Process {
     /// Collects the writes of all replicas that have not reached the WAL yet.
-    fn take_batch(&mut self, world: &mut World) -> Vec<(u32, Write)> {
+    fn take_batch(&mut self, world: &mut World) -> Vec<(GroupId, Write)> {
         let mut batch = Vec::new();
         for (&group, replica) in &mut self.replicas {
             for write in world

@@ -3,6 +3,7 @@
 use crate::runner::CheckError;
 use raftwerk_core::{Condition, Durable, Entry, Index, Write};
 use raftwerk_sim::GroupView;
+use raftwerk_wire::ids::ReplicaId;
 
 /// One group's synced state and pending writes at the time of a crash.
 #[derive(Debug)]
@@ -12,7 +13,7 @@ pub struct Expected {
 }
 
 impl Expected {
-    pub fn of(group: GroupView, node: u64) -> Expected {
+    pub fn of(group: GroupView, node: ReplicaId) -> Expected {
         Expected {
             synced: group.synced(node),
             unsynced: group.unsynced(node).cloned().collect(),

@@ -5,6 +5,7 @@ use raftwerk_core::{Entry, Write};
 use raftwerk_disk::limits::SPARE_SEGMENTS;
 use raftwerk_disk::wal::faulty::MemFiles;
 use raftwerk_disk::wal::{Files, Sizes, Wal, segment_number};
+use raftwerk_wire::ids::GroupId;
 
 /// An upper bound for the size of a record without its entries.
 const RECORD_BYTES: u64 = 96;
@@ -16,7 +17,7 @@ const BATCHES_PER_GROUP: usize = 3;
 /// Each write takes one record. The batch may also start a new segment, which repeats the state of
 /// every group, and it ends with a closing record. Twice as many of these extra records are allowed
 /// for, followed by the padding to a block boundary and the zeros that the file preallocates.
-pub fn max_batch_bytes(batch: &[(u32, Write)], groups: usize, sizes: Sizes) -> u64 {
+pub fn max_batch_bytes(batch: &[(GroupId, Write)], groups: usize, sizes: Sizes) -> u64 {
     let entries = batch.iter().flat_map(|(_, write)| write.append.iter());
     let records = batch.len() + 2 * (groups + 1);
     let padding = 2 * sizes.block + sizes.growth;

@@ -18,6 +18,7 @@ use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeSet;
@@ -52,19 +53,19 @@ fn inject_locally(main: &GroupHandle, fault: &Chaos) -> Result<(), ApiError> {
     let links = &main.node.peers.links;
     match fault {
         Chaos::Cut { from, to } => {
-            check_link(main, *from, *to)?;
+            check_link(main, NodeId(*from), NodeId(*to))?;
             links.cut(|cuts| {
-                cuts.insert(*to);
+                cuts.insert(NodeId(*to));
             });
         }
         Chaos::Restore { from, to } => {
-            check_link(main, *from, *to)?;
+            check_link(main, NodeId(*from), NodeId(*to))?;
             links.cut(|cuts| {
-                cuts.remove(to);
+                cuts.remove(&NodeId(*to));
             });
         }
         Chaos::Partition { groups } => {
-            let named = groups.concat();
+            let named = Vec::from_iter(groups.concat().into_iter().map(NodeId));
             check_nodes_exist(main, &named)?;
             if named.is_empty() || BTreeSet::from_iter(&named).len() < named.len() {
                 let message = "a partition must name at least one node, and each only once. \
@@ -72,8 +73,8 @@ fn inject_locally(main: &GroupHandle, fault: &Chaos) -> Result<(), ApiError> {
                 return Err(ApiError::new(ErrorKind::BadFault, message));
             }
             // The nodes that no group names have no side, and stay connected to each other.
-            let side_of = |id: &u64| groups.iter().position(|group| group.contains(id));
-            let others: Vec<u64> = links
+            let side_of = |id: &NodeId| groups.iter().position(|group| group.contains(&id.0));
+            let others: Vec<NodeId> = links
                 .ids()
                 .filter(|id| side_of(id) != side_of(&me))
                 .collect();
@@ -81,7 +82,7 @@ fn inject_locally(main: &GroupHandle, fault: &Chaos) -> Result<(), ApiError> {
         }
         Chaos::Heal {} => links.cut(BTreeSet::clear),
         Chaos::TimeOut { node } => {
-            check_is_this_node(main, *node)?;
+            check_is_this_node(main, NodeId(*node))?;
             main.local().inbox.push_event(PriorityEvent::TimeOut);
         }
         Chaos::Crash { .. } | Chaos::Restart { .. } | Chaos::Freeze { .. } | Chaos::Thaw { .. } => {
@@ -101,16 +102,16 @@ async fn inject_everywhere(
     // The one node that can inject this fault, or `None` if it concerns every node.
     let only_node = match fault {
         Chaos::Cut { from, to } | Chaos::Restore { from, to } => {
-            check_nodes_exist(main, &[*from, *to])?;
+            check_nodes_exist(main, &[NodeId(*from), NodeId(*to)])?;
             Some(*from)
         }
         Chaos::TimeOut { node } => {
-            check_nodes_exist(main, &[*node])?;
+            check_nodes_exist(main, &[NodeId(*node)])?;
             Some(*node)
         }
         _ => None,
     };
-    let concerns = |id: u64| only_node.is_none_or(|node| node == id);
+    let concerns = |id: NodeId| only_node.is_none_or(|node| node == id.0);
     if concerns(main.node.id) {
         // Inject locally first, so that an invalid fault is never forwarded.
         inject_locally(main, fault)?;
@@ -142,7 +143,7 @@ async fn inject_everywhere(
 }
 
 /// Only the sender can cut a link.
-fn check_link(main: &GroupHandle, from: u64, to: u64) -> Result<(), ApiError> {
+fn check_link(main: &GroupHandle, from: NodeId, to: NodeId) -> Result<(), ApiError> {
     check_nodes_exist(main, &[from, to])?;
     if from == to {
         let message = "a node has no link to itself. Nothing was done";
@@ -151,7 +152,7 @@ fn check_link(main: &GroupHandle, from: u64, to: u64) -> Result<(), ApiError> {
     check_is_this_node(main, from)
 }
 
-fn check_is_this_node(main: &GroupHandle, node: u64) -> Result<(), ApiError> {
+fn check_is_this_node(main: &GroupHandle, node: NodeId) -> Result<(), ApiError> {
     let me = main.node.id;
     if node == me {
         return Ok(());
@@ -163,7 +164,7 @@ fn check_is_this_node(main: &GroupHandle, node: u64) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorKind::WrongNode, message))
 }
 
-fn check_nodes_exist(main: &GroupHandle, ids: &[u64]) -> Result<(), ApiError> {
+fn check_nodes_exist(main: &GroupHandle, ids: &[NodeId]) -> Result<(), ApiError> {
     match ids.iter().find(|id| main.node.url(**id).is_none()) {
         Some(id) => Err(ApiError::new(
             ErrorKind::UnknownNode,
@@ -176,7 +177,7 @@ fn check_nodes_exist(main: &GroupHandle, ids: &[u64]) -> Result<(), ApiError> {
 /// Forwards a fault to another node. Returns why that failed, if it did.
 async fn forward_fault(
     client: Client,
-    node: u64,
+    node: NodeId,
     url: String,
     headers: HeaderMap,
     body: Bytes,

@@ -17,6 +17,7 @@ use raftwerk_channels::history::{Timestamp, sort_by_time};
 use raftwerk_net::background;
 use raftwerk_net::budget::{Reservation, response};
 use raftwerk_net::problem::ApiError;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::observe::SupervisorEvent;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::recording::{ClusterRecording, RecordingItem, VERSION, Window};
@@ -97,7 +98,7 @@ fn window(query: &QueryParams) -> Result<Option<Window>, ApiError> {
 async fn collect_recordings(
     main: &GroupHandle,
     credentials: &HeaderMap,
-    nodes: &[u64],
+    nodes: &[NodeId],
     window: Option<Window>,
 ) -> Vec<ClusterRecording> {
     // `own` makes a node return only its own history, instead of asking its peers in turn.

@@ -24,6 +24,7 @@ use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::observe::{ItemsAfter, Observer};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::observe::{Report, ReportKind};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
@@ -69,7 +70,7 @@ pub async fn observe(
     // A local replica that is being added or removed serves only forwarded requests. Treat this
     // request as forwarded, so that such a replica can be observed too.
     let group = groups.named(name, /* forwarded */ true).await?;
-    let node = observed_node(&group, member)?;
+    let node = observed_node(&group, member.map(ReplicaId))?;
     if node != group.node.id {
         let credentials = credentials(&group, &caller, &headers);
         let position = Position(resume_at);
@@ -135,14 +136,14 @@ async fn stream(
 }
 
 /// The node that hosts `member` or, without one, any node with a replica of the group.
-fn observed_node(group: &GroupHandle, member: Option<u64>) -> Result<u64, ApiError> {
+fn observed_node(group: &GroupHandle, member: Option<ReplicaId>) -> Result<NodeId, ApiError> {
     let settings = group.node.settings();
     let node = match (member, settings.ranges.group(group.number())) {
         (None, _) if group.has_local_replica() => Some(group.node.id),
         (None, _) => group.replica_host(/* forwarded */ false).ok(),
         (Some(replica), Some(range)) => range.node_of(replica),
         // In `main`, which is not in the range map, a member's ID is its node ID.
-        (node, None) => node,
+        (Some(replica), None) => Some(NodeId::of_main_replica(replica)),
     };
     // The range map may place the replica on this node although it is not running here.
     let gone = || ApiError::new(ErrorKind::NoSuchNode, "the range has no such replica now");
@@ -154,12 +155,13 @@ fn observed_node(group: &GroupHandle, member: Option<u64>) -> Result<u64, ApiErr
 fn observed_members(group: &GroupHandle) -> Vec<(u64, String)> {
     let settings = group.node.settings();
     let Some(range) = settings.ranges.group(group.number()) else {
-        return group.node.known_nodes();
+        let nodes = group.node.known_nodes().into_iter();
+        return nodes.map(|(node, url)| (node.0, url)).collect();
     };
     range
         .replicas
         .iter()
-        .filter_map(|replica| Some((replica.id, group.node.published_url(replica.node)?)))
+        .filter_map(|replica| Some((replica.id.0, group.node.published_url(replica.node)?)))
         .collect()
 }
 
@@ -179,13 +181,13 @@ pub(crate) async fn opening_reports(group: &GroupHandle, console: &Console) -> V
         kinds.push(ReportKind::View(view));
     }
     // The peers that fault injection has cut off, as replica IDs if the group is a range.
-    let mut cut_off = group.node.peers.links.cuts();
-    if let Some(range) = group.node.settings().ranges.group(group.number()) {
-        cut_off = cut_off
-            .iter()
-            .filter_map(|node| Some(range.replica_on(*node)?.id))
-            .collect();
-    }
+    let cuts = group.node.peers.links.cuts().into_iter();
+    let cut_off = match group.node.settings().ranges.group(group.number()) {
+        Some(range) => cuts
+            .filter_map(|node| Some(range.replica_on(node)?.id.0))
+            .collect(),
+        None => cuts.map(|node| node.0).collect(),
+    };
     kinds.push(ReportKind::Cuts { to: cut_off });
     kinds
 }

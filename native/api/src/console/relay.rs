@@ -21,6 +21,7 @@ use raftwerk_net::client::connect::ConnectTimeouts;
 use raftwerk_net::client::{Client, Stream};
 use raftwerk_net::problem::ApiError;
 use raftwerk_peers::limits::PEER_CONNECT;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::observe::Report;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
@@ -52,7 +53,7 @@ impl Position {
 pub(crate) async fn relay(
     group: Arc<GroupHandle>,
     console: &Console,
-    node: u64,
+    node: NodeId,
     position: Position,
     credentials: HeaderMap,
     upgrade: WebSocketUpgrade,
@@ -75,7 +76,7 @@ pub(crate) async fn relay(
 
 async fn dial(
     group: &GroupHandle,
-    node: u64,
+    node: NodeId,
     position: Position,
     credentials: HeaderMap,
 ) -> Result<Upstream, ApiError> {
@@ -95,7 +96,7 @@ async fn dial(
     let mut query = Vec::from_iter(position.query());
     if let Some(range) = group.node.settings().ranges.group(group.number()) {
         // For a range, the `node` parameter takes a replica ID.
-        let replica = range.replica_on(node).map_or(0, |replica| replica.id);
+        let replica = range.replica_on(node).map_or(0, |replica| replica.id.0);
         query.push(format!("range={}&node={replica}", range.name));
     }
     let opened = subscribe(

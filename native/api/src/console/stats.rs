@@ -30,6 +30,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::client::health::PEER_UNREACHABLE;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::metrics::{
     ClusterMetrics, HISTORY_SECONDS, MAX_LISTED, NodeMetrics, RangeMetrics,
 };
@@ -92,7 +93,7 @@ pub async fn cluster_stats_handler(
     // An unresponsive node gets an empty entry with only its ID.
     let mut all_stats = Vec::from_iter(collected.into_iter().map(Option::unwrap_or_default));
     for (stats, id) in all_stats.iter_mut().zip(others) {
-        stats.node.id = id;
+        stats.node.id = id.0;
     }
     let mut local = local?;
     // Every node has a replica of `main`, so its leases are listed even without a leader.
@@ -116,8 +117,13 @@ pub async fn cluster_stats_handler(
         .members
         .iter()
         .filter(|member| member.kind == "voter");
-    let voters = Vec::from_iter(voters.map(|member| member.id));
-    health::assess_nodes(&mut metrics, &all_stats, &voters, status.leader);
+    let voters = Vec::from_iter(voters.map(|member| member.id.0));
+    health::assess_nodes(
+        &mut metrics,
+        &all_stats,
+        &voters,
+        status.leader.map(|id| id.0),
+    );
     let changes = all_stats.iter().flat_map(|stats| &stats.link_changes);
     metrics.outages = Some(outages::find(changes.copied().collect(), metrics.taken));
     let mut samples = Vec::new();
@@ -130,9 +136,9 @@ pub async fn cluster_stats_handler(
         samples.extend(stats.samples);
         let url = sampler
             .node
-            .published_url(stats.node.id)
+            .published_url(NodeId(stats.node.id))
             .unwrap_or_default();
-        let member = settings.members.get(&stats.node.id);
+        let member = settings.members.get(&NodeId(stats.node.id));
         let name = member
             .map(|member| member.name.clone())
             .filter(|name| !name.is_empty());
@@ -231,7 +237,7 @@ impl Sampler {
         // Newest first. `samples` holds every node's sample for each second.
         let recent = samples.values().rev().take(RATE_SECONDS);
         let recent: Vec<GroupSample> = recent.flat_map(|second| groups(second)).collect();
-        let measured = |group: u32| {
+        let measured = |group: GroupId| {
             let group_samples = || recent.iter().filter(|sample| sample.group == group);
             let mean = |field: fn(&GroupSample) -> u64| {
                 total(group_samples().map(field)).div_ceil(group_samples().count().max(1) as u64)
@@ -247,13 +253,20 @@ impl Sampler {
         };
         let main = RangeMetrics {
             name: MAIN.to_string(),
-            leader: self.groups.main.leader.borrow().leader.unwrap_or(0),
+            leader: self
+                .groups
+                .main
+                .leader
+                .borrow()
+                .leader
+                .unwrap_or(NodeId(0))
+                .0,
             ..measured(raftwerk_node::node::MAIN)
         };
         let ranges = settings.ranges.ranges.iter().map(|range| RangeMetrics {
             name: range.name.clone(),
             interval: (range.from.clone(), range.to.clone()),
-            leader: leader_of(&self.node, range),
+            leader: leader_of(&self.node, range).0,
             ..measured(range.group)
         });
         [main].into_iter().chain(ranges).collect()

@@ -4,6 +4,7 @@
 
 use super::DOMAIN;
 use super::service::{ServiceRecord, key_of};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::net::IpAddr;
 
@@ -13,7 +14,7 @@ const TTL: u32 = 5;
 /// A member's URLs.
 pub struct NodeUrls {
     /// The node ID.
-    pub id: u64,
+    pub id: NodeId,
     /// The URL that other nodes use.
     pub peer: PeerUrl,
     /// The URL that etcd clients use.

@@ -14,6 +14,7 @@ use raftwerk_net::grpc::Status;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{Member, Settings};
 use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberStatus};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 
@@ -74,10 +75,12 @@ pub async fn add(
 
 /// Adds a member under the lowest ID that was never used, and returns that ID. If a concurrent call
 /// takes the ID first, this tries the next one.
-async fn add_with_free_id(call: &EtcdCall, url: &str) -> Result<u64, Status> {
+async fn add_with_free_id(call: &EtcdCall, url: &str) -> Result<NodeId, Status> {
     let node = &call.group.node;
     let used = node.peers.roster.used_ids();
-    let free = (1..).filter(|id| !used.contains(*id) && node.url(*id).is_none());
+    let free = (1..)
+        .map(NodeId)
+        .filter(|id| !used.contains(id.0) && node.url(*id).is_none());
     for id in free.take(MAX_ID_ATTEMPTS) {
         let url = url.to_string();
         match submit(call, MemberChange::Add { id, url }).await {
@@ -92,7 +95,8 @@ pub async fn remove(
     call: EtcdCall,
     request: pb::MemberRemoveRequest,
 ) -> Result<pb::MemberRemoveResponse, Status> {
-    let id = find(&members(&call, /* linearizable */ true).await?, request.id)?.id;
+    let id = NodeId(request.id);
+    find(&members(&call, /* linearizable */ true).await?, id)?;
     let removal = ChangeRequest {
         change: MemberChange::Remove { id },
         force: false,
@@ -113,7 +117,8 @@ pub async fn update(
     request: pb::MemberUpdateRequest,
 ) -> Result<pb::MemberUpdateResponse, Status> {
     let before = members(&call, /* linearizable */ true).await?;
-    let id = find(&before, request.id)?.id;
+    let id = NodeId(request.id);
+    find(&before, id)?;
     let peer_urls = unused_urls(&request.peer_ur_ls, &before, Some(id))?;
     let record = |settings: &mut Settings| {
         let member = settings
@@ -135,10 +140,21 @@ pub async fn promote(
     call: EtcdCall,
     request: pb::MemberPromoteRequest,
 ) -> Result<pb::MemberPromoteResponse, Status> {
-    if !find(&members(&call, /* linearizable */ true).await?, request.id)?.is_learner {
+    if !find(
+        &members(&call, /* linearizable */ true).await?,
+        NodeId(request.id),
+    )?
+    .is_learner
+    {
         return Err(FailedPrecondition.with_static("etcdserver: can only promote a learner member"));
     }
-    let members = change(&call, MemberChange::Promote { id: request.id }).await?;
+    let members = change(
+        &call,
+        MemberChange::Promote {
+            id: NodeId(request.id),
+        },
+    )
+    .await?;
     Ok(pb::MemberPromoteResponse {
         header: call.header_without_revision(),
         members,
@@ -174,7 +190,7 @@ fn to_proto_members(call: &EtcdCall, members: Vec<MemberStatus>) -> Vec<pb::Memb
             }
         };
         pb::Member {
-            id,
+            id: id.0,
             // A member that was added as a voter is a Raft learner until the leader promotes it.
             // Clients see it as a voter from the start, as in etcd.
             is_learner: kind == "learner" && !member.promote,
@@ -193,10 +209,10 @@ fn to_proto_members(call: &EtcdCall, members: Vec<MemberStatus>) -> Vec<pb::Memb
     members.into_iter().map(describe).collect()
 }
 
-fn find(members: &[pb::Member], id: u64) -> Result<&pb::Member, Status> {
+fn find(members: &[pb::Member], id: NodeId) -> Result<&pb::Member, Status> {
     members
         .iter()
-        .find(|member| member.id == id)
+        .find(|member| member.id == id.0)
         .ok_or(NOT_FOUND)
 }
 
@@ -204,7 +220,7 @@ fn find(members: &[pb::Member], id: u64) -> Result<&pb::Member, Status> {
 fn unused_urls(
     urls: &[String],
     members: &[pb::Member],
-    owner: Option<u64>,
+    owner: Option<NodeId>,
 ) -> Result<Vec<String>, Status> {
     let parsed = urls
         .iter()
@@ -213,7 +229,9 @@ fn unused_urls(
         .collect::<Option<Vec<_>>>()
         .filter(|urls| (1..=MAX_URLS).contains(&urls.len()))
         .ok_or(InvalidArgument.with_static("etcdserver: given member URLs are invalid"))?;
-    let others = members.iter().filter(|member| Some(member.id) != owner);
+    let others = members
+        .iter()
+        .filter(|member| Some(member.id) != owner.map(|id| id.0));
     if others
         .flat_map(|member| &member.peer_ur_ls)
         .any(|url| urls.contains(url))

@@ -21,6 +21,7 @@ use raftwerk_net::background;
 use raftwerk_net::grpc::Code::{FailedPrecondition, InvalidArgument};
 use raftwerk_net::grpc::Status;
 use raftwerk_node::settings::{Alarm, Settings};
+use raftwerk_wire::ids::NodeId;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Hashing reads the whole store, so a node computes one hash at a time.
@@ -53,14 +54,7 @@ pub async fn status(call: EtcdCall, _: pb::StatusRequest) -> Result<pb::StatusRe
         version: call.etcd.version.clone(),
         db_size: size,
         db_size_in_use: size,
-        // A range numbers its replicas itself, but etcd clients expect the ID of the leader's node.
-        leader: status.leader.map_or(0, |id| {
-            call.group
-                .node
-                .peers
-                .groups
-                .node_of(call.group.number(), raftwerk_core::NodeId(id))
-        }),
+        leader: status.leader.map_or(0, |node| node.0),
         raft_index: status.commit,
         raft_term: status.term,
         raft_applied_index: status.applied,
@@ -80,7 +74,7 @@ pub async fn status(call: EtcdCall, _: pb::StatusRequest) -> Result<pb::StatusRe
 
 /// Shows a diverged local replica to etcd's tools. Other nodes do not list this alarm, because
 /// `etcdctl endpoint health` would then report them as unhealthy too.
-fn divergence_alarm(call: &EtcdCall) -> Option<(u64, Alarm)> {
+fn divergence_alarm(call: &EtcdCall) -> Option<(NodeId, Alarm)> {
     let node = &call.group.node;
     comparison::local_problem(node).map(|_| (node.id, Alarm::Corrupt))
 }
@@ -102,7 +96,7 @@ pub async fn alarm(call: EtcdCall, request: pb::AlarmRequest) -> Result<pb::Alar
         pb::AlarmType::Corrupt => Some(Alarm::Corrupt),
     };
     // The alarm to raise or disarm. With the type `None`, those actions do nothing.
-    let entry = alarm_filter.map(|alarm| (request.member_id, alarm));
+    let entry = alarm_filter.map(|alarm| (NodeId(request.member_id), alarm));
     let apply = |Settings { alarms, access, .. }: &mut Settings| {
         let permissions = access.permissions(&call.caller)?;
         if action != AlarmAction::Get {
@@ -110,8 +104,9 @@ pub async fn alarm(call: EtcdCall, request: pb::AlarmRequest) -> Result<pb::Alar
         }
         Ok::<_, Status>(match action {
             AlarmAction::Get => {
-                let wanted =
-                    |(_, alarm): &(u64, Alarm)| alarm_filter.is_none_or(|filter| filter == *alarm);
+                let wanted = |(_, alarm): &(NodeId, Alarm)| {
+                    alarm_filter.is_none_or(|filter| filter == *alarm)
+                };
                 let local = divergence_alarm(&call).filter(|alarm| !alarms.contains(alarm));
                 alarms.iter().copied().chain(local).filter(wanted).collect()
             }
@@ -123,7 +118,7 @@ pub async fn alarm(call: EtcdCall, request: pb::AlarmRequest) -> Result<pb::Alar
         })
     };
     let alarms = call.change_settings(apply).await?.into_iter();
-    let alarms = alarms.map(|(member_id, alarm)| pb::AlarmMember {
+    let alarms = alarms.map(|(NodeId(member_id), alarm)| pb::AlarmMember {
         member_id,
         alarm: alarm_type(alarm).into(),
     });
@@ -276,7 +271,7 @@ pub async fn move_leader(
 ) -> Result<pb::MoveLeaderResponse, Status> {
     let groups = &call.etcd.groups;
     let ranges = Ranges::new(&call.etcd.groups);
-    let transfer = Transfer(&ranges, Some(request.target_id));
+    let transfer = Transfer(&ranges, Some(NodeId(request.target_id)));
     // In a range, this node need not be the leader. In `main` it must be, as in etcd.
     if call.names_range() {
         // The transfer runs with the node's own permissions. The caller had to be root if this node
@@ -289,7 +284,7 @@ pub async fn move_leader(
         return Ok(pb::MoveLeaderResponse::default());
     }
     let status = call.group.status().await?;
-    let target = request.target_id;
+    let target = NodeId(request.target_id);
     if status.leader != Some(status.node) {
         return Err(FailedPrecondition.with_static("etcdserver: not leader"));
     }

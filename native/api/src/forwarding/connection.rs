@@ -16,6 +16,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::{AttemptOutcome, Pending};
 use raftwerk_node::node::AttemptId;
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use std::iter::from_fn;
@@ -48,7 +49,7 @@ pub(super) struct PendingForward {
 /// Who gets the result of a forwarded request.
 pub(super) enum Recipient {
     /// The event loop, with the ID of the attempt and of the peer that it was sent to.
-    Node(Arc<Inbox>, AttemptId, u64),
+    Node(Arc<Inbox>, AttemptId, NodeId),
     /// A task that sent a request to one particular node.
     Task(oneshot::Sender<ForwardResult>),
 }

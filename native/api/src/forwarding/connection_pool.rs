@@ -3,13 +3,14 @@
 use crate::limits::{CONNECT_TIMEOUT, PROXY_WINDOW_BYTES};
 use raftwerk_net::client::channel::{Channel, ChannelOptions};
 use raftwerk_net::client::{Client, Limits};
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The connections to all nodes.
 pub struct ConnectionPool {
     client: Client,
-    by_node: Mutex<BTreeMap<u64, Arc<Channel>>>,
+    by_node: Mutex<BTreeMap<NodeId, Arc<Channel>>>,
 }
 
 impl ConnectionPool {
@@ -22,7 +23,7 @@ impl ConnectionPool {
 
     /// The channel to `node`. Opening a new one also closes those to nodes that are no longer
     /// known.
-    pub fn channel(&self, node: u64, is_known: impl Fn(u64) -> bool) -> Arc<Channel> {
+    pub fn channel(&self, node: NodeId, is_known: impl Fn(NodeId) -> bool) -> Arc<Channel> {
         let mut channels = self.by_node.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(channel) = channels.get(&node) {
             return Arc::clone(channel);

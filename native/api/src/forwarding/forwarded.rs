@@ -30,6 +30,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::problem::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -77,7 +78,7 @@ async fn reply(
 ) -> ForwardedResponse {
     let id = request.id;
     let result = match request.relay_to.take() {
-        Some(node) => Box::pin(relayer.pass_on(node, request)).await,
+        Some(node) => Box::pin(relayer.pass_on(NodeId(node), request)).await,
         None => execute(groups, request).await,
     };
     let error = match result {
@@ -107,7 +108,7 @@ async fn execute(
     groups: &GroupRouter,
     request: ForwardedRequest,
 ) -> Result<ForwardedResponse, ApiError> {
-    let group = match request.group {
+    let group = match GroupId(request.group) {
         raftwerk_node::node::MAIN => groups.main.clone(),
         number => groups
             .with_replica(number)

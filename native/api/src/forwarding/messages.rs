@@ -10,6 +10,7 @@ use raftwerk_core::ReadPath;
 use raftwerk_kv::Range;
 use raftwerk_node::access::{Caller, LeaseTicket};
 use raftwerk_wire::client::ChangeRequest;
+use raftwerk_wire::ids::NodeId;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
@@ -63,7 +64,7 @@ pub enum ForwardedOperation {
     /// Changes the membership.
     Change(ChangeRequest),
     /// Transfers leadership to this member, or to one that the leader chooses.
-    Transfer(Option<u64>),
+    Transfer(Option<NodeId>),
     /// A step of the backup with this ID.
     Backup(u64, BackupStep),
     /// Finds the key that divides this interval into halves of equal size in bytes.

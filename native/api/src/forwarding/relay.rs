@@ -23,6 +23,7 @@ use raftwerk_core::ReadPath;
 use raftwerk_net::budget::OUTBOUND;
 use raftwerk_net::problem::ApiError;
 use raftwerk_peers::groups::Relay;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -47,7 +48,7 @@ impl Relayer {
     /// Passes another node's request on unchanged, so that the leader makes all checks.
     pub async fn pass_on(
         &self,
-        node: u64,
+        node: NodeId,
         request: ForwardedRequest,
     ) -> Result<ForwardedResponse, ApiError> {
         let mut response = self.send(node, request, FORWARD_TIMEOUT).await?;
@@ -58,7 +59,7 @@ impl Relayer {
 
     async fn send(
         &self,
-        node: u64,
+        node: NodeId,
         request: ForwardedRequest,
         limit: Duration,
     ) -> Result<ForwardedResponse, ApiError> {
@@ -82,7 +83,7 @@ impl Relayer {
 pub(super) async fn confirmed_leader(
     group: &GroupHandle,
     origin: RequestContext<'_>,
-) -> Result<Served<u64>, ApiError> {
+) -> Result<Served<NodeId>, ApiError> {
     let leader = || group.leader.borrow().leader.ok_or_else(ApiError::no_leader);
     // Do not wait for an election, which would delay the sender's other ranges.
     leader()?;
@@ -123,7 +124,7 @@ pub async fn run(main: &GroupHandle) {
 }
 
 /// Finds a relay if the range needs one, and returns it with the range's group number.
-async fn find(main: &GroupHandle, relayer: &Relayer, range: &KeyRange) -> Option<(u32, Relay)> {
+async fn find(main: &GroupHandle, relayer: &Relayer, range: &KeyRange) -> Option<(GroupId, Relay)> {
     let node = &*main.node;
     let group = range.group;
     if !needs_relay(node, group) {
@@ -149,7 +150,7 @@ async fn find(main: &GroupHandle, relayer: &Relayer, range: &KeyRange) -> Option
         if let Ok(response) = relayer
             .send(via, envelope.message_for(group), CONFIRM_TIMEOUT)
             .await
-            && let Ok(leader) = serde_json::from_slice::<u64>(&response.result)
+            && let Ok(leader) = serde_json::from_slice::<NodeId>(&response.result)
             && leader != via
             && leader != node.id
         {
@@ -159,7 +160,7 @@ async fn find(main: &GroupHandle, relayer: &Relayer, range: &KeyRange) -> Option
     None
 }
 
-fn needs_relay(node: &LocalNode, group: u32) -> bool {
+fn needs_relay(node: &LocalNode, group: GroupId) -> bool {
     let leader = node.peers.groups.get(group).leader.borrow().leader;
     let has_contact = leader.is_some_and(|leader| leader == node.id || has_link(node, leader))
         && node.handle.view().report(group).is_some();
@@ -167,6 +168,6 @@ fn needs_relay(node: &LocalNode, group: u32) -> bool {
     !has_contact && clock::now() < node.local_settings.confirmed_until()
 }
 
-fn has_link(node: &LocalNode, peer: u64) -> bool {
+fn has_link(node: &LocalNode, peer: NodeId) -> bool {
     node.is_connected_to(peer) && !node.peers.links.cuts().contains(&peer)
 }

@@ -71,11 +71,15 @@ fn floats_to_integers(value: &mut Value) -> bool {
 mod tests {
     use super::*;
     use raftwerk_wire::client::MemberChange;
+    use raftwerk_wire::ids::NodeId;
 
     #[test]
     fn accepts_integers_written_as_floats() {
         let change = |text: &str| read::<MemberChange>(text.as_bytes()).ok();
-        let expected = Some(MemberChange::Replace { id: 2, by: 4 });
+        let expected = Some(MemberChange::Replace {
+            id: NodeId(2),
+            by: NodeId(4),
+        });
         assert_eq!(change(r#"{"do":"replace","id":2,"by":4}"#), expected);
         assert_eq!(change(r#"{"do":"replace","id":2.0,"by":4e0}"#), expected);
         for bad in ["2.5", "-1.0", "1e300", "\"2\"", "2,\"id\":3"] {

@@ -31,6 +31,7 @@ use raftwerk_node::AppliedWrite;
 use raftwerk_wire::client::{
     HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ReadMode, WriteResult,
 };
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 
@@ -476,11 +477,11 @@ fn json_length(item: &Item) -> usize {
 }
 
 /// An error response with the node and term headers.
-fn error_response(node: u64, error: ApiError, term: u64) -> Response<Body> {
+fn error_response(node: NodeId, error: ApiError, term: u64) -> Response<Body> {
     use axum::response::IntoResponse;
     let mut response = error.into_response();
     for (name, value) in [
-        (raftwerk_wire::client::HEADER_NODE, node),
+        (raftwerk_wire::client::HEADER_NODE, node.0),
         (raftwerk_wire::client::HEADER_TERM, term),
     ] {
         response

@@ -28,6 +28,7 @@ use raftwerk_core::{Members, Outcome};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::{AdminRequest, AdminResult};
 use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberList, TransferTo, Transferred};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::view::NodeView;
 use serde::Serialize;
@@ -72,7 +73,7 @@ pub async fn remove(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
         ));
     };
     let force = call.parameters()?.strict_flag("force")?;
-    let change = MemberChange::Remove { id };
+    let change = MemberChange::Remove { id: NodeId(id) };
     let removal = ChangeRequest { change, force };
     let (_, members) = groups.request(&call, &removal).await?;
     Ok(respond(members))
@@ -117,7 +118,7 @@ pub async fn transfer(
 
 /// Transfers a group's leadership to the node with the given ID or, without one, to any other
 /// voter.
-pub struct Transfer<'a>(pub &'a Ranges, pub Option<u64>);
+pub struct Transfer<'a>(pub &'a Ranges, pub Option<NodeId>);
 
 impl Operation for Transfer<'_> {
     type Reply = Served<Transferred>;
@@ -137,14 +138,14 @@ impl Operation for Transfer<'_> {
 pub async fn transfer_leadership(
     group: &GroupHandle,
     origin: RequestContext<'_>,
-    to: Option<u64>,
+    to: Option<NodeId>,
 ) -> Result<Served<Transferred>, ApiError> {
     // In `main`, a replica's ID is its node ID.
     let target_replica = if group.range.is_some() {
         to.map(|node| replica_id_on(group, node)).transpose()?
     } else {
         check_transfer(group, to).await?;
-        to
+        to.map(NodeId::main_replica)
     };
     let describe = |group: &GroupHandle, end: AdminResult| match end.outcome {
         Outcome::HandedOver(replica) => Ok(Transferred {
@@ -207,7 +208,7 @@ async fn submit(
 }
 
 /// On the leader, checks that `to` is a voter or, without a target, that another voter exists.
-async fn check_transfer(main: &GroupHandle, to: Option<u64>) -> Result<(), ApiError> {
+async fn check_transfer(main: &GroupHandle, to: Option<NodeId>) -> Result<(), ApiError> {
     let Some(leader) = leader_view(main).await else {
         return Ok(());
     };
@@ -217,8 +218,8 @@ async fn check_transfer(main: &GroupHandle, to: Option<u64>) -> Result<(), ApiEr
             ErrorKind::NotPossible,
             "there is no other voter".to_string(),
         ),
-        Some(id) if leader.voters.contains(&id) => return Ok(()),
-        Some(id) if leader.learners.contains(&id) => (
+        Some(id) if leader.voters.contains(&id.0) => return Ok(()),
+        Some(id) if leader.learners.contains(&id.0) => (
             ErrorKind::NotVoter,
             format!("node {id} is a learner, and only a voter can lead; promote it first"),
         ),
@@ -244,7 +245,7 @@ fn check_ids(change: &MemberChange) -> Result<(), ApiError> {
         | MemberChange::Remove { id } => vec![*id],
         MemberChange::Replace { id, by } => vec![*id, *by],
     };
-    if ids.iter().any(|id| !(1..=MAX_NODE_ID).contains(id)) {
+    if ids.iter().any(|id| !(1..=MAX_NODE_ID).contains(&id.0)) {
         let message = format!("a node ID must be a number from 1 to {MAX_NODE_ID}");
         return Err(ApiError::new(ErrorKind::BadNode, message));
     }
@@ -253,7 +254,7 @@ fn check_ids(change: &MemberChange) -> Result<(), ApiError> {
 
 /// The members as the API returns them.
 fn member_list(main: &GroupHandle, members: &Members) -> MemberList {
-    let mut list = raftwerk_channels::members::list(members);
+    let mut list = raftwerk_channels::members::list(members, NodeId::of_main_replica);
     main.node.add_peer_status(&mut list);
     let leader = main.leader.borrow().leader;
     MemberList {

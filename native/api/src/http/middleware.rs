@@ -95,7 +95,7 @@ pub async fn handle(
     // as the leader to which it forwarded the request.
     headers
         .entry(HeaderName::from_static(HEADER_NODE))
-        .or_insert_with(|| HeaderValue::from(state.node.id));
+        .or_insert_with(|| HeaderValue::from(state.node.id.0));
     if returns_cluster_id && let Ok(id) = HeaderValue::from_str(&state.node.cluster) {
         headers.insert(HEADER_CLUSTER, id);
     }

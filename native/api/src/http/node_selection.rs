@@ -13,6 +13,7 @@ use raftwerk_kv::MAX_VALUE_BYTES;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::proxy::ProxyRequest;
 use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 
 /// The URL of the node that `?node=` selects, unless it is this node.
@@ -32,10 +33,10 @@ pub fn target_url(node: &LocalNode, request: &Request<Body>) -> Result<Option<St
         return Ok(None);
     }
     let chosen = QueryParams::read(query)?.number("node")?;
-    let Some(chosen) = chosen.filter(|chosen| *chosen != node.id) else {
+    let Some(chosen) = chosen.filter(|chosen| *chosen != node.id.0) else {
         return Ok(None);
     };
-    let Some(url) = node.url(chosen) else {
+    let Some(url) = node.url(NodeId(chosen)) else {
         let message = format!("there is no node {chosen}. Nothing was done");
         return Err(ApiError::new(ErrorKind::NoSuchNode, message));
     };

@@ -21,6 +21,7 @@ use axum::http::{Request, StatusCode};
 use raftwerk_channels::metrics::RangeScrape;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{KeyRange, RangeChange, RangePlan, RangesView};
 use std::sync::Arc;
@@ -39,7 +40,7 @@ fn parse(call: &HttpCall) -> Result<RangeChange, ApiError> {
         )
     })?;
     if let RangeChange::Move { from, .. } = change
-        && !(1..=crate::limits::MAX_NODE_ID).contains(&from)
+        && !(1..=crate::limits::MAX_NODE_ID).contains(&from.0)
     {
         return Err(ApiError::new(ErrorKind::BadNode, "from must be a node ID"));
     }
@@ -185,10 +186,10 @@ pub fn range_advice(node: &LocalNode) -> Vec<String> {
 }
 
 /// The node that leads a range, or 0 if no leader has reported recently.
-pub fn leader_of(node: &LocalNode, range: &KeyRange) -> u64 {
+pub fn leader_of(node: &LocalNode, range: &KeyRange) -> NodeId {
     let has_reported = node.handle.view().report(range.group).is_some();
     let leader = node.peers.groups.get(range.group).leader.borrow().leader;
-    leader.filter(|_| has_reported).unwrap_or(0)
+    leader.filter(|_| has_reported).unwrap_or(NodeId(0))
 }
 
 /// The metrics of each range.
@@ -197,7 +198,7 @@ pub fn range_metrics(node: &LocalNode) -> Vec<RangeScrape> {
         let replica = node.peers.groups.get(range.group).replica();
         RangeScrape {
             name: range.name.clone(),
-            leader: leader_of(node, range),
+            leader: leader_of(node, range).0,
             replica: replica.map(|replica| Arc::clone(&replica.metrics)),
         }
     };

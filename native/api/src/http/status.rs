@@ -101,7 +101,7 @@ pub async fn metrics(
         gauges.extend(left.map(|left| ("certificate_seconds_left", help, left as usize)));
     }
     text(main.local().metrics.render(&Scrape {
-        node: main.node.id,
+        node: main.node.id.0,
         version: etcd.server_version,
         etcd_version: &etcd.version,
         quota: main.node.quota_bytes,

@@ -15,13 +15,13 @@ use crate::service::groups::GroupRouter;
 use crate::service::local_node::LocalNode;
 use futures_util::future::join_all;
 use raftwerk_channels::inbox::PriorityEvent;
-use raftwerk_core::NodeId;
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::comparison::{COMPARISON_LEVEL, GroupMember};
 use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::health::HealthProblem;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::problem::ErrorKind;
 use results::{Misses, describe};
 use serde::{Deserialize, Serialize};
@@ -63,8 +63,8 @@ static HASHING: Semaphore = Semaphore::const_new(1);
 /// Requests the digest of a replica's store at a log index.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct DigestRequest {
-    group: u32,
-    replica: u64,
+    group: GroupId,
+    replica: ReplicaId,
     index: u64,
 }
 
@@ -83,7 +83,7 @@ pub async fn digest(main: &GroupHandle, request: DigestRequest) -> Result<Digest
     };
     let node = &main.node;
     let inbox = if request.group == MAIN {
-        (request.replica == node.id).then(|| Arc::clone(&main.local().inbox))
+        (request.replica == node.id.main_replica()).then(|| Arc::clone(&main.local().inbox))
     } else {
         let settings = node.settings();
         let range = settings.ranges.group(request.group);
@@ -176,7 +176,7 @@ async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
                 .query_event_loop(PriorityEvent::Members)
                 .await
                 .unwrap_or_default();
-            let host = |id| node.peers.groups.node_of(group.number(), NodeId(id));
+            let host = |id| node.peers.groups.node_of(group.number(), id);
             // Prefer the most up-to-date connected voter that has not diverged.
             let successor = members
                 .iter()
@@ -212,7 +212,7 @@ struct Round<'a> {
     forwarder: Forwarder,
     hashing_time: Duration,
     /// The group and node of each replica that did not return a digest.
-    missed: Vec<(u32, u64)>,
+    missed: Vec<(GroupId, NodeId)>,
 }
 
 impl Round<'_> {
@@ -249,7 +249,7 @@ impl Round<'_> {
         let record = |settings: &mut Settings| {
             let divergence = updated();
             settings.diverged.insert(number, divergence);
-            let exists = |group: u32| group == MAIN || settings.ranges.group(group).is_some();
+            let exists = |group: GroupId| group == MAIN || settings.ranges.group(group).is_some();
             settings.diverged.retain(|group, _| exists(*group));
             Ok(())
         };
@@ -273,13 +273,13 @@ impl Round<'_> {
         &mut self,
         group: &GroupHandle,
         members: &[GroupMember],
-    ) -> BTreeMap<u64, u64> {
+    ) -> BTreeMap<ReplicaId, u64> {
         let main = self.main;
         let number = group.number();
         let node = &*main.node;
         let progress = group.local().inbox.progress();
         let located = members.iter().map(|member| {
-            let host = node.peers.groups.node_of(number, NodeId(member.id));
+            let host = node.peers.groups.node_of(number, member.id);
             (member.id, host)
         });
         let replicas = Vec::from_iter(located.filter(|(_, host)| {
@@ -343,7 +343,7 @@ impl Round<'_> {
 /// Waits for a peer's digest for as long as the peer is connected.
 async fn receive(
     node: &LocalNode,
-    peer: u64,
+    peer: NodeId,
     response: impl Future<Output = Result<bytes::Bytes, ApiError>>,
 ) -> Option<Digest> {
     let mut response = pin!(response);

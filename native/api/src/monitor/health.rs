@@ -23,6 +23,7 @@ use raftwerk_node::settings::Alarm;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::client::health::Severity::{Critical, Degraded, Warning};
 use raftwerk_wire::client::health::{HealthProblem, PEER_CONFLICT, PEER_UNREACHABLE};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::newer::LEVEL;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{MAIN, REPLICAS};
@@ -233,7 +234,7 @@ fn other_problems(main: &GroupHandle) -> Vec<HealthProblem> {
     problems
 }
 
-fn alarm_problem((node, alarm): &(u64, Alarm)) -> HealthProblem {
+fn alarm_problem((node, alarm): &(NodeId, Alarm)) -> HealthProblem {
     match alarm {
         Alarm::NoSpace => HealthProblem::nospace_alarm(Some(*node)),
         Alarm::Corrupt => HealthProblem::corrupt_alarm(Some(*node)),

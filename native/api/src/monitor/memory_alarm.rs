@@ -14,6 +14,7 @@ use raftwerk_node::MemoryUsage;
 use raftwerk_node::alarms::{AlarmChange, MemoryAlarm};
 use raftwerk_node::settings::Alarm;
 use raftwerk_wire::client::health::{HealthProblem, Severity};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::MAIN;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -198,9 +199,9 @@ async fn sync_alarm(main: &GroupHandle) {
 /// the next write raises the alarm again.
 async fn disarm_for_removed(main: &GroupHandle) -> Result<(), ApiError> {
     let roster = &main.node.peers.roster;
-    let is_orphaned = |(id, alarm): &(u64, Alarm)| {
+    let is_orphaned = |(id, alarm): &(NodeId, Alarm)| {
         *alarm == Alarm::NoSpace
-            && roster.used_ids().contains(*id)
+            && roster.used_ids().contains(id.0)
             && roster
                 .members()
                 .is_some_and(|members| !members.contains(id))

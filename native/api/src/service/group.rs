@@ -48,6 +48,7 @@ use raftwerk_net::budget::Budget;
 use raftwerk_net::shutdown::{ShutdownPhase, reached};
 use raftwerk_node::access::Secret;
 use raftwerk_peers::groups::LocalReplica;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::ranges::KeyRange;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -75,7 +76,7 @@ pub struct RangeScope {
     pub name: String,
     keys: Keys,
     /// The number of the range's Raft group.
-    number: u32,
+    number: GroupId,
     /// The group replaces one that lost its quorum.
     was_recovered: bool,
     /// Before a watch sends events, a read of `main` brings the users and roles up to date. The
@@ -95,7 +96,7 @@ pub struct RangeScope {
 /// The replica of a group on this node.
 pub struct ReplicaHandle {
     /// The replica's ID within its group.
-    pub id: u64,
+    pub id: ReplicaId,
     pub inbox: Arc<Inbox>,
     pub observer: Arc<Observer>,
     pub metrics: Arc<Metrics>,
@@ -152,8 +153,8 @@ impl GroupHandle {
     }
 
     /// The group number, which is 0 for `main`.
-    pub fn number(&self) -> u32 {
-        self.range.as_ref().map_or(0, |range| range.number)
+    pub fn number(&self) -> GroupId {
+        self.range.as_ref().map_or(GroupId(0), |range| range.number)
     }
 
     /// Whether this handle was created for the range's current bounds.

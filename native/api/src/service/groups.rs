@@ -11,6 +11,7 @@ use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_kv::Keys;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, RangeMap};
 use std::collections::BTreeMap;
@@ -90,7 +91,7 @@ pub(crate) struct GroupRouter {
     pub main: Arc<GroupHandle>,
     pub users: Arc<Users>,
     /// Cached handles, keyed by group number and whether they use a local replica.
-    ranges: Mutex<BTreeMap<(u32, bool), Arc<GroupHandle>>>,
+    ranges: Mutex<BTreeMap<(GroupId, bool), Arc<GroupHandle>>>,
 }
 
 impl GroupRouter {
@@ -141,7 +142,7 @@ impl GroupRouter {
 
     /// The group of a range, if it has a replica on this node, even one that is being added or
     /// removed.
-    pub fn with_replica(&self, number: u32) -> Option<Arc<GroupHandle>> {
+    pub fn with_replica(&self, number: GroupId) -> Option<Arc<GroupHandle>> {
         let group = self.for_range(
             self.node.settings().ranges.group(number)?,
             /* forwarded */ true,
@@ -149,7 +150,7 @@ impl GroupRouter {
         group.has_local_replica().then_some(group)
     }
 
-    fn is_bypassed(&self, number: u32) -> bool {
+    fn is_bypassed(&self, number: GroupId) -> bool {
         self.node.is_diverged(number) || self.node.peers.groups.relay(number).is_some()
     }
 
@@ -217,7 +218,7 @@ impl GroupRouter {
     }
 
     /// The group with this number in `map`, or `main` if there is none.
-    pub fn group_by_number(&self, map: &RangeMap, number: u32) -> Arc<GroupHandle> {
+    pub fn group_by_number(&self, map: &RangeMap, number: GroupId) -> Arc<GroupHandle> {
         let range = map
             .group(number)
             .map(|range| self.for_range(range, /* forwarded */ false));

@@ -20,6 +20,7 @@ use raftwerk_peers::Peers;
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::client::MemberStatus;
 use raftwerk_wire::client::health::HealthProblem;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::LeaderReport;
 use std::collections::BTreeMap;
@@ -30,7 +31,7 @@ use tokio::sync::watch;
 
 /// The state that all groups on this node share.
 pub struct LocalNode {
-    pub id: u64,
+    pub id: NodeId,
     /// The id of the cluster.
     pub cluster: String,
     /// The scheduled backups, if `--backup-dir` is set.
@@ -134,7 +135,7 @@ impl LocalNode {
     }
 
     /// The address of any node.
-    pub fn address(&self, node: u64) -> Option<raftwerk_wire::peer_url::PeerUrl> {
+    pub fn address(&self, node: NodeId) -> Option<raftwerk_wire::peer_url::PeerUrl> {
         if node == self.id {
             Some(self.own_url.clone())
         } else {
@@ -147,7 +148,7 @@ impl LocalNode {
 
     /// The URL that was given when `member` was added, if it is still a member. The URL uses TLS
     /// whenever this node does.
-    fn url_when_added(&self, member: u64) -> Option<PeerUrl> {
+    fn url_when_added(&self, member: NodeId) -> Option<PeerUrl> {
         let mut url = PeerUrl::parse(self.settings().member_urls.get(&member)?).ok()?;
         url.tls |= self.own_url.tls;
         let members = self.peers.roster.members()?;
@@ -155,18 +156,18 @@ impl LocalNode {
     }
 
     /// Whether this node has an open connection to `peer`.
-    pub fn is_connected_to(&self, peer: u64) -> bool {
+    pub fn is_connected_to(&self, peer: NodeId) -> bool {
         let (is_connected, _reason) = self.peers.connection_state(peer);
         is_connected
     }
 
     /// The URL of a node.
-    pub fn url(&self, id: u64) -> Option<String> {
+    pub fn url(&self, id: NodeId) -> Option<String> {
         self.address(id).map(|url| url.to_string())
     }
 
     /// The URL to show for a node. It keeps its host name while [`Self::url`] is an IP address.
-    pub fn published_url(&self, id: u64) -> Option<String> {
+    pub fn published_url(&self, id: NodeId) -> Option<String> {
         let url = self.peers.links.published_url(id);
         url.map(|url| url.to_string()).or_else(|| self.url(id))
     }
@@ -177,8 +178,8 @@ impl LocalNode {
     }
 
     /// Every known node, with its URL.
-    pub fn known_nodes(&self) -> Vec<(u64, String)> {
-        let mut ids: Vec<u64> = self.peers.links.ids().chain([self.id]).collect();
+    pub fn known_nodes(&self) -> Vec<(NodeId, String)> {
+        let mut ids: Vec<NodeId> = self.peers.links.ids().chain([self.id]).collect();
         ids.sort_unstable();
         let known = ids
             .into_iter()
@@ -187,9 +188,9 @@ impl LocalNode {
     }
 
     /// The channel over which streams are proxied to a node.
-    pub fn channel_to(&self, node: u64) -> Arc<Channel> {
+    pub fn channel_to(&self, node: NodeId) -> Arc<Channel> {
         // The pool drops its channels to nodes that are no longer known.
-        let is_known = |other: u64| self.address(other).is_some();
+        let is_known = |other: NodeId| self.address(other).is_some();
         self.pool.channel(node, is_known)
     }
 

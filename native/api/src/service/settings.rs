@@ -10,6 +10,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Change;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::access::AccessError;
+use raftwerk_wire::ids::GroupId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -96,7 +97,7 @@ impl GroupRouter {
 
     /// Writes to the log of the range with this group number that authentication is enabled.
     /// Retries until that succeeds, or the range has been removed.
-    async fn notify(&self, number: u32) {
+    async fn notify(&self, number: GroupId) {
         loop {
             let settings = self.node.settings();
             let Some(range) = settings.ranges.group(number) else {

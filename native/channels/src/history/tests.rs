@@ -2,7 +2,8 @@
 
 use super::*;
 use raftwerk_core::trace::{Cause, Event, Kind};
-use raftwerk_core::{NodeId, Span, Term, Time};
+use raftwerk_core::{Span, Term, Time};
+use raftwerk_wire::ids::ReplicaId;
 use raftwerk_wire::view::EntryView;
 
 const SECOND: u64 = 1_000_000;
@@ -19,7 +20,7 @@ fn report(kind: ReportKind) -> Report {
 
 fn event(term: u64, kind: Kind) -> Report {
     let event = Event {
-        node: NodeId(1),
+        node: ReplicaId(1),
         at: Time(0),
         term: Term(term),
         cause: Cause::Boot,
@@ -74,7 +75,7 @@ fn heartbeats_do_not_evict_a_write() {
     let matched = event(
         1,
         Kind::Matched {
-            peer: NodeId(2),
+            peer: ReplicaId(2),
             to: raftwerk_core::Index(5),
         },
     );

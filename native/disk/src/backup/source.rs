@@ -3,6 +3,7 @@
 use super::{BackupHeader, CopyProgress};
 use raftwerk_kv::Store;
 use raftwerk_node::unapplied::Unapplied;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::RangeMap;
 
 /// An unapplied log entry cannot be decoded.
@@ -77,7 +78,7 @@ impl BackupSource {
     pub fn finish(
         mut self,
         map: &RangeMap,
-        group: u32,
+        group: GroupId,
         header: BackupHeader,
     ) -> (BackupHeader, Store) {
         // Find the bounds within which the saved store is complete. A recovery looks elsewhere for
@@ -134,7 +135,7 @@ pub fn keep_owned_keys(store: &mut Store, owns: impl FnOnce(&[u8]) -> bool, leas
 /// The lowest revision at which a group may be saved. Clients have seen the keys that are migrating
 /// into it at the source group's revisions, which may be far higher than its own.
 #[must_use]
-pub fn min_revision(map: &RangeMap, group: u32) -> u64 {
+pub fn min_revision(map: &RangeMap, group: GroupId) -> u64 {
     map.incoming_migration(group)
         .map_or(0, |migration| migration.revision)
 }

@@ -3,6 +3,7 @@
 use super::*;
 use proptest::prelude::*;
 use raftwerk_kv::{Command, Operation, Put, Request, Store, Transaction};
+use raftwerk_wire::ids::NodeId;
 
 fn store(items: &[(Vec<u8>, Vec<u8>)]) -> Store {
     let mut store = Store::new();
@@ -16,7 +17,7 @@ fn store(items: &[(Vec<u8>, Vec<u8>)]) -> Store {
 fn store_backup(store: &Store, prefix: &[u8]) -> StoreBackup {
     let header = BackupHeader {
         cluster: "feed".to_string(),
-        node: 3,
+        node: NodeId(3),
         ..BackupHeader::default()
     };
     StoreBackup::new(store.clone(), prefix.into(), header, b"{}".to_vec())
@@ -80,7 +81,7 @@ fn backup_holds_keys_revisions_leases_and_users() {
     // A new store is at revision 1, and `sample` does five puts, two of them to the same key.
     assert_eq!(header.revision, 6);
     assert_eq!(header.keys, 4);
-    assert_eq!(header.node, 3);
+    assert_eq!(header.node, NodeId(3));
     assert_eq!(found, store.range(b"", None, 10).items);
     assert_eq!((users, leases), (b"{}".to_vec(), store.leases().collect()));
     // A backup of a prefix has only its keys, and only the lease that one of them is attached to.

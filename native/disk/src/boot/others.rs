@@ -5,13 +5,14 @@
 //! for the case that both are lost. A directory from an older version may have none of these. Then
 //! any known peer address counts as another voter.
 
-use raftwerk_core::{Entry, EntryBody, Index, Members, Membership, NodeId, SnapshotMeta};
+use raftwerk_core::{Entry, EntryBody, Index, Members, Membership, SnapshotMeta};
+use raftwerk_wire::ids::ReplicaId;
 
 /// What is known about the other nodes before the log is read.
 #[derive(Clone, Debug)]
 pub struct OtherNodes {
     /// This node.
-    pub me: NodeId,
+    pub me: ReplicaId,
     /// The newest committed membership in `members.json`.
     pub recorded_membership: Option<Membership>,
     /// Whether the address of any other node is known.
@@ -59,7 +60,7 @@ fn membership_in(entry: &Entry) -> Option<(Index, &Members)> {
 }
 
 /// Whether `me` is the only voter, counting both configurations of a joint consensus.
-fn is_only_voter(me: NodeId, members: &Members) -> bool {
+fn is_only_voter(me: ReplicaId, members: &Members) -> bool {
     let mut all = members.all().into_iter();
     members.is_voter(me) && !all.any(|node| node != me && members.is_voter(node))
 }
@@ -71,8 +72,8 @@ mod tests {
 
     fn members(voters: &[u64], learners: &[u64]) -> Members {
         Members {
-            learners: learners.iter().copied().map(NodeId).collect(),
-            ..Members::of_voters(voters.iter().copied().map(NodeId))
+            learners: learners.iter().copied().map(ReplicaId).collect(),
+            ..Members::of_voters(voters.iter().copied().map(ReplicaId))
         }
     }
 
@@ -109,7 +110,7 @@ mod tests {
 
     /// Node 1's knowledge: the content of `members.json`, and whether it has any peer address.
     fn others(recorded: Option<Membership>, addresses: bool) -> OtherNodes {
-        let me = NodeId(1);
+        let me = ReplicaId(1);
         OtherNodes {
             me,
             recorded_membership: recorded,
@@ -133,7 +134,7 @@ mod tests {
             let recorded = others(Some(membership(3, &[1, 2], NO_LEARNERS)), addresses);
             assert!(!recorded.is_sole_voter(&[], NO_SNAPSHOT));
             let mut joint = members(&[1], &[]);
-            joint.outgoing = vec![NodeId(1), NodeId(2)];
+            joint.outgoing = vec![ReplicaId(1), ReplicaId(2)];
             let leaving = Entry {
                 id: LogId::new(1, 9),
                 body: EntryBody::Membership(joint.into()),

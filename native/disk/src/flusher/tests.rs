@@ -3,11 +3,12 @@
 use super::*;
 use crate::wal::faulty::MemFiles;
 use crate::wal::{MAIN, Sizes};
-use raftwerk_core::{ClusterId, Entries, HardState, NodeId, Term};
+use raftwerk_core::{ClusterId, Entries, HardState, Term};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::record::{FORMAT, FileIdentity, Replica};
 use std::sync::Mutex;
 
-const RANGE: u32 = 7;
+const RANGE: GroupId = GroupId(7);
 const NO_RESERVE: u64 = 0;
 
 const SIZES: Sizes = Sizes {
@@ -25,7 +26,7 @@ fn open(files: &MemFiles) -> Wal<MemFiles> {
     };
     let (mut wal, _) = Wal::open(files.clone(), owner, SIZES).unwrap();
     let replica = Replica {
-        id: 1,
+        id: ReplicaId(1),
         destroyed: false,
     };
     let created = wal.set_replica(RANGE, replica, Vec::new());
@@ -49,7 +50,10 @@ fn write(seq: u64) -> Write {
     }
 }
 
-fn queue(flusher: &Flusher<MemFiles>, group: u32) -> (GroupQueue<MemFiles>, Receiver<DiskReport>) {
+fn queue(
+    flusher: &Flusher<MemFiles>,
+    group: GroupId,
+) -> (GroupQueue<MemFiles>, Receiver<DiskReport>) {
     let (reports, received) = channel();
     let report = move |report| drop(reports.send(report));
     (flusher.queue(group, |_| Ok(()), report), received)

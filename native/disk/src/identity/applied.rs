@@ -11,6 +11,7 @@
 use crate::Progress;
 use crate::wal::{Files, LogFile, MAIN, is_same_file, open_or_create};
 use raftwerk_core::{Index, LogId};
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -29,11 +30,11 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The newest applied entry, by group.
-pub type Applied = BTreeMap<u32, LogId>;
+pub type Applied = BTreeMap<GroupId, LogId>;
 
 /// Encodes a group's record as fixed-width text. The line is written twice, so that corruption can
 /// be detected.
-fn encode(group: u32, applied: LogId) -> String {
+fn encode(group: GroupId, applied: LogId) -> String {
     let term = applied.term.0;
     let index = applied.index.0;
     let line = match group {
@@ -72,21 +73,21 @@ pub fn read(path: &Path) -> Applied {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplicaProgress {
     /// The replica's ID, or 0 in `main`.
-    pub replica: u64,
+    pub replica: ReplicaId,
     pub index: Index,
 }
 
 /// Encodes a range's second record, which older versions skip.
-fn encode_progress(group: u32, ReplicaProgress { replica, index }: ReplicaProgress) -> String {
+fn encode_progress(group: GroupId, ReplicaProgress { replica, index }: ReplicaProgress) -> String {
     format!(
-        "group {group:>10} replica {replica:>20} index {:>20}\n",
-        index.0
+        "group {group:>10} replica {:>20} index {:>20}\n",
+        replica.0, index.0
     )
     .repeat(2)
 }
 
 /// Reads each group's progress from the file, which may be missing.
-pub(crate) fn read_progress(path: &Path) -> BTreeMap<u32, ReplicaProgress> {
+pub(crate) fn read_progress(path: &Path) -> BTreeMap<GroupId, ReplicaProgress> {
     let bytes = std::fs::read(path).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
     let lines = Vec::from_iter(text.split_inclusive('\n'));
@@ -94,13 +95,21 @@ pub(crate) fn read_progress(path: &Path) -> BTreeMap<u32, ReplicaProgress> {
         let mut numbers = pair[0].split_whitespace().skip(1).step_by(2);
         let group = numbers.next()?.parse().ok()?;
         let progress = ReplicaProgress {
-            replica: numbers.next()?.parse().ok()?,
+            replica: ReplicaId(numbers.next()?.parse().ok()?),
             index: Index(numbers.next()?.parse().ok()?),
         };
         (pair.concat() == encode_progress(group, progress)).then_some((group, progress))
     };
     let main = decode(&bytes).remove(&MAIN);
-    let main = main.map(|LogId { index, .. }| (MAIN, ReplicaProgress { replica: 0, index }));
+    let main = main.map(|LogId { index, .. }| {
+        (
+            MAIN,
+            ReplicaProgress {
+                replica: ReplicaId(0),
+                index,
+            },
+        )
+    });
     lines.windows(2).filter_map(record).chain(main).collect()
 }
 
@@ -117,7 +126,7 @@ pub(crate) fn add<F: Files>(data: &F, additional: &Applied) -> io::Result<()> {
 /// The encoded records of all groups, which are always written together.
 #[derive(Debug)]
 pub struct AppliedRecords {
-    lines: BTreeMap<u32, String>,
+    lines: BTreeMap<GroupId, String>,
 }
 
 impl AppliedRecords {
@@ -145,7 +154,7 @@ impl AppliedRecords {
 struct Task {
     /// Records to write.
     applied: Applied,
-    progress: BTreeMap<u32, ReplicaProgress>,
+    progress: BTreeMap<GroupId, ReplicaProgress>,
     /// Whether to exit after writing them.
     is_closed: bool,
 }
@@ -227,7 +236,7 @@ impl AppliedRecorder {
     /// without a leader.
     pub fn tracker(
         self: &Arc<Self>,
-        group: u32,
+        group: GroupId,
         can_reach: impl FnOnce(LogId) -> bool,
     ) -> AppliedTracker {
         AppliedTracker {
@@ -235,7 +244,7 @@ impl AppliedRecorder {
             group,
             recorder: Arc::clone(self),
             replay: None,
-            replica: 0,
+            replica: ReplicaId(0),
         }
     }
 }
@@ -253,9 +262,9 @@ impl Drop for AppliedRecorder {
 pub struct AppliedTracker {
     /// Whether the state machine can catch up to its state before the restart.
     pub can_catch_up: bool,
-    group: u32,
+    group: GroupId,
     /// The ID of a range's replica.
-    replica: u64,
+    replica: ReplicaId,
     recorder: Arc<AppliedRecorder>,
     /// During log replay: the index at which replay ends, and the progress callback.
     replay: Option<(u64, Progress)>,
@@ -276,7 +285,7 @@ impl AppliedTracker {
 
     /// Names the replica whose progress this is.
     #[must_use]
-    pub fn of_replica(self, replica: u64) -> AppliedTracker {
+    pub fn of_replica(self, replica: ReplicaId) -> AppliedTracker {
         AppliedTracker { replica, ..self }
     }
 
@@ -365,10 +374,10 @@ mod tests {
         let path = temp.path().join(APPLIED);
         let mut expected = Applied::new();
         let range = 7;
-        for (group, last_index) in [(range, 5), (MAIN, 9), (MAIN, 123_456)] {
-            let before = expected.insert(group, LogId::new(3, last_index));
-            let mut tracker =
-                AppliedRecorder::start(&path).tracker(group, |found| Some(found) == before);
+        for (group, last_index) in [(range, 5), (MAIN.0, 9), (MAIN.0, 123_456)] {
+            let before = expected.insert(GroupId(group), LogId::new(3, last_index));
+            let mut tracker = AppliedRecorder::start(&path)
+                .tracker(GroupId(group), |found| Some(found) == before);
             assert_eq!(tracker.can_catch_up, before.is_some());
             (1..=last_index).for_each(|index| tracker.set_applied(LogId::new(3, index)));
             drop(tracker);
@@ -376,7 +385,7 @@ mod tests {
         }
         let original = std::fs::read(&path).unwrap();
         let progress = read_progress(&path);
-        assert_eq!(progress[&range].index, Index(5));
+        assert_eq!(progress[&GroupId(range)].index, Index(5));
         for offset in 0..original.len() {
             let mut corrupt = original.clone();
             corrupt[offset] ^= 1;

@@ -8,6 +8,7 @@ use raftwerk_core::{ClusterId, EntryBody};
 use raftwerk_kv::{Command, Payload, Request};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::explain::suspicion;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::view::EntryView;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -29,11 +30,11 @@ pub struct SharedWal {
 #[derive(Clone, Debug, Serialize)]
 pub struct Replica {
     /// The range's group ID.
-    pub group: u32,
+    pub group: GroupId,
     /// The name of the range, if the log or a snapshot of `main` has it.
     pub range: Option<String>,
     /// The replica's ID in that group.
-    pub id: u64,
+    pub id: ReplicaId,
     /// Current term.
     pub term: u64,
     /// The replica that it voted for in this term.
@@ -47,7 +48,7 @@ pub struct Replica {
     /// Its snapshots, the newest first.
     pub snapshots: Vec<Snapshot>,
     /// The node of each replica of the range, according to the range maps in this directory.
-    pub nodes: BTreeMap<u64, u64>,
+    pub nodes: BTreeMap<ReplicaId, NodeId>,
     /// The requested log entries.
     #[serde(skip)]
     pub entries: Vec<EntryView>,
@@ -124,7 +125,7 @@ impl Inspection {
         &mut self,
         path: &Path,
         cluster: ClusterId,
-        group: u32,
+        group: GroupId,
         state: &State,
     ) -> Result<Replica, InspectError> {
         let dir = snapshot_dir_name(group);

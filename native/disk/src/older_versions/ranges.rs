@@ -18,6 +18,7 @@ use crate::wal::{
     segment_name, segment_number, sync_dir,
 };
 use raftwerk_core::{EntryBody, HardState, Index, LogId};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::record::{self, Change, FileIdentity, Replica};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -36,17 +37,17 @@ pub const NESTED_LOG_FLAG: &str = "ranges.json";
 const MARKER: u64 = u64::MAX;
 
 /// The ID of an empty group that every nested log starts with. If it is absent, segments were lost.
-const SENTINEL: u32 = 0;
+const SENTINEL: GroupId = GroupId(0);
 
 /// The group ID of `main` in the nested log.
-const NESTED_MAIN: u32 = u32::MAX;
+const NESTED_MAIN: GroupId = GroupId(u32::MAX);
 
 /// An entry of the nested log.
 #[derive(Serialize, Deserialize)]
 struct Item {
     /// Always 1.
     format: u8,
-    group: u32,
+    group: GroupId,
     applied: Option<LogId>,
     body: Body,
 }
@@ -73,7 +74,7 @@ pub struct Nested {
     /// The data loss that prevents conversion, if any. A corrupt record is reported in `log.end`.
     pub lost: Option<&'static str>,
     /// Each group's last applied entry.
-    applied: BTreeMap<u32, LogId>,
+    applied: BTreeMap<GroupId, LogId>,
 }
 
 /// Whether a data directory has a nested log, or should have one.
@@ -241,7 +242,7 @@ fn read<F: Files>(root: &F, log: &F, nested_dir: &F) -> Result<Nested, WalError>
 }
 
 /// Replays the items in the outer log's entries. Returns the groups and their last applied entries.
-fn replay(outer: &State) -> Option<(Groups, BTreeMap<u32, LogId>)> {
+fn replay(outer: &State) -> Option<(Groups, BTreeMap<GroupId, LogId>)> {
     let mut groups = Groups::new();
     let mut applied = BTreeMap::new();
     for entry in &outer.entries {

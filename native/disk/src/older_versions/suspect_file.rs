@@ -5,7 +5,8 @@
 //! it into the WAL and deletes it.
 
 use crate::wal::{Files, LogFile, State, WalError, io_error, sync_dir};
-use raftwerk_core::{HardState, Index, NodeId, Suspicion, Term};
+use raftwerk_core::{HardState, Index, Suspicion, Term};
+use raftwerk_wire::ids::ReplicaId;
 use raftwerk_wire::newer::NewerVersionError;
 use raftwerk_wire::record::checksum;
 
@@ -161,7 +162,7 @@ impl SuspectRecord {
             },
             hard_state: HardState {
                 term: Term(word(3)),
-                vote: (flags & HAS_VOTE != 0).then_some(NodeId(word(4))),
+                vote: (flags & HAS_VOTE != 0).then_some(ReplicaId(word(4))),
             },
             is_truncated: flags & IS_TRUNCATED != 0,
         })
@@ -195,7 +196,7 @@ mod tests {
             to,
             since: Term(1 << 40),
         };
-        for (to, vote) in [(None, None), (Some(Index(u64::MAX)), Some(NodeId(3)))] {
+        for (to, vote) in [(None, None), (Some(Index(u64::MAX)), Some(ReplicaId(3)))] {
             let contents = SuspectRecord {
                 suspicion: suspicion(to),
                 hard_state: HardState {

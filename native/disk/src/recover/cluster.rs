@@ -9,11 +9,12 @@ use super::plan::{Planner, Role, complete_keys};
 use crate::backup::CopyProgress;
 use crate::wal::MAIN;
 use raftwerk_kv::{KeyValue, Keys, Store, StoreError};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::{MigrationEvent, MigrationPhase, RangeMap};
 use std::collections::BTreeMap;
 
 /// The surviving stores, by group ID.
-pub type Stores = BTreeMap<u32, Store>;
+pub type Stores = BTreeMap<GroupId, Store>;
 
 /// Moves keys between the stores so that they match the range map, and ends any key migration in
 /// progress. Returns a message for each possible loss.
@@ -89,7 +90,7 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
 /// are migrating out of this store stay staged in it.
 fn rebuild(
     map: &RangeMap,
-    group: u32,
+    group: GroupId,
     store: Option<&mut Store>,
     donor: Option<&(Role, Store)>,
     keeps_outgoing_keys: bool,

@@ -7,13 +7,14 @@ use crate::snapshots::directory::{SnapshotDir, SnapshotError};
 use crate::wal::inspect::ReadOnly;
 use crate::wal::{DirFiles, MAIN, State};
 use raftwerk_core::{
-    ClusterId, Entry, EntryBody, HardState, Index, LogId, Members, Membership, NodeId,
-    SnapshotMeta, Term, Write, WriteSeq,
+    ClusterId, Entry, EntryBody, HardState, Index, LogId, Members, Membership, SnapshotMeta, Term,
+    Write, WriteSeq,
 };
 use raftwerk_kv::{Command, CommandResult, Request, Store};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::entries;
 use raftwerk_wire::explain::suspicion;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::snapshot::set_length_and_hash;
 use std::io;
 use std::path::Path;
@@ -31,7 +32,7 @@ pub struct GroupState {
     /// A message for each loss of acknowledged data.
     pub(super) lost: Vec<String>,
     /// The replica's ID, for a range.
-    pub(super) replica: u64,
+    pub(super) replica: ReplicaId,
     term: Term,
 }
 
@@ -40,7 +41,7 @@ impl GroupState {
     pub(super) fn read(
         path: &Path,
         cluster: ClusterId,
-        group: u32,
+        group: GroupId,
         log: &State,
     ) -> Result<GroupState, RecoverError> {
         // Start with the entries that an earlier start found to be lost to corruption, if any.
@@ -117,8 +118,8 @@ impl GroupState {
         &mut self,
         path: &Path,
         cluster: ClusterId,
-        group: u32,
-        member: NodeId,
+        group: GroupId,
+        member: ReplicaId,
         next_revision: impl Fn(u64) -> u64,
     ) -> io::Result<Write> {
         self.store.skip_to(next_revision(self.store.revision()));

@@ -8,6 +8,7 @@
 use super::plan::SavedStore;
 use crate::backup::{BackupError, Digest, Sha256};
 use raftwerk_kv::{Copies, Keys, Lease, Payload};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::{RangeMap, RangesView};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ pub struct LeaseCopies {
     /// The current leases of the other groups.
     pub leases: Vec<Lease>,
     /// Groups that are down too, and may be recovered from the same backup.
-    pub unavailable: Vec<u32>,
+    pub unavailable: Vec<GroupId>,
 }
 
 impl LeaseCopies {
@@ -29,8 +30,8 @@ impl LeaseCopies {
     /// have would make the lease impossible to renew.
     pub async fn collect(
         view: &RangesView,
-        group: u32,
-        mut leases_of: impl AsyncFnMut(u32) -> Vec<Lease>,
+        group: GroupId,
+        mut leases_of: impl AsyncFnMut(GroupId) -> Vec<Lease>,
     ) -> LeaseCopies {
         // Visit every range, then `main`.
         let mut copies = LeaseCopies::default();
@@ -55,7 +56,7 @@ impl LeaseCopies {
 
     /// Returns the `saved` leases of `group`, updated to list their copies in other groups.
     #[must_use]
-    pub fn relink(&self, map: &RangeMap, group: u32, saved: Vec<Lease>) -> Vec<Lease> {
+    pub fn relink(&self, map: &RangeMap, group: GroupId, saved: Vec<Lease>) -> Vec<Lease> {
         let mut leases = NewLeases::new(map, group, self);
         saved.into_iter().for_each(|lease| leases.add_saved(lease));
         leases.finish()
@@ -65,7 +66,7 @@ impl LeaseCopies {
 /// Collects the leases of a recovered group, and links each with its copies.
 pub(super) struct NewLeases<'a> {
     map: &'a RangeMap,
-    group: u32,
+    group: GroupId,
     copies: &'a LeaseCopies,
     by_id: BTreeMap<i64, Candidates>,
 }
@@ -82,7 +83,7 @@ struct Candidates {
 }
 
 impl<'a> NewLeases<'a> {
-    pub fn new(map: &'a RangeMap, group: u32, copies: &'a LeaseCopies) -> Self {
+    pub fn new(map: &'a RangeMap, group: GroupId, copies: &'a LeaseCopies) -> Self {
         let mut by_id = BTreeMap::<i64, Candidates>::new();
         for lease in &copies.leases {
             // A lease lists each group that has a copy by one key of that group (an anchor).
@@ -152,7 +153,7 @@ impl<'a> NewLeases<'a> {
             }
             // Another group that is down will get a copy too, if it is recovered from the same
             // backup and either owns one of the lease's keys or receives its renewals.
-            let will_get_copy = |group: &&u32| {
+            let will_get_copy = |group: &&GroupId| {
                 renewal_group == Some(**group)
                     || lease_and_group_of_other_keys.contains(&(lease.id, **group))
             };

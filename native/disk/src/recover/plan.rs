@@ -6,6 +6,7 @@
 use super::leases::{LeaseCopies, NewLeases};
 use crate::backup::{BackupError, BackupHeader, CopyProgress};
 use raftwerk_kv::{KeyValue, Keys, Lease, Payload, Store};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::{DNS_PREFIX, KeyMigration, KeyRange, RangeMap, range_keys, subtract};
 use std::collections::VecDeque;
 use std::io;
@@ -49,7 +50,7 @@ impl SavedStore for Store {
 /// The saved stores that are available for one group.
 pub struct Planner<'a, S> {
     map: &'a RangeMap,
-    group: u32,
+    group: GroupId,
     sources: Vec<Source<'a, S>>,
     /// The key intervals for which no other group's store (a donor) is needed.
     complete_intervals: Vec<Keys>,
@@ -94,7 +95,7 @@ pub struct Plan<'a, S> {
 impl<'a, S: SavedStore> Planner<'a, S> {
     /// A planner for a group of this map.
     #[must_use]
-    pub fn new(map: &'a RangeMap, group: u32) -> Self {
+    pub fn new(map: &'a RangeMap, group: GroupId) -> Self {
         Planner {
             map,
             group,
@@ -416,7 +417,7 @@ impl<S: SavedStore> Source<'_, S> {
 
 /// The key intervals that the map assigns to a group.
 #[must_use]
-pub fn owned_keys(map: &RangeMap, group: u32) -> Vec<Keys> {
+pub fn owned_keys(map: &RangeMap, group: GroupId) -> Vec<Keys> {
     let keys = |range: &KeyRange| range_keys(&range.from, &range.to);
     match map.group(group) {
         Some(range) => keys(range),
@@ -431,7 +432,7 @@ pub fn owned_keys(map: &RangeMap, group: u32) -> Vec<Keys> {
 /// The intervals in which a stopped replica of `group` is sure to have every key. The replica has
 /// finished the migrations up to ID `last_finished`, and lacks the keys that later ones brought in.
 #[must_use]
-pub fn complete_keys(map: &RangeMap, group: u32, last_finished: u64) -> Vec<Keys> {
+pub fn complete_keys(map: &RangeMap, group: GroupId, last_finished: u64) -> Vec<Keys> {
     // Case 1: the replica missed a migration that has ended (`received` is the ID of the last one
     // into this range). The map no longer says which keys it moved, so any key may be missing.
     if map

@@ -8,13 +8,14 @@ use raftwerk_kv::{
     Transaction,
 };
 use raftwerk_node::unapplied::Unapplied;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::{
     KeyMigration, KeyRange, MigrationEvent, MigrationPhase, RangeMap, range_keys,
 };
 
 // The group IDs of the two ranges in `split_map`.
-const SOURCE: u32 = 1;
-const TARGET: u32 = 2;
+const SOURCE: GroupId = GroupId(1);
+const TARGET: GroupId = GroupId(2);
 
 /// An arbitrary mark: the number that all copies of one lease have in common.
 const MARK: u64 = 5;
@@ -26,7 +27,7 @@ fn record(map: &mut RangeMap, progress: MigrationEvent) {
 /// Runs [`reconcile`] on these stores in place, and returns its loss messages.
 fn reconcile_stores<const N: usize>(
     map: &mut RangeMap,
-    stores: [(u32, &mut Store); N],
+    stores: [(GroupId, &mut Store); N],
 ) -> Vec<String> {
     let mut all = Stores::from_iter(
         stores

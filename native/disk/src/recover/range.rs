@@ -8,6 +8,7 @@ use super::LeaseCopies;
 use super::plan::{Plan, Planner, SavedStore};
 use crate::backup::{BackupHeader, best_survivor};
 use raftwerk_kv::{Keys, Lease};
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::{KeyMigration, KeyRange, RangeMap, RangesView};
 
 /// The data that the operator has chosen to restore.
@@ -23,9 +24,9 @@ pub enum RecoverySource<B> {
 /// A possible data loss, which the operator must accept.
 pub enum Loss<'a> {
     /// The replica on this node cannot be saved, for this reason.
-    Unsaved(u64, &'a str),
+    Unsaved(NodeId, &'a str),
     /// The log on this node has lost entries, as described.
-    Corrupt(u64, &'a str),
+    Corrupt(NodeId, &'a str),
     /// Keys in these intervals may be missing or outdated, and deleted keys may reappear.
     Missing(&'a [Keys]),
 }
@@ -69,10 +70,10 @@ pub trait Driver {
     type Error;
 
     /// The node IDs of the cluster.
-    async fn members(&mut self) -> Result<Vec<u64>, Self::Error>;
+    async fn members(&mut self) -> Result<Vec<NodeId>, Self::Error>;
 
     /// Probes a member that the view reports as down.
-    async fn is_running(&mut self, node: u64) -> bool;
+    async fn is_running(&mut self, node: NodeId) -> bool;
 
     /// Tells the operator what will be restored.
     async fn announce(
@@ -84,7 +85,7 @@ pub trait Driver {
     }
 
     /// The shared leases on any replica of a group; none if they cannot be read.
-    async fn shared_leases(&mut self, group: u32) -> Vec<Lease>;
+    async fn shared_leases(&mut self, group: GroupId) -> Vec<Lease>;
 
     /// Waits for the operator's confirmation.
     async fn confirm(&mut self) -> Result<(), Self::Error>;
@@ -96,7 +97,7 @@ pub trait Driver {
     /// range being recovered. If `source_of` is given, it is that of the migration's source group.
     async fn save(
         &mut self,
-        node: u64,
+        node: NodeId,
         source_of: Option<&KeyMigration>,
     ) -> Result<Saved<Self::File>, Self::Error>;
 
@@ -149,7 +150,7 @@ pub async fn recover<D: Driver>(
         RecoverySource::Survivors => {}
     }
     driver.announce(&planner, !survivors.is_empty()).await?;
-    let leases_of = async |group: u32| driver.shared_leases(group).await;
+    let leases_of = async |group: GroupId| driver.shared_leases(group).await;
     let copies = LeaseCopies::collect(view, range.group, leases_of).await;
     driver.confirm().await?;
 
@@ -201,7 +202,7 @@ async fn survivors<D: Driver>(
     driver: &mut D,
     view: &RangesView,
     range: &KeyRange,
-) -> Result<Vec<u64>, RangeRecoveryError<D::Error>> {
+) -> Result<Vec<NodeId>, RangeRecoveryError<D::Error>> {
     // An interrupted recovery has already replaced the group, so no old replica is left.
     if view.awaits_keys(range) {
         return Ok(Vec::new());
@@ -219,7 +220,7 @@ async fn survivors<D: Driver>(
     view.recover(range)
         .map_err(|err| RangeRecoveryError::<D::Error>::Rejected(err.to_string()))?;
     let members = driver.members().await?.into_iter();
-    let (alive, down): (Vec<u64>, Vec<u64>) = members
+    let (alive, down): (Vec<NodeId>, Vec<NodeId>) = members
         .filter(|node| range.replica_on(*node).is_some())
         .partition(|node| view.health(*node).is_alive());
     for node in down {

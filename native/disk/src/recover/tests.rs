@@ -3,12 +3,13 @@
 use super::*;
 use raftwerk_core::{Entry, EntryBody, HardState, LogId, Term, Write, WriteSeq};
 use raftwerk_kv::{Command, Request};
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 
 const OLD: ClusterId = ClusterId(0xfeed);
 
 /// Creates the data directory of node 2 in a three-node cluster, with this many puts in its log.
 fn survivor(path: &Path, keys: u64) {
-    let members = Members::of_voters([1, 2, 3].map(NodeId));
+    let members = Members::of_voters([1, 2, 3].map(ReplicaId));
     let command = |index: u64| Entry {
         id: LogId::new(3, index),
         body: EntryBody::Command(
@@ -46,9 +47,9 @@ fn survivor(path: &Path, keys: u64) {
     dir.write_identity(&Identity {
         format: FORMAT,
         cluster: format!("{:032x}", OLD.0),
-        node: 2,
+        node: NodeId(2),
         disk: format!("{:016x}", 5),
-        initial_members: vec![1, 2, 3],
+        initial_members: vec![NodeId(1), NodeId(2), NodeId(3)],
     })
     .unwrap();
 }
@@ -89,7 +90,7 @@ fn survivor_becomes_single_node_cluster_with_all_data() {
     // The log has a membership entry, and one entry per key.
     assert_eq!(found.main.last, LogId::new(3, 10));
     assert!(found.losses().is_empty());
-    assert_eq!(found.members.all(), [1, 2, 3].map(NodeId));
+    assert_eq!(found.members.all(), [1, 2, 3].map(ReplicaId));
     let mut store = found.main.store.clone();
     let revision = found.create_cluster(ClusterId(7)).unwrap();
     // The revision jumps far ahead, beyond any that clients of the old cluster have seen.
@@ -101,13 +102,13 @@ fn survivor_becomes_single_node_cluster_with_all_data() {
         (recovered.main.store == store, recovered.main.last),
         (true, LogId::new(3, 10))
     );
-    assert_eq!(recovered.members.all(), [NodeId(2)]);
+    assert_eq!(recovered.members.all(), [ReplicaId(2)]);
     assert_eq!(
         (
             &*recovered.identity.cluster,
             &recovered.identity.initial_members[..]
         ),
-        (&*format!("{:032x}", 7), &[2][..])
+        (&*format!("{:032x}", 7), &[NodeId(2)][..])
     );
     drop(recovered);
     assert_eq!(

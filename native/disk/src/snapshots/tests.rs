@@ -6,8 +6,9 @@ use super::*;
 use crate::limits::RESERVE_BYTES;
 use crate::wal::State;
 use crate::wal::faulty::{Crash, MemFiles};
-use raftwerk_core::{ClusterId, Index, Members, Membership, NodeId, Term};
+use raftwerk_core::{ClusterId, Index, Members, Membership, Term};
 use raftwerk_kv::{Command, Request};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::snapshot::set_length_and_hash;
 use std::sync::mpsc::Receiver as Reports;
 use std::time::Duration;
@@ -33,7 +34,7 @@ fn snapshot(term: u64, index: u64) -> (SnapshotMeta, Vec<u8>) {
         last: LogId::new(term, index),
         membership: Membership {
             id: LogId::new(0, 1),
-            members: Members::of_voters((1..=3).map(NodeId)),
+            members: Members::of_voters((1..=3).map(ReplicaId)),
         },
         ..SnapshotMeta::default()
     };
@@ -333,7 +334,7 @@ fn snapshot_write_is_atomic() {
 }
 
 /// The node that sends the chunks.
-const SENDER: u64 = 2;
+const SENDER: NodeId = NodeId(2);
 
 /// Forwards the snapshot thread's reports and acknowledgments to the test.
 struct TestObserver(Sender<SnapshotEvent>, Sender<ChunkAck>);
@@ -343,7 +344,7 @@ impl SnapshotObserver for TestObserver {
         let _ = self.0.send(report);
     }
 
-    fn acknowledge(&self, to: u64, ack: ChunkAck) {
+    fn acknowledge(&self, to: NodeId, ack: ChunkAck) {
         assert_eq!(to, SENDER);
         let _ = self.1.send(ack);
     }
@@ -403,7 +404,7 @@ impl Harness {
         self.snapshots.chunks().push(
             SENDER,
             Chunk {
-                group: 0,
+                group: GroupId(0),
                 lane: lane(term),
                 meta: meta.clone(),
                 offset: offset as u64,

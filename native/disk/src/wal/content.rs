@@ -12,13 +12,14 @@ use super::evicted::Evicted;
 use super::{Groups, MAIN, State};
 use crate::limits::{COPY_BYTES, EVICTION_BYTES};
 use raftwerk_core::{Entry, Index};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::record::{Change, GroupState, Record};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The state that results from replaying all records.
 #[derive(Clone, Debug)]
 pub(super) struct Content {
-    groups: BTreeMap<u32, Group>,
+    groups: BTreeMap<GroupId, Group>,
     /// Oldest first.
     segments: VecDeque<SegmentInfo>,
 }
@@ -49,12 +50,12 @@ struct SegmentInfo {
     /// For each group, the index after which all its entries are in this segment or a newer one. If
     /// older segments hold entries 1 to 5 and this one starts with 6, the index is 5. A replica
     /// that was created after this segment was started is absent.
-    starts_after: BTreeMap<u32, Index>,
+    starts_after: BTreeMap<GroupId, Index>,
 }
 
 /// A group whose entries keep the oldest segment from being deleted.
 pub(super) struct PinningGroup {
-    pub group: u32,
+    pub group: GroupId,
     /// Whether its entries can be copied to the newest segment. They must all be in memory, and
     /// take at most [`COPY_BYTES`].
     pub can_be_copied: bool,
@@ -71,12 +72,12 @@ impl Default for Content {
 
 impl Content {
     /// The state of a group, if it ever had a replica on this node.
-    pub fn state(&self, group: u32) -> Option<&State> {
+    pub fn state(&self, group: GroupId) -> Option<&State> {
         self.groups.get(&group).map(|group| &group.state)
     }
 
     /// The states of all groups.
-    pub fn states(&self) -> impl Iterator<Item = (u32, &State)> {
+    pub fn states(&self) -> impl Iterator<Item = (GroupId, &State)> {
         let groups = self.groups.iter();
         groups.map(|(id, group)| (*id, &group.state))
     }
@@ -171,7 +172,7 @@ impl Content {
     }
 
     /// Replays a change to one group. Returns false if it does not fit that group's log.
-    fn apply_change(&mut self, record: u64, group_id: u32, change: Change) -> bool {
+    fn apply_change(&mut self, record: u64, group_id: GroupId, change: Change) -> bool {
         let installed_snapshot = change.after;
         let cut_from = change.cut_from;
         let appended_bytes = size(&change.append);
@@ -210,7 +211,7 @@ impl Content {
 
     /// Replays a copy of a group's old entries, which was written so that their original segments
     /// can be deleted. Returns false if the entries do not fit the log.
-    fn apply_copy(&mut self, group_id: u32, entries: Vec<Entry>) -> bool {
+    fn apply_copy(&mut self, group_id: GroupId, entries: Vec<Entry>) -> bool {
         let (Some(group), Some(first_copied), Some(last_copied)) = (
             self.groups.get_mut(&group_id),
             entries.first(),
@@ -241,7 +242,7 @@ impl Content {
 
     /// In every segment, updates the index after which all of the group's entries are in that
     /// segment or a newer one.
-    fn update_segment_starts(&mut self, group: u32, update: impl Fn(Index) -> Index) {
+    fn update_segment_starts(&mut self, group: GroupId, update: impl Fn(Index) -> Index) {
         let segments = self.segments.iter_mut();
         for after in segments.filter_map(|segment| segment.starts_after.get_mut(&group)) {
             *after = update(*after);
@@ -249,7 +250,7 @@ impl Content {
     }
 
     /// Drops a group's entries up to `covered`, which a durable snapshot includes.
-    pub fn trim(&mut self, group: u32, covered: Index) {
+    pub fn trim(&mut self, group: GroupId, covered: Index) {
         if let Some(Group {
             state,
             bytes,
@@ -270,7 +271,7 @@ impl Content {
     ///
     /// The WAL needs entries in memory only to copy them to a newer segment, and never copies a log
     /// of more than [`COPY_BYTES`]. So just over that size is kept.
-    pub fn evict(&mut self, group: u32) {
+    pub fn evict(&mut self, group: GroupId) {
         let is_large = |group: &&mut Group| group.bytes > COPY_BYTES + EVICTION_BYTES;
         let Some(group) = self.groups.get_mut(&group).filter(is_large) else {
             return;
@@ -305,7 +306,7 @@ impl Content {
 
     /// Returns a group that keeps (pins) the oldest segment from being deleted, because it has
     /// entries that are neither in a newer segment nor covered by a snapshot.
-    fn group_needing_oldest(&self) -> Option<u32> {
+    fn group_needing_oldest(&self) -> Option<GroupId> {
         // If the second segment starts after a group's entry 5, its entries up to 5 are only in the
         // oldest segment. They are needed unless a snapshot covers them.
         let second_oldest = self.segments.get(1)?;
@@ -337,7 +338,7 @@ impl Content {
     }
 
     /// The entries of a group that are not in the newest segment.
-    pub fn before_newest_segment(&self, group: u32) -> &[Entry] {
+    pub fn before_newest_segment(&self, group: GroupId) -> &[Entry] {
         let entries = &self.groups[&group].state.entries;
         let starts_after = self
             .segments

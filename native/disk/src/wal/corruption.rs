@@ -20,6 +20,7 @@ use super::scan::{Corruption, Scan, first_record, is_known_synced, is_same_wal, 
 use super::segment::Segment;
 use super::{Groups, State, end_after};
 use crate::older_versions;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::record::{
     self, Change, FORMAT, GroupState, HEADER_BYTES, Header, Record, RecordKind,
 };
@@ -92,7 +93,7 @@ fn scan_after_corruption<F>(
     corruption: &Corruption,
     first_lost_record: u64,
     salvage: &mut Option<Salvage>,
-) -> Option<BTreeMap<u32, GroupState>> {
+) -> Option<BTreeMap<GroupId, GroupState>> {
     let corrupt_segment = segments.get(corruption.segment)?;
     let stored_owner = first_record(&corrupt_segment.bytes).and_then(record::read_identity);
     let mut tail = TailScan {
@@ -146,7 +147,7 @@ struct TailScan<'a, 'b> {
     first_unresolved_loss: Option<u64>,
     /// Each group's latest known term, vote and last index (its head). They may be outdated while a
     /// loss is unresolved.
-    heads: BTreeMap<u32, GroupState>,
+    heads: BTreeMap<GroupId, GroupState>,
 }
 
 impl TailScan<'_, '_> {
@@ -273,7 +274,7 @@ impl TailScan<'_, '_> {
         }
     }
 
-    fn track_change(&mut self, group: u32, change: &Change) {
+    fn track_change(&mut self, group: GroupId, change: &Change) {
         let head = self.heads.entry(group).or_default();
         head.group = group;
         head.record = self.next_record;

@@ -2,6 +2,7 @@
 
 use super::content::Content;
 use raftwerk_core::Entry;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::record::{
     self, Change, FileIdentity, FileStart, GroupState, Record, RecordKind,
 };
@@ -83,7 +84,7 @@ impl Encoder {
     /// prefix of them, which is safe because the write is acknowledged only when all are durable.
     pub fn change<'a>(
         &mut self,
-        group: u32,
+        group: GroupId,
         mut change: Change,
         entries: impl Iterator<Item = &'a Entry>,
     ) {
@@ -105,7 +106,7 @@ impl Encoder {
     /// Replay prepends each chunk to the entries that it already has, and rejects gaps. So the
     /// chunks are written newest first: entries 1 to 6 may become the records `[5, 6]`, `[3, 4]`,
     /// `[1, 2]`.
-    pub fn copy(&mut self, group: u32, entries: &[Entry]) {
+    pub fn copy(&mut self, group: GroupId, entries: &[Entry]) {
         let mut newest_first = entries.iter().rev().peekable();
         while newest_first.peek().is_some() {
             let mut entries = take_chunk(&mut newest_first);

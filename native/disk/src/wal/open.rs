@@ -10,6 +10,7 @@ use super::{
     watermark,
 };
 use crate::older_versions;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::record::FileIdentity;
 use std::collections::BTreeMap;
 
@@ -32,7 +33,7 @@ impl<F: Files> Wal<F> {
         identity: FileIdentity,
         sizes: Sizes,
         covered: Option<Coverage>,
-        fatal_loss: impl FnOnce(&BTreeMap<u32, &State>, bool) -> Option<String>,
+        fatal_loss: impl FnOnce(&BTreeMap<GroupId, &State>, bool) -> Option<String>,
     ) -> Result<(Wal<F>, Option<TornTail>), WalError> {
         let mut recovered = read(&files, Some(identity))?;
         // Corruption, or an older version's `suspect` file, requires rewriting the whole WAL.

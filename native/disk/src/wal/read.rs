@@ -8,7 +8,8 @@ use super::scan::{Corruption, LogEnd, Scan, ScanError, first_record};
 use super::segment::{Segment, read_segments};
 use super::{Coverage, Files, Groups, MAIN, WalError, corruption, names, watermark};
 use crate::older_versions::suspect_file::SuspectFile;
-use raftwerk_core::{ClusterId, NodeId};
+use raftwerk_core::ClusterId;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::record::{self, FORMAT, FileIdentity, FileStart};
 
 /// An unacknowledged write that a crash interrupted.

@@ -7,6 +7,7 @@ use super::segment::{save_corrupt_copy, segment_number};
 use super::{Files, LogFile, State, Wal, WalError, io_error, names, sync_dir};
 use raftwerk_core::{Entry, HardState, Index, LogId, Suspicion};
 use raftwerk_wire::entries;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::record::{Change, Record, Replica};
 
 /// A change that makes a group's log consistent with its snapshots at startup.
@@ -24,7 +25,7 @@ impl<F: Files> Wal<F> {
     /// Replaces this node's replica of a group with a new one, whose log starts with `append`.
     pub fn set_replica(
         &mut self,
-        group: u32,
+        group: GroupId,
         replica: Replica,
         append: Vec<Entry>,
     ) -> Result<(), WalError> {
@@ -40,14 +41,14 @@ impl<F: Files> Wal<F> {
     }
 
     /// Records that a group has recovered all the entries that it lost to corruption.
-    pub fn clear_suspicion(&mut self, group: u32) -> Result<(), WalError> {
+    pub fn clear_suspicion(&mut self, group: GroupId) -> Result<(), WalError> {
         let replica = self.group(group).replica;
         self.write_replica(group, replica, None, Change::default())
     }
 
     /// Repairs a group's log and returns its new state. If that loses entries, their range is
     /// recorded in the group's `suspicion`, and the segments are first saved as `damaged-*` files.
-    pub fn repair(&mut self, group: u32, repair: Repair) -> Result<State, WalError> {
+    pub fn repair(&mut self, group: GroupId, repair: Repair) -> Result<State, WalError> {
         let state = self.group(group);
         let mut change = Change::default();
         let suspicion = match repair {
@@ -79,7 +80,7 @@ impl<F: Files> Wal<F> {
 
     fn write_replica(
         &mut self,
-        group: u32,
+        group: GroupId,
         replica: Replica,
         suspicion: Option<Suspicion>,
         change: Change,

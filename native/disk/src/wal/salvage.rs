@@ -12,16 +12,17 @@
 use super::State;
 use super::content::Content;
 use raftwerk_core::{Index, LogId};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::record::{Change, GroupState, Record};
 use std::collections::BTreeMap;
 
 /// Returns the last index in a group's newest verified snapshot, or 0.
-pub type Coverage<'a> = &'a dyn Fn(u32) -> Index;
+pub type Coverage<'a> = &'a dyn Fn(GroupId) -> Index;
 
 /// The logs of all groups, during the scan that follows a corrupt record.
 pub(super) struct Salvage<'a> {
     covered: Coverage<'a>,
-    logs: BTreeMap<u32, Log>,
+    logs: BTreeMap<GroupId, Log>,
 }
 
 #[derive(Default)]
@@ -45,7 +46,7 @@ enum Continuity {
 impl<'a> Salvage<'a> {
     /// Starts at the first gap, which follows `intact`.
     pub fn new(intact: &Content, covered: Coverage<'a>) -> Salvage<'a> {
-        let log = |((group, state), head): ((u32, &State), GroupState)| {
+        let log = |((group, state), head): ((GroupId, &State), GroupState)| {
             let log = Log {
                 state: state.clone(),
                 record: head.record,
@@ -66,7 +67,7 @@ impl<'a> Salvage<'a> {
     }
 
     /// Handles a seal or segment header after which the `heads` of all groups are known.
-    pub fn on_heads(&mut self, heads: &BTreeMap<u32, GroupState>) {
+    pub fn on_heads(&mut self, heads: &BTreeMap<GroupId, GroupState>) {
         for (group, head) in heads {
             let log = self.logs.entry(*group).or_default();
             if log.state.replica != head.replica {
@@ -112,7 +113,7 @@ impl<'a> Salvage<'a> {
         }
     }
 
-    fn on_change(&mut self, number: u64, group: u32, mut change: Change) {
+    fn on_change(&mut self, number: u64, group: GroupId, mut change: Change) {
         let log = self.logs.entry(group).or_default();
         if change.after.is_some() {
             // An installed snapshot replaces the whole log.
@@ -137,7 +138,7 @@ impl<'a> Salvage<'a> {
     }
 
     /// Returns each group's log, and whether it has all its entries.
-    pub fn finish(self) -> impl Iterator<Item = (u32, State, bool)> {
+    pub fn finish(self) -> impl Iterator<Item = (GroupId, State, bool)> {
         let logs = self.logs.into_iter();
         logs.map(|(group, log)| (group, log.state, log.continuity == Continuity::Complete))
     }

@@ -1,14 +1,15 @@
 //! The persistent Raft state of one group.
 
 use raftwerk_core::{Entry, HardState, Index, LogId, Suspicion};
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::record::{Change, GroupState, Replica};
 use std::collections::BTreeMap;
 
 /// The ID of the `main` group, which every node has.
-pub const MAIN: u32 = 0;
+pub const MAIN: GroupId = GroupId(0);
 
 /// Group states by group ID. Always contains [`MAIN`].
-pub type Groups = BTreeMap<u32, State>;
+pub type Groups = BTreeMap<GroupId, State>;
 
 /// A group's term, vote and uncompacted log entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,7 +58,7 @@ impl State {
     }
 
     /// Summarizes this state. `record` is the number of the last record that changed it.
-    pub(super) fn head(&self, group: u32, record: u64) -> GroupState {
+    pub(super) fn head(&self, group: GroupId, record: u64) -> GroupState {
         GroupState {
             group,
             replica: self.replica,

@@ -3,9 +3,8 @@
 use super::faulty::{Crash, MemFiles};
 use super::{Files, MAIN, Sizes, State, TornTail, WATERMARK, Wal, WalError};
 use proptest::prelude::*;
-use raftwerk_core::{
-    ClusterId, Entry, EntryBody, HardState, Index, LogId, NodeId, Term, Write, WriteSeq,
-};
+use raftwerk_core::{ClusterId, Entry, EntryBody, HardState, Index, LogId, Term, Write, WriteSeq};
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::record::{FORMAT, FileIdentity, Header};
 
 const OWNER: FileIdentity = FileIdentity {
@@ -39,7 +38,7 @@ fn write(term: Option<u64>, cut: Option<u64>, append: Vec<Entry>) -> Write {
         install: None,
         hard_state: term.map(|term| HardState {
             term: Term(term),
-            vote: Some(NodeId(term % 3 + 1)),
+            vote: Some(ReplicaId(term % 3 + 1)),
         }),
         cut_from: cut.map(Index),
         append: append.into(),

@@ -11,6 +11,7 @@ use raftwerk_core::{ClusterId, Config, LogId, Term};
 use raftwerk_disk::identity::DataDir;
 use raftwerk_disk::wal::MAIN;
 use raftwerk_wire::frame::{Incoming, PeerHello, decode};
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::snapshot::set_length_and_hash;
 
@@ -34,8 +35,8 @@ pub struct Harness {
 pub fn harness() -> Harness {
     let temp = tempfile::tempdir().unwrap();
     let dir = DataDir::lock(&temp.path().join("data")).unwrap();
-    let node = NodeId(1);
-    let to = NodeId(2);
+    let node = ReplicaId(1);
+    let to = ReplicaId(2);
     let metrics = Arc::new(Metrics::default());
     let inbox = Arc::new(Inbox::default());
     let url = PeerUrl::parse("http://127.0.0.1:1").unwrap();
@@ -45,15 +46,15 @@ pub fn harness() -> Harness {
         client: raftwerk_net::client::Client::default(),
         hello: PeerHello {
             cluster: CLUSTER,
-            node,
+            node: NodeId::of_main_replica(node),
             boot: 7,
             disk: 1,
-            to,
+            to: NodeId::of_main_replica(to),
             initial_members_checksum: 0,
             url: url.to_string(),
         },
         timing: Config::server(node, CLUSTER, 1).timing,
-        urls: BTreeMap::from([(2, url)]),
+        urls: BTreeMap::from([(NodeId(2), url)]),
         moved: BTreeMap::new(),
         flags: String::new(),
         records: PeerRecords::new(dir).unwrap(),
@@ -62,7 +63,7 @@ pub fn harness() -> Harness {
         metrics,
     }));
     peers.tasks.start(async {});
-    peers.links.find(2).unwrap().mark_connected();
+    peers.links.find(NodeId(2)).unwrap().mark_connected();
     Harness { peers, inbox, temp }
 }
 
@@ -93,12 +94,12 @@ impl Harness {
     /// Starts sending a snapshot of the default group to node 2.
     fn start_transfer(&self, meta: SnapshotMeta, paths: [PathBuf; 2]) {
         let transfers = &self.peers.transfers;
-        transfers.start(MAIN, NodeId(2), lane(), meta, paths);
+        transfers.start(MAIN, ReplicaId(2), lane(), meta, paths);
     }
 
     /// Waits for the next chunk that is queued for node 2.
     async fn next_chunk(&self) -> Chunk {
-        let link = self.peers.links.find(2).unwrap();
+        let link = self.peers.links.find(NodeId(2)).unwrap();
         let end = Instant::now() + Duration::from_secs(20);
         loop {
             if let (Some(frame), _) = link.next_bulk() {
@@ -122,7 +123,7 @@ impl Harness {
             received_bytes,
             staged,
         };
-        self.peers.transfers.on_ack(2, ack);
+        self.peers.transfers.on_ack(NodeId(2), ack);
     }
 
     /// Waits for the transfer's outcome, and whether the local file was corrupt.
@@ -137,7 +138,7 @@ impl Harness {
         assert_eq!(events.len(), 1);
         match events.pop_front() {
             Some(PriorityEvent::Streamed {
-                to: NodeId(2),
+                to: ReplicaId(2),
                 outcome,
                 corrupt,
                 ..
@@ -228,7 +229,7 @@ async fn corrupt_snapshot_is_not_sent() {
     std::fs::remove_file(&file).unwrap();
     harness.start_transfer(other, paths);
     assert_eq!(harness.outcome().await, (Streamed::Failed, NOT_CORRUPT));
-    let link = harness.peers.links.find(2).unwrap();
+    let link = harness.peers.links.find(NodeId(2)).unwrap();
     assert!(link.bulk().is_empty());
 }
 
@@ -246,9 +247,18 @@ async fn diverged_replica_stops_sending_its_snapshot() {
         .entry(MAIN)
         .or_default()
         .replicas
-        .insert(1);
+        .insert(ReplicaId(1));
     local.publish(&Arc::new(settings));
     harness.acknowledge(meta.last, 0, INCOMPLETE);
     assert_eq!(harness.outcome().await, (Streamed::Failed, NOT_CORRUPT));
-    assert!(harness.peers.links.find(2).unwrap().next_bulk().0.is_none());
+    assert!(
+        harness
+            .peers
+            .links
+            .find(NodeId(2))
+            .unwrap()
+            .next_bulk()
+            .0
+            .is_none()
+    );
 }

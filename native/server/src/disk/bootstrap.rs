@@ -7,6 +7,7 @@ use raftwerk_core::{Write, WriteSeq};
 use raftwerk_disk::identity::{FORMAT, Identity, generate_id};
 use raftwerk_disk::wal::{DirFiles, MAIN, State, Wal};
 use raftwerk_node::admission::initial_log;
+use raftwerk_wire::ids::NodeId;
 
 /// The identity that the options describe.
 pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Identity, NodeError> {
@@ -16,7 +17,7 @@ pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Ident
         (None, Some(found)) if !options.join.is_empty() => found.initial_members.clone(),
         (None, _) => options.initial_cluster.iter().map(|(id, _)| *id).collect(),
     };
-    let mut initial_members: Vec<u64> = initial_members;
+    let mut initial_members: Vec<NodeId> = initial_members;
     initial_members.sort_unstable();
     if initial_members.is_empty() {
         let message =

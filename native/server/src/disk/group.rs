@@ -24,6 +24,7 @@ use raftwerk_disk::wal::{DirFiles, MAIN, Repair, State, TornTail, Wal, WalError}
 use raftwerk_kv::Store;
 use raftwerk_peers::{Links, Peers};
 use raftwerk_wire::frame::ChunkAck;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,7 +73,7 @@ fn reserve_bytes(options: &NodeOptions) -> u64 {
 
 /// One group's stored state.
 pub struct GroupDisk {
-    group: u32,
+    group: GroupId,
     data: PathBuf,
     snapshots: SnapshotDisk<DirFiles>,
     /// The state that the core boots from.
@@ -94,7 +95,7 @@ impl GroupDisk {
     /// Opens a group's snapshot directory for [`GroupDisk::load`].
     pub fn open_snapshots(
         options: &NodeOptions,
-        group: u32,
+        group: GroupId,
     ) -> Result<SnapshotDir<DirFiles>, NodeError> {
         let path = options.data.join(snapshot_dir_name(group));
         let files = DirFiles::new(&path).map_err(|error| data_error(&path, &error))?;
@@ -109,7 +110,7 @@ impl GroupDisk {
     /// if there was one. `others` tells whether another node could restore lost entries.
     pub fn load(
         options: &NodeOptions,
-        group: u32,
+        group: GroupId,
         snapshot_dir: SnapshotDir<DirFiles>,
         log: State,
         torn: Option<TornTail>,
@@ -209,7 +210,7 @@ impl GroupDisk {
         }
         Ok(Booted {
             applied: applied
-                .of_replica(raft.view().id().0)
+                .of_replica(raft.view().id())
                 .with_progress(replaying),
             raft,
             store: loaded.store,
@@ -230,7 +231,7 @@ impl SnapshotObserver for SnapshotListener {
         self.inbox.push_event(PriorityEvent::Snapshot(report));
     }
 
-    fn acknowledge(&self, to: u64, ack: ChunkAck) {
+    fn acknowledge(&self, to: NodeId, ack: ChunkAck) {
         self.links.send_bulk(to, ack.encode());
     }
 

@@ -5,6 +5,7 @@ use raftwerk_core::Condition;
 use raftwerk_disk::evidence::advice;
 use raftwerk_disk::wal::TornTail;
 use raftwerk_wire::explain::suspicion as suspicion_in_words;
+use raftwerk_wire::ids::NodeId;
 use std::fmt::Display;
 use std::path::Path;
 
@@ -41,7 +42,7 @@ pub fn describe(condition: Condition, torn: Option<TornTail>) -> String {
 /// The line that an initial member logs when it starts empty. `peers` are the other initial
 /// members. The line names the directory, because a single node with a mistyped `--data` would
 /// otherwise start a new, empty cluster unnoticed.
-pub fn bootstrap_message(data: &Path, peers: &[u64]) -> String {
+pub fn bootstrap_message(data: &Path, peers: &[NodeId]) -> String {
     let path = std::path::absolute(data).unwrap_or_else(|_| data.to_path_buf());
     let when = if peers.is_empty() {
         ""

@@ -6,13 +6,14 @@
 //! configuration waives nothing for a directory that is wiped later.
 
 use raftwerk_disk::identity::Identity;
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeSet;
 
 /// Why `--bootstrap-members` cannot be used.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidMembers {
     #[error("--bootstrap-members lists node {0}, which is not an initial member")]
-    NotInitial(u64),
+    NotInitial(NodeId),
     #[error("--bootstrap-members must list a majority of the {0} initial members")]
     NoMajority(usize),
 }
@@ -24,11 +25,11 @@ pub enum InvalidMembers {
 /// `None` if the list does not have this node with its current disk ID. A node that was wiped has a
 /// new disk ID, so an old list cannot make it bootstrap again.
 pub fn required_peers(
-    listed: &[(u64, String)],
+    listed: &[(NodeId, String)],
     identity: &Identity,
-) -> Result<Option<Vec<u64>>, InvalidMembers> {
+) -> Result<Option<Vec<NodeId>>, InvalidMembers> {
     let initial = &identity.initial_members;
-    let mut nodes: BTreeSet<u64> = listed.iter().map(|(node, _)| *node).collect();
+    let mut nodes: BTreeSet<NodeId> = listed.iter().map(|(node, _)| *node).collect();
     if let Some(node) = nodes.iter().find(|node| !initial.contains(node)) {
         return Err(InvalidMembers::NotInitial(*node));
     }
@@ -49,23 +50,23 @@ mod tests {
     use raftwerk_disk::identity::FORMAT;
 
     /// The result for node 1 of three, whose disk ID is `a`.
-    fn required(listed: &[(u64, &str)]) -> Result<Option<Vec<u64>>, InvalidMembers> {
+    fn required(listed: &[(u64, &str)]) -> Result<Option<Vec<NodeId>>, InvalidMembers> {
         let identity = Identity {
             format: FORMAT,
             cluster: "c0".to_string(),
-            node: 1,
+            node: NodeId(1),
             disk: "a".to_string(),
-            initial_members: vec![1, 2, 3],
+            initial_members: vec![NodeId(1), NodeId(2), NodeId(3)],
         };
         let listed = listed
             .iter()
-            .map(|(node, disk)| (*node, (*disk).to_string()));
+            .map(|(node, disk)| (NodeId(*node), (*disk).to_string()));
         required_peers(&Vec::from_iter(listed), &identity)
     }
 
     #[test]
     fn listed_directory_waits_only_for_listed_peers() {
-        assert_eq!(required(&[(1, "a"), (2, "b")]), Ok(Some(vec![2])));
+        assert_eq!(required(&[(1, "a"), (2, "b")]), Ok(Some(vec![NodeId(2)])));
     }
 
     #[test]
@@ -80,6 +81,6 @@ mod tests {
         assert_eq!(required(&[(1, "a")]), no_majority);
         assert_eq!(required(&[(1, "a"), (1, "b")]), no_majority);
         let outsider = required(&[(1, "a"), (4, "d")]);
-        assert_eq!(outsider, Err(InvalidMembers::NotInitial(4)));
+        assert_eq!(outsider, Err(InvalidMembers::NotInitial(NodeId(4))));
     }
 }

@@ -3,8 +3,9 @@
 use super::iteration::Iteration;
 use crate::report::LOST_ENTRIES_MESSAGE;
 use raftwerk_channels::error::NodeError;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 
-use raftwerk_core::{EntryBody, Fence, LogId, Membership, NodeId, Output, Term, Time};
+use raftwerk_core::{EntryBody, Fence, LogId, Membership, Output, Term, Time};
 
 use raftwerk_node::{Halt, ReplicaInput};
 use raftwerk_wire::entries::newer_entry_error;
@@ -54,10 +55,10 @@ impl Iteration<'_> {
 
     /// Formats the members of this group for the log. The members of a range have replica IDs, but
     /// operators know node IDs, so each member is shown as the node that hosts it.
-    pub(super) fn nodes_of(&self, members: &[NodeId]) -> String {
-        let node = |member: &NodeId| match self.peers.groups.node_of(self.group, *member) {
+    pub(super) fn nodes_of(&self, members: &[ReplicaId]) -> String {
+        let node = |member: &ReplicaId| match self.peers.groups.node_of(self.group, *member) {
             // The host is unknown, because the replica is new or was removed.
-            0 => format!("replica {}", member.0),
+            NodeId(0) => format!("replica {}", member.0),
             node => node.to_string(),
         };
         Vec::from_iter(members.iter().map(node)).join(", ")
@@ -93,7 +94,7 @@ impl Iteration<'_> {
     }
 
     /// Handles a change of the known leader.
-    pub(super) fn on_leader_changed(&mut self, term: Term, id: Option<NodeId>) {
+    pub(super) fn on_leader_changed(&mut self, term: Term, id: Option<ReplicaId>) {
         let groups = &self.peers.groups;
         let group = self.group;
         let me = self.node[self.group].raft().view().id();

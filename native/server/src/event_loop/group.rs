@@ -10,7 +10,7 @@ use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_channels::observe::Observer;
-use raftwerk_core::{LogId, NodeId, SnapshotMeta, Time};
+use raftwerk_core::{LogId, SnapshotMeta, Time};
 use raftwerk_disk::identity::applied;
 use raftwerk_disk::snapshots::Snapshots;
 use raftwerk_kv::Store;
@@ -19,6 +19,7 @@ use raftwerk_node::{Node, Replica, ReplicaOptions, Retention};
 use raftwerk_peers::Peers;
 use raftwerk_peers::groups::LocalReplica;
 use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::Span;
@@ -27,7 +28,7 @@ use tracing::Span;
 pub struct ReplicaParts {
     /// The number of the replica's Raft group: 0 for the cluster-wide group `main`, and otherwise
     /// that of a range.
-    pub group: u32,
+    pub group: GroupId,
     /// The Raft core, the store and their disk threads.
     pub booted: Booted,
     /// How many old revisions of the keys to keep. The leader compacts the rest.
@@ -46,7 +47,7 @@ pub struct ReplicaParts {
 
 /// A replica's I/O state. [`ReplicaParts`] documents the shared fields. Dropping it waits for the disk.
 pub struct GroupDriver {
-    pub(super) group: u32,
+    pub(super) group: GroupId,
     pub(super) host: ServerHost,
     pub(super) inbox: Arc<Inbox>,
     /// Queues this group's writes for the WAL thread.
@@ -70,7 +71,7 @@ pub struct GroupDriver {
     /// The last term whose leader this node has seen.
     pub(super) last_leader_term: u64,
     /// Members that lost entries that they had acknowledged to this leader.
-    pub(super) members_with_data_loss: Vec<NodeId>,
+    pub(super) members_with_data_loss: Vec<ReplicaId>,
     /// The disk failure to report when the node stops.
     pub(super) disk_error: Option<String>,
     /// Set when the node must stop.
@@ -124,7 +125,7 @@ impl GroupDriver {
                 .groups
                 .get(group)
                 .set_replica(Some(Arc::new(LocalReplica {
-                    id,
+                    id: ReplicaId(id),
                     inbox: Arc::clone(&parts.inbox),
                     observer: parts.observer,
                     metrics: Arc::clone(&parts.metrics),

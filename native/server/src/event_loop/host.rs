@@ -7,8 +7,9 @@ use crate::limits::KEYS_PER_ITERATION;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::watches::Watches;
-use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
+use raftwerk_core::{Members, Payload, Raft, Ticket};
 use raftwerk_kv::{CommandResult, DecodedEntry, IMPORT_VERSION, Request, SETTINGS_VERSION, Store};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 
 use raftwerk_disk::wal::MAIN;
 use raftwerk_node::apply_budget::{ApplyBudget, Execution};
@@ -28,7 +29,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The server's implementation of [`Host`], through which a replica executes commands, wakes
 /// watchers and queries the state of its peers.
 pub(super) struct ServerHost {
-    group: u32,
+    group: GroupId,
     peers: Arc<Peers>,
     metrics: Arc<Metrics>,
     pub watches: Watches,
@@ -94,19 +95,19 @@ impl Host for ServerHost {
         self.disk_full
     }
 
-    fn is_connected(&self, member: NodeId) -> bool {
+    fn is_connected(&self, member: ReplicaId) -> bool {
         let node = self.peers.groups.node_of(self.group, member);
         let (is_connected, _) = self.peers.connection_state(node);
         is_connected
     }
 
     /// Whether a current or former member has had this node ID.
-    fn is_used(&self, id: u64) -> bool {
-        self.peers.roster.used_ids().contains(id)
+    fn is_used(&self, id: NodeId) -> bool {
+        self.peers.roster.used_ids().contains(id.0)
     }
 
     /// Whether the node runs a Raftwerk version that cannot read the entries in the log.
-    fn is_too_old(&self, node: NodeId) -> bool {
+    fn is_too_old(&self, node: ReplicaId) -> bool {
         self.peers.levels.is_too_old(node)
     }
 
@@ -117,7 +118,7 @@ impl Host for ServerHost {
         command: Payload,
         members: &Members,
         store: &Store,
-    ) -> Result<Payload, u64> {
+    ) -> Result<Payload, NodeId> {
         let store_format = store.request_version();
         // Formats are numbered. A cluster can have ranges only if all its nodes support the formats
         // up to `SETTINGS_VERSION`, so only a higher format can be a problem for a range.

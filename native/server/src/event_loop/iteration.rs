@@ -14,13 +14,14 @@ use raftwerk_disk::flusher::DiskReport;
 use raftwerk_node::node::{ReplicaOutput, ReplicaWork};
 use raftwerk_node::{Node, ReplicaInput};
 use raftwerk_peers::Peers;
+use raftwerk_wire::ids::GroupId;
 use std::collections::VecDeque;
 use tracing::{error, info};
 
 /// One replica, borrowed for one loop iteration.
 pub(super) struct Iteration<'a> {
     pub node: &'a mut Node<ReplyChannel>,
-    pub group: u32,
+    pub group: GroupId,
     pub driver: &'a mut GroupDriver,
     pub peers: &'a Peers,
     pub settings: &'a LocalSettings,
@@ -177,6 +178,7 @@ impl Iteration<'_> {
                     self.driver.was_suspect_at_boot,
                     raft,
                     store,
+                    |replica| self.peers.groups.node_of(self.group, replica),
                 );
                 let _ = reply.send(Box::new(status));
             }

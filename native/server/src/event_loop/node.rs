@@ -15,6 +15,7 @@ use raftwerk_node::node::{Attempt, AttemptId, AttemptResult, Environment, MAIN, 
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_node::{Reply, WriteOutcome};
 use raftwerk_peers::Peers;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::KeyRange;
 use tracing::{debug, info, warn};
@@ -28,16 +29,16 @@ struct Server<'a> {
 }
 
 impl Environment for Server<'_> {
-    fn is_reachable(&self, node: u64) -> bool {
+    fn is_reachable(&self, node: NodeId) -> bool {
         let (is_connected, _) = self.peers.connection_state(node);
         is_connected
     }
 
-    fn is_diverged(&self, group: u32, replica: u64) -> bool {
+    fn is_diverged(&self, group: GroupId, replica: ReplicaId) -> bool {
         self.settings.is_diverged(group, replica)
     }
 
-    fn relayed_leader(&self, group: u32) -> Option<u64> {
+    fn relayed_leader(&self, group: GroupId) -> Option<NodeId> {
         self.peers.groups.relay(group).map(|relay| relay.leader)
     }
 
@@ -77,7 +78,7 @@ impl EventLoop {
     pub(super) fn on_forward_result(
         &mut self,
         attempt: AttemptId,
-        peer: u64,
+        peer: NodeId,
         result: ForwardResult,
     ) {
         // Declared here, because `AttemptResult::Replied` borrows it.

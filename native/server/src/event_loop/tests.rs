@@ -10,7 +10,7 @@ use harness::start;
 use raftwerk_channels::inbox::reply::QueryResult;
 use raftwerk_channels::observe::ItemsAfter;
 use raftwerk_core::trace::{Cause, Kind};
-use raftwerk_core::{EntryBody, Index, LogId, NodeId, Raft, ReadPath, Term};
+use raftwerk_core::{EntryBody, Index, LogId, Raft, ReadPath, Term};
 use raftwerk_kv::{CommandResult, Store};
 use raftwerk_node::{AppliedWrite, WriteOutcome};
 use raftwerk_wire::observe::ReportKind;

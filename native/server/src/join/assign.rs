@@ -15,6 +15,7 @@ use raftwerk_node::admission::UnassignedNode;
 use raftwerk_node::admission::joining::{Assignment, Discovery, JoinDecision, UrlTaken, check_url};
 use raftwerk_peers::seeds::Seed;
 use raftwerk_wire::client::{Problem, Status};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::net::TcpListener;
 use std::time::Duration;
@@ -23,7 +24,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 /// Stands for the ID of a node that has none yet. Real IDs start at 1.
-const NO_ID: u64 = 0;
+const NO_ID: NodeId = NodeId(0);
 
 /// The delay between discovery rounds.
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);
@@ -80,7 +81,7 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     // Checking the options and loading the certificates both need a node ID. A placeholder is
     // enough, because a certificate names the node's address and not its ID.
     let with_id = NodeOptions {
-        id: 1,
+        id: NodeId(1),
         ..options.clone()
     };
     let checked = with_id.check().map_err(NodeError::Options)?;
@@ -283,7 +284,7 @@ impl Driver<'_> {
         Err(Waiting(last_failure))
     }
 
-    async fn reserve_id(&self, seed: &Seed) -> Result<u64, ReserveError> {
+    async fn reserve_id(&self, seed: &Seed) -> Result<NodeId, ReserveError> {
         let response = seed
             .request(&self.client, Method::POST, "/v1/cluster/ids", &[])
             .await?;

@@ -10,6 +10,7 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{DataDir, generate_id};
 use raftwerk_node::admission::joining::{Assignment, JoinState};
+use raftwerk_wire::ids::NodeId;
 use tracing::warn;
 
 const FIRST_ID: u64 = 1;
@@ -47,9 +48,9 @@ pub fn prepare(options: &mut NodeOptions) -> Result<(), NodeError> {
     let state = JoinState {
         created_cluster: true,
         assignment: Some(Assignment {
-            id: FIRST_ID,
+            id: NodeId(FIRST_ID),
             cluster: ClusterId(generate_id()?.into()).to_string(),
-            initial_members: vec![FIRST_ID],
+            initial_members: vec![NodeId(FIRST_ID)],
             urls: Vec::new(),
         }),
         ..JoinState::default()

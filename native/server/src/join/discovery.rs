@@ -24,6 +24,7 @@ use raftwerk_net::tls::Tls;
 use raftwerk_node::admission::UnassignedNode;
 use raftwerk_node::admission::joining::DiscoveryRound;
 use raftwerk_peers::seeds::{self, Seed, read_status};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::io;
 use std::net::TcpListener;
@@ -48,7 +49,7 @@ pub fn open(
     // The wait may take so long that certificates are renewed meanwhile, so start the task that
     // reloads them. That task also frees what `tls` remembers about closed connections.
     if let Some(tls) = &tls {
-        logging::node(0).in_scope(|| tls.watch_files());
+        logging::node(NodeId(0)).in_scope(|| tls.watch_files());
     }
     let probes = open_for_probes(&mut options.listen_metrics_urls.clone(), tls.as_ref())?;
     // The certificates may be needed only for other listeners, while `--listen` is plaintext.

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::limits::LOG_LINE_CHARS;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use std::sync::Mutex;
 use tracing::{debug, error, info, warn};
 
@@ -41,12 +42,12 @@ fn without_times(lines: &[String]) -> Vec<&str> {
 #[test]
 fn lines_name_their_node_at_every_level() {
     let emit = |_: &Output| {
-        let _outer = node(1).entered();
+        let _outer = node(NodeId(1)).entered();
         debug!("details");
         info!("leads");
         // A node has ID 0 until the cluster assigns one.
-        warn!(parent: &node(0), "waits");
-        replica(2, "users", 7).in_scope(|| error!("fails"));
+        warn!(parent: &node(NodeId(0)), "waits");
+        replica(NodeId(2), "users", ReplicaId(7)).in_scope(|| error!("fails"));
         // Events from libraries are never logged.
         error!(target: "h2", "a library");
     };
@@ -66,7 +67,7 @@ fn lines_name_their_node_at_every_level() {
 #[test]
 fn untrusted_text_cannot_forge_a_line() {
     let text = "a\nnode 2: \"b\"\r\u{1b}[2K";
-    let emit = |_: &Output| info!(parent: &replica(1, "x\ny", 3), "{text}");
+    let emit = |_: &Output| info!(parent: &replica(NodeId(1), "x\ny", ReplicaId(3)), "{text}");
     let lines = logged(LogLevel::Info, LogFormat::Text, emit);
     let expected = r#"node 1, range x\ny: a\nnode 2: "b"\r\u{1b}[2K"#;
     assert_eq!(without_times(&lines), [expected]);

@@ -66,10 +66,11 @@ impl NodeOptions {
 mod tests {
     use super::*;
     use raftwerk_core::ClusterId;
+    use raftwerk_wire::ids::NodeId;
 
     #[test]
     fn client_urls_omit_unreachable_listeners() {
-        let mut options = NodeOptions::new(1, "data".into(), ClusterId(1), Vec::new());
+        let mut options = NodeOptions::new(NodeId(1), "data".into(), ClusterId(1), Vec::new());
         options.listen = "0.0.0.0:7001".parse().unwrap();
         // The first is a loopback address, and the last has no port yet.
         for address in ["127.0.0.1:1", "0.0.0.0:2", "192.0.2.1:3", "0.0.0.0:0"] {

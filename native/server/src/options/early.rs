@@ -2,6 +2,7 @@
 
 use super::{DEFAULT_LISTEN, NodeOptions};
 use raftwerk_channels::error::NodeError;
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
 
 impl NodeOptions {
@@ -10,7 +11,7 @@ impl NodeOptions {
         // `check` needs an ID and an address, so run it on a copy with placeholders for those.
         let mut complete = self.clone();
         if self.names.cluster_assigns_id {
-            complete.id = self.id.max(1);
+            complete.id = self.id.max(NodeId(1));
         }
         if self.bootstrap || !self.join.is_empty() {
             let placeholder_url = format!("http://{DEFAULT_LISTEN}");
@@ -29,7 +30,7 @@ impl NodeOptions {
         if self.bootstrap || !self.join.is_empty() || !self.initial_cluster.is_empty() {
             // Without --id, it is not known which initial member this node is, so pretend that it
             // is the first. Drop --advertise, which may be the URL of one of the other members.
-            let is_id_missing = self.id == 0;
+            let is_id_missing = self.id == NodeId(0);
             if is_id_missing && let Some((first, _)) = self.initial_cluster.first() {
                 self.id = *first;
                 self.advertise = None;
@@ -38,7 +39,7 @@ impl NodeOptions {
         } else {
             // There are no membership flags, so check only the others. Those checks need a valid
             // ID, but without --id it is 0.
-            self.id = self.id.max(1);
+            self.id = self.id.max(NodeId(1));
             errors = self.value_errors();
             self.check_tls(&mut BTreeMap::new(), &mut errors);
         }

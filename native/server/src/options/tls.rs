@@ -3,6 +3,7 @@
 use super::{NodeOptions, ValidOptions};
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::tls::{Sources, Tls, TlsOptions};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ impl NodeOptions {
     ///
     /// Only `--listen https://` and `--tls-migration` enable TLS between nodes. Without them, any
     /// option that needs such TLS is an error.
-    pub(super) fn check_tls(&self, urls: &mut BTreeMap<u64, PeerUrl>, errors: &mut Vec<String>) {
+    pub(super) fn check_tls(&self, urls: &mut BTreeMap<NodeId, PeerUrl>, errors: &mut Vec<String>) {
         if self.tls.tls_migration {
             return errors.extend(self.migration_error(urls).map(String::from));
         }
@@ -49,7 +50,7 @@ impl NodeOptions {
 
     /// `--tls-migration` converts a running cluster to TLS, and accepts plaintext peers meanwhile.
     /// Returns an error message if another setting requires TLS from all peers.
-    fn migration_error(&self, urls: &BTreeMap<u64, PeerUrl>) -> Option<&'static str> {
+    fn migration_error(&self, urls: &BTreeMap<NodeId, PeerUrl>) -> Option<&'static str> {
         if self.listen_tls {
             Some("--listen https:// completes this node's migration: omit --tls-migration")
         } else if self.tls.require_peer_cert {
@@ -160,7 +161,12 @@ mod tests {
     const AUTH_DISABLED: bool = false;
 
     fn options(url: &str) -> NodeOptions {
-        NodeOptions::new(1, "unused".into(), ClusterId(7), vec![(1, url.into())])
+        NodeOptions::new(
+            NodeId(1),
+            "unused".into(),
+            ClusterId(7),
+            vec![(NodeId(1), url.into())],
+        )
     }
 
     #[test]
@@ -172,7 +178,7 @@ mod tests {
         for mut options in [options("https://a:1"), with_file, peer_cert_required] {
             assert!(options.check().unwrap_err()[0].contains("--listen https://"));
             options.listen_tls = true;
-            assert!(options.check().unwrap().urls[&1].tls);
+            assert!(options.check().unwrap().urls[&NodeId(1)].tls);
         }
     }
 
@@ -236,11 +242,13 @@ mod tests {
     #[test]
     fn migration_allows_https_peers_but_no_promise_of_tls() {
         let mut migrating = options("http://a:1");
-        migrating.initial_cluster.push((2, "https://b:1".into()));
+        migrating
+            .initial_cluster
+            .push((NodeId(2), "https://b:1".into()));
         assert!(migrating.check().unwrap_err()[0].contains("needs TLS"));
         migrating.tls.tls_migration = true;
         let urls = migrating.check().unwrap().urls;
-        assert!(!urls[&1].tls && urls[&2].tls);
+        assert!(!urls[&NodeId(1)].tls && urls[&NodeId(2)].tls);
         assert!(migrating.warnings()[0].contains("plaintext"));
 
         // Each of these settings rules out plaintext, so it conflicts with `--tls-migration`.

@@ -1,5 +1,6 @@
 //! Parsers for flags that name a node.
 
+use raftwerk_wire::ids::NodeId;
 use std::convert::Infallible;
 
 /// Completes a URL: `host:port` and `:port` are enough.
@@ -31,7 +32,7 @@ pub struct InvalidMember;
 ///
 /// # Errors
 /// Describes the expected format.
-pub fn member(text: &str) -> Result<(u64, String), InvalidMember> {
+pub fn member(text: &str) -> Result<(NodeId, String), InvalidMember> {
     let member = text.split_once('=');
     let member = member.and_then(|(id, url)| Some((id.trim().parse().ok()?, complete(url))));
     member.ok_or(InvalidMember)

@@ -17,12 +17,13 @@ use raftwerk_api::limits::REQUEST_TIMEOUT;
 use raftwerk_channels::call::{Completion, Submission};
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
-use raftwerk_core::{NodeId, Outcome, Refusal};
+use raftwerk_core::{Outcome, Refusal};
 use raftwerk_disk::limits::REWRITE_TIMEOUT;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_node::forward::{Executor, RequestError, RetryWindow};
 use raftwerk_node::node::{AttemptError, Call, MAIN};
 use raftwerk_node::{AdminOutcome, AdminRequest, AdminResult, ReplicaRequest, Reply};
+use raftwerk_wire::ids::{GroupId, NodeId};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info, warn};
@@ -124,7 +125,7 @@ impl RunningNode {
     /// Transfers leadership, if this node leads, so that writes pause only for a round of votes and
     /// not for an election timeout. Does not wait if no other node can take over. Returns the ID of
     /// the new leader.
-    async fn transfer(&self, group: u32) -> Option<u64> {
+    async fn transfer(&self, group: GroupId) -> Option<NodeId> {
         let deadline = Instant::now() + TRANSFER_TIMEOUT;
         while Instant::now() < deadline && !self.event_loop.is_finished() {
             let any_successor = None;
@@ -153,10 +154,10 @@ impl RunningNode {
             };
             match outcome {
                 AdminOutcome::Completed(AdminResult {
-                    outcome: Outcome::HandedOver(NodeId(next)),
+                    outcome: Outcome::HandedOver(next),
                     ..
                 }) => {
-                    return Some(next);
+                    return Some(NodeId::of_main_replica(next));
                 }
                 // The target did not take over, or another transfer is in progress.
                 AdminOutcome::Completed(_) | AdminOutcome::Rejected(Refusal::Transferring) => {

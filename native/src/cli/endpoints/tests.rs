@@ -1,6 +1,7 @@
 //! Tests retries and failover against mock servers that respond, reject, disconnect or hang.
 
 use super::*;
+use raftwerk_wire::ids::NodeId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -26,8 +27,8 @@ async fn node(leader: Option<u64>, respond: fn(usize) -> &'static str) -> Mock {
     let requests = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&requests);
     let status = serde_json::to_string(&raftwerk_wire::client::Status {
-        node: 1,
-        leader,
+        node: NodeId(1),
+        leader: leader.map(NodeId),
         ..Default::default()
     });
     let status = status.unwrap();

@@ -8,6 +8,7 @@ use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{Addresses, DataDir, Identity, read_json};
 use raftwerk_disk::recover::switch;
 use raftwerk_server::options::ClusterInfo;
+use raftwerk_wire::ids::NodeId;
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -15,7 +16,7 @@ use std::path::Path;
 #[derive(Debug)]
 pub struct PreviousRun {
     /// The id of the node.
-    pub node: u64,
+    pub node: NodeId,
     /// Its cluster.
     pub cluster: ClusterId,
     /// The cluster's initial members, and the URLs of the other nodes.
@@ -119,9 +120,9 @@ mod tests {
         let identity = |cluster: &str| Identity {
             format: raftwerk_disk::identity::FORMAT,
             cluster: cluster.to_string(),
-            node: 3,
+            node: NodeId(3),
             disk: "5".to_string(),
-            initial_members: vec![3],
+            initial_members: vec![NodeId(3)],
         };
         let old_cluster = identity("feed");
         let new_cluster = identity("7");

@@ -5,6 +5,7 @@ use crate::cli::endpoints::{Endpoints, parse_json};
 use crate::cli::output::{Failure, Output};
 use axum::http::Method;
 use bytes::Bytes;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::metrics::{ClusterMetrics, NodeMetrics, RangeMetrics};
 use raftwerk_wire::ranges::RangesView;
 use serde_json::json;
@@ -49,7 +50,7 @@ fn reported_metrics(
         // The default group, `main`, is not in the range map. It has a replica on every node.
         let range = view.map.named(&metrics.name);
         let mut nodes = nodes.iter().filter(has_reported);
-        nodes.any(|node| range.is_none_or(|range| range.replica_on(node.id).is_some()))
+        nodes.any(|node| range.is_none_or(|range| range.replica_on(NodeId(node.id)).is_some()))
     });
     ranges
 }

@@ -108,7 +108,7 @@ fn summary(plan: &Migration) -> Vec<String> {
         None => "  Data:     unknown until all nodes are upgraded".into(),
     });
     if !plan.is_merge() {
-        let nodes = Vec::from_iter(plan.new_replicas.iter().map(u64::to_string));
+        let nodes = Vec::from_iter(plan.new_replicas.iter().map(ToString::to_string));
         lines.push(format!("  Nodes:    {}", nodes.join(", ")));
     } else if let Some(moved) = &plan.size {
         lines.push(format!(

@@ -26,6 +26,7 @@ use raftwerk_disk::recover::range::{
 use raftwerk_kv::{Keys, Lease};
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::metrics::pluralize;
 use raftwerk_wire::ranges::{KeyMigration, KeyRange, MAIN, RangeMap, RangesView, range_keys};
 use std::path::PathBuf;
@@ -138,7 +139,7 @@ struct Recovery<'a> {
 }
 
 impl Recovery<'_> {
-    fn url(&self, node: u64) -> &str {
+    fn url(&self, node: NodeId) -> &str {
         let member = self
             .cluster_status
             .members
@@ -167,7 +168,7 @@ impl Driver for Recovery<'_> {
     type Output = Output;
     type Error = Failure;
 
-    async fn members(&mut self) -> Result<Vec<u64>, Failure> {
+    async fn members(&mut self) -> Result<Vec<NodeId>, Failure> {
         self.cluster_status = status(self.endpoints).await?;
         Ok(self
             .cluster_status
@@ -179,7 +180,7 @@ impl Driver for Recovery<'_> {
 
     /// Whether this node responds at its address and takes part in the cluster. A node reports an
     /// `exclusion` if it runs but does not participate, for example after its disk was wiped.
-    async fn is_running(&mut self, node: u64) -> bool {
+    async fn is_running(&mut self, node: NodeId) -> bool {
         let url = format!("{}/v1/cluster", self.url(node));
         let response = self.endpoints.get_once(&url, PROBE_TIMEOUT).await;
         let status = response
@@ -216,7 +217,7 @@ impl Driver for Recovery<'_> {
     }
 
     /// The leases of `group` that also have a copy in another Raft group.
-    async fn shared_leases(&mut self, group: u32) -> Vec<Lease> {
+    async fn shared_leases(&mut self, group: GroupId) -> Vec<Lease> {
         shared_in(self.endpoints, self.view.map.name_of(group)).await
     }
 
@@ -254,7 +255,7 @@ impl Driver for Recovery<'_> {
     /// The inner error means that the node did not supply the replica. The outer error is local.
     async fn save(
         &mut self,
-        node: u64,
+        node: NodeId,
         incoming_migration: Option<&KeyMigration>,
     ) -> Result<Saved<PathBuf>, Failure> {
         let at_node = |endpoints: &Endpoints| endpoints.only(self.url(node), endpoints.timeout());
@@ -404,7 +405,7 @@ fn range_of<'a>(view: &'a RangesView, name: &str) -> Result<&'a KeyRange, Failur
 }
 
 /// Chooses the path at which to save `node`'s replica of the range `name`.
-fn file_for(name: &str, node: u64, flags: &RecoverFlags) -> Result<PathBuf, Failure> {
+fn file_for(name: &str, node: NodeId, flags: &RecoverFlags) -> Result<PathBuf, Failure> {
     let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let file = format!("{name}-node{node}-{}.backup", time.as_millis());
     let file = flags.save_to.join(file);
@@ -424,7 +425,7 @@ fn file_for(name: &str, node: u64, flags: &RecoverFlags) -> Result<PathBuf, Fail
 /// `query` is empty or holds further URL parameters.
 async fn save_replica(
     node_endpoints: &Endpoints,
-    node: u64,
+    node: NodeId,
     query: &str,
     file: PathBuf,
 ) -> Saved<PathBuf> {

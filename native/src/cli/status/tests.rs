@@ -2,6 +2,7 @@
 
 use super::table::table;
 use super::*;
+use raftwerk_wire::ids::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The cluster's current term.
@@ -22,7 +23,7 @@ const TIMEOUT_SECONDS: i64 = 1;
 
 fn member(id: u64) -> MemberStatus {
     MemberStatus {
-        id,
+        id: NodeId(id),
         url: format!("http://h:{id}"),
         kind: "voter".to_string(),
         ..MemberStatus::default()
@@ -33,7 +34,7 @@ fn member(id: u64) -> MemberStatus {
 fn report(node: u64, term: u64, leader: Option<u64>) -> Status {
     Status {
         cluster: "c".to_string(),
-        node,
+        node: NodeId(node),
         role: if leader == Some(node) {
             "leader"
         } else {
@@ -41,7 +42,7 @@ fn report(node: u64, term: u64, leader: Option<u64>) -> Status {
         }
         .to_string(),
         term,
-        leader,
+        leader: leader.map(NodeId),
         members: vec![member(1), member(2)],
         ..Status::default()
     }
@@ -231,7 +232,7 @@ async fn most_up_to_date_node_is_trusted() {
     let overview = Overview::gather(&endpoints, statuses).await;
     assert_eq!(
         (overview.freshest_url.as_str(), overview.freshest.leader),
-        ("http://h:2", Some(2))
+        ("http://h:2", Some(NodeId(2)))
     );
     assert_eq!(overview.rows.len(), 2);
     let text = overview.render(PIPED);
@@ -293,7 +294,7 @@ async fn members_are_discovered_through_a_removed_node() {
     let overview = Overview::gather(&endpoints, statuses).await;
     assert_eq!(
         (overview.freshest_url, overview.freshest.leader),
-        (url.clone(), Some(1))
+        (url.clone(), Some(NodeId(1)))
     );
     assert_eq!(overview.non_members.len(), 1);
 }

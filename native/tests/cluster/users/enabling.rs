@@ -6,6 +6,7 @@ use raftwerk_api::limits::LEADERLESS_TIMEOUT;
 use raftwerk_core::ClusterId;
 use raftwerk_launcher::Port;
 use raftwerk_server::options::NodeOptions;
+use raftwerk_wire::ids::NodeId;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -62,9 +63,10 @@ async fn start_with_proxied_leader(port: &Port) -> (Cluster, Arc<Proxy>) {
     let listener = TcpListener::bind(("127.0.0.1", port.number)).await.unwrap();
     tokio::spawn(Arc::clone(&proxy).serve(listener));
     let mut urls = cluster.urls.clone();
-    urls[0] = (1, format!("http://127.0.0.1:{}", port.number));
+    urls[0] = (NodeId(1), format!("http://127.0.0.1:{}", port.number));
     for id in 1..=3 {
-        let mut options = NodeOptions::new(id, cluster.data(id), ClusterId(1), urls.clone());
+        let mut options =
+            NodeOptions::new(NodeId(id), cluster.data(id), ClusterId(1), urls.clone());
         options.listen = cluster.options(id).listen;
         options.api.enable_chaos = true;
         options.disk_reserve = Some(0);

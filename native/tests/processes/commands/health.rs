@@ -3,6 +3,7 @@
 use super::outcomes::run_against;
 use crate::common::Cluster;
 use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::NodeId;
 use serde_json::json;
 
 const SINGLE_NODE: &str = "--listen @1 --initial-cluster 1=@1";
@@ -163,8 +164,8 @@ fn nospace_alarm_is_cleared_when_member_is_removed() {
 fn status_finds_alarms_of_an_older_leader() {
     let (_, text) = run_against("status --json", |request| {
         let leader = Status {
-            node: 1,
-            leader: Some(1),
+            node: NodeId(1),
+            leader: Some(NodeId(1)),
             ..Status::default()
         };
         // The mock is an older leader, which reveals its NOSPACE alarm only through `/health`.

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::common::members::STABLE_TIMING;
 use crate::common::{Cluster, wait_blocking};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::RangesView;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -187,9 +188,9 @@ async fn range_recovery_warns_about_a_foreign_backup() {
         .iter()
         .map(|replica| replica.node);
     nodes
-        .filter(|node| *node != 1)
+        .filter(|node| *node != NodeId(1))
         .take(2)
-        .for_each(|node| cluster.kill(node));
+        .for_each(|node| cluster.kill(node.0));
     let output = wait_blocking("the prompt is reached", || {
         let (_, output) = run(&["range", "recover", "users", "--from", path_str(&file)]);
         output.contains("add --yes").then_some(output)

@@ -29,7 +29,7 @@ async fn every_group_fails_over_without_an_election_timeout() {
                 // Each range's leader sends a report that names its own replica.
                 let report = &view.reports[round - 4];
                 let range = view.map.group(report.group).unwrap();
-                range.node_of(report.replica).unwrap()
+                range.node_of(report.replica).unwrap().0
             }
         };
         cluster.kill(victim);

@@ -6,11 +6,12 @@
 use super::recovery::nodes_of_range;
 use super::{NodeCount, RangeCount};
 use crate::common::{Cluster, problem};
-use raftwerk_core::{Entry, EntryBody, LogId, NodeId, Write, WriteSeq};
+use raftwerk_core::{Entry, EntryBody, LogId, Write, WriteSeq};
 use raftwerk_disk::recover::Survivor;
 use raftwerk_disk::wal::{DirFiles, Sizes, Wal};
 use raftwerk_kv::{Command, MigrationStep, Request};
 use raftwerk_node::settings::Settings;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::{MAIN_GROUP, MigrationEvent, RangesView};
 use raftwerk_wire::record::{self, FileIdentity};
 
@@ -80,7 +81,7 @@ impl Cluster {
 
     /// Overwrites the log of every replica of `group` with the most up-to-date one, followed by
     /// `command`.
-    fn append_to_stopped_logs(&self, group: u32, command: Command) {
+    fn append_to_stopped_logs(&self, group: GroupId, command: Command) {
         // Open the WAL of each stopped node that has a replica of the group, and read that
         // replica's entries.
         let logs = self.ids().into_iter().filter_map(|node| {
@@ -179,7 +180,7 @@ impl Cluster {
             let source_report = range(source).and_then(|range| view.report(range.group));
             let live_source_nodes = source_nodes
                 .iter()
-                .filter(|id| view.health(**id).is_alive());
+                .filter(|id| view.health(NodeId(**id)).is_alive());
             // The source's revision advances when it applies the seal, the step that makes it stop
             // serving the migrating keys.
             // `advice` returns a message once a range needs an operator.

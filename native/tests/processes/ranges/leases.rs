@@ -3,6 +3,7 @@
 use super::RangeCount;
 use crate::common::{Cluster, TIMEOUT, wait_for};
 use axum::http::Method;
+use raftwerk_wire::ids::NodeId;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -243,8 +244,8 @@ async fn lease_survives_loss_of_a_range_without_its_keys() {
     let map = cluster.ranges_view(1).await.map;
     // Kill the two nodes that have a replica of `low` but none of `high`. Only `low` loses quorum.
     let has_replica = |name, node| map.named(name).unwrap().replica_on(node).is_some();
-    let (lost, alive): (Vec<u64>, _) =
-        (1..=5).partition(|id| has_replica("low", *id) && !has_replica("high", *id));
+    let (lost, alive): (Vec<u64>, _) = (1..=5)
+        .partition(|id| has_replica("low", NodeId(*id)) && !has_replica("high", NodeId(*id)));
     assert_eq!(lost.len(), 2);
     lost.into_iter().for_each(|id| cluster.kill(id));
     for range in ["main", "low", "high"] {

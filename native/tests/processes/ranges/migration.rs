@@ -4,6 +4,7 @@ use super::RangeCount;
 use crate::common::{Cluster, problem, wait_for};
 use axum::http::Method;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::RangesView;
 use serde_json::json;
 
@@ -129,30 +130,35 @@ async fn a_recovery_aborts_a_migration_whose_source_is_lost() {
     let replicas = &view.map.ranges[0].replicas;
     let lost = [replicas[0].node, replicas[1].node];
     let node = replicas[2].node;
-    cluster.run(node, "get c --read follower").unwrap();
-    lost.into_iter().for_each(|id| cluster.kill(id));
-    let surviving = Vec::from_iter(cluster.ids().into_iter().filter(|id| !lost.contains(id)));
+    cluster.run(node.0, "get c --read follower").unwrap();
+    lost.into_iter().for_each(|id| cluster.kill(id.0));
+    let surviving = Vec::from_iter(
+        cluster
+            .ids()
+            .into_iter()
+            .filter(|id| !lost.contains(&NodeId(*id))),
+    );
     cluster.leader_of(&surviving).await;
 
     cluster
-        .start_range_change(node, r#"{"do":"remove","name":"low"}"#)
+        .start_range_change(node.0, r#"{"do":"remove","name":"low"}"#)
         .await;
     // The stuck migration blocks other range changes.
-    let error = cluster.run(node, "range add high m..").unwrap_err();
+    let error = cluster.run(node.0, "range add high m..").unwrap_err();
     assert!(error.contains("migrat"), "{error}");
     // `advice` returns a message once the node has detected that `low` needs an operator.
     cluster
-        .wait_for_ranges(node, |view| view.advice(&view.map.ranges[0]).is_some())
+        .wait_for_ranges(node.0, |view| view.advice(&view.map.ranges[0]).is_some())
         .await;
-    cluster.recover_range(node, "low").unwrap();
+    cluster.recover_range(node.0, "low").unwrap();
     let view = cluster
-        .wait_for_ranges(node, |view| view.map.migration.is_none())
+        .wait_for_ranges(node.0, |view| view.map.migration.is_none())
         .await;
     // The range map logs its recent changes with their reasons.
     let mut reasons = view.map.decisions.iter();
     let message = reasons.rfind(|reason| reason.contains("aborted")).unwrap();
     assert!(message.contains("recovered"), "{message}");
-    assert_eq!(cluster.run(node, "get c --range low").unwrap(), "1");
+    assert_eq!(cluster.run(node.0, "get c --range low").unwrap(), "1");
 }
 
 #[tokio::test(flavor = "multi_thread")]

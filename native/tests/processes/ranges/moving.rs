@@ -2,6 +2,7 @@
 
 use super::{NodeCount, RangeCount};
 use crate::common::{Cluster, Writers};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::RangesView;
 use rustix::process::Signal;
 use std::time::Duration;
@@ -39,7 +40,7 @@ async fn cluster_grows_and_shrinks_without_losing_writes() {
     // Four ranges have twelve replicas, which spread evenly over the five nodes.
     for node in cluster.ids() {
         assert!(
-            (2..=3).contains(&view.map.groups_on(node).count()),
+            (2..=3).contains(&view.map.groups_on(NodeId(node)).count()),
             "{view:#?}"
         );
     }
@@ -49,11 +50,11 @@ async fn cluster_grows_and_shrinks_without_losing_writes() {
     }
     // The leaving nodes must keep waiting while another node is briefly down.
     cluster
-        .wait_for_ranges(3, |view| view.map.label(1).leaving)
+        .wait_for_ranges(3, |view| view.map.label(NodeId(1)).leaving)
         .await;
     cluster.kill(4);
     cluster
-        .wait_for_ranges(3, |view| !view.health(4).is_alive())
+        .wait_for_ranges(3, |view| !view.health(NodeId(4)).is_alive())
         .await;
     cluster.restart(4);
     for node in [1, 2] {
@@ -93,7 +94,7 @@ async fn spare_takes_over_vote_and_replicas_of_dead_node() {
     let view = cluster.wait_until_settled(1, NodeCount(3)).await;
     // The spare, node 4, is now a voter and has a replica of all four ranges.
     assert_eq!(voters(&view), 3);
-    assert_eq!(view.map.groups_on(4).count(), 4);
+    assert_eq!(view.map.groups_on(NodeId(4)).count(), 4);
     cluster.removed = vec![2];
     writers.finish(&cluster).await;
 }
@@ -125,7 +126,7 @@ async fn drain_survives_full_restart_and_can_be_undone() {
             .wait_until_settled(2, NodeCount(5))
             .await
             .map
-            .groups_on(1)
+            .groups_on(NodeId(1))
             .count()
             >= 2
     );
@@ -147,10 +148,10 @@ async fn replicas_spread_over_zones_but_not_to_a_full_disk() {
     // No disk has room for that reserve, so this node reports its disk as full.
     let full = cluster.join(1);
     let replicas_on_full = cluster
-        .wait_for_ranges(1, |view| view.map.label(full).full)
+        .wait_for_ranges(1, |view| view.map.label(NodeId(full)).full)
         .await
         .map
-        .groups_on(full)
+        .groups_on(NodeId(full))
         .count();
     cluster.flags = vec!["--zone=west".into()];
     let west = cluster.join(1);
@@ -159,8 +160,8 @@ async fn replicas_spread_over_zones_but_not_to_a_full_disk() {
     let view = cluster
         .wait_for_ranges(1, |view| {
             // Each of the four ranges needs a replica outside the first zone.
-            view.map.groups_on(west).count() >= 4 - replicas_on_full
+            view.map.groups_on(NodeId(west)).count() >= 4 - replicas_on_full
         })
         .await;
-    assert_eq!(view.map.groups_on(full).count(), replicas_on_full);
+    assert_eq!(view.map.groups_on(NodeId(full)).count(), replicas_on_full);
 }

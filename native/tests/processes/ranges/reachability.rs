@@ -16,7 +16,7 @@ async fn start() -> (Cluster, [u64; 3], u64) {
     cluster.run(1, "range add low b..f").unwrap();
     let view = cluster.wait_until_settled(1, NodeCount(5)).await;
     let replicas = &view.map.named("low").unwrap().replicas;
-    let nodes = [0, 1, 2].map(|index| replicas[index].node);
+    let nodes = [0, 1, 2].map(|index| replicas[index].node.0);
     for (node, group) in [(nodes[0], "low"), (nodes[1], "main")] {
         cluster
             .run(1, &format!("transfer {node} --range {group}"))
@@ -84,7 +84,7 @@ async fn requests_take_another_replica_while_the_link_to_the_leader_is_down() {
 async fn only_its_own_port_is_unhealthy_while_a_range_is_unavailable() {
     let (mut cluster, view) = Cluster::sharded().await;
     let replicas = &view.map.named("low").unwrap().replicas;
-    let nodes = [replicas[0].node, non_replica_node(&view, "low")];
+    let nodes = [replicas[0].node.0, non_replica_node(&view, "low")];
     let ports = nodes.map(|_| raftwerk_launcher::Port::for_node());
     let url = |index: usize| format!("http://127.0.0.1:{}", ports[index].number);
     for (index, node) in nodes.into_iter().enumerate() {
@@ -101,7 +101,7 @@ async fn only_its_own_port_is_unhealthy_while_a_range_is_unavailable() {
         }
     }
     for replica in &replicas[1..] {
-        cluster.kill(replica.node);
+        cluster.kill(replica.node.0);
     }
     for (index, node) in nodes.into_iter().enumerate() {
         for probe in ["health", "readyz"] {

@@ -6,6 +6,7 @@ use crate::launcher::PROGRAM;
 use axum::http::Method;
 use raftwerk_launcher::Process;
 use raftwerk_wire::client::ListPage;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::metrics::ClusterMetrics;
 use raftwerk_wire::ranges::RangesView;
 use rustix::process::Signal;
@@ -20,7 +21,11 @@ const MIN_RECOVERED_REVISION: u64 = 1_000_000_000;
 /// The nodes that hold a range's replicas.
 pub(super) fn nodes_of_range(view: &RangesView, name: &str) -> Vec<u64> {
     let range = view.map.groups().find(|range| range.name == name).unwrap();
-    range.replicas.iter().map(|replica| replica.node).collect()
+    range
+        .replicas
+        .iter()
+        .map(|replica| replica.node.0)
+        .collect()
 }
 
 impl Cluster {
@@ -33,7 +38,9 @@ impl Cluster {
         nodes[1..].iter().for_each(|node| self.kill(*node));
         let low = view.map.named("low").unwrap();
         let has_lost_quorum = |view: &RangesView| {
-            let main_has_live_leader = view.leader.is_some_and(|node| !nodes[1..].contains(&node));
+            let main_has_live_leader = view
+                .leader
+                .is_some_and(|node| !nodes[1..].contains(&node.0));
             // `advice` returns a message once the range needs an operator.
             main_has_live_leader && view.advice(low).is_some()
         };
@@ -197,7 +204,7 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
         let knows_of_recovery = |view: &RangesView| {
             view.map
                 .named("low")
-                .is_some_and(|low| low.last_lost_replica > 0)
+                .is_some_and(|low| low.last_lost_replica > ReplicaId(0))
         };
         cluster.wait_for_ranges(*node, knows_of_recovery).await;
         assert_eq!(cluster.run(*node, "get e").unwrap(), "new");
@@ -346,7 +353,7 @@ async fn outdated_backup_is_clipped_to_current_range_bounds() {
     // with the newer value of `c`.
     let saved = std::fs::read_dir(&directory).unwrap().next().unwrap();
     let (preamble, keys) = &crate::common::backup::stores(&saved.unwrap().path())[0];
-    assert_eq!(preamble.header.node, node);
+    assert_eq!(preamble.header.node, NodeId(node));
     assert_eq!(&keys[0].value[..], b"later");
 
     let page = cluster
@@ -466,7 +473,9 @@ async fn lease_missing_on_survivor_is_not_renewed() {
     // The future survivor is down while the lease's key migrates into `low`.
     cluster.kill(replica_nodes[0]);
     cluster
-        .wait_for_ranges(node, |view| !view.health(replica_nodes[0]).is_alive())
+        .wait_for_ranges(node, |view| {
+            !view.health(NodeId(replica_nodes[0])).is_alive()
+        })
         .await;
     for line in [
         "lease grant 3600 --id 7",
@@ -487,10 +496,10 @@ async fn lease_missing_on_survivor_is_not_renewed() {
     // Wait until `main` has a live leader, and the survivor is the only live replica of `low`.
     let has_lost_quorum = |view: &RangesView| {
         view.leader
-            .is_some_and(|node| !replica_nodes[1..].contains(&node))
+            .is_some_and(|node| !replica_nodes[1..].contains(&node.0))
             && replica_nodes
                 .iter()
-                .map(|node| view.health(*node).is_alive())
+                .map(|node| view.health(NodeId(*node)).is_alive())
                 .eq([true, false, false])
             && view.has_lost_majority(view.map.named("low").unwrap())
     };

@@ -5,6 +5,7 @@
 use super::moving::FLAGS;
 use super::{NodeCount, RangeCount, SHARDED_FLAGS, non_replica_node};
 use crate::common::{Cluster, Writers, wait_for};
+use raftwerk_wire::ids::NodeId;
 use rustix::process::Signal;
 
 /// The number of writes to wait for between upgrade steps.
@@ -108,7 +109,13 @@ async fn streams_are_forwarded_between_versions() {
             upgrade_node(&mut cluster, id).await;
         }
         let view = cluster.wait_until_settled(node, NodeCount(5)).await;
-        assert!(view.map.named("low").unwrap().replica_on(node).is_none());
+        assert!(
+            view.map
+                .named("low")
+                .unwrap()
+                .replica_on(NodeId(node))
+                .is_none()
+        );
         cluster.enable_users().await;
         cluster.check_streams(node).await;
     }

@@ -187,7 +187,7 @@ async fn multi_range_watch_survives_move_but_not_new_range() {
     let node = view.map.named("low").unwrap().replicas[0].node;
     // The two spaces pass an empty prefix, which matches the keys of all groups.
     let mut watch = cluster
-        .command(node, "watch --prefix  --from 1 --count 6")
+        .command(node.0, "watch --prefix  --from 1 --count 6")
         .stderr(std::process::Stdio::piped())
         .spawn()
         .unwrap();

@@ -108,23 +108,23 @@ async fn stale_backup_reports_or_includes_uncommitted_entries() {
         .iter()
         .find(|candidate| candidate.id == leader_report.replica);
     let leader = leader_replica.unwrap().node;
-    for node in cluster.ids().into_iter().filter(|node| *node != leader) {
+    for node in cluster.ids().into_iter().filter(|node| *node != leader.0) {
         cluster.kill(node);
     }
     // The isolated leader appends this write, but cannot commit it.
-    let write = cluster.client(leader).put("/v1/kv/u2", "v").await;
+    let write = cluster.client(leader.0).put("/v1/kv/u2", "v").await;
     assert_eq!(write.status, 504);
-    cluster.kill(leader);
-    cluster.restart(leader);
-    assert_eq!(cluster.stale_key_count(leader, "u").await, 2);
-    let (keys, omitted_entries) = cluster.stale_backup(leader, "users", " --uncommitted");
+    cluster.kill(leader.0);
+    cluster.restart(leader.0);
+    assert_eq!(cluster.stale_key_count(leader.0, "u").await, 2);
+    let (keys, omitted_entries) = cluster.stale_backup(leader.0, "users", " --uncommitted");
     assert_eq!((keys, omitted_entries), (3, 0));
     assert_eq!(
-        cluster.stale_key_count(leader, "u").await,
+        cluster.stale_key_count(leader.0, "u").await,
         2,
         "only the backup should have the uncommitted key"
     );
-    let (keys, omitted_entries) = cluster.stale_backup(leader, "users", NO_FLAGS);
+    let (keys, omitted_entries) = cluster.stale_backup(leader.0, "users", NO_FLAGS);
     assert_eq!((keys, omitted_entries), (2, 1));
 
     let warning = |cluster: &Cluster, node, line: &str| {
@@ -135,13 +135,13 @@ async fn stale_backup_reports_or_includes_uncommitted_entries() {
     let file = cluster.scratch_file().display().to_string();
     for target in [&format!("{file} --force"), "-"] {
         let line = format!("backup {target} --read stale --range users");
-        let printed = warning(&cluster, leader, &line);
+        let printed = warning(&cluster, leader.0, &line);
         assert!(printed.contains("omits 1 entry") && printed.contains("--uncommitted"));
     }
     // An operator picks the most up-to-date survivor by the term and index that `backup` prints.
     // They must be those of the last log entry, although it is uncommitted. `replicas[0]` is the
     // node's replica of the range `users`.
-    let log = inspect(&cluster.data(leader), WITHOUT_ENTRIES)
+    let log = inspect(&cluster.data(leader.0), WITHOUT_ENTRIES)
         .unwrap()
         .shared
         .unwrap();
@@ -149,13 +149,13 @@ async fn stale_backup_reports_or_includes_uncommitted_entries() {
     let index = log.replicas[0].last;
     let copy = cluster.other_scratch_file().display().to_string();
     let line = format!("backup {copy} --read stale --uncommitted --range users");
-    let output = cluster.run(leader, &line).unwrap();
+    let output = cluster.run(leader.0, &line).unwrap();
     assert!(
         output.contains(&format!("in term {term} at index {index}")),
         "{output}"
     );
     // `--uncommitted` is allowed only together with a stale read.
-    let linearizable = cluster.run(leader, "backup - --range users --uncommitted");
+    let linearizable = cluster.run(leader.0, "backup - --range users --uncommitted");
     assert!(linearizable.unwrap_err().contains("read=stale"));
     // Restoring the backup that lacks the uncommitted entry repeats the warning.
     let new = Cluster::start(1, &[]);

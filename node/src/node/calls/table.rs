@@ -8,6 +8,7 @@ use crate::node::{Attempt, AttemptError, AttemptId, Call, Caller, Output};
 use crate::request::{AdminOutcome, Reply, WriteOutcome};
 use raftwerk_core::{Span, Time};
 use raftwerk_kv::{CommandResult, StoreError};
+use raftwerk_wire::ids::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The delay before a write is offered to a full log again.
@@ -27,7 +28,7 @@ pub(in crate::node) enum CallOwner<C> {
     /// The lock call with this number, which is deleting its key after it ended without the lock.
     Cleanup(u64),
     /// This group, which is asking `main` to end its overdue shared leases.
-    Expiry(u32),
+    Expiry(GroupId),
 }
 
 /// The calls in progress. The driver limits how many of its callers wait.
@@ -85,7 +86,7 @@ pub(super) enum CallState {
     /// It waits for capacity in the log.
     Backoff,
     /// It was forwarded to the leader of a term.
-    Forwarded { node: u64, term: u64 },
+    Forwarded { node: NodeId, term: u64 },
     /// It was forwarded, and a later leader is now known.
     LeaderDeposed,
     /// It waits for a leader of a later term.
@@ -160,7 +161,7 @@ impl<C: Caller> Calls<C> {
     }
 
     /// The current step of each call to a group.
-    pub(super) fn of_group(&self, group: u32) -> Vec<(AttemptId, CallState)> {
+    pub(super) fn of_group(&self, group: GroupId) -> Vec<(AttemptId, CallState)> {
         let in_group = self
             .open
             .iter()
@@ -178,7 +179,7 @@ impl<C: Caller> OpenCall<C> {
         }
     }
 
-    pub(super) fn forward(&self, id: AttemptId, node: u64) -> Output<C> {
+    pub(super) fn forward(&self, id: AttemptId, node: NodeId) -> Output<C> {
         Output::Forward(Attempt {
             id,
             group: self.call.group,

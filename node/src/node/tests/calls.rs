@@ -1,6 +1,7 @@
 //! Writes that depend on a settings revision, and writes that have to queue.
 
 use super::*;
+use raftwerk_wire::ids::NodeId;
 
 fn put() -> Call {
     let entry = raftwerk_kv::Request::from(Command::put("a", "1")).encode();
@@ -133,10 +134,10 @@ fn before_election() -> (Cluster, usize) {
     let winner = |cluster: &Cluster| {
         (0..3).find(|&node_index| {
             Some(node_index) != cluster.isolated_node
-                && cluster.nodes[node_index].groups[MAIN as usize]
+                && cluster.nodes[node_index].groups[MAIN.index()]
                     .leadership
                     .leader
-                    == Some(node_index as u64 + 1)
+                    == Some(NodeId(node_index as u64 + 1))
         })
     };
     // The cluster is deterministic, so a trial run reveals the winner of the election.
@@ -145,7 +146,7 @@ fn before_election() -> (Cluster, usize) {
     trial.run_until(|cluster| winner(cluster).is_some());
     let new_leader = winner(&trial).unwrap();
     cluster.run_until(|cluster| {
-        cluster.nodes[new_leader].groups[MAIN as usize]
+        cluster.nodes[new_leader].groups[MAIN.index()]
             .leadership
             .leader
             .is_none()

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::locks::{Waiter, revision_of};
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 
 impl Cluster {
     fn execute(&mut self, node_index: usize, command: Command) -> CommandResult {
@@ -23,7 +24,7 @@ impl Cluster {
         let replica_id = node_index as u64 + 1;
         self.nodes[node_index].wait_for_lock(
             number,
-            (MAIN, replica_id),
+            (MAIN, ReplicaId(replica_id)),
             waiter,
             TestCaller::Client,
         );
@@ -110,8 +111,8 @@ fn cleanup_follows_migrated_key() {
     cluster.change_ranges(0, RangeChange::Add { name, from, to });
     // The migration has woken call 2, which wants to read its queue again. It gives up instead.
     assert!(matches!(cluster.lock_steps[..], [(2, LockStep::Read(_))]));
-    cluster.run_until(|cluster| cluster.nodes[0][1].store().keys() == 2);
+    cluster.run_until(|cluster| cluster.nodes[0][GroupId(1)].store().keys() == 2);
     cluster.nodes[0].leave_lock(2);
-    cluster.run_until(|cluster| cluster.nodes[0][1].store().get(b"m/2").is_none());
-    assert!(cluster.nodes[0][1].store().get(b"m/1").is_some());
+    cluster.run_until(|cluster| cluster.nodes[0][GroupId(1)].store().get(b"m/2").is_none());
+    assert!(cluster.nodes[0][GroupId(1)].store().get(b"m/1").is_some());
 }

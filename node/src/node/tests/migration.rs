@@ -2,6 +2,7 @@
 
 use super::*;
 use raftwerk_kv::{LeaseStep, Operation, Put, SharedLease, Transaction};
+use raftwerk_wire::ids::{GroupId, NodeId};
 
 /// Adds range `r` (group 1), which takes all keys from `m` on out of `main`.
 fn add_range() -> RangeChange {
@@ -12,7 +13,7 @@ fn add_range() -> RangeChange {
 }
 
 impl Cluster {
-    fn write_to(&mut self, group: u32, command: Command) -> CommandResult {
+    fn write_to(&mut self, group: GroupId, command: Command) -> CommandResult {
         self.start_write(0, group, command);
         self.next_result().unwrap()
     }
@@ -56,7 +57,7 @@ impl Cluster {
 
     /// The key counts of `main` and range 1.
     fn key_counts(&self) -> [usize; 2] {
-        [MAIN, 1].map(|group| self.nodes[0][group].store().keys())
+        [MAIN, GroupId(1)].map(|group| self.nodes[0][group].store().keys())
     }
 
     fn run_for_millis(&mut self, millis: u64) {
@@ -64,7 +65,7 @@ impl Cluster {
         self.run_until(|cluster| cluster.now >= end);
     }
 
-    fn leader_of(&self, group: u32) -> Option<usize> {
+    fn leader_of(&self, group: GroupId) -> Option<usize> {
         let role = |node_index: &usize| self.nodes[*node_index][group].raft().view().role();
         (0..3).find(|node_index| role(node_index) == raftwerk_core::trace::Role::Leader)
     }
@@ -83,7 +84,7 @@ fn empty_range_starts_above_main_revision() {
     cluster.write_to(MAIN, Command::delete("n"));
     cluster.change_ranges(0, add_range());
     // `main` is at revision 3, so the first write to the new range (group 1) must be above that.
-    let result = cluster.write_to(1, Command::put("n", ""));
+    let result = cluster.write_to(GroupId(1), Command::put("n", ""));
     assert!(matches!(result, CommandResult::Put { revision: 4.., .. }));
 }
 
@@ -134,7 +135,10 @@ fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
             let end = cluster.now + Span::millis(1_990);
             if changes_leader {
                 let transfer = ReplicaRequest::Admin(crate::AdminRequest::Transfer(None));
-                cluster.call(cluster.leader_of(1).unwrap(), Call::direct(1, transfer));
+                cluster.call(
+                    cluster.leader_of(GroupId(1)).unwrap(),
+                    Call::direct(GroupId(1), transfer),
+                );
             }
             cluster.run_until(|cluster| cluster.now >= end);
             assert_eq!(
@@ -161,7 +165,7 @@ fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
     let mut cluster = Cluster::with_lease_of_seconds(2);
     cluster.change_ranges(0, add_range());
     let lease = cluster.shared_lease().unwrap();
-    let node_index = cluster.leader_of(1).unwrap();
+    let node_index = cluster.leader_of(GroupId(1)).unwrap();
     assert!(cluster.append_to_lease_log(LeaseStep::Renew, lease));
     cluster.run_for_millis(10);
     // The range's leader finds its copy overdue, and has not read the renewal yet.
@@ -174,10 +178,10 @@ fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
     let store = replica.store().clone();
     replica.leases.defer_shared_to_main(&mut expired, &store);
     // A delayed "too old" rejection arrives. It must not make the range expire the lease locally.
-    let too_old = AttemptError::Replied(Reply::Write(WriteOutcome::TooOld(3)));
+    let too_old = AttemptError::Replied(Reply::Write(WriteOutcome::TooOld(NodeId(3))));
     cluster.nodes[node_index].expiry_ended(
         cluster.now,
-        1,
+        GroupId(1),
         Some(RequestError::Failed(too_old.into())),
     );
     let replica = cluster.nodes[node_index].groups[1]
@@ -203,10 +207,11 @@ fn a_lease_that_ends_during_a_migration_does_not_come_back() {
         cluster.run_until(|cluster| cluster.shared_lease().is_some());
         let lease = cluster.shared_lease().unwrap();
         assert!(
-            cluster.append_to_lease_log(end, lease) && !cluster.nodes[0][1].store().has_received(1)
+            cluster.append_to_lease_log(end, lease)
+                && !cluster.nodes[0][GroupId(1)].store().has_received(1)
         );
         cluster.run_until(|cluster| {
-            cluster.nodes[0][1].store().has_received(1) && cluster.key_counts() == [0, 0]
+            cluster.nodes[0][GroupId(1)].store().has_received(1) && cluster.key_counts() == [0, 0]
         });
         assert!(!cluster.append_to_lease_log(LeaseStep::Renew, lease));
     }
@@ -217,16 +222,19 @@ fn abort_names_conflicting_key_or_lease() {
     let mut cluster = Cluster::with_lease_of_seconds(3_600);
     cluster.change_ranges(0, add_range());
     // Range 1 owns the keys from `m` on, so a merge would lose this key.
-    cluster.write_to(1, Command::put("hidden", ""));
+    cluster.write_to(GroupId(1), Command::put("hidden", ""));
     let reason = cluster.removal_abort_reason();
     assert!(
         reason.contains(r#"r has keys outside its bounds, such as "hidden""#),
         "{reason}"
     );
 
-    cluster.write_to(1, Command::delete("hidden"));
+    cluster.write_to(GroupId(1), Command::delete("hidden"));
     // Range 1 gets leases 20 to 26, and `main` an unrelated lease 24.
-    for (group, lease) in (20..27).map(|lease| (1, lease)).chain([(MAIN, 24)]) {
+    for (group, lease) in (20..27)
+        .map(|lease| (GroupId(1), lease))
+        .chain([(MAIN, 24)])
+    {
         cluster.write_to(
             group,
             Command::GrantLease {

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::request::AdminRequest;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 
 /// A cluster with the ranges 1 and 2, which the first node leads. Range 1 has a write that cannot
 /// commit, and a write to range 2 waits for it.
@@ -14,27 +15,30 @@ fn with_waiting_write() -> Cluster {
             to: to.into(),
         };
         cluster.change_ranges(0, add);
-        cluster.start_put(0, group, from);
+        cluster.start_put(0, GroupId(group), from);
         cluster.next_result().unwrap();
     }
     for group in [1, 2] {
         let leader = |cluster: &Cluster| cluster.nodes[0].groups[group as usize].leadership.leader;
         let old_leader = leader(&cluster).unwrap();
-        if old_leader != 1 {
-            let replica = cluster.nodes[0][group].raft().view().id().0;
-            let transfer = ReplicaRequest::Admin(AdminRequest::Transfer(Some(replica)));
-            cluster.nodes[old_leader as usize - 1].enqueue(group, transfer, Recipient::Discard);
-            cluster.run_until(|cluster| leader(cluster) == Some(1));
+        if old_leader != NodeId(1) {
+            let replica = cluster.nodes[0][GroupId(group)].raft().view().id().0;
+            let transfer = ReplicaRequest::Admin(AdminRequest::Transfer(Some(ReplicaId(replica))));
+            cluster.nodes[old_leader.index()].enqueue(GroupId(group), transfer, Recipient::Discard);
+            cluster.run_until(|cluster| leader(cluster) == Some(NodeId(1)));
         }
-        cluster.run_until(|cluster| !cluster.nodes[0][group].is_replicating());
+        cluster.run_until(|cluster| !cluster.nodes[0][GroupId(group)].is_replicating());
     }
-    cluster.isolated_group = Some(1);
-    cluster.start_put(0, 1, "a");
+    cluster.isolated_group = Some(GroupId(1));
+    cluster.start_put(0, GroupId(1), "a");
     cluster.step();
-    assert!(cluster.nodes[0][1].is_replicating(), "a lone write waited");
-    cluster.start_put(0, 2, "b");
+    assert!(
+        cluster.nodes[0][GroupId(1)].is_replicating(),
+        "a lone write waited"
+    );
+    cluster.start_put(0, GroupId(2), "b");
     cluster.step();
-    assert!(!cluster.nodes[0][2].is_replicating());
+    assert!(!cluster.nodes[0][GroupId(2)].is_replicating());
     cluster
 }
 
@@ -43,32 +47,35 @@ fn write_without_quorum_delays_only_one_batch() {
     let mut cluster = with_waiting_write();
     assert!(cluster.nodes[0].deadline() <= cluster.now + Span::millis(2));
     cluster.next_result().unwrap();
-    cluster.start_put(0, 2, "b");
+    cluster.start_put(0, GroupId(2), "b");
     cluster.step();
-    assert!(cluster.nodes[0][1].is_replicating());
-    assert!(cluster.nodes[0][2].is_replicating());
+    assert!(cluster.nodes[0][GroupId(1)].is_replicating());
+    assert!(cluster.nodes[0][GroupId(2)].is_replicating());
 }
 
 #[test]
 fn transfer_does_not_overtake_batched_write() {
     let mut cluster = with_waiting_write();
-    cluster.start_put(0, 1, "a");
+    cluster.start_put(0, GroupId(1), "a");
     let node = &mut cluster.nodes[0];
     let transfer = ReplicaRequest::Admin(AdminRequest::Transfer(None));
-    node.enqueue(2, transfer, Recipient::Discard);
+    node.enqueue(GroupId(2), transfer, Recipient::Discard);
     node.advance(cluster.now, &cluster.env);
     assert!(matches!(
-        node.next_work(2),
+        node.next_work(GroupId(2)),
         Some(Work::Request(ReplicaRequest::Write(_)))
     ));
-    assert!(node.next_work(1).is_none(), "range 1 left the batch too");
+    assert!(
+        node.next_work(GroupId(1)).is_none(),
+        "range 1 left the batch too"
+    );
     cluster.next_result().unwrap();
 }
 
 #[test]
 fn batched_write_is_retried_if_its_replica_stops() {
     let mut cluster = with_waiting_write();
-    cluster.nodes[0].stop(2);
+    cluster.nodes[0].stop(GroupId(2));
     // Let the write to range 1 commit too, so that both results must be successes.
     cluster.isolated_group = None;
     cluster.next_result().unwrap();

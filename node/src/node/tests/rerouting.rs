@@ -1,6 +1,7 @@
 //! Requests that wait for a newer map.
 
 use super::*;
+use raftwerk_wire::ids::GroupId;
 
 impl Cluster {
     fn reroute(&mut self, node_index: usize, rerouting: Rerouting) -> Option<Rerouting> {
@@ -50,7 +51,7 @@ fn retries_at_each_migration_step() {
         rerouting = cluster.reroute(0, rerouting).unwrap();
         assert_ne!(cluster.nodes[0].view().map.migration, known);
     }
-    assert_eq!(cluster.nodes[0].view().map.group_of(b"b1"), 1);
+    assert_eq!(cluster.nodes[0].view().map.group_of(b"b1"), GroupId(1));
 }
 
 #[test]

@@ -8,6 +8,7 @@ use raftwerk_kv::{
     Command, CommandResult, Keys, MigrationStep, Operation, OperationResult, Range, StoreError,
     Transaction,
 };
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::{KeyRange, MigrationEvent, RangeMap, subtract};
 
 /// The reason is stored in the range map, so a longer key is truncated.
@@ -64,7 +65,7 @@ impl MigrationAttempt {
 
     /// Looks for a key of `group` within `parts`, to name it in the abort message. The read goes
     /// through the log, because this node may have no replica of the group.
-    fn find_key(&mut self, map: &RangeMap, group: u32, parts: &[Keys]) -> NextAction {
+    fn find_key(&mut self, map: &RangeMap, group: GroupId, parts: &[Keys]) -> NextAction {
         // Skip the keys that have migrated away from the range, because its store would reject the
         // read. Only `main` has no entry in the map.
         let Some(moved_away) = map.group(group).map(KeyRange::fenced_keys) else {

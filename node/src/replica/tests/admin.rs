@@ -4,6 +4,7 @@ use super::*;
 use crate::admission::PeerSet;
 use crate::members::MembershipError;
 use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeSet;
 
 #[test]
@@ -31,7 +32,8 @@ fn transfer_does_not_overtake_batched_writes() {
 
 #[test]
 fn only_leader_validates_membership_change() {
-    let remove = || ReplicaRequest::Admin(AdminRequest::Change(MemberChange::Remove { id: 1 }));
+    let remove =
+        || ReplicaRequest::Admin(AdminRequest::Change(MemberChange::Remove { id: NodeId(1) }));
     let mut harness = Harness::new(ReplicaOptions::default());
     assert!(matches!(
         harness.call(remove()),
@@ -40,7 +42,7 @@ fn only_leader_validates_membership_change() {
         )))
     ));
     harness.elect();
-    let impossible = AdminOutcome::Invalid(MembershipError::LastVoter(1));
+    let impossible = AdminOutcome::Invalid(MembershipError::LastVoter(NodeId(1)));
     assert_eq!(harness.call(remove()), Some(Reply::Admin(impossible)));
 }
 
@@ -53,7 +55,7 @@ fn removed_node_leaves_unless_removal_is_lost() {
     let view = harness.replica.raft().view();
     let timeout = view.config().timing.election_max;
     let mut peers = PeerSet::new(false);
-    assert_eq!(peers.update(now, view), Some(BTreeSet::from([1])));
+    assert_eq!(peers.update(now, view), Some(BTreeSet::from([NodeId(1)])));
     assert_eq!(peers.observe(now, view, &Output::Removed), Some(true));
     assert_eq!(peers.update(now + timeout, view), None);
     let late = now + timeout + timeout;

@@ -2,8 +2,9 @@
 
 use super::*;
 use raftwerk_kv::LeaseCheckpoint;
+use raftwerk_wire::ids::ReplicaId;
 
-const TRANSFER: ReplicaRequest = ReplicaRequest::Admin(AdminRequest::Transfer(Some(1)));
+const TRANSFER: ReplicaRequest = ReplicaRequest::Admin(AdminRequest::Transfer(Some(ReplicaId(1))));
 
 impl Harness {
     /// A leader with lease 7 and one committed write that it has not applied.

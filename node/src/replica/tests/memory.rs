@@ -1,6 +1,7 @@
 //! Compaction and snapshots, which bound the memory of the history and the log.
 
 use super::*;
+use raftwerk_wire::ids::ReplicaId;
 
 /// History is kept for 100 ms. The leader proposes no second compaction before the first is
 /// applied.
@@ -55,9 +56,9 @@ fn only_a_leader_compacts_and_one_step_at_a_time() {
 /// again, it returns to the configured snapshot threshold.
 #[test]
 fn snapshot_threshold_follows_memory_limit() {
-    let mut config = Config::server(NodeId(1), ClusterId(1), 1);
+    let mut config = Config::server(ReplicaId(1), ClusterId(1), 1);
     config.switches.snapshots = true;
-    let durable = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
+    let durable = Durable::bootstrap(&Members::of_voters([ReplicaId(1)]));
     let raft = Raft::boot(config, durable, Time(0)).unwrap();
     let mut harness = Harness::new(ReplicaOptions::default());
     harness.replica = Replica::new(raft, Store::new(), ReplicaOptions::default());

@@ -1,6 +1,7 @@
 //! What the replica of a range does differently from the replica of `main`.
 
 use super::*;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use std::sync::Arc;
 
 /// A range replica runs only while `main` has recently confirmed the range map. It is paused before
@@ -9,7 +10,7 @@ use std::sync::Arc;
 #[test]
 fn range_pauses_without_confirmed_map() {
     let mut harness = Harness::leading(ReplicaOptions {
-        group: 1,
+        group: GroupId(1),
         needs_confirmed_map: true,
         ..ReplicaOptions::default()
     });
@@ -45,7 +46,7 @@ fn range_pauses_without_confirmed_map() {
 
     // Group 1 once existed and is no longer in the map: it was merged away.
     let mut merged = Settings::default();
-    merged.ranges.last_group = 1;
+    merged.ranges.last_group = GroupId(1);
     let until = harness.now + Span::millis(1);
     harness.replica.confirm_map(until, || Arc::new(merged));
     assert_paused(&mut harness);
@@ -54,8 +55,8 @@ fn range_pauses_without_confirmed_map() {
     // (`last_replica`), yet the range lists no replica with that ID.
     let mut recovered = Settings::default();
     recovered.ranges.ranges = vec![raftwerk_wire::ranges::KeyRange {
-        group: 1,
-        last_replica: 1,
+        group: GroupId(1),
+        last_replica: ReplicaId(1),
         ..Default::default()
     }];
     let until = harness.now + Span::millis(1);
@@ -66,7 +67,7 @@ fn range_pauses_without_confirmed_map() {
 #[test]
 fn range_heartbeats_are_aligned() {
     let mut harness = Harness::leading(ReplicaOptions {
-        group: 1,
+        group: GroupId(1),
         ..ReplicaOptions::default()
     });
     let interval = harness.replica.raft().view().config().timing.heartbeat;

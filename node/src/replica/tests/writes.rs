@@ -3,6 +3,7 @@
 use super::*;
 use crate::request::AppliedWrite;
 use raftwerk_kv::CommandResult;
+use raftwerk_wire::ids::{GroupId, NodeId};
 
 /// Neither a committed write nor a later read gets a reply until the write is applied. Their
 /// tickets (request numbers) continue after `last_ticket`.
@@ -11,7 +12,7 @@ fn write_and_read_wait_for_apply() {
     let node = 5;
     let last_ticket = 40;
     let mut harness = Harness::leading(ReplicaOptions {
-        node,
+        node: NodeId(node),
         last_ticket,
         ..ReplicaOptions::default()
     });
@@ -32,7 +33,7 @@ fn write_and_read_wait_for_apply() {
         result: CommandResult::Put { revision, previous },
         term: 1,
         index: 3,
-        leader: 5,
+        leader: NodeId(5),
     });
     assert_eq!(harness.run(), Some(Reply::Write(written)));
     assert!(is_permitted(&harness.serve()));
@@ -50,7 +51,7 @@ fn write_after_range_creation_is_rejected() {
         .ranges
         .ranges
         .push(raftwerk_wire::ranges::KeyRange {
-            group: 1,
+            group: GroupId(1),
             name: "r".into(),
             from: "x".into(),
             to: "y".into(),

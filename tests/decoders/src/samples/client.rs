@@ -2,11 +2,12 @@
 
 use super::{Samples, entries, json, url};
 use raftwerk_core::trace::{Cause, Event, Kind as EventKind, Timer};
-use raftwerk_core::{LogId, NodeId, Term, Time};
+use raftwerk_core::{LogId, Term, Time};
 use raftwerk_wire::client::{
     Item, ListPage, MemberChange, MemberList, MemberStatus, Problem, SessionOpened, Status,
     TransferTo, Transferred, WriteResult,
 };
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::lease::NewLease;
 use raftwerk_wire::observe::{Chaos, ProcessView, Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::transaction::{Condition, Relation, Step, StepResult, Txn, TxnResult};
@@ -52,12 +53,12 @@ pub fn reports() -> Samples {
         step: 0,
         cause: Some(8),
         event: Event {
-            node: NodeId(1),
+            node: ReplicaId(1),
             at: Time(5),
             term: Term(3),
             cause: Cause::Timer(Timer::Election),
             kind: EventKind::SentTimeoutNow {
-                to: NodeId(2),
+                to: ReplicaId(2),
                 last: LogId::new(3, 9),
             },
         },
@@ -134,7 +135,7 @@ pub fn bodies() -> Samples {
         ..Problem::default()
     };
     let members = MemberList {
-        leader: Some(1),
+        leader: Some(NodeId(1)),
         members: vec![MemberStatus::default()],
     };
     let read = StepResult::Read {
@@ -162,12 +163,29 @@ pub fn bodies() -> Samples {
         ("written", json(&written)),
         ("session", json(&SessionOpened { session: 1 })),
         ("item", json(&item)),
-        ("promote", json(&MemberChange::Promote { id: 4 })),
-        ("replace", json(&MemberChange::Replace { id: 1, by: 4 })),
-        ("add", json(&MemberChange::Add { id: 9, url: url() })),
+        ("promote", json(&MemberChange::Promote { id: NodeId(4) })),
+        (
+            "replace",
+            json(&MemberChange::Replace {
+                id: NodeId(1),
+                by: NodeId(4),
+            }),
+        ),
+        (
+            "add",
+            json(&MemberChange::Add {
+                id: NodeId(9),
+                url: url(),
+            }),
+        ),
         ("members", json(&members)),
-        ("transfer", json(&TransferTo { to: Some(2) })),
-        ("transferred", json(&Transferred { leader: 2 })),
+        (
+            "transfer",
+            json(&TransferTo {
+                to: Some(NodeId(2)),
+            }),
+        ),
+        ("transferred", json(&Transferred { leader: NodeId(2) })),
         ("txn", json(&txn())),
         (
             "lease",

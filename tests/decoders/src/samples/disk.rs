@@ -7,6 +7,7 @@ use raftwerk_disk::identity::{Addresses, Identity, Levels};
 use raftwerk_disk::older_versions::suspect_file::SuspectRecord;
 use raftwerk_disk::wal::{MAIN, Wal};
 use raftwerk_node::admission::UsedIds;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::record::{self, Change, FileStart, Record, RecordKind, Replica};
 use raftwerk_wire::snapshot::{SnapshotHeader, set_length_and_hash};
 use std::sync::OnceLock;
@@ -21,9 +22,9 @@ pub fn records() -> Samples {
         out
     };
     let mut open = Vec::new();
-    let group = 3;
+    let group = GroupId(3);
     let replica = Replica {
-        id: 4,
+        id: ReplicaId(4),
         destroyed: false,
     };
     // A replica that found entries 2 to 9 corrupt in term 2, and has yet to get them back.
@@ -56,7 +57,7 @@ pub fn records() -> Samples {
     let change = Change {
         hard_state: Some(HardState {
             term: Term(7),
-            vote: Some(NodeId(2)),
+            vote: Some(ReplicaId(2)),
         }),
         after: Some(LogId::new(6, 198)),
         cut_from: Some(Index(200)),
@@ -176,7 +177,7 @@ pub fn suspect_files() -> Samples {
         },
         hard_state: HardState {
             term: Term(3),
-            vote: Some(NodeId(2)),
+            vote: Some(ReplicaId(2)),
         },
         is_truncated: true,
     };
@@ -202,15 +203,18 @@ pub fn files() -> Samples {
     let identity = Identity {
         format: 1,
         cluster: "17".to_string(),
-        node: 3,
+        node: NodeId(3),
         disk: "00000000000000ff".to_string(),
-        initial_members: vec![1, 2, 3],
+        initial_members: vec![NodeId(1), NodeId(2), NodeId(3)],
     };
     let members = Membership {
         id: LogId::new(5, 150),
         members: joint(),
     };
-    let addresses = Addresses::from([(1, url()), (2, "http://b.example:80".to_string())]);
+    let addresses = Addresses::from([
+        (NodeId(1), url()),
+        (NodeId(2), "http://b.example:80".to_string()),
+    ]);
     vec![
         ("identity", json(&identity)),
         ("addresses", json(&addresses)),
@@ -218,7 +222,10 @@ pub fn files() -> Samples {
         ("removed", json(&true)),
         ("members", json(&members)),
         // Pairs of a peer's ID and its feature level.
-        ("levels", json(&Levels::from([(1, 2), (2, 3)]))),
+        (
+            "levels",
+            json(&Levels::from([(NodeId(1), 2), (NodeId(2), 3)])),
+        ),
         // The node IDs that have ever been used, as inclusive ranges.
         ("used", json(&UsedIds(vec![[1, 4], [7, 7]]))),
         ("cluster", CLUSTER.to_vec()),

@@ -3,6 +3,7 @@
 use super::{LANE, Samples, entries, snapshot};
 use raftwerk_core::*;
 use raftwerk_wire::frame::{self, Chunk, ChunkAck, PeerHello};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 
 /// One Raft message of each kind.
 fn messages() -> Vec<(&'static str, Body)> {
@@ -126,8 +127,8 @@ pub fn frames() -> Samples {
     let frame = |body| {
         let message = Message {
             cluster: ClusterId(77),
-            from: NodeId(1),
-            to: NodeId(2),
+            from: ReplicaId(1),
+            to: ReplicaId(2),
             term: Term(7),
             body,
         };
@@ -135,17 +136,17 @@ pub fn frames() -> Samples {
         let group = 0;
         let serial = 12;
         let boot = 34;
-        frame::encode(group, serial, boot, &message).expect("the frame should fit")
+        frame::encode(GroupId(group), serial, boot, &message).expect("the frame should fit")
     };
     let chunk = Chunk {
-        group: 0,
+        group: GroupId(0),
         lane: LANE,
         meta: snapshot(),
         offset: 300,
         bytes: b"some of the state".to_vec(),
     };
     let ack = ChunkAck {
-        group: 0,
+        group: GroupId(0),
         lane: LANE,
         last: LogId::new(6, 190),
         received_bytes: 317,
@@ -158,8 +159,8 @@ pub fn frames() -> Samples {
         (
             "leaders",
             frame::encode_leaders(&[raftwerk_wire::ranges::LeaderReport {
-                group: 2,
-                voters: vec![1, 2, 4],
+                group: GroupId(2),
+                voters: vec![ReplicaId(1), ReplicaId(2), ReplicaId(4)],
                 ..Default::default()
             }]),
         ),

@@ -7,6 +7,7 @@ use raftwerk_kv::{
     Command, Compare, Expect, ImportStep, Keys, MIGRATED_VERSION, MigrationStep, Operation, Order,
     Put, Range, Relation, Request, Store, Target, Transaction,
 };
+use raftwerk_wire::ids::NodeId;
 
 /// The log timestamp of entries for which the time does not matter.
 const TIMESTAMP: u64 = 0;
@@ -284,7 +285,7 @@ pub fn backups() -> Samples {
     let items = store.range(b"", None, ALL_KEYS).items;
     let mut preamble = Preamble::default();
     preamble.header.cluster = "feed".into();
-    preamble.header.node = 1;
+    preamble.header.node = NodeId(1);
     preamble.header.revision = 4;
     let mut whole = Vec::new();
     backup_with_users()

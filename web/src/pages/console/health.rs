@@ -128,16 +128,16 @@ fn undo(problem: &HealthProblem, view: &ClusterView) -> Option<Undo> {
         });
     }
     let node = problem.node?;
-    match view.nodes.iter().find(|card| card.id == node)?.condition {
+    match view.nodes.iter().find(|card| card.id == node.0)?.condition {
         NodeCondition::Crashed => Some(Undo {
             cause: None,
             label: t!("health.restart", node),
-            action: SimAction::Restart(node),
+            action: SimAction::Restart(node.0),
         }),
         NodeCondition::Frozen => Some(Undo {
             cause: Some(t!("health.frozen")),
             label: t!("health.thaw", node),
-            action: SimAction::Thaw(node),
+            action: SimAction::Thaw(node.0),
         }),
         _ => None,
     }

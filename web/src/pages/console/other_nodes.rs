@@ -10,6 +10,7 @@ use crate::source::live::health_log::NODE_UNREACHABLE;
 use crate::source::live::http::responds;
 use crate::source::live::stats::{CachedStats, MemberAddress};
 use raftwerk_wire::client::health::HealthProblem;
+use raftwerk_wire::ids::NodeId;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -73,7 +74,9 @@ pub fn other_consoles(cached: &CachedStats, lost_node: u64) -> Option<Html> {
 fn without_unresponsive(mut nodes: Vec<OtherNode>, problems: &[HealthProblem]) -> Vec<OtherNode> {
     let responded = |node: &OtherNode| {
         let mut problems = problems.iter();
-        !problems.any(|problem| problem.kind == NODE_UNREACHABLE && problem.node == Some(node.id))
+        !problems.any(|problem| {
+            problem.kind == NODE_UNREACHABLE && problem.node == Some(NodeId(node.id))
+        })
     };
     if nodes.iter().any(responded) {
         nodes.retain(responded);
@@ -153,7 +156,7 @@ mod tests {
                 id,
                 url: String::new(),
             });
-            let problem = |id: &u64| Degraded.problem(NODE_UNREACHABLE, "", "").on(*id);
+            let problem = |id: &u64| Degraded.problem(NODE_UNREACHABLE, "", "").on(NodeId(*id));
             let problems = Vec::from_iter(unresponsive.iter().map(problem));
             let nodes = without_unresponsive(nodes.to_vec(), &problems);
             Vec::from_iter(nodes.iter().map(|node| node.id))

@@ -5,6 +5,7 @@ use crate::base::text::{self, t};
 use crate::model::action::{Action, Selection};
 use crate::source::ranges::state::client_write;
 use raftwerk_sim::ranges::Event;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{Health, RangeChange};
 use raftwerk_wire::view::NodeCondition;
 use wasm_bindgen::JsCast;
@@ -74,10 +75,10 @@ impl RangesProps {
 
     /// The node list, with each node's status and buttons.
     pub(super) fn nodes(&self) -> Html {
-        let node = |(node, condition): &(u64, NodeCondition)| {
-            let selected = (self.selection == Selection::Node(*node)).then_some("chosen");
+        let node = |(node, condition): &(NodeId, NodeCondition)| {
+            let selected = (self.selection == Selection::Node(node.0)).then_some("chosen");
             html! {
-                <li key={*node} class={selected} data-machine={node.to_string()}>
+                <li key={node.0} class={selected} data-machine={node.to_string()}>
                     <b>{ format!("S{node}") }</b>
                     <span class="soft grow">{ self.node_summary(*node, *condition) }</span>
                     if self.is_editable { { for self.controls(*node, *condition) } }
@@ -88,7 +89,7 @@ impl RangesProps {
     }
 
     /// A comma-separated summary of a node's role, zone and health.
-    fn node_summary(&self, node: u64, condition: NodeCondition) -> String {
+    fn node_summary(&self, node: NodeId, condition: NodeCondition) -> String {
         let view = &self.scene.view;
         let placement = view.map.label(node);
         // The node's state as a member of the main group, if it has joined.
@@ -130,7 +131,7 @@ impl RangesProps {
     }
 
     /// A node's buttons. A live node, whose condition is unknown, can only be drained.
-    fn controls(&self, node: u64, condition: NodeCondition) -> Vec<Html> {
+    fn controls(&self, node: NodeId, condition: NodeCondition) -> Vec<Html> {
         let button = |id: &str, label: &'static str, event| {
             html! {
                 <button id={format!("{id}-{node}")}

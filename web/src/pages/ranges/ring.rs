@@ -5,6 +5,7 @@ use super::{Owner, RangesProps, ReplicaRole, owner_name};
 use crate::base::text::t;
 use crate::model::action::{Action, Selection};
 use crate::stage::node::{self, NodeModel};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::view::NodeCondition;
 use std::f64::consts::TAU;
@@ -169,7 +170,7 @@ impl RangesProps {
         let mut parts: Vec<Html> = arcs.iter().map(|arc| self.render_owner(arc)).collect();
         parts.extend(letters(&arcs));
         parts.extend(ranges.iter().filter_map(|range| self.arrow(range)));
-        let render_node = |(node, _): &(u64, _)| self.render_node(*node, &arcs);
+        let render_node = |(node, _): &(NodeId, _)| self.render_node(*node, &arcs);
         let label = t!("ranges.diagram");
         html! {
             <div class="board">
@@ -215,7 +216,7 @@ impl RangesProps {
         (230.0 / self.scene.nodes.len() as f64).min(36.0)
     }
 
-    pub(super) fn node_center(&self, node: u64) -> Option<(f64, f64)> {
+    pub(super) fn node_center(&self, node: NodeId) -> Option<(f64, f64)> {
         let nodes = &self.scene.nodes;
         let index = nodes.iter().position(|(id, _)| *id == node)?;
         Some(polar_point(
@@ -225,7 +226,7 @@ impl RangesProps {
     }
 
     /// Renders a node with an arc for each replica that it hosts, and a crown if any of them leads.
-    fn render_node(&self, node: u64, arcs: &[Arc]) -> Option<Html> {
+    fn render_node(&self, node: NodeId, arcs: &[Arc]) -> Option<Html> {
         let (x, y) = self.node_center(node)?;
         let radius = self.node_radius();
         let replica_arc = |arc: &Arc| {
@@ -235,7 +236,7 @@ impl RangesProps {
         };
         let is_reachable = self.scene.is_reachable(node);
         let down = (!is_reachable).then_some("down");
-        let selected = (self.selection == Selection::Node(node)).then_some("selected");
+        let selected = (self.selection == Selection::Node(node.0)).then_some("selected");
         let has_crashed = self.scene.nodes.contains(&(node, NodeCondition::Crashed));
         // A node hosts replicas of several ranges, but its symbol has one role and one term color.
         // Take them from a replica that leads, if any, and then prefer the highest term. An
@@ -255,7 +256,7 @@ impl RangesProps {
             ReplicaRole::Follower
         };
         let model = NodeModel {
-            id: node,
+            id: node.0,
             condition: if is_reachable {
                 NodeCondition::Up
             } else if has_crashed {
@@ -266,9 +267,9 @@ impl RangesProps {
             ..role.model(term)
         };
         Some(html! {
-            <g key={node} class={classes!("holder", down)} data-holder={node.to_string()}
+            <g key={node.0} class={classes!("holder", down)} data-holder={node.to_string()}
                 transform={format!("translate({x:.1} {y:.1})")}
-                onclick={self.click(Action::Select(Selection::Node(node)))}>
+                onclick={self.click(Action::Select(Selection::Node(node.0)))}>
                 <g class={classes!(node::class(&model), selected)}>
                     <circle class="halo" r={format!("{:.1}", radius + 9.0)} />
                     { node::shape(&model, radius - 6.0) }

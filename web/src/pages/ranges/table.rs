@@ -6,12 +6,13 @@ use crate::base::text::t;
 use crate::base::units::{counted, format_size};
 use crate::model::action::Action;
 use crate::stage::node;
+use raftwerk_wire::ids::NodeId;
 use yew::prelude::*;
 
 impl RangesProps {
     pub(super) fn table(&self) -> Html {
         let scene = &self.scene;
-        let head = |(node, _): &(u64, _)| {
+        let head = |(node, _): &(NodeId, _)| {
             let class = (!scene.is_reachable(*node)).then_some("down");
             html! { <th scope="col" {class}>{ format!("S{node}") }</th> }
         };
@@ -39,7 +40,7 @@ impl RangesProps {
     fn row(&self, owner: Owner) -> Html {
         let scene = &self.scene;
         let name = owner_name(owner);
-        let cell = |(node, _): &(u64, _)| {
+        let cell = |(node, _): &(NodeId, _)| {
             let role = scene.replica_role(owner, *node);
             let class = (!scene.is_reachable(*node)).then_some("down");
             html! {
@@ -51,7 +52,7 @@ impl RangesProps {
         let title = t!("ranges.show-group");
         let group = owner.map_or(raftwerk_wire::ranges::MAIN_GROUP, |range| range.group);
         html! {
-            <tr key={group} data-row={name.to_string()}
+            <tr key={group.0} data-row={name.to_string()}
                 class={classes!(self.is_written(owner).then_some("written"))}>
                 <th scope="row">
                     <button data-range={name.to_string()} {title}

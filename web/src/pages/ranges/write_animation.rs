@@ -11,6 +11,7 @@ use crate::source::ranges::state::{
     TICKS_TO_REACH_RING,
 };
 use crate::stage::glyph::{Glyph, Shape};
+use raftwerk_wire::ids::NodeId;
 use yew::prelude::*;
 
 type Point = (f64, f64);
@@ -81,7 +82,7 @@ impl RangesProps {
             ),
         };
         // After the acknowledgment, a dot moves from the leader to each reachable follower.
-        let follower_dot = |(node, _): &(u64, _)| {
+        let follower_dot = |(node, _): &(NodeId, _)| {
             self.scene
                 .replica_role(owner, *node)
                 .filter(|_| self.scene.is_reachable(*node))?;
@@ -92,7 +93,7 @@ impl RangesProps {
             // The write is removed after `REPLICATION_TICKS`, so the dot arrives one tick earlier.
             let position = self.interpolate(end, to, ticks_since_ack, REPLICATION_TICKS - 1);
             Some(
-                html! { <circle key={*node} class="copy" r="6" style={translate_style(position)} /> },
+                html! { <circle key={node.0} class="copy" r="6" style={translate_style(position)} /> },
             )
         };
         // A live cluster reports that a range was written, not which key.
@@ -120,7 +121,7 @@ impl RangesProps {
     }
 
     /// The point inside the ring at which a write touches a node without covering it.
-    fn point_beside_node(&self, node: u64) -> Option<Point> {
+    fn point_beside_node(&self, node: NodeId) -> Option<Point> {
         let (x, y) = self.node_center(node)?;
         // The diagram's center is (0, 0), so scaling moves the point from the node toward the
         // center.

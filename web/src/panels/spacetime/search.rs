@@ -121,7 +121,11 @@ mod tests {
         // Wait until a leader has committed its no-op, which follows the initial configuration.
         // Then write x=1.
         while history.world().main().committed() < 2 && history.forward() {}
-        let leader = history.world().main().newest_leader().expect("a leader exists");
+        let leader = history
+            .world()
+            .main()
+            .newest_leader()
+            .expect("a leader exists");
         let op = Op::Put {
             key: "x".to_string(),
             value: "1".to_string(),

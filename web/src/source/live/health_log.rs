@@ -110,6 +110,7 @@ pub fn sentence(problem: &HealthProblem) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_wire::ids::NodeId;
 
     #[test]
     fn a_problem_lasts_until_its_node_reports_otherwise() {
@@ -122,7 +123,7 @@ mod tests {
         ];
         let mut log = HealthLog::default();
         for (taken, kind) in (0..).zip(responses) {
-            let problem = kind.map(|kind| Severity::Degraded.problem(kind, "", "").on(2));
+            let problem = kind.map(|kind| Severity::Degraded.problem(kind, "", "").on(NodeId(2)));
             let metrics = ClusterMetrics {
                 taken,
                 problems: Vec::from_iter(problem),

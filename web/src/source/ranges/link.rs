@@ -8,6 +8,7 @@ use crate::base::text::{UserError, t};
 use crate::source::ranges::changes::{merge, split, split_main};
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{History, MAX_FILE, Recording, decode, decode_token, strip_code_fence};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::RangeChange;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -247,7 +248,7 @@ fn encode_action(event: &Event) -> String {
         Event::CutOff(nodes) => ('i', nodes.clone()),
         _ => unreachable!("the UI has no control for this event"),
     };
-    let append = |text: String, node: &u64| format!("{text}\t{node}");
+    let append = |text: String, node: &NodeId| format!("{text}\t{node}");
     nodes.iter().fold(letter.to_string(), append)
 }
 
@@ -263,16 +264,24 @@ pub fn decode_action(text: &str) -> Option<Event> {
         ["r", name] => Event::Change(RangeChange::Remove { name: name.into() }),
         ["b"] => Event::Change(RangeChange::Abort {}),
         ["w", key] => client_write(key),
-        ["d", _] => Event::Change(RangeChange::Drain { node: node()? }),
-        ["u", _] => Event::Change(RangeChange::Undrain { node: node()? }),
+        ["d", _] => Event::Change(RangeChange::Drain {
+            node: NodeId(node()?),
+        }),
+        ["u", _] => Event::Change(RangeChange::Undrain {
+            node: NodeId(node()?),
+        }),
         ["j"] => Event::Join,
-        ["l", _] => Event::Stop(node()?),
-        ["x", _] => Event::Crash(node()?),
-        ["z", _] => Event::Freeze(node()?),
-        ["s", _] => Event::Start(node()?),
-        ["i", ref nodes @ ..] => {
-            Event::CutOff(nodes.iter().filter_map(|node| number(node)).collect())
-        }
+        ["l", _] => Event::Stop(NodeId(node()?)),
+        ["x", _] => Event::Crash(NodeId(node()?)),
+        ["z", _] => Event::Freeze(NodeId(node()?)),
+        ["s", _] => Event::Start(NodeId(node()?)),
+        ["i", ref nodes @ ..] => Event::CutOff(
+            nodes
+                .iter()
+                .filter_map(|node| number(node))
+                .map(NodeId)
+                .collect(),
+        ),
         _ => return None,
     })
 }

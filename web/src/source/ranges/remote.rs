@@ -114,7 +114,7 @@ impl Remote {
         }
         let nodes = history.back().map_or(&[][..], |(_, view)| &view.nodes);
         let alive = nodes.iter().filter(|node| node.health.is_alive());
-        replicas.reachable = alive.map(|node| node.id).collect();
+        replicas.reachable = alive.map(|node| node.id.0).collect();
         if let Some(range) = history
             .back()
             .and_then(|(_, view)| view.map.named(range.as_deref()?))

@@ -4,6 +4,7 @@
 use super::state::client_write;
 use crate::source::ranges::changes::split;
 use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::RangeChange;
 
 /// A scripted lesson for the Ranges view.
@@ -49,15 +50,15 @@ impl Lesson {
 
 /// Crashes the node that leads the first range.
 fn crash_first_leader(cluster: &Cluster) -> Event {
-    const FIRST_RANGE_GROUP: u32 = 1;
+    const FIRST_RANGE_GROUP: GroupId = GroupId(1);
     // The node to crash if the range has no leader at the moment.
     const FALLBACK_NODE: u64 = 2;
     let leader = cluster
         .group(FIRST_RANGE_GROUP)
         .newest_leader()
         .zip(cluster.map().group(FIRST_RANGE_GROUP));
-    let node = leader.and_then(|(replica, range)| range.node_of(replica));
-    Event::Crash(node.unwrap_or(FALLBACK_NODE))
+    let node = leader.and_then(|(replica, range)| range.node_of(ReplicaId(replica)));
+    Event::Crash(node.unwrap_or(NodeId(FALLBACK_NODE)))
 }
 
 /// Finds a Ranges lesson by ID.
@@ -94,7 +95,7 @@ pub static LESSONS: [Lesson; 2] = [
             },
             LessonStep {
                 text: "ranges.store.5",
-                task: Some(|_| Event::Change(RangeChange::Drain { node: 1 })),
+                task: Some(|_| Event::Change(RangeChange::Drain { node: NodeId(1) })),
             },
             LessonStep {
                 text: "ranges.store.6",
@@ -128,11 +129,11 @@ pub static LESSONS: [Lesson; 2] = [
             },
             LessonStep {
                 text: "ranges.scaling.3",
-                task: Some(|_| Event::Stop(5)),
+                task: Some(|_| Event::Stop(NodeId(5))),
             },
             LessonStep {
                 text: "ranges.scaling.4",
-                task: Some(|_| Event::Crash(1)),
+                task: Some(|_| Event::Crash(NodeId(1))),
             },
             LessonStep {
                 text: "ranges.scaling.5",
@@ -211,7 +212,7 @@ mod tests {
         let nodes = || cluster.nodes().map(|(id, _)| id);
         let replica_counts = || nodes().map(|id| view.map.groups_on(id).count());
         // A range's report comes from its leader, so the report's `replica` is the leader's ID.
-        let leads = |id: &u64| {
+        let leads = |id: &NodeId| {
             let mut ranges = view.map.ranges.iter();
             ranges
                 .any(|range| range.node_of(view.report(range.group).unwrap().replica) == Some(*id))

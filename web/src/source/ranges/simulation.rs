@@ -9,6 +9,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_sim::TimelineMarkerKind::{Commit, Fault, Leader};
 use raftwerk_sim::ranges::{Cluster, Event, TICK};
 use raftwerk_sim::{ActionError, MarkSubject, Note, Simulation};
+use raftwerk_wire::ids::ReplicaId;
 use raftwerk_wire::ranges::MAIN_GROUP;
 use raftwerk_wire::view::NodeCondition;
 
@@ -62,8 +63,8 @@ impl Simulation for State {
     fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))> {
         self.cluster.nodes().map(|(node, condition)| {
             // A node that has not joined the main group yet is drawn as a follower in term 0.
-            let member = self.cluster.group(MAIN_GROUP).node_status(node);
-            (node, member.unwrap_or((Role::Follower, 0, condition)))
+            let member = self.cluster.group(MAIN_GROUP).node_status(node.0);
+            (node.0, member.unwrap_or((Role::Follower, 0, condition)))
         })
     }
 
@@ -143,9 +144,9 @@ impl Counters {
             }));
         }
         for range in map.groups() {
-            let group = range.group as usize;
+            let group = range.group.index();
             let leader = cluster.group(range.group).newest_leader();
-            if let Some(node) = leader.and_then(|replica| range.node_of(replica))
+            if let Some(node) = leader.and_then(|replica| range.node_of(ReplicaId(replica)))
                 && now.elections.get(group) > self.elections.get(group)
             {
                 let range = range.name.clone();

@@ -5,6 +5,7 @@ use super::script::Lesson;
 use crate::base::text::t;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{ActionError, Note};
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::{MigrationPhase, RangeChange, RangeMap};
 use raftwerk_wire::view::NodeCondition;
 
@@ -48,8 +49,8 @@ pub struct AnimatedWrite {
 /// The IDs of the Raft groups between which a key migrates.
 #[derive(Clone, Copy, PartialEq)]
 pub struct MigrationRoute {
-    pub source: u32,
-    pub target: u32,
+    pub source: GroupId,
+    pub target: GroupId,
 }
 
 /// Starts animating `key` if a migration is copying keys and this one is not already animated.
@@ -108,7 +109,7 @@ pub struct State {
     /// Why the cluster rejected a request in the last tick.
     pub rejection: Option<String>,
     /// The nodes that are partitioned from the rest.
-    pub cut_off: Vec<u64>,
+    pub cut_off: Vec<NodeId>,
 }
 
 impl State {
@@ -136,7 +137,7 @@ impl State {
         let mut event = event.clone();
         // Route a write to the first running, connected node.
         if let Event::Write { node, .. } = &mut event {
-            let is_reachable = |(id, condition): &(u64, NodeCondition)| {
+            let is_reachable = |(id, condition): &(NodeId, NodeCondition)| {
                 *condition == NodeCondition::Up && !self.cut_off.contains(id)
             };
             let (first_reachable, _) = self
@@ -271,5 +272,8 @@ impl State {
 /// A client write of `key`. Node 0 is a placeholder, which [`State::apply`] replaces.
 pub fn client_write(key: &str) -> Event {
     let key = key.to_string();
-    Event::Write { node: 0, key }
+    Event::Write {
+        node: NodeId(0),
+        key,
+    }
 }

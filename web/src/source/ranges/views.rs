@@ -59,15 +59,16 @@ impl State {
         let cut_off = &self.cut_off;
         for (id, condition) in self.cluster.nodes() {
             nodes.push(NodeCard {
-                id,
+                id: id.0,
                 condition,
                 view: None,
                 age: 0,
                 last_event: None,
             });
             // A link is cut if exactly one of its ends is among the nodes that are cut off.
-            let links = self.cluster.nodes().map(|(other, _)| (id, other));
-            cuts.extend(links.filter(|(_, to)| cut_off.contains(&id) != cut_off.contains(to)));
+            let links = self.cluster.nodes().map(|(other, _)| other);
+            let cut = links.filter(|to| cut_off.contains(&id) != cut_off.contains(to));
+            cuts.extend(cut.map(|to| (id.0, to.0)));
         }
         ClusterView {
             now: self.tick * TICK,

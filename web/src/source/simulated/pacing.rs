@@ -68,7 +68,12 @@ impl Driver {
         if follows_lesson {
             return;
         }
-        let violating_event = self.history.world().main().violation().map(|found| found.event);
+        let violating_event = self
+            .history
+            .world()
+            .main()
+            .violation()
+            .map(|found| found.event);
         // Pause only once. `self.view` is from before this frame, so if it has no violation yet,
         // the violation has just happened.
         if let Some(event) = violating_event

@@ -12,6 +12,7 @@ use crate::source::ranges::state::State;
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_sim::scenario::{Advance, LessonView};
 use raftwerk_sim::{Action as SimAction, History};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::ClusterView;
 
@@ -69,10 +70,10 @@ impl Model for Sharded {
 
     fn intervene(driver: &mut Driver<Self>, action: SimAction) -> Result<Option<Undo>, UserError> {
         driver.change(match action {
-            SimAction::Crash(node) => Event::Crash(node),
-            SimAction::Freeze(node) => Event::Freeze(node),
-            SimAction::Restart(node) | SimAction::Thaw(node) => Event::Start(node),
-            SimAction::Isolate(node) => Event::CutOff(vec![node]),
+            SimAction::Crash(node) => Event::Crash(NodeId(node)),
+            SimAction::Freeze(node) => Event::Freeze(NodeId(node)),
+            SimAction::Restart(node) | SimAction::Thaw(node) => Event::Start(NodeId(node)),
+            SimAction::Isolate(node) => Event::CutOff(vec![NodeId(node)]),
             SimAction::Reconnect(_) | SimAction::Heal => Event::CutOff(Vec::new()),
             _ => return Err(UserError::new(t!("ranges.one-group"))),
         })

@@ -4,11 +4,12 @@ mod outages;
 
 use super::*;
 use crate::client::MemberChange;
+use crate::ids::NodeId;
 
 /// A cluster of healthy voters, led by node 1. The nodes from 4 upward are preemptible.
 fn mixed_cluster(nodes: u64) -> RangesView {
     let mut view = cluster(nodes);
-    view.leader = Some(1);
+    view.leader = Some(NodeId(1));
     (4..=nodes).for_each(|node| mark_preemptible(&mut view, node));
     view
 }
@@ -19,14 +20,14 @@ pub(super) fn mark_preemptible(view: &mut RangesView, node: u64) {
     set_label(view, node, true);
     for other in view.nodes.clone() {
         let preemptible = view.map.label(other.id).preemptible;
-        set_label(view, other.id, preemptible);
+        set_label(view, other.id.0, preemptible);
     }
 }
 
 /// Lets a node set its own label.
 fn set_label(view: &mut RangesView, node: u64, preemptible: bool) {
-    let label = view.map.own_label(node, preemptible);
-    if label == view.map.label(node) {
+    let label = view.map.own_label(NodeId(node), preemptible);
+    if label == view.map.label(NodeId(node)) {
         return;
     }
     let decision = Action::Label(label).with_reason(Reason::from("label".to_string()));
@@ -38,12 +39,17 @@ fn hosts(view: &RangesView) -> Vec<u64> {
     let nodes = view.nodes.iter().map(|node| node.id);
     nodes
         .filter(|node| view.map.ranges[0].replica_on(*node).is_some())
+        .map(|id| id.0)
         .collect()
 }
 
 fn move_replica(from: u64, to: u64) -> RangeChange {
     let name = "r0".to_string();
-    RangeChange::Move { name, from, to }
+    RangeChange::Move {
+        name,
+        from: NodeId(from),
+        to: NodeId(to),
+    }
 }
 
 /// The minimum cluster size (`--expect`) in most tests.
@@ -53,12 +59,12 @@ const MIN_NODES: usize = 3;
 pub(super) fn settled_voters(view: &mut RangesView, min_nodes: usize) -> Vec<u64> {
     for _ in 0..20 {
         match view.decide(Some(min_nodes)).map(|decision| decision.action) {
-            Some(Action::Members(MemberChange::Promote { id })) => member(view, id).voter = true,
-            Some(Action::Members(MemberChange::Demote { id })) => member(view, id).voter = false,
+            Some(Action::Members(MemberChange::Promote { id })) => member(view, id.0).voter = true,
+            Some(Action::Members(MemberChange::Demote { id })) => member(view, id.0).voter = false,
             Some(Action::TransferLeadership(id)) => view.leader = Some(id),
             _ => {
                 let voters = view.nodes.iter().filter(|node| node.voter);
-                return voters.map(|node| node.id).collect();
+                return voters.map(|node| node.id.0).collect();
             }
         }
     }
@@ -71,7 +77,7 @@ pub(super) fn settled_voters(view: &mut RangesView, min_nodes: usize) -> Vec<u64
 fn dead_voter_is_demoted_only_after_a_preemptible_one() {
     let voters_with_leader_and_dead = |leader: u64, dead: &[u64]| {
         let mut view = mixed_cluster(5);
-        view.leader = Some(leader);
+        view.leader = Some(NodeId(leader));
         for id in dead {
             member(&mut view, *id).health = Health::Dead;
         }
@@ -90,10 +96,10 @@ fn dead_voter_is_demoted_only_after_a_preemptible_one() {
 #[test]
 fn zone_name_does_not_make_a_node_preemptible() {
     let mut view = cluster(5);
-    view.leader = Some(1);
+    view.leader = Some(NodeId(1));
     for node in [4, 5] {
         view.map.labels.push(NodeLabel {
-            node,
+            node: NodeId(node),
             zone: "optional".to_string(),
             ..NodeLabel::default()
         });
@@ -193,7 +199,7 @@ fn spreading_and_balancing_use_one_preemptible_node_per_range() {
     let mut view = cluster(3);
     for node in 1..=3 {
         view.map.labels.push(NodeLabel {
-            node,
+            node: NodeId(node),
             zone: "a".to_string(),
             ..NodeLabel::default()
         });
@@ -208,7 +214,10 @@ fn spreading_and_balancing_use_one_preemptible_node_per_range() {
     add_range(&mut view, "e", "f");
     run_placement(&mut view);
     for range in &view.map.ranges {
-        let preemptible = range.replicas.iter().filter(|replica| replica.node > 3);
+        let preemptible = range
+            .replicas
+            .iter()
+            .filter(|replica| replica.node > NodeId(3));
         assert_eq!(preemptible.count(), 1, "{range:?}");
     }
 }
@@ -291,7 +300,7 @@ fn wiped_preemptible_voter_is_replaced() {
 #[test]
 fn preemptible_leader_is_demoted_instead_of_a_healthy_permanent_voter() {
     let mut view = mixed_cluster(5);
-    view.leader = Some(4);
+    view.leader = Some(NodeId(4));
     member(&mut view, 5).health = Health::Dead;
     assert_eq!(settled_voters(&mut view, MIN_NODES), [1, 2, 3]);
 }
@@ -301,9 +310,12 @@ fn preemptible_leader_is_demoted_instead_of_a_healthy_permanent_voter() {
 #[test]
 fn dead_voter_without_a_label_is_demoted_before_its_replacement_votes() {
     let mut view = mixed_cluster(6);
-    view.map.labels.retain(|label| label.node != 4);
+    view.map.labels.retain(|label| label.node != NodeId(4));
     member(&mut view, 4).health = Health::Dead;
     member(&mut view, 6).voter = false;
     let action = view.decide(Some(MIN_NODES)).unwrap().action;
-    assert_eq!(action, Action::Members(MemberChange::Demote { id: 4 }));
+    assert_eq!(
+        action,
+        Action::Members(MemberChange::Demote { id: NodeId(4) })
+    );
 }

@@ -1,6 +1,7 @@
 //! Range recovery in every phase of a migration, and from stores that predate one.
 
 use super::*;
+use crate::ids::NodeId;
 
 const SPLIT: &str = r#"{"do":"split","name":"r0","at":"m","new":"top"}"#;
 const MERGE: &str = r#"{"do":"merge","name":"top","into":"r0"}"#;
@@ -9,7 +10,7 @@ const MERGE: &str = r#"{"do":"merge","name":"top","into":"r0"}"#;
 /// migration of the last change is still copying. No range has a leader.
 fn view_after(changes: &[&str]) -> RangesView {
     let mut view = cluster(5);
-    view.leader = Some(1);
+    view.leader = Some(NodeId(1));
     add_range(&mut view, "b", "x");
     for change in changes {
         if view.map.migration.is_some() {
@@ -44,7 +45,7 @@ fn advice_without_majority(view: &RangesView, name: &str) -> Option<String> {
     let range = range(view, name);
     let mut view = view.clone();
     for replica in &range.replicas[..2] {
-        member(&mut view, replica.node).health = Health::Dead;
+        member(&mut view, replica.node.0).health = Health::Dead;
     }
     view.advice(&range)
 }

@@ -3,15 +3,16 @@
 use super::preemptible::{mark_preemptible, settled_voters};
 use super::*;
 use crate::client::MemberStatus;
+use crate::ids::NodeId;
 
 /// One node for each letter, which names its zone. The first `voters` nodes vote, and node 1 leads.
 fn zoned_cluster(zones: &str, voters: u64) -> RangesView {
     let mut view = cluster(zones.len() as u64);
-    view.leader = Some(1);
+    view.leader = Some(NodeId(1));
     for (node, zone) in (1..).zip(zones.chars()) {
         member(&mut view, node).voter = node <= voters;
         view.map.labels.push(NodeLabel {
-            node,
+            node: NodeId(node),
             zone: zone.to_string(),
             ..NodeLabel::default()
         });
@@ -82,9 +83,9 @@ proptest! {
             mark_preemptible(&mut view, node);
         }
         for leader in settled_voters(&mut view, 3) {
-            view.leader = Some(leader);
+            view.leader = Some(NodeId(leader));
             let voters = settled_voters(&mut view, 3);
-            let preemptible = voters.iter().filter(|id| view.map.label(**id).preemptible);
+            let preemptible = voters.iter().filter(|id| view.map.label(NodeId(**id)).preemptible);
             prop_assert!(voters.len() % 2 == 1 && 2 * preemptible.count() < voters.len());
         }
     }

@@ -3,6 +3,7 @@
 use super::NodeStats;
 use raftwerk_wire::client::health::Severity::{Critical, Degraded, Warning};
 use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::metrics::ClusterMetrics;
 use std::collections::BTreeSet;
 
@@ -65,7 +66,7 @@ pub fn assess_nodes(
     for stats in unresponsive {
         let remedy = "Restart or replace it.";
         let problem = Degraded.problem("node_unreachable", "it does not respond", remedy);
-        problems.push(problem.on(stats.node.id));
+        problems.push(problem.on(NodeId(stats.node.id)));
     }
     if !broken.is_empty() {
         let pairs = Vec::from_iter(broken.iter().map(|(a, b)| format!("S{a}\u{2013}S{b}")));
@@ -136,7 +137,7 @@ fn disk_warnings(stats: &NodeStats) -> Vec<HealthProblem> {
         warnings.push(
             Warning
                 .problem("disk_nearly_full", &message, "Free disk space.")
-                .on(node.id),
+                .on(NodeId(node.id)),
         );
     }
     // Older releases also send their peers' samples.
@@ -149,7 +150,11 @@ fn disk_warnings(stats: &NodeStats) -> Vec<HealthProblem> {
     if slow.count() >= SLOW_SECONDS && !reports("disk_stalled") {
         let message = format!("its fsyncs take over {} ms", SLOW_FSYNC / 1_000);
         let remedy = "Check its disk, and what else writes to it.";
-        warnings.push(Warning.problem("fsync_slow", &message, remedy).on(node.id));
+        warnings.push(
+            Warning
+                .problem("fsync_slow", &message, remedy)
+                .on(NodeId(node.id)),
+        );
     }
     warnings
 }

@@ -123,7 +123,7 @@ fn node_metrics(status: &Status) -> NodeMetrics {
         .iter()
         .find(|problem| problem.node.is_some() && !problem.concerns_peer());
     NodeMetrics {
-        id: status.node,
+        id: status.node.0,
         version: status.version.clone(),
         problem_summary: worst.map_or(String::new(), |problem| {
             format!("S{}: {}.", status.node, problem.message)
@@ -155,8 +155,8 @@ impl Sampler {
                 ..node_metrics(&status)
             },
             leader_term: (status.leader == Some(status.node)).then_some(status.term),
-            leader: status.leader,
-            unreachable: unreachable.map(|member| member.id).collect(),
+            leader: status.leader.map(|id| id.0),
+            unreachable: unreachable.map(|member| member.id.0).collect(),
             ..NodeStats::default()
         };
         let settings = self.node.settings();
@@ -181,7 +181,7 @@ impl Sampler {
         for change in changes {
             let age = now.duration_since(change.at).as_millis() as u64;
             stats.link_changes.push(LinkReport {
-                node: self.node.id,
+                node: self.node.id.0,
                 peer: change.peer,
                 at: stats.sent.saturating_sub(age),
                 is_up: change.is_up,

@@ -11,6 +11,7 @@ use raftwerk_channels::history::Timestamp;
 use raftwerk_channels::stats::usage::Usage;
 use raftwerk_channels::stats::{GroupSample, History, Sample};
 use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::ids::GroupId;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
@@ -99,7 +100,7 @@ impl Sampler {
 
     /// Samples the second that just ended. `counters` holds each group's totals at the previous
     /// sample, and is updated.
-    fn sample(&self, counters: &mut BTreeMap<u32, Counters>) -> Sample {
+    fn sample(&self, counters: &mut BTreeMap<GroupId, Counters>) -> Sample {
         let settings = self.node.settings();
         let previous_counters = std::mem::take(counters);
         let replicas = settings.ranges.ranges.iter().filter_map(|range| {
@@ -144,7 +145,7 @@ impl Sampler {
             }
         });
         Sample {
-            node: self.node.id,
+            node: self.node.id.0,
             // The Unix time of the second that just ended. The 100 ms margin tolerates a timer
             // that fires slightly early.
             at: ((Timestamp::now().date + 100) / 1_000).saturating_sub(1),

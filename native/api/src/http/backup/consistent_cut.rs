@@ -15,6 +15,7 @@ use raftwerk_disk::identity::generate_id;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::backup::{BackupRounds, RoundStep};
 use raftwerk_node::forward::REQUEST_TIMEOUT;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::RangeMap;
 use serde::de::DeserializeOwned;
@@ -39,8 +40,8 @@ pub struct ConsistentCut {
 /// The copy of one group, and the node that has it.
 #[derive(Clone, Copy)]
 struct Pin {
-    group: u32,
-    node: u64,
+    group: GroupId,
+    node: NodeId,
     revision: u64,
 }
 
@@ -235,7 +236,7 @@ impl Coordinator {
     }
 
     /// Executes a step on a node, even if that node no longer has the replica.
-    async fn send_step(&self, node: u64, step: BackupStep) -> Result<Bytes, ApiError> {
+    async fn send_step(&self, node: NodeId, step: BackupStep) -> Result<Bytes, ApiError> {
         let response = async {
             if node == self.main.node.id {
                 return execute_step(&self.main, RequestContext::NODE, self.id, step).await;

@@ -18,6 +18,7 @@ use raftwerk_kv::Store;
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::backup::BackupRounds;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::problem::ErrorKind;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -52,7 +53,7 @@ pub enum BackupStep {
     #[serde(rename = "Measure")]
     Prepare {
         /// The group whose copy to prepare.
-        group: u32,
+        group: GroupId,
         /// The backup header, with the revision that the copy must have.
         head: Box<BackupHeader>,
         /// During a key migration, both groups may hold the moving keys. This says whether this
@@ -62,7 +63,7 @@ pub enum BackupStep {
         least_revision: u64,
     },
     /// Returns the next chunk of a group's backup, or an empty chunk at the end.
-    Read(u32),
+    Read(GroupId),
     /// A keep-alive: the copies are still needed.
     #[serde(rename = "Keep")]
     KeepAlive,
@@ -95,7 +96,7 @@ struct WritePause {
 
 struct Backup {
     last_contact: Instant,
-    groups: BTreeMap<u32, Pinned>,
+    groups: BTreeMap<GroupId, Pinned>,
 }
 
 /// The stages of one group's copy.
@@ -176,11 +177,11 @@ impl Pins {
         background::run(|| drop(released));
     }
 
-    fn take(&self, id: u64, group: u32) -> Result<Option<Pinned>, ApiError> {
+    fn take(&self, id: u64, group: GroupId) -> Result<Option<Pinned>, ApiError> {
         self.with_backup(id, |backup| backup.groups.remove(&group))
     }
 
-    fn put(&self, id: u64, group: u32, pinned: Pinned) -> Result<(), ApiError> {
+    fn put(&self, id: u64, group: GroupId, pinned: Pinned) -> Result<(), ApiError> {
         let replaced = self.with_backup(id, |backup| backup.groups.insert(group, pinned));
         replaced.map(drop)
     }

@@ -13,6 +13,7 @@ use crate::service::groups::GroupRouter;
 use raftwerk_disk::backup::{LOST_REVISIONS, PartialBackup};
 use raftwerk_kv::Store;
 use raftwerk_net::problem::ApiError;
+use raftwerk_wire::ids::NodeId;
 use std::cmp::Ordering;
 use std::fs::{DirBuilder, File};
 use std::io::{self, BufWriter, Write};
@@ -55,7 +56,7 @@ impl BackupSchedule {
 pub struct Backups {
     schedule: BackupSchedule,
     cluster: String,
-    node: u64,
+    node: NodeId,
     /// Whether the last backup went to the subdirectory [`Backups::dir_until_restore`].
     pub uses_dir_until_restore: AtomicBool,
     /// A backup from before this time came from an earlier data directory. It may be the only copy
@@ -76,13 +77,13 @@ struct BackupFile {
     time: u64,
     revision: u64,
     cluster: String,
-    node: u64,
+    node: NodeId,
     is_complete: bool,
     path: PathBuf,
 }
 
 impl Backups {
-    pub fn new(schedule: BackupSchedule, cluster: &str, node: u64, data: &Path) -> Backups {
+    pub fn new(schedule: BackupSchedule, cluster: &str, node: NodeId, data: &Path) -> Backups {
         // Estimate when the data directory was created from two files that rarely change: the lock
         // file is never modified, and `identity.json` only by some upgrades and recoveries.
         let times = ["lock", "identity.json"].map(|name| modified(&data.join(name)));
@@ -409,7 +410,7 @@ mod tests {
             interval: 1,
             keep: 1,
         };
-        let backups = Backups::new(schedule, "c", /* node */ 1, temp_dir.path());
+        let backups = Backups::new(schedule, "c", /* node */ NodeId(1), temp_dir.path());
         let disk_full: WriteBackup = Box::new(|_| Err(io::ErrorKind::StorageFull.into()));
         assert!(
             backups
@@ -431,7 +432,7 @@ mod tests {
             interval: 1,
             keep: 1,
         };
-        Backups::new(schedule, cluster, /* node */ 1, dir)
+        Backups::new(schedule, cluster, /* node */ NodeId(1), dir)
     }
 
     #[test]

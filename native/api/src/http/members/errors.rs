@@ -1,22 +1,23 @@
 //! API errors for a failed membership change or leadership transfer.
 
-use raftwerk_core::{Abort, NodeId, Outcome};
+use raftwerk_core::{Abort, Outcome};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::members::MembershipError;
 use raftwerk_node::members::safety::format_nodes;
+use raftwerk_wire::ids::ReplicaId;
 use raftwerk_wire::problem::ErrorKind;
 
 /// The error for a membership change that the core accepted but did not complete.
 pub fn not_changed(outcome: Outcome) -> ApiError {
     match outcome {
-        Outcome::Aborted(Abort::NotCaughtUp(NodeId(node))) => ApiError::new(
+        Outcome::Aborted(Abort::NotCaughtUp(ReplicaId(node))) => ApiError::new(
             ErrorKind::NotCaughtUp,
             format!(
                 "node {node} is lagging or unresponsive, so it was not promoted. It is still a \
                  learner; check that it is running, then try again"
             ),
         ),
-        Outcome::Aborted(Abort::CalledOff(NodeId(node))) => ApiError::new(
+        Outcome::Aborted(Abort::CalledOff(ReplicaId(node))) => ApiError::new(
             ErrorKind::CalledOff,
             format!(
                 "node {node} was removed or demoted before it caught up, so it was not promoted"

@@ -13,6 +13,7 @@ use axum::http::StatusCode;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::admission::UsedIds;
 use raftwerk_node::settings::Settings;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,7 @@ pub async fn reserve(State(groups): State<Arc<GroupRouter>>) -> HttpResult {
         let roster = &main.node.peers.roster;
         let known = members.iter().map(|member| member.id).chain(links.ids());
         let id = settings.reserve_id(roster.used_ids(), known);
-        if id > MAX_NODE_ID {
+        if id > NodeId(MAX_NODE_ID) {
             return Err(ApiError::new(
                 ErrorKind::NotPossible,
                 "no unused node IDs remain",
@@ -70,7 +71,7 @@ pub async fn sync_used_ids(main: &GroupHandle) {
         remaining_initial_ids.add(
             members
                 .filter(|id| status.initial_members.contains(id))
-                .map(|id| [id, id]),
+                .map(|NodeId(id)| [id, id]),
         );
         if main.node.peers.roster.used_ids() != remaining_initial_ids {
             record_used_ids(main).await;

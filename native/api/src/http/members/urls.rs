@@ -20,6 +20,7 @@ use raftwerk_node::admission::joining::check_url;
 use raftwerk_node::members::MembershipError;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::{ChangeRequest, MemberList, MemberStatus};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeMap;
@@ -49,7 +50,7 @@ pub async fn add(
     main: &GroupHandle,
     origin: RequestContext<'_>,
     request: &ChangeRequest,
-    id: u64,
+    id: NodeId,
     url: &PeerUrl,
 ) -> Result<Served<MemberList>, ApiError> {
     let node = &main.node;
@@ -103,7 +104,7 @@ pub async fn add(
     Ok(added)
 }
 
-fn id_in_use(id: u64, url: &str) -> ApiError {
+fn id_in_use(id: NodeId, url: &str) -> ApiError {
     let detail = format!(
         "node {id} already exists at {url}; a new node needs an ID that was never used. Nothing \
          was changed"
@@ -112,7 +113,7 @@ fn id_in_use(id: u64, url: &str) -> ApiError {
 }
 
 /// Reserves `id` and `url`, waiting briefly for a conflicting addition to succeed or fail.
-async fn reserve(main: &GroupHandle, id: u64, url: &PeerUrl) -> Result<(), ApiError> {
+async fn reserve(main: &GroupHandle, id: NodeId, url: &PeerUrl) -> Result<(), ApiError> {
     let deadline = Instant::now() + CONFLICT_WAIT;
     let mut is_first_attempt = true;
     loop {
@@ -154,7 +155,7 @@ fn try_reserve(
     node: &LocalNode,
     used: &UsedIds,
     settings: &mut Settings,
-    id: u64,
+    id: NodeId,
     url: &PeerUrl,
 ) -> Result<(), ApiError> {
     let members = node
@@ -162,14 +163,14 @@ fn try_reserve(
         .roster
         .members()
         .ok_or_else(ApiError::no_leader)?;
-    let is_removed = |id: u64| used.contains(id) && !members.contains(&id);
+    let is_removed = |id: NodeId| used.contains(id.0) && !members.contains(&id);
     if is_removed(id) {
         return Err(rejection_error(MembershipError::UsedId(id)));
     }
     let urls = &mut settings.member_urls;
     let url_text = url.to_string();
     urls.retain(|id, _| !is_removed(*id));
-    let pending = |id: u64, url: &str| {
+    let pending = |id: NodeId, url: &str| {
         let change = format!("node {id} is being added at {url}");
         rejection_error(MembershipError::Pending(change))
     };
@@ -189,7 +190,7 @@ fn try_reserve(
     // Reject a URL that another member or reservation has. A cluster that manages its own members
     // allows this: new nodes reuse the addresses of dead ones, which the leader then removes.
     if !node.autoscales() {
-        let entry = |id: u64, url: String| MemberStatus {
+        let entry = |id: NodeId, url: String| MemberStatus {
             id,
             url,
             ..MemberStatus::default()
@@ -209,7 +210,7 @@ fn try_reserve(
 }
 
 /// Deletes the reservation of `id` and `url` from the settings, unless that ID has become a member.
-async fn release(main: &GroupHandle, id: u64, url: &str) -> Result<(), ApiError> {
+async fn release(main: &GroupHandle, id: NodeId, url: &str) -> Result<(), ApiError> {
     let release = |settings: &mut Settings| {
         let members = main.node.peers.roster.members();
         if members.is_some_and(|members| !members.contains(&id)) {
@@ -224,7 +225,7 @@ async fn release(main: &GroupHandle, id: u64, url: &str) -> Result<(), ApiError>
 /// When this node first saw each reservation: an ID and URL in the settings whose ID is not a
 /// member.
 #[derive(Default)]
-pub struct Reservations(BTreeMap<(u64, String), Instant>);
+pub struct Reservations(BTreeMap<(NodeId, String), Instant>);
 
 impl Reservations {
     /// Called periodically. Every node tracks the age of each reservation, and the leader releases

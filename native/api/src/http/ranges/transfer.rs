@@ -5,6 +5,7 @@ use super::Ranges;
 use crate::http::members::transfer_leadership;
 use crate::service::group::{GroupHandle, RequestContext, Served};
 use raftwerk_net::problem::ApiError;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 
 use raftwerk_wire::client::Transferred;
 use raftwerk_wire::problem::ErrorKind;
@@ -18,7 +19,7 @@ impl Ranges {
         &self,
         group: &GroupHandle,
         origin: RequestContext<'_>,
-        to: Option<u64>,
+        to: Option<NodeId>,
     ) -> Result<Served<Transferred>, ApiError> {
         let done = transfer_leadership(group, origin, to).await?;
         let leader = done.result.leader;
@@ -50,7 +51,7 @@ impl Ranges {
 }
 
 /// The ID of the range's replica on `node`, the target of a leadership transfer.
-pub fn replica_id_on(group: &GroupHandle, node: u64) -> Result<u64, ApiError> {
+pub fn replica_id_on(group: &GroupHandle, node: NodeId) -> Result<ReplicaId, ApiError> {
     let settings = group.node.settings();
     let range = settings.ranges.group(group.number());
     let replica = range.and_then(|range| range.serving_on(node));

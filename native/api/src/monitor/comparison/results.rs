@@ -5,6 +5,7 @@ use crate::service::local_node::LocalNode;
 use raftwerk_node::comparison::Divergence;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::health::Severity::{Critical, Degraded};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{MAIN, RangeMap};
 use std::collections::BTreeMap;
 
@@ -13,12 +14,13 @@ const MAX_MISSES: u32 = 3;
 
 /// For each group and node, the consecutive rounds in which a connected replica sent no digest.
 #[derive(Default)]
-pub(super) struct Misses(BTreeMap<(u32, u64), u32>);
+pub(super) struct Misses(BTreeMap<(GroupId, NodeId), u32>);
 
 impl Misses {
-    pub fn end_round(&mut self, missed: &[(u32, u64)]) {
+    pub fn end_round(&mut self, missed: &[(GroupId, NodeId)]) {
         // A replica that has responded is not in `missed`, so its count is dropped.
-        let count = |key: &(u32, u64)| (*key, self.0.get(key).map_or(1, |n| n.saturating_add(1)));
+        let count =
+            |key: &(GroupId, NodeId)| (*key, self.0.get(key).map_or(1, |n| n.saturating_add(1)));
         self.0 = missed.iter().map(count).collect();
     }
 
@@ -37,15 +39,15 @@ impl Misses {
     }
 }
 
-fn name_of(map: &RangeMap, group: u32) -> &str {
+fn name_of(map: &RangeMap, group: GroupId) -> &str {
     map.group(group).map_or(MAIN, |range| &range.name)
 }
 
 /// The node of a replica, unless the replica has left its range.
-fn host_of(map: &RangeMap, group: u32, replica: u64) -> Option<u64> {
+fn host_of(map: &RangeMap, group: GroupId, replica: ReplicaId) -> Option<NodeId> {
     match group {
         // In `main`, a replica's ID is its node ID.
-        raftwerk_node::node::MAIN => Some(replica),
+        raftwerk_node::node::MAIN => Some(NodeId::of_main_replica(replica)),
         _ => map.group(group)?.node_of(replica),
     }
 }
@@ -71,13 +73,13 @@ pub fn local_problem(node: &LocalNode) -> Option<HealthProblem> {
 /// Converts a divergence to health problems, omitting replicas removed since the comparison.
 pub(super) fn describe(
     node: &LocalNode,
-    group: u32,
+    group: GroupId,
     divergence: &Divergence,
 ) -> Vec<HealthProblem> {
     let settings = node.settings();
     let name = name_of(&settings.ranges, group);
     let members = node.peers.roster.members().unwrap_or_default();
-    let problem = |replica: &u64| {
+    let problem = |replica: &ReplicaId| {
         let host = host_of(&settings.ranges, group, *replica);
         let host = host.filter(|host| members.contains(host))?;
         let (finding, remedy) = if divergence.replicas.contains(replica) {
@@ -113,9 +115,7 @@ mod tests {
         let mut misses = Misses::default();
         let missed_in_round = [true, true, false, true, true, true, false];
         let problems_after_round = missed_in_round.map(|is_missed| {
-            let group = 0;
-            let node = 2;
-            let missed = Vec::from_iter(is_missed.then_some((group, node)));
+            let missed = Vec::from_iter(is_missed.then_some((GroupId(0), NodeId(2))));
             misses.end_round(&missed);
             misses.problems(&RangeMap::default()).len()
         });

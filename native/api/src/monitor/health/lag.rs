@@ -9,9 +9,9 @@ use super::{DISK_STALLED, NOT_READY, local_groups, name_of};
 use crate::service::group::GroupHandle;
 use crate::service::groups::GroupRouter;
 use raftwerk_channels::inbox::PriorityEvent;
-use raftwerk_core::NodeId;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::health::Severity::Degraded;
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -58,12 +58,12 @@ struct Overdue {
     /// The names of the groups whose local replica is behind in applying its log.
     unapplied_groups: Vec<String>,
     /// For each node, the names of the groups in which it is a lagging follower of this node.
-    followers: BTreeMap<u64, Vec<String>>,
+    followers: BTreeMap<NodeId, Vec<String>>,
 }
 
 /// Samples all local replicas once per second, and publishes the problems. Never returns.
 pub async fn run(groups: &GroupRouter, data_dir: &Path) {
-    let mut replicas = BTreeMap::<(u32, u64), ReplicaTargets>::new();
+    let mut replicas = BTreeMap::<(GroupId, ReplicaId), ReplicaTargets>::new();
     let mut probe = DiskProbe::default();
     loop {
         sleep(Duration::from_secs(1)).await;
@@ -111,7 +111,7 @@ impl ReplicaTargets {
             .await
             .unwrap_or_default()
         {
-            let host = peers.groups.node_of(group.number(), NodeId(member.id));
+            let host = peers.groups.node_of(group.number(), member.id);
             // A broken link is already a problem of its own. An injected cut leaves the connection open.
             let is_reachable = group.node.is_connected_to(host) && !cuts.contains(&host);
             if member.is_voter && member.match_index < due_index && is_reachable {

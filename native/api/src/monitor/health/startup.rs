@@ -5,6 +5,7 @@
 //! its load balancer.
 
 use raftwerk_wire::client::MemberStatus;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{LeaderReport, RangeMap};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -31,7 +32,7 @@ enum Replicas {
 }
 
 impl Replicas {
-    fn on(node: u64, map: &RangeMap, reports: &[LeaderReport]) -> Replicas {
+    fn on(node: NodeId, map: &RangeMap, reports: &[LeaderReport]) -> Replicas {
         let replicated = map.groups().filter(|range| range.replicas.len() > 1);
         let states = replicated.filter_map(|range| {
             let replica = range.replica_on(node)?;
@@ -49,7 +50,7 @@ impl Replicas {
 impl Startup {
     /// Whether a range leader reports a replica on `node` as lagging, and the node has not caught
     /// up at any time since it started. `map` may be outdated.
-    pub fn is_behind(&self, node: u64, map: &RangeMap, reports: &[LeaderReport]) -> bool {
+    pub fn is_behind(&self, node: NodeId, map: &RangeMap, reports: &[LeaderReport]) -> bool {
         let replicas = Replicas::on(node, map, reports);
         let newest_generation = reports.iter().map(|report| report.generation).max();
         // An outdated map may lack replicas that are behind, so only a map that is as new as the
@@ -67,7 +68,7 @@ impl Startup {
     pub fn are_replicas_ready(
         &self,
         now: Instant,
-        node: u64,
+        node: NodeId,
         map: &RangeMap,
         reports: &[LeaderReport],
     ) -> bool {
@@ -82,7 +83,7 @@ impl Startup {
     /// Returns an unreachable voter that the learner `node` is about to replace, in a cluster that
     /// manages its own membership (`--expect`). A pod that has lost its volume returns as such a
     /// learner, usually at a new address.
-    pub fn voter_to_replace(&self, node: u64, members: &[MemberStatus]) -> Option<u64> {
+    pub fn voter_to_replace(&self, node: NodeId, members: &[MemberStatus]) -> Option<NodeId> {
         let is_learner = |member: &MemberStatus| member.id == node && member.kind == "learner";
         let mut voters = members.iter().filter(|member| member.kind == "voter");
         let unreachable = voters.find(|voter| !voter.connected);
@@ -100,15 +101,16 @@ impl Startup {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_wire::ids::{GroupId, ReplicaId};
     use raftwerk_wire::ranges::{KeyRange, Replica};
 
     /// One range, with replica N on node N.
     fn map() -> RangeMap {
         let range = KeyRange {
-            group: 1,
+            group: GroupId(1),
             replicas: Vec::from_iter((1..=3).map(|id| Replica {
-                id,
-                node: id,
+                id: ReplicaId(id),
+                node: NodeId(id),
                 arriving: false,
                 leaving: false,
             })),
@@ -124,9 +126,9 @@ mod tests {
     /// The report of that range's leader, which lists the replicas that are `behind`.
     fn reports(behind: &[u64]) -> [LeaderReport; 1] {
         [LeaderReport {
-            group: 1,
+            group: GroupId(1),
             generation: 1,
-            behind: behind.to_vec(),
+            behind: behind.iter().copied().map(ReplicaId).collect(),
             ..LeaderReport::default()
         }]
     }
@@ -138,23 +140,23 @@ mod tests {
         let startup = Startup::default();
         let now = Instant::now();
         // Without the range map or the leader's report, node 3 is not known to be behind.
-        assert!(!startup.is_behind(3, &RangeMap::default(), &[]));
-        assert!(!startup.is_behind(3, &RangeMap::default(), &reports(&[3])));
-        assert!(!startup.is_behind(3, &map(), &[]));
+        assert!(!startup.is_behind(NodeId(3), &RangeMap::default(), &[]));
+        assert!(!startup.is_behind(NodeId(3), &RangeMap::default(), &reports(&[3])));
+        assert!(!startup.is_behind(NodeId(3), &map(), &[]));
         // None of those checks has marked it as caught up, so now that it has both, it is behind.
-        assert!(startup.is_behind(3, &map(), &reports(&[3])));
-        assert!(!startup.are_replicas_ready(now, 3, &map(), &reports(&[3])));
+        assert!(startup.is_behind(NodeId(3), &map(), &reports(&[3])));
+        assert!(!startup.are_replicas_ready(now, NodeId(3), &map(), &reports(&[3])));
         // Once node 3 has caught up, it stays ready even if it falls behind again.
-        assert!(!startup.is_behind(3, &map(), &reports(&[2])));
-        assert!(startup.are_replicas_ready(now, 3, &map(), &reports(&[3])));
+        assert!(!startup.is_behind(NodeId(3), &map(), &reports(&[2])));
+        assert!(startup.are_replicas_ready(now, NodeId(3), &map(), &reports(&[3])));
     }
 
     #[test]
     fn an_unavailable_range_only_delays_readiness() {
         let startup = Startup::default();
         let now = Instant::now();
-        assert!(!startup.are_replicas_ready(now, 3, &map(), &[]));
-        assert!(startup.are_replicas_ready(now + REPORT_WAIT, 3, &map(), &[]));
-        assert!(!startup.are_replicas_ready(now + REPORT_WAIT, 3, &map(), &reports(&[3])));
+        assert!(!startup.are_replicas_ready(now, NodeId(3), &map(), &[]));
+        assert!(startup.are_replicas_ready(now + REPORT_WAIT, NodeId(3), &map(), &[]));
+        assert!(!startup.are_replicas_ready(now + REPORT_WAIT, NodeId(3), &map(), &reports(&[3])));
     }
 }

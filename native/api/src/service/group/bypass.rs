@@ -5,11 +5,12 @@ use super::GroupHandle;
 use crate::service::local_node::LocalNode;
 use raftwerk_net::problem::ApiError;
 use raftwerk_peers::groups::Relay;
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::problem::ErrorKind;
 
 impl LocalNode {
     /// Whether this node has a replica of the group that is known to hold wrong data.
-    pub fn is_diverged(&self, group: u32) -> bool {
+    pub fn is_diverged(&self, group: GroupId) -> bool {
         let replica = self.peers.groups.local_id(group, self.id);
         replica.is_some_and(|replica| self.local_settings.is_diverged(group, replica))
     }
@@ -47,7 +48,7 @@ impl GroupHandle {
 }
 
 /// The error of a node whose replica holds wrong data.
-pub fn diverged(node: u64) -> ApiError {
+pub fn diverged(node: NodeId) -> ApiError {
     let message = format!(
         "the replica on node {node} differs from the majority, so it serves no data. Try another \
          node"

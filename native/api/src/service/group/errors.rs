@@ -8,6 +8,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::RequestError;
 use raftwerk_node::node::AttemptError;
 use raftwerk_node::{AdminOutcome, ReadError, ReplicaRequest, Reply, WriteOutcome};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 
 /// The kind of a request, which determines what an unknown outcome means for the client.
@@ -141,7 +142,7 @@ impl GroupHandle {
 }
 
 /// A member cannot read the request's format.
-pub fn too_old(member: u64) -> ApiError {
+pub fn too_old(member: NodeId) -> ApiError {
     let message = format!(
         "node {member} runs a version that does not support this request. Nothing was done: \
          upgrade it first"

@@ -10,6 +10,7 @@ use raftwerk_node::access::{
     Caller, LEASE_GUARD_LEVEL, LeaseGuard, ServedRead, permissions_changed,
 };
 use raftwerk_node::settings::Settings;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -129,7 +130,7 @@ impl GroupHandle {
         &self,
         origin: RequestContext<'_>,
         path: Option<ReadPath>,
-        serving_node: u64,
+        serving_node: NodeId,
         settings_before: Option<Arc<Settings>>,
     ) -> Result<(), ApiError> {
         let Some(main_path) =

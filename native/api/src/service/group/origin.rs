@@ -13,6 +13,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Caller, LeaseTicket};
 use raftwerk_node::forward::RetryWindow;
 use raftwerk_wire::client::HEADER_SESSION;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
@@ -125,7 +126,7 @@ impl Requester for HttpCall {
 /// A result, with the state of the node that served it.
 pub struct Served<T> {
     pub result: T,
-    pub node: u64,
+    pub node: NodeId,
     pub term: u64,
     pub revision: u64,
     /// For a stale read, an upper bound on its age in milliseconds, if one is known.
@@ -134,7 +135,7 @@ pub struct Served<T> {
 
 impl<T> Served<T> {
     /// A result from another node's response.
-    pub fn remote(node: u64, reply: &ForwardedResponse, result: T) -> Served<T> {
+    pub fn remote(node: NodeId, reply: &ForwardedResponse, result: T) -> Served<T> {
         Served {
             result,
             node,
@@ -146,7 +147,7 @@ impl<T> Served<T> {
 
     pub fn from_json(
         kind: RequestKind,
-        node: u64,
+        node: NodeId,
         reply: &ForwardedResponse,
     ) -> Result<Served<T>, ApiError>
     where

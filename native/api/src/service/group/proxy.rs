@@ -12,6 +12,7 @@ use raftwerk_net::limits::REQUEST_HEAD_BYTES;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
@@ -24,7 +25,7 @@ const PROBLEM_BYTES: usize = 256 << 10;
 impl GroupHandle {
     /// Chooses a node with a replica of this range, for a request that any replica can serve. Fails
     /// for a request that was already `forwarded`, because none is forwarded twice.
-    pub fn replica_host(&self, forwarded: bool) -> Result<u64, ApiError> {
+    pub fn replica_host(&self, forwarded: bool) -> Result<NodeId, ApiError> {
         let settings = self.node.settings();
         let leader = self.leader.borrow().leader;
         let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
@@ -87,7 +88,7 @@ impl GroupHandle {
     /// Opens a gRPC call at `node`. Returns `None` if that fails or times out.
     async fn call_at(
         &self,
-        node: u64,
+        node: NodeId,
         path: &str,
         headers: &HeaderMap,
     ) -> Option<(Requests, Responses)> {
@@ -99,7 +100,7 @@ impl GroupHandle {
 
     /// Sends `call` to `node` as a `GET`. Returns `None` if that node is unreachable, stopping or
     /// diverged.
-    async fn get_at(&self, node: u64, call: &HttpCall) -> Option<HttpResult> {
+    async fn get_at(&self, node: NodeId, call: &HttpCall) -> Option<HttpResult> {
         let (url, request) = self.proxy_request(node, &call.target, self.proxy_headers(call))?;
         let channel = self.node.channel_to(node);
         let response = channel.get(&url, request).await.ok()?;
@@ -114,12 +115,12 @@ impl GroupHandle {
     /// The address of `node`, and the request to send to it, marked as forwarded.
     fn proxy_request(
         &self,
-        node: u64,
+        node: NodeId,
         target: &str,
         mut headers: HeaderMap,
     ) -> Option<(PeerUrl, Request<()>)> {
         let url = self.node.address(node)?;
-        headers.insert(HEADER_FORWARDED, self.node.id.into());
+        headers.insert(HEADER_FORWARDED, self.node.id.0.into());
         let mut request = Request::new(());
         *request.uri_mut() = format!("http://{}{target}", url.authority).parse().ok()?;
         *request.headers_mut() = headers;

@@ -10,6 +10,7 @@ use raftwerk_core::ReadPath;
 use raftwerk_kv::{CommandResult, Lease, OperationResult, RangeResult, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::watches::OpenWatchError;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::lease::LeaseList;
 
 /// The result type of some [`ReadQuery`].
@@ -103,7 +104,7 @@ impl GroupHandle {
 /// Decodes another node's response to a query.
 pub(super) fn decode(
     query: &ReadQuery,
-    node: u64,
+    node: NodeId,
     reply: &ForwardedResponse,
 ) -> Result<Served<QueryResult>, ApiError> {
     let served = |result| Served::remote(node, reply, result);

@@ -12,6 +12,7 @@ use raftwerk_kv::{Command, CommandResult, LeaseStep, Request, SharedLease};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::{Caller, LEASE_GUARD_LEVEL, TicketStep};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 use std::time::Duration;
@@ -24,7 +25,7 @@ const KEYS_REMAIN: &str =
 
 /// A successful revocation.
 pub struct Revoked {
-    pub leader: u64,
+    pub leader: NodeId,
     pub revision: u64,
 }
 

@@ -4,7 +4,8 @@ use super::*;
 use crate::older_versions::records;
 use crate::wal::LogFile;
 use crate::wal::faulty::{Crash, MemFiles};
-use raftwerk_core::{ClusterId, Entry, NodeId, Term, Write, WriteSeq};
+use raftwerk_core::{ClusterId, Entry, Term, Write, WriteSeq};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::record::{HEADER_BYTES, Header, RecordKind};
 
 const IDENTITY: FileIdentity = FileIdentity {
@@ -32,12 +33,12 @@ fn state(id: u64, base: u64) -> State {
     };
     State {
         replica: Replica {
-            id,
+            id: ReplicaId(id),
             destroyed: false,
         },
         hard_state: HardState {
             term: Term(id + 1),
-            vote: Some(NodeId(2)),
+            vote: Some(ReplicaId(2)),
         },
         base: Index(base),
         entries: (base + 1..=base + 3).map(entry).collect(),
@@ -48,7 +49,7 @@ fn state(id: u64, base: u64) -> State {
 
 /// The two items in which version 0.1.0 stores a full copy of a group: one with its term and vote,
 /// and one with its entries. The first entry counts as applied.
-fn copy(group: u32, state: &State) -> [Item; 2] {
+fn copy(group: GroupId, state: &State) -> [Item; 2] {
     let head = Body::Copy {
         replica: state.replica,
         hard_state: state.hard_state,
@@ -86,7 +87,11 @@ fn log_of(hard_state: HardState, entries: Vec<Entry>) -> MemFiles {
 ///
 /// Returns the data directory, `log` and `ranges/log`, and the groups that a conversion must yield.
 fn directory(main_is_nested: bool) -> ([MemFiles; 3], Groups) {
-    let groups = Groups::from([(MAIN, state(0, 0)), (1, state(2, 0)), (5, state(3, 40))]);
+    let groups = Groups::from([
+        (MAIN, state(0, 0)),
+        (GroupId(1), state(2, 0)),
+        (GroupId(5), state(3, 40)),
+    ]);
     let outdated = State::default();
     // Both logs have a state of `main`, but only one of them is current.
     let (main_in_nested_log, main_in_log) = match main_is_nested {
@@ -95,11 +100,11 @@ fn directory(main_is_nested: bool) -> ([MemFiles; 3], Groups) {
     };
     let copies = [
         copy(SENTINEL, &outdated),
-        copy(1, &groups[&1]),
+        copy(GroupId(1), &groups[&GroupId(1)]),
         copy(NESTED_MAIN, main_in_nested_log),
-        copy(5, &groups[&5]),
+        copy(GroupId(5), &groups[&GroupId(5)]),
         // This copy is cut short below, so the conversion must ignore it.
-        copy(1, &state(9, 0)),
+        copy(GroupId(1), &state(9, 0)),
     ];
     // Encodes an item as an entry, by writing a record and stripping its header.
     let entry = |(index, item): (u64, Item)| {
@@ -153,7 +158,7 @@ fn conversion_resumes_after_any_failure() {
                     let text = root.open(applied::APPLIED).and_then(|mut file| file.read());
                     let found = applied::decode(&text.unwrap());
                     // Range 5 had applied its first entry, which has index 41.
-                    assert_eq!(found.get(&5), Some(&LogId::new(1, 41)));
+                    assert_eq!(found.get(&GroupId(5)), Some(&LogId::new(1, 41)));
                 }
                 if succeeded {
                     // Several earlier rounds must have hit a fault.
@@ -237,16 +242,16 @@ fn released_nested_log_is_converted_once() {
         .iter()
         .map(|(group, log)| (*group, log.last_index().0))
         .collect();
-    assert_eq!(last_indexes, [(MAIN, 4), (1, 3)]);
+    assert_eq!(last_indexes, [(MAIN, 4), (GroupId(1), 3)]);
     assert!(
         before
             .values()
-            .all(|log| log.hard_state.vote == Some(NodeId(1)))
+            .all(|log| log.hard_state.vote == Some(ReplicaId(1)))
     );
     assert!(convert(data, IDENTITY).unwrap());
     assert!(!convert(data, IDENTITY).unwrap() && !data.join(NESTED).exists());
     let after = inspect_log(&ReadOnly(log)).unwrap().groups;
     assert_eq!(after, before);
     let applied = applied::read(&data.join(applied::APPLIED));
-    assert_eq!(applied.get(&1), Some(&LogId::new(1, 3)));
+    assert_eq!(applied.get(&GroupId(1)), Some(&LogId::new(1, 3)));
 }

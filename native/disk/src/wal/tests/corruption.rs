@@ -4,6 +4,7 @@ use super::*;
 use crate::wal::Repair;
 use raftwerk_core::Suspicion;
 use raftwerk_wire::entries;
+use raftwerk_wire::ids::ReplicaId;
 use raftwerk_wire::record::{self, GroupState, Record, RecordKind};
 
 /// The files of a WAL to which these writes were appended, two per batch.
@@ -204,7 +205,7 @@ fn forged_records_in_values_are_ignored() {
         let head = GroupState {
             hard_state: HardState {
                 term: Term(99),
-                vote: Some(NodeId(3)),
+                vote: Some(ReplicaId(3)),
             },
             record: number,
             ..GroupState::default()

@@ -3,13 +3,14 @@
 use super::*;
 use crate::wal::Groups;
 use raftwerk_core::rng::Rng;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::record::{Header, Replica};
 
 /// One batch, written with a single fsync.
 #[derive(Clone)]
 enum Batch {
-    Writes(Vec<(u32, Write)>),
-    Replica(u32, Replica),
+    Writes(Vec<(GroupId, Write)>),
+    Replica(GroupId, Replica),
 }
 
 impl Batch {
@@ -49,25 +50,25 @@ impl Workload {
             destroyed: false,
         };
         for group in 1..=ranges {
-            workload.add(Batch::Replica(group, live_replica(1)));
+            workload.add(Batch::Replica(GroupId(group), live_replica(ReplicaId(1))));
         }
         let mut rng = Rng::new(seed);
         for round in 0..length {
             // Halfway through, range 2's replica is destroyed and recreated with another ID.
             if ranges >= 2 && round == length / 2 {
                 let destroyed = Replica {
-                    id: 1,
+                    id: ReplicaId(1),
                     destroyed: true,
                 };
-                let recreated = live_replica(4);
-                workload.add(Batch::Replica(2, destroyed));
-                workload.add(Batch::Replica(2, recreated));
+                let recreated = live_replica(ReplicaId(4));
+                workload.add(Batch::Replica(GroupId(2), destroyed));
+                workload.add(Batch::Replica(GroupId(2), recreated));
             }
             let mut writes = Vec::new();
             for (group, state) in workload.last() {
                 // After two rounds, range 1 stays idle, and each other group writes half of the
                 // time.
-                let is_active = round < 2 || (*group != 1 && rng.below(2) == 0);
+                let is_active = round < 2 || (*group != GroupId(1) && rng.below(2) == 0);
                 if is_active {
                     writes.push((*group, next_write(state, &mut rng, trims && round > 2)));
                 }
@@ -128,7 +129,7 @@ impl Workload {
     /// Whether `found` equals `history[position]`. It may lack a group's oldest entries, but only
     /// those that a write in the first `steps` steps allowed to be compacted.
     fn matches_at(&self, found: &Groups, position: usize, steps: usize) -> bool {
-        let max_compacted = |group: u32| {
+        let max_compacted = |group: GroupId| {
             let batches = self.steps[..steps].iter().filter_map(|step| match step {
                 Batch::Writes(writes) => Some(writes),
                 Batch::Replica(..) => None,
@@ -510,11 +511,12 @@ fn large_idle_group_is_asked_for_snapshot() {
         ..ONE_FILE
     };
     let (mut wal, _) = open(&MemFiles::default(), sizes).unwrap();
-    wal.set_replica(1, Replica::default(), vec![]).unwrap();
+    wal.set_replica(GroupId(1), Replica::default(), vec![])
+        .unwrap();
     // Group 1 writes just over 64 MiB, the most that the WAL copies, and goes idle.
     let text = "x".repeat(1 << 20);
     let idle_entries = (1..=64).map(|index| entry(1, index, &text)).collect();
-    wal.append(&[(1, vote_and_append(1, idle_entries))])
+    wal.append(&[(GroupId(1), vote_and_append(1, idle_entries))])
         .unwrap();
     // `main` keeps writing 1 MiB and compacting it away, but group 1 keeps the segments from being
     // deleted. A snapshot is needed once the WAL is twice the size of the uncompacted entries. That
@@ -532,7 +534,7 @@ fn large_idle_group_is_asked_for_snapshot() {
         ..empty_write()
     };
     append(&mut wal, &[last]).unwrap();
-    assert_eq!(wal.needs_snapshot(), Some(1));
+    assert_eq!(wal.needs_snapshot(), Some(GroupId(1)));
 }
 
 /// An idle group's entries are copied out of an old segment only once the copy fits on the disk.
@@ -546,8 +548,9 @@ fn d7_copy_forward_waits_for_disk_space() {
     let (mut wal, _) = open(&files, sizes).unwrap();
     let text = "x".repeat(600_000);
     let idle_entries: Vec<Entry> = (1..=3).map(|index| entry(1, index, &text)).collect();
-    wal.set_replica(1, Replica::default(), vec![]).unwrap();
-    wal.append(&[(1, vote_and_append(1, idle_entries.clone()))])
+    wal.set_replica(GroupId(1), Replica::default(), vec![])
+        .unwrap();
+    wal.append(&[(GroupId(1), vote_and_append(1, idle_entries.clone()))])
         .unwrap();
     // Group 1 is now idle, with 1.8 MB of entries in the first segment. Copying them requires twice
     // that much free space, which the disk has only from index 21 on.
@@ -562,5 +565,5 @@ fn d7_copy_forward_waits_for_disk_space() {
         let has_first = log_files(&files).contains(&crate::wal::segment_name(1));
         assert_eq!(has_first, index <= 20);
     }
-    assert!(recover_groups(&files, sizes).unwrap()[&1].entries == idle_entries);
+    assert!(recover_groups(&files, sizes).unwrap()[&GroupId(1)].entries == idle_entries);
 }

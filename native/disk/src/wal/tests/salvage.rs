@@ -1,16 +1,17 @@
 //! Corruption that snapshots cover, and files that disappear under an open WAL.
 
 use super::*;
+use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::record::{HEADER_BYTES, Replica};
 
-const RANGE: u32 = 1;
+const RANGE: GroupId = GroupId(1);
 
 /// A WAL in which two groups alternate, with truncations and term changes.
 fn two_groups(sizes: Sizes) -> (MemFiles, Wal<MemFiles>) {
     let files = MemFiles::default();
     let (mut wal, _) = open(&files, sizes).unwrap();
     let replica = Replica {
-        id: 1,
+        id: ReplicaId(1),
         destroyed: false,
     };
     wal.set_replica(RANGE, replica, Vec::new()).unwrap();

@@ -6,6 +6,7 @@ use raftwerk_core::{ClusterId, EntryBody};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::boot::{self, Lookup};
 use raftwerk_disk::wal::{MAIN, Sizes, Wal};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::record::{FORMAT, FileIdentity};
 
 /// A node with a full disk rejects client writes, serves reads and takes a snapshot. It accepts

@@ -23,6 +23,7 @@ use raftwerk_node::{ReplicaRequest, Reply};
 use raftwerk_peers::records::PeerRecords;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::{ChunkAck, PeerHello};
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::record::{FORMAT, FileIdentity};
 use std::collections::BTreeMap;
@@ -50,7 +51,7 @@ impl SnapshotObserver for SnapshotReporter {
         self.0.push_event(PriorityEvent::Snapshot(report));
     }
 
-    fn acknowledge(&self, _: u64, _: ChunkAck) {}
+    fn acknowledge(&self, _: NodeId, _: ChunkAck) {}
 
     fn store(&self) -> Store {
         Store::new()
@@ -97,7 +98,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
     };
     let (mut wal, _) =
         Wal::open(files.clone(), file_identity, Sizes::default()).expect("a new log");
-    let mut durable = Durable::bootstrap(&Members::of_voters([node]));
+    let mut durable = Durable::bootstrap(&Members::of_voters([node.main_replica()]));
     if let Some(command) = command {
         durable.hard_state.term = Term(1);
         // Term 1, index 2. The first entry is the initial membership.
@@ -108,7 +109,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
     wal.append(&[(MAIN, bootstrap(&durable))])
         .expect("the append succeeds");
     let seed = 1;
-    let mut config = Config::demo(node, cluster, seed);
+    let mut config = Config::demo(node.main_replica(), cluster, seed);
     config.switches.snapshots = true;
     let metrics = Arc::new(Metrics::default());
     let handle = Arc::new(NodeHandle::default());
@@ -133,7 +134,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
         client: raftwerk_net::client::Client::default(),
         hello,
         timing: config.timing,
-        urls: BTreeMap::from([(1, url)]),
+        urls: BTreeMap::from([(NodeId(1), url)]),
         moved: BTreeMap::new(),
         flags: String::new(),
         records: PeerRecords::new(dir).expect("readable"),
@@ -188,7 +189,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
         booted: mpsc::unbounded_channel().1,
     };
     let mut options = NodeConfig::default();
-    options.placement.id = node.0;
+    options.placement.id = node;
     let mut event_loop = EventLoop::new(options, main, Vec::new(), channels);
     Harness {
         inbox,

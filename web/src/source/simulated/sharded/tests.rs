@@ -1,6 +1,7 @@
 //! Tests of seeking, branching and links in the Ranges view.
 
 use super::*;
+use raftwerk_wire::ids::NodeId;
 
 fn wait(driver: &mut Driver<Sharded>, ticks: u64) {
     (0..ticks).for_each(|_| assert!(driver.forward()));
@@ -12,7 +13,9 @@ fn sample_run() -> Driver<Sharded> {
     driver.change(Event::Join).unwrap();
     wait(&mut driver, 129);
     driver.change(Event::add("zoo", "x\u{e4} &", "")).unwrap();
-    driver.change(Event::CutOff(vec![1, 4])).unwrap();
+    driver
+        .change(Event::CutOff(vec![NodeId(1), NodeId(4)]))
+        .unwrap();
     wait(&mut driver, 118);
     driver
 }
@@ -50,9 +53,9 @@ fn an_action_in_the_past_starts_a_branch_that_links_keep() {
     let original = driver.history.hash();
     driver.seek(90);
     // There is no node 9, and a rejected action starts no branch.
-    assert!(driver.change(Event::Crash(9)).is_err());
+    assert!(driver.change(Event::Crash(NodeId(9))).is_err());
     assert_eq!(driver.history.branches().len(), 1);
-    let undo = driver.change(Event::Crash(2)).unwrap().unwrap();
+    let undo = driver.change(Event::Crash(NodeId(2))).unwrap().unwrap();
     wait(&mut driver, 130);
     // The range "zoo" was added after tick 90, so the new branch lacks it.
     assert!(driver.state().cluster.map().named("zoo").is_none());
@@ -143,7 +146,7 @@ fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
     assert_eq!(driver.history.position(), 1);
     assert_eq!(driver.history.branch(), 0);
     // An action outside the script leaves the lesson, and Return resumes it.
-    driver.change(Event::Crash(2)).unwrap();
+    driver.change(Event::Crash(NodeId(2))).unwrap();
     assert!(!driver.lesson_view().unwrap().is_on_branch);
     driver
         .handle_lesson_command(&LessonCommand::Return)

@@ -1,6 +1,7 @@
 //! Seeded sequences of outages on five machines, of which the first three are permanent.
 
 use super::*;
+use crate::ids::NodeId;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
 const PERMANENT_MACHINES: usize = 3;
@@ -36,11 +37,11 @@ impl Machines {
     /// gets a new node ID each time that it joins.
     fn member_on(&self, machine: usize) -> Option<u64> {
         let node = self.machine_of.iter().rposition(|of| *of == machine)? as u64 + 1;
-        self.view.index_of_node(node).map(|_| node)
+        self.view.index_of_node(NodeId(node)).map(|_| node)
     }
 
     /// The voters of `main`, and then the nodes of each range.
-    fn groups(&self) -> Vec<Vec<u64>> {
+    fn groups(&self) -> Vec<Vec<NodeId>> {
         let voters = self.view.nodes.iter().filter(|node| node.voter);
         let mut groups = vec![voters.map(|node| node.id).collect()];
         for range in &self.view.map.ranges {
@@ -52,8 +53,8 @@ impl Machines {
 
     /// Whether the nodes that satisfy `is_counted` are a majority of every Raft group.
     fn has_every_quorum(&self, is_counted: impl Fn(u64) -> bool) -> bool {
-        let has_quorum = |group: &Vec<u64>| {
-            2 * group.iter().filter(|node| is_counted(**node)).count() > group.len()
+        let has_quorum = |group: &Vec<NodeId>| {
+            2 * group.iter().filter(|node| is_counted(node.0)).count() > group.len()
         };
         self.groups().iter().all(has_quorum)
     }
@@ -70,15 +71,19 @@ impl Machines {
         // Until one preemptible node has set its label, the leader cannot know that there are any.
         // So assume that the first one sets it before another node joins.
         let mut members = self.view.nodes.iter().map(|node| node.id);
-        if let Some(first) = members.find(|node| !self.is_permanent(*node))
+        if let Some(first) = members.find(|node| !self.is_permanent(node.0))
             && !self.view.map.uses_preemptible_nodes()
         {
-            set_label(&mut self.view, first, true);
+            set_label(&mut self.view, first.0, true);
         }
         self.machine_of.push(machine);
         let id = self.machine_of.len() as u64;
         let voter = false;
-        self.view.nodes.push(NodeState { id, voter, health });
+        self.view.nodes.push(NodeState {
+            id: NodeId(id),
+            voter,
+            health,
+        });
         self.catching_up.push(id);
     }
 
@@ -95,9 +100,9 @@ impl Machines {
     /// Lets every live node that has caught up report in its label whether it is preemptible.
     fn relabel(&mut self) {
         for node in self.view.nodes.clone() {
-            if node.health.is_alive() && !self.catching_up.contains(&node.id) {
-                let preemptible = !self.is_permanent(node.id);
-                set_label(&mut self.view, node.id, preemptible);
+            if node.health.is_alive() && !self.catching_up.contains(&node.id.0) {
+                let preemptible = !self.is_permanent(node.id.0);
+                set_label(&mut self.view, node.id.0, preemptible);
             }
         }
     }
@@ -114,7 +119,7 @@ impl Machines {
             self.relabel();
             let view = &mut self.view;
             // The leader of `main` stays while it is alive. Otherwise the last live voter leads.
-            let is_alive = |node: &u64| view.health(*node).is_alive();
+            let is_alive = |node: &NodeId| view.health(*node).is_alive();
             let mut candidates = view
                 .leader
                 .into_iter()
@@ -122,7 +127,7 @@ impl Machines {
             view.leader = candidates.find(is_alive);
             // A range without a live majority has no leader, and so sends no report.
             let is_available =
-                |report: &LeaderReport| view.has_live_majority(&groups[report.group as usize]);
+                |report: &LeaderReport| view.has_live_majority(&groups[report.group.index()]);
             view.reports = instant_reports(view)
                 .into_iter()
                 .filter(is_available)
@@ -131,8 +136,8 @@ impl Machines {
                 return;
             };
             match decision.action {
-                Action::Members(MemberChange::Promote { id }) => member(view, id).voter = true,
-                Action::Members(MemberChange::Demote { id }) => member(view, id).voter = false,
+                Action::Members(MemberChange::Promote { id }) => member(view, id.0).voter = true,
+                Action::Members(MemberChange::Demote { id }) => member(view, id.0).voter = false,
                 Action::Members(MemberChange::Remove { id }) => {
                     view.nodes.retain(|node| node.id != id);
                 }
