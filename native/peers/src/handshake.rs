@@ -32,7 +32,8 @@ const MAX_REASON_BYTES: usize = 120;
 const LEADER_HEADER: &str = "raftwerk-leads";
 
 /// Marks a connection request to the address of a member that the sender has connected to before,
-/// as opposed to a guessed address or one that was only given to `member add`.
+/// as opposed to a guessed address or one that was only given to `member add`. Only clusters that
+/// were created with `--bootstrap` send it.
 const KNOWN_MEMBER_HEADER: &str = "raftwerk-known-member";
 
 /// A peer sent a frame that the protocol does not allow.
@@ -154,19 +155,29 @@ pub fn add_known_member_header(peers: &Peers, link: &Link, url: &PeerUrl, header
         .admission()
         .known_peers()
         .any(|id| id == link.id);
-    if has_connected && *url == link.published_url() && !peers.records.has_lost_data() {
+    if has_connected
+        && may_be_bootstrapped(peers)
+        && *url == link.published_url()
+        && !peers.records.has_lost_data()
+    {
         headers.insert(KNOWN_MEMBER_HEADER, HeaderValue::from(1));
     }
+}
+
+/// Whether this node's cluster may have been created with `--bootstrap`. A node that restarts without
+/// a quorum may have applied no settings, and then knows only its initial members.
+fn may_be_bootstrapped(peers: &Peers) -> bool {
+    let settings = peers.settings.get();
+    let only_first_node = frame::initial_members_checksum([NodeId(1)]);
+    settings.ranges.self_healing
+        || (settings.revision == 0 && peers.hello.initial_members_checksum == only_first_node)
 }
 
 /// Handles a connection from a node of another cluster. If that node knew a member at this address,
 /// then `--bootstrap` ran on that member's wiped disk, or with a wrong `--data`.
 pub fn handle_other_cluster(peers: &Peers, peer: NodeId, headers: &HeaderMap) {
-    let created_cluster = peers.records.admission().created_cluster;
-    if created_cluster
-        && headers.contains_key(KNOWN_MEMBER_HEADER)
-        && !peers.records.has_lost_data()
-    {
+    let may_be_wiped = peers.records.admission().may_be_wiped_member;
+    if may_be_wiped && headers.contains_key(KNOWN_MEMBER_HEADER) && !peers.records.has_lost_data() {
         let peer_is_leader = headers.contains_key(LEADER_HEADER);
         notify_node(peers, NodeInput::DataLossReported(peer, peer_is_leader));
     }
@@ -242,6 +253,33 @@ mod tests {
             panic!("the event loop should get node 2's report");
         };
         assert!(peer_is_leader);
+    }
+
+    #[tokio::test]
+    async fn other_cluster_stops_only_a_node_that_may_be_wiped() {
+        let harness = harness();
+        let mut headers = HeaderMap::new();
+        headers.insert(LEADER_HEADER, HeaderValue::from(1));
+        headers.insert(KNOWN_MEMBER_HEADER, HeaderValue::from(1));
+        let mut admission = harness.peers.records.admission().clone();
+        admission.created_cluster = true;
+        for (may_be_wiped, reports) in [(false, 0), (true, 1)] {
+            admission.may_be_wiped_member = may_be_wiped;
+            harness.peers.records.publish(&admission);
+            handle_other_cluster(&harness.peers, NodeId(2), &headers);
+            assert_eq!(harness.inbox.take().events.len(), reports);
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_self_healing_cluster_counts_as_bootstrapped() {
+        let harness = harness();
+        assert!(!may_be_bootstrapped(&harness.peers));
+        let mut settings = (*harness.peers.settings.get()).clone();
+        settings.revision = 1;
+        settings.ranges.self_healing = true;
+        harness.peers.settings.publish(&Arc::new(settings));
+        assert!(may_be_bootstrapped(&harness.peers));
     }
 
     /// A disk that hangs while a new peer is recorded must not block other tasks.

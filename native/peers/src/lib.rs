@@ -110,6 +110,7 @@ pub struct Peers {
     pub levels: Arc<PeerLevels>,
     /// Sends snapshots.
     pub transfers: Arc<SnapshotTransfers>,
+    settings: Arc<LocalSettings>,
     tasks: Arc<Tasks>,
     contacts: contacts::Contacts,
     flags: cluster_flags::ClusterFlags,
@@ -192,7 +193,13 @@ impl Peers {
             client: config.client,
             // Node IDs are never reused, so the roster starts from those that earlier runs have
             // seen.
-            roster: Arc::new(Roster::new(me, records.used_ids(), settings, tasks.clone())),
+            roster: Arc::new(Roster::new(
+                me,
+                records.used_ids(),
+                settings.clone(),
+                tasks.clone(),
+            )),
+            settings,
             records,
             groups,
             links,

@@ -141,6 +141,11 @@ impl RunningNode {
         let main = disk
             .main
             .boot(config, &writers, &state.inbox, &peers, &state.settings)?;
+        let membership = main.raft.view().membership();
+        admission.may_be_wiped_member = options.bootstrap
+            && admission.created_cluster
+            && membership.is_none_or(|membership| membership.members.voters.len() == 1);
+        peers.records.publish(&admission);
         // With `--join`, the node asks to be added, unless it is a committed member or was removed.
         let pending_join = join_request(&main.raft, removed).filter(|_| !options.join.is_empty());
         // Booting a range replica blocks on the disk, so a helper task does it. The event loop

@@ -73,7 +73,8 @@ impl fmt::Display for Exclusion {
                  directory, but an existing cluster has a member at this address. If --data was \
                  wrong, restart with the correct directory. If the data is lost, stop this node, \
                  move its data directory aside, and start it with --join and another member's \
-                 address instead of --bootstrap. Writes since the bootstrap exist only in the new \
+                 address instead of --bootstrap. If it was the only voter, first run `raftwerk \
+                 recover` on a stopped learner. Writes since the bootstrap exist only in the new \
                  cluster. To keep that one instead, stop the old cluster's nodes, delete \
                  {marker_file} and restart this node"
             ),

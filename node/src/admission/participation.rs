@@ -24,7 +24,8 @@
 //!
 //! A wiped node with `--bootstrap` has a new cluster ID, so no disk IDs are compared. There, the
 //! report is a connection from another cluster's node that knew a member at this address. The node
-//! also trusts it for as long as it is the only voter.
+//! also trusts it for as long as it is the only voter. It ignores such connections after a restart
+//! without the flag or with several voters.
 
 use super::{Exclusion, HandshakeError, StartState};
 use raftwerk_core::{Span, Term, Time};
@@ -57,6 +58,9 @@ pub struct Admission {
     removed: bool,
     /// This node created its cluster with `--bootstrap`.
     pub created_cluster: bool,
+    /// It also has that flag in this run, and started as the only voter. So it may be the wiped
+    /// member of an older cluster.
+    pub may_be_wiped_member: bool,
 }
 
 impl Admission {

@@ -55,7 +55,7 @@ impl<C: Caller> Node<C> {
     pub(super) fn on_data_loss_reported(&mut self, now: Time, peer: NodeId, peer_is_leader: bool) {
         // After `--bootstrap`, no other voter vouches for this node, and the cluster that it may have
         // left may be unable to elect a leader without it.
-        let is_unconfirmed = self.admission.created_cluster && {
+        let is_unconfirmed = self.admission.may_be_wiped_member && {
             let membership = self[MAIN].raft().view().membership();
             membership.is_none_or(|membership| membership.members.voters.len() == 1)
         };
