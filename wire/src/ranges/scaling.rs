@@ -254,6 +254,9 @@ impl RangesView {
 
     /// Removes a leaving or dead node from `main`, once it hosts no replica.
     fn remove(&self, min_nodes: Option<usize>) -> Option<Decision> {
+        // A bootstrapped cluster with one voter has never grown to three, so two nodes are enough.
+        let is_small = self.map.self_healing && self.voters().len() == 1;
+        let min_nodes = min_nodes.map(|nodes| if is_small { nodes.min(2) } else { nodes });
         self.nodes.iter().find_map(|node| {
             let id = node.id;
             // A dead node is removed only if a minimum cluster size is set, and the cluster is

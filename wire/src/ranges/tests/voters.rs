@@ -2,7 +2,7 @@
 
 use super::preemptible::{mark_preemptible, settled_voters};
 use super::*;
-use crate::client::MemberStatus;
+use crate::client::{MemberChange, MemberStatus};
 use crate::ids::NodeId;
 
 /// One node for each letter, which names its zone. The first `voters` nodes vote, and node 1 leads.
@@ -40,6 +40,18 @@ fn bootstrapped_cluster_grows_to_three_and_then_five_voters() {
     view.map.self_healing = true;
     member(&mut view, 3).health = Health::Dead;
     assert_eq!(view.decide(Some(3)), None, "it never shrinks below three");
+}
+
+#[test]
+fn sole_voter_removes_a_dead_learner_once_it_is_replaced() {
+    for (zones, is_replaced) in [("aa", false), ("aaa", true)] {
+        let mut view = zoned_cluster(zones, 1);
+        view.map.self_healing = true;
+        member(&mut view, 2).health = Health::Dead;
+        let removal = Action::Members(MemberChange::Remove { id: NodeId(2) });
+        let action = view.decide(Some(3)).map(|decision| decision.action);
+        assert_eq!(action, is_replaced.then_some(removal), "{zones}");
+    }
 }
 
 #[test]
