@@ -134,9 +134,11 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     // until this deadline. An attempt that times out ends after the deadline, so a slow network is
     // not mistaken for a stopped peer.
     let mut report_stop_until = Instant::now();
+    let first_attempt = Instant::now().into_std();
     loop {
         let disconnect = match open(peers, link, &url, connect_timeout).await {
             Err(disconnect) => {
+                peers.links.on_attempt_failed(link, first_attempt);
                 let seems_stopped = matches!(disconnect, Disconnect::Lost(_))
                     && url == link.url()
                     // A peer whose own connection to this node is open is still running. Only the

@@ -1,12 +1,14 @@
 //! When each outgoing link went up and down, so that the console can date a fault afterwards.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The number of changes kept per peer.
 const MAX_CHANGES: usize = 32;
 /// The number of peers, including removed ones, whose changes are kept.
 const MAX_PEERS: usize = 128;
+/// How long a peer that has never connected may still be starting.
+const STARTUP_GRACE: Duration = Duration::from_secs(20);
 
 /// A change of the link to a peer.
 #[derive(Clone, Copy, Debug)]
@@ -19,7 +21,7 @@ pub struct LinkChange {
     pub is_up: Option<bool>,
 }
 
-/// Each link's changes, from its first connection on.
+/// Each link's changes, from its first connection or the end of [`STARTUP_GRACE`] on.
 #[derive(Default)]
 pub(crate) struct LinkHistory(BTreeMap<u64, VecDeque<LinkChange>>);
 
@@ -44,7 +46,37 @@ impl LinkHistory {
         }
     }
 
+    /// Records a failed attempt to connect to a peer that has been dialed since `first_attempt`.
+    pub fn record_failed_attempt(&mut self, peer: u64, first_attempt: Instant, at: Instant) {
+        if at.duration_since(first_attempt) >= STARTUP_GRACE {
+            let is_up = Some(false);
+            let first_change = || VecDeque::from([LinkChange { peer, at, is_up }]);
+            self.0.entry(peer).or_insert_with(first_change);
+        }
+    }
+
     pub fn changes(&self) -> Vec<LinkChange> {
         self.0.values().flatten().copied().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peer_that_never_connects_is_down_after_the_grace_period() {
+        let mut history = LinkHistory::default();
+        let start = Instant::now();
+        let after = |periods: u32| start + STARTUP_GRACE * periods;
+        for periods in 0..3 {
+            history.record_failed_attempt(2, start, after(periods));
+        }
+        history.record(2, after(3), Some(true));
+        let changes = history.changes();
+        assert_eq!(
+            Vec::from_iter(changes.iter().map(|change| (change.at, change.is_up))),
+            [(after(1), Some(false)), (after(3), Some(true))]
+        );
     }
 }

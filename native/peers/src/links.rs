@@ -197,6 +197,10 @@ impl Links {
         lock(&self.history).record(link.id.0, since, Some(is_up));
     }
 
+    pub(crate) fn on_attempt_failed(&self, link: &Link, first_attempt: Instant) {
+        lock(&self.history).record_failed_attempt(link.id.0, first_attempt, Instant::now());
+    }
+
     pub(crate) fn on_connected(&self, link: &Link) {
         link.mark_connected();
         self.record_state(link, Instant::now());

@@ -2,7 +2,8 @@
 //!
 //! Both ends of a broken link blame each other. A frozen S2, for example, reports after waking that it
 //! lost S1 and S3. So a node counts as failed only while none of its links works: S1 and S3 still had
-//! each other. Any other broken link is reported as a link, without blaming either end.
+//! each other. Any other broken link is reported as a link, without blaming either end. So are
+//! links that all break together, because any of the running nodes may be the healthy one.
 
 use raftwerk_wire::metrics::{HISTORY_SECONDS, MAX_LISTED, Outage};
 use serde::{Deserialize, Serialize};
@@ -66,7 +67,15 @@ pub fn find(mut reports: Vec<LinkReport>, now: u64) -> Vec<Outage> {
     let mut open: BTreeMap<(u64, Option<u64>), Outage> = BTreeMap::new();
     let mut all = Vec::new();
     for report in reports {
+        let was_down = network.is_up(report.node, report.peer) == Some(false);
         network.apply(report);
+        let has_broken = report.is_up == Some(false) && !was_down;
+        // When all links break together, chance decides which node loses its last one first.
+        open.retain(|_, outage| {
+            outage.peer.is_some()
+                || report.at - outage.start > SPREAD_MS
+                || !network.may_be_survivor(outage.node)
+        });
         let mut set = |node: u64, peer: Option<u64>, is_up: bool| {
             if is_up {
                 let end = Some(report.at);
@@ -87,7 +96,7 @@ pub fn find(mut reports: Vec<LinkReport>, now: u64) -> Vec<Outage> {
         let high = report.node.max(report.peer);
         for node in [low, high] {
             let has_link = network.has_link(node);
-            if has_link || report.is_up == Some(false) && !network.may_be_survivor(node) {
+            if has_link || has_broken && !network.may_be_survivor(node) {
                 set(node, None, has_link);
             }
         }
@@ -173,6 +182,21 @@ mod tests {
         assert_eq!(
             outages(&[1], &[(1, 2, 10, None), (1, 3, 20, None)]),
             ["S2 10..", "S3 20.."]
+        );
+    }
+
+    #[test]
+    fn the_survivor_is_not_blamed_after_its_peers_wake_together() {
+        let lost = [
+            (1, 2, 10, Some(32)),
+            (1, 3, 10, Some(32)),
+            (2, 3, 11, Some(30)),
+            // S2 notices this only after it has reconnected to S3.
+            (2, 1, 31, Some(33)),
+        ];
+        assert_eq!(
+            outages(&[1, 2, 3], &lost),
+            ["S1-S3 10..32", "S1-S2 10..33", "S2-S3 11..30"]
         );
     }
 
