@@ -37,7 +37,7 @@ impl NodeOptions {
 
     /// The client URLs for etcd's member list. Clients replace their endpoints with these, so a
     /// loopback listener is included only if the node listens only on loopback.
-    fn client_urls(&self, own_url: &PeerUrl) -> Vec<String> {
+    pub(crate) fn client_urls(&self, own_url: &PeerUrl) -> Vec<String> {
         let serves_only_one_range = |port: u16| {
             let mut dedicated = self.api.etcd_range.iter();
             dedicated.any(|(range_port, _)| *range_port == port)

@@ -32,8 +32,27 @@ pub fn lines(options: &NodeOptions, url: &PeerUrl) -> [String; 2] {
             .unwrap_or(options.data.join("tls"));
         join += &format!(" --tls-dir DIR (a copy of {})", ca_dir.display());
     }
+    // With separate client addresses, the peer address may be closed to browsers.
+    let client_url = options.client_urls(url).into_iter().next();
+    let console = client_url.unwrap_or_else(|| url.to_string());
     [
-        format!("web console: {url}"),
+        format!("web console: {console}"),
         format!("to add a node, run: {join}"),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_core::ClusterId;
+    use raftwerk_wire::ids::NodeId;
+
+    #[test]
+    fn console_is_at_the_client_url() {
+        let mut options = NodeOptions::new(NodeId(1), "data".into(), ClusterId(1), Vec::new());
+        options.etcd_advertise = vec!["http://one:2379".to_string()];
+        let [console, join] = lines(&options, &PeerUrl::parse("http://one:2380").unwrap());
+        assert_eq!(console, "web console: http://one:2379");
+        assert!(join.contains("--join http://one:2380"), "{join}");
+    }
 }
