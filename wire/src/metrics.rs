@@ -24,7 +24,7 @@ pub const MAX_COUNTED: usize = 10_000;
 pub struct ClusterMetrics {
     /// Collection time in Unix milliseconds.
     pub taken: u64,
-    /// Cluster ID. Older versions omit it.
+    /// Cluster ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
     /// The caller's user name, if it is authenticated with the `root` role.
@@ -41,7 +41,7 @@ pub struct ClusterMetrics {
     /// The cluster's health problems, most severe first.
     #[serde(default)]
     pub problems: Vec<crate::client::health::HealthProblem>,
-    /// The last 50 node and link faults of the last ten minutes, oldest first. Older versions omit it.
+    /// The last 50 node and link faults of the last ten minutes, oldest first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outages: Option<Vec<Outage>>,
     /// How many more voters of `main` can fail without stopping writes. Absent without a quorum.
@@ -94,10 +94,10 @@ pub struct MetricsSample {
     pub latency: (u64, u64),
     /// Mean and maximum WAL write and fsync latency.
     pub sync: (u64, u64),
-    /// Median and 99th percentile of request latency. Excludes nodes that run 0.4.0 or older.
+    /// Median and 99th percentile of request latency.
     #[serde(default)]
     pub latency_percentiles: (u64, u64),
-    /// Median and 99th percentile of WAL write and fsync latency, from the same nodes.
+    /// Median and 99th percentile of WAL write and fsync latency.
     #[serde(default)]
     pub sync_percentiles: (u64, u64),
     /// Size of all keys and values including history, before replication.

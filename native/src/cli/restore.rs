@@ -39,8 +39,7 @@ their keys again. With --range, the same applies to a single empty range other t
 
 Otherwise, or with --below or --keys-only, only keys and values are restored. They get new revisions
 and no leases. If keys that required authentication would become public, --keys-only or --allow-public
-is required. The same applies to a backup of a prefix or range from before 0.5.0, which does not record
-whether they did.";
+is required. The same applies to a backup that does not record whether they did.";
 
 const CONSENT_FLAGS: &str =
     "--keys-only, or with --allow-public to keep revisions and leases if possible";
