@@ -42,7 +42,7 @@ impl<'a> Project<'a> {
     fn docker(&self, line: &str) -> Command {
         let mut docker = self.0.command("docker");
         docker.args(line.split(' ')).stdin(Stdio::null());
-        // Without NODES, `logs` and `down` would skip nodes 4 and 5.
+        // NODES stands in for the tutorial's `.env`, which belongs to the user.
         docker.env("RAFTWERK_IMAGE", NAME).env("NODES", "5");
         docker
     }
