@@ -24,7 +24,7 @@ x-node: &node
   command: [node]
   extends: { file: deploy/compose/sizes.yaml, service: "size-${NODES:-3}" }
   restart: unless-stopped
-  stop_grace_period: 30s
+  stop_grace_period: 90s
 
 x-extra-node: &extra-node
   <<: *node

@@ -251,7 +251,7 @@ pub struct Status {
     /// Whether the node has reached its memory limit, which makes the cluster reject new data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub memory_full: bool,
-    /// Whether the data directory was deleted or renamed while the node was running.
+    /// Whether the data directory is gone, or has missing files that cannot be rewritten.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_gone: bool,
     /// Description of lost log data. Until it is recovered, the node does not vote or confirm

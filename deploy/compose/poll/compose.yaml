@@ -21,7 +21,7 @@ x-node: &node
   pull_policy: never
   command: [node]
   restart: unless-stopped
-  stop_grace_period: 30s
+  stop_grace_period: 90s
 
 services:
   node1:

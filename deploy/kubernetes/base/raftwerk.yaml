@@ -75,6 +75,8 @@ spec:
       # Service links would set RAFTWERK_* variables, which the node reads as settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
+      # A stopping node may need a minute to rewrite missing files.
+      terminationGracePeriodSeconds: 90
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532

@@ -71,7 +71,7 @@ impl Evidence {
             .map_or(Index(0), |meta| meta.last.index)
     }
 
-    fn snapshot(&self, group: GroupId) -> Option<SnapshotMeta> {
+    pub(crate) fn snapshot(&self, group: GroupId) -> Option<SnapshotMeta> {
         let mut verified = self.verified.borrow_mut();
         let newest = || self.snapshot_dir(group).newest_intact();
         verified.entry(group).or_insert_with(newest).clone()
@@ -120,8 +120,13 @@ impl Evidence {
         let last = log.last_index();
         let snapshot = self.newest_snapshot_file(group, log);
         let reached = applied.map_or(snapshot, |applied| applied.index.max(snapshot));
-        // Only the applied index can show that no entry followed the snapshot.
-        if reached <= last || (applied.is_some() && reached <= self.covered(group)) {
+        // Only an applied index that is as new as the snapshot can show that no entry followed it.
+        // Other voters would still have such entries.
+        let is_snapshot_enough = |applied: &ReplicaProgress| {
+            reached <= self.covered(group)
+                && (applied.index >= snapshot || !self.is_sole_voter(group, log))
+        };
+        if reached <= last || applied.is_some_and(is_snapshot_enough) {
             return None;
         }
         Some(format!(
@@ -179,15 +184,16 @@ impl Evidence {
         if self.is_sole_voter(MAIN, main) {
             return format!(
                 "Keep this directory: no other voter has a copy. Put back any files that were \
-                 moved, or run `raftwerk recover {path}` to see what is lost and continue with the \
-                 rest. To restore a backup instead, move the directory aside"
+                 moved, or run `raftwerk recover {path}` to see what is lost, and whether the rest \
+                 is usable. To restore a backup instead, move the directory aside"
             );
         }
         format!(
             "Put back any files that were moved. Otherwise, if `raftwerk status` shows that the \
              other nodes have a leader for all keys, move {path} aside and replace this node with \
              one that has a new ID. If they cannot elect one, keep every data directory and see \
-             `raftwerk recover --help`"
+             `raftwerk recover --help`, or `raftwerk range recover --help` if only a range has no \
+             leader"
         )
     }
 }
@@ -203,7 +209,7 @@ pub fn advice(path: &Path) -> String {
     }
 }
 
-fn group_name(group: GroupId) -> String {
+pub(crate) fn group_name(group: GroupId) -> String {
     match group {
         MAIN => "main".to_string(),
         _ => format!("range group {group}"),

@@ -8,13 +8,14 @@ mod ranges;
 
 pub use ranges::{Replica, SharedWal};
 
-use crate::evidence::Evidence;
+use crate::evidence::{Evidence, group_name};
 use crate::identity::{Addresses, DirLock, Identity, check_layout, read_json};
 use crate::older_versions::{self, suspect_file::SUSPECT_FILE};
+use crate::recover::{DIVERGED, GroupState};
 use crate::snapshots::boot;
 use crate::snapshots::directory::SnapshotDir;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly};
-use crate::wal::{Files, State, TornTail, WalError};
+use crate::wal::{Files, MAIN, State, TornTail, WalError};
 use raftwerk_core::{ClusterId, EntryBody, Index, Membership, SnapshotMeta};
 use raftwerk_wire::entries;
 use raftwerk_wire::explain::suspicion;
@@ -182,6 +183,7 @@ pub fn inspect(
     report.check_identity_matches_log(path, &log);
     let snapshot = report.verify_snapshots(path, &log)?;
     report.name_ranges_from(log.main());
+    report.check_divergence(path, &log);
     let covered = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
     let after_snapshot = log.main().entries.iter();
     let after_snapshot = after_snapshot.filter(|entry| entry.id.index > covered);
@@ -292,6 +294,27 @@ impl Inspection {
             _ => return,
         };
         self.report_corruption("identity.json", what);
+    }
+
+    /// Reports this node's replicas that are known to hold wrong data, as `recover` does.
+    fn check_divergence(&mut self, path: &Path, log: &LogContent) {
+        let Some(owner) = log.owner else {
+            return;
+        };
+        // Other checks report why `main` cannot be read.
+        let Ok(main) = GroupState::read(path, owner.cluster, MAIN, log.main()) else {
+            return;
+        };
+        let diverged = main.diverged_replicas();
+        for (group, state) in &log.groups {
+            let id = match *group {
+                MAIN => owner.node.main_replica(),
+                _ => state.replica.id,
+            };
+            if !state.replica.destroyed && diverged.contains(&(*group, id)) {
+                self.report_corruption(group_name(*group), DIVERGED);
+            }
+        }
     }
 
     /// Reads the log, and lists the ranges in it.

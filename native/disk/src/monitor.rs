@@ -3,18 +3,21 @@
 //! | Missing or replaced | Response                                                            |
 //! |---------------------|---------------------------------------------------------------------|
 //! | `identity.json`     | It is rewritten.                                                    |
-//! | A snapshot          | Its group takes a new one.                                          |
+//! | `lock`              | It is created and locked again.                                     |
+//! | A snapshot          | Its group takes a new one, unless the file passes its checksum.     |
 //! | A WAL file          | The WAL is rewritten, once snapshots cover what is not in memory.   |
 //! | The data directory  | Nothing is created, because its volume may have been unmounted.     |
 //!
 //! If files cannot be rewritten, no write is acknowledged until they can.
 
-use crate::identity::{Identity, read_json, snapshot_dir_name, write_json};
+use crate::identity::{
+    DirLock, Identity, group_cluster_id, read_json, snapshot_dir_name, write_json,
+};
 use crate::limits::{REWRITE_WARNING, SNAPSHOT_RETRY};
-use crate::snapshots::directory::{active_name, parse};
+use crate::snapshots::directory::{SnapshotDir, active_name, parse};
 use crate::wal::inspect::ReadOnly;
 use crate::wal::{DirFiles, Files, Wal, WalError, is_out_of_descriptors, is_same_file};
-use raftwerk_core::{Index, LogId};
+use raftwerk_core::{ClusterId, Index, LogId};
 use raftwerk_wire::ids::GroupId;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -23,6 +26,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Instant, SystemTime};
 
 const IDENTITY: &str = "identity.json";
+const LOCK: &str = "lock";
 
 /// A snapshot that fails this often in a row has a lasting cause. The first attempt may only have
 /// lacked its directory.
@@ -47,6 +51,8 @@ pub struct FileMonitor {
     /// The data directory and its lock file as they were at startup.
     dir: File,
     lock: File,
+    /// The lock on a file that has replaced `lock`.
+    new_lock: Option<DirLock>,
     identity: Identity,
     groups: BTreeMap<GroupId, GroupFiles>,
     /// Only a rewrite clears this, because a file that is put back lacks the later writes.
@@ -63,6 +69,8 @@ type Stamp = (u64, SystemTime);
 struct GroupFiles {
     /// The last entry of the current snapshot, and its file's stamp when it was written.
     snapshot: Option<(LogId, Option<Stamp>)>,
+    /// The stamp of the last modified file that was verified.
+    checked: Option<Stamp>,
     is_snapshot_requested: bool,
     /// The number of snapshots that have failed in a row.
     failures: u32,
@@ -78,7 +86,8 @@ impl FileMonitor {
         Ok(FileMonitor {
             path: path.to_path_buf(),
             dir: File::open(path)?,
-            lock: File::open(path.join("lock"))?,
+            lock: File::open(path.join(LOCK))?,
+            new_lock: None,
             identity: read_json(&path.join(IDENTITY))?.ok_or(io::ErrorKind::NotFound)?,
             groups: BTreeMap::new(),
             missing_wal_file: None,
@@ -155,18 +164,43 @@ impl FileMonitor {
                 // The node raises the layout version while it runs.
                 known.format = known.format.max(found.format);
                 if found == *known {
-                    return Ok(());
+                    return self.restore_lock();
                 }
             }
             Err(err) if is_out_of_descriptors(&err) => return Ok(()),
             _ => {}
         }
         // Without the lock, another process may be using the directory.
-        if !is_same_file(&self.lock, &self.path.join("lock")) {
+        if !self.holds_lock() {
             return Err("the files in its data directory were deleted or replaced".to_string());
         }
         self.last_missing = Some((IDENTITY.to_string(), Instant::now()));
-        write_json(&self.path, IDENTITY, known).map_err(|err| cannot_rewrite(IDENTITY, &err))
+        write_json(&self.path, IDENTITY, &self.identity)
+            .map_err(|err| cannot_rewrite(IDENTITY, &err))
+    }
+
+    fn holds_lock(&self) -> bool {
+        let is_current = |file: &File| is_same_file(file, &self.path.join(LOCK));
+        is_current(&self.lock) || self.new_lock.as_ref().is_some_and(|new| is_current(&new.0))
+    }
+
+    /// Locks the directory again if its lock file was deleted or replaced.
+    fn restore_lock(&mut self) -> Result<(), String> {
+        if self.holds_lock() {
+            return Ok(());
+        }
+        let path = self.path.join(LOCK);
+        let file = match File::options().create(true).append(true).open(path) {
+            Ok(file) => file,
+            Err(err) if is_out_of_descriptors(&err) => return Ok(()),
+            Err(err) => return Err(cannot_rewrite(LOCK, &err)),
+        };
+        file.try_lock().map_err(|err| {
+            format!("its lock file was replaced, and another process may be using it ({err})")
+        })?;
+        self.new_lock = Some(DirLock(file));
+        self.last_missing = Some((LOCK.to_string(), Instant::now()));
+        Ok(())
     }
 
     fn check_snapshots<F: Files>(&mut self, wal: &Wal<F>, status: &mut FileStatus) -> Vec<GroupId> {
@@ -174,6 +208,9 @@ impl FileMonitor {
         for (group, files) in &mut self.groups {
             let dir_name = snapshot_dir_name(*group);
             let dir = self.path.join(&dir_name);
+            if let Some(cluster) = self.identity.cluster_id() {
+                files.adopt_if_intact(&dir, group_cluster_id(cluster, *group));
+            }
             // The WAL keeps only the newest entries of a large log in memory.
             let has_evicted = wal.group(*group).base > files.covered();
             let wal_file = self.missing_wal_file.as_ref().filter(|_| has_evicted);
@@ -236,6 +273,27 @@ impl GroupFiles {
         self.snapshot.map_or(Index(0), |(last, _)| last.index)
     }
 
+    /// Accepts a snapshot file that was only touched, or copied back. Verification delays the WAL,
+    /// so it happens once per change, and only if the length is right.
+    fn adopt_if_intact(&mut self, dir: &Path, cluster: ClusterId) {
+        let Some((last, written)) = self.snapshot else {
+            return;
+        };
+        let path = dir.join(active_name(last));
+        let found = stamp(&path);
+        let has_same_length = found.zip(written).is_some_and(|(new, old)| new.0 == old.0);
+        if !has_same_length || found == written || found == self.checked {
+            return;
+        }
+        self.checked = found;
+        let intact = SnapshotDir::new(ReadOnly(dir.to_path_buf()), cluster).newest_intact();
+        // A copy may not be durable yet.
+        let sync = |path: &Path| File::open(path).and_then(|file| file.sync_all()).is_ok();
+        if intact.is_some_and(|meta| meta.last == last) && sync(&path) && sync(dir) {
+            self.snapshot = Some((last, found));
+        }
+    }
+
     /// The name of the current snapshot, if its file in `dir` is missing or has been modified.
     fn missing_snapshot(&self, dir: &Path) -> Option<String> {
         let (last, written) = self.snapshot?;
@@ -257,4 +315,47 @@ fn stamp(path: &Path) -> Option<Stamp> {
 
 fn cannot_rewrite(name: &str, err: &dyn std::fmt::Display) -> String {
     format!("its file {name} is missing or damaged, and cannot be rewritten ({err})")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::DataDir;
+    use crate::recover::tests::{open_wal, survivor, write_snapshot};
+    use crate::wal::MAIN;
+
+    #[test]
+    fn deleted_lock_file_is_locked_again() {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path();
+        survivor(path, 1);
+        let mut monitor = FileMonitor::new(path, |_| {}).unwrap();
+        std::fs::remove_file(path.join(LOCK)).unwrap();
+        let other_process = DataDir::lock(path).unwrap();
+        assert!(monitor.check_directory().is_err());
+        drop(other_process);
+        std::fs::remove_file(path.join(LOCK)).unwrap();
+        monitor.check_directory().unwrap();
+        assert!(DataDir::lock(path).is_err());
+    }
+
+    #[test]
+    fn modified_snapshot_is_rewritten_only_if_corrupt() {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path();
+        survivor(path, 3);
+        let last = write_snapshot(path, 3);
+        let mut wal = open_wal(path);
+        let mut monitor = FileMonitor::new(path, |_| {}).unwrap();
+        monitor.on_snapshot(MAIN, Ok(last));
+        let file = path.join("snapshots").join(active_name(last));
+        let mut bytes = std::fs::read(&file).unwrap();
+        for (flip, requests) in [(0_u8, vec![]), (1, vec![MAIN])] {
+            *bytes.last_mut().unwrap() ^= flip;
+            std::fs::write(&file, &bytes).unwrap();
+            let time = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(flip.into());
+            File::open(&file).unwrap().set_modified(time).unwrap();
+            assert_eq!(monitor.check(&mut wal, 0), requests);
+        }
+    }
 }

@@ -20,7 +20,7 @@ mod plan_tests;
 pub mod range;
 pub mod switch;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use crate::backup::RevisionClock;
 use crate::evidence::{Evidence, LOG_DELETED};
@@ -28,13 +28,13 @@ use crate::identity::{Addresses, DataDir, FORMAT, Identity, generate_id};
 use crate::identity::{DataError, RandomError};
 use crate::older_versions;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, owner_of};
-use crate::wal::{DirFiles, MAIN, Sizes, State, Wal, WalError};
+use crate::wal::{DirFiles, MAIN, Sizes, State, Wal, WalError, saved};
 use raftwerk_core::{ClusterId, Index, LogId, Members};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use raftwerk_wire::record::{self, FileIdentity, Replica};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -43,6 +43,9 @@ use std::time::{Duration, SystemTime};
 pub use cluster::{Stores, reconcile};
 pub use group::GroupState;
 pub use leases::LeaseCopies;
+
+/// Describes a replica that a comparison has found to be wrong.
+pub(crate) const DIVERGED: &str = "this replica differs from the majority, so it holds wrong data";
 
 /// Why a cluster cannot be recovered. Only [`RecoverError::Unfinished`] leaves the directory
 /// changed.
@@ -73,8 +76,10 @@ pub enum RecoverError {
     /// This version cannot apply an entry.
     #[error("entry {0} was written by a newer version of raftwerk: use that version")]
     NewerEntry(LogId),
-    /// The directory has no usable entries or snapshots, for this reason.
-    #[error("{} contains no readable data: {}. Nothing was changed. Use another node's directory, or \
+    /// The directory has no usable entries or snapshots of `main`, for this reason.
+    #[error("{} contains no readable data of main: {}. Nothing was changed. Keep it: any ranges in \
+         it may be intact, but cannot be recovered without main. Put back any files that were \
+         moved, use another node's directory, or \
          move this one aside and restore a backup to a new cluster", .0.display(), .1)]
     NoData(PathBuf, String),
     /// An additional directory belongs to another cluster.
@@ -130,6 +135,8 @@ pub struct Survivor {
     corruption: Option<String>,
     /// The losses of range replicas that have no readable data left, by group ID.
     unreadable_replicas: BTreeMap<GroupId, Vec<String>>,
+    /// The cluster's replicas that are known to hold wrong data.
+    diverged: BTreeSet<(GroupId, ReplicaId)>,
 }
 
 impl Survivor {
@@ -160,7 +167,12 @@ impl Survivor {
             return Err(RecoverError::NeedsConversion(path.into()));
         }
         let evidence = Evidence::read(path);
-        let log = evidence.read_log()?;
+        let mut log = evidence.read_log()?;
+        saved::restore(&ReadOnly(path.join("log")), &mut log, |group| {
+            evidence
+                .snapshot(group)
+                .map_or(LogId::ORIGIN, |meta| meta.last)
+        });
         let mut missing_tails = evidence.missing_tails(&log.groups);
         let cluster = identity
             .cluster_id()
@@ -210,6 +222,7 @@ impl Survivor {
             identity,
             ranges: Settings::of(&main.store).ranges.ranges,
             replicas: BTreeMap::new(),
+            diverged: main.diverged_replicas(),
             main,
             committed,
             members,
@@ -233,7 +246,15 @@ impl Survivor {
             return Err(RecoverError::OtherCluster(other.path));
         }
         if other.main.rank() > self.main.rank() {
-            return Err(RecoverError::NewerMain(other.path));
+            if !other.is_main_diverged() {
+                return Err(RecoverError::NewerMain(other.path));
+            }
+            self.main.lost.push(format!(
+                "{} has later entries of main, which are not used because that replica holds \
+                 wrong data",
+                other.path.display()
+            ));
+            self.diverged.extend(other.diverged.iter().copied());
         }
         let other_dir = other.path.display();
         let corruption = other
@@ -247,7 +268,13 @@ impl Survivor {
         Ok(())
     }
 
-    /// Adopts each replica that holds data and is more up to date than the current choice.
+    fn is_main_diverged(&self) -> bool {
+        self.diverged
+            .contains(&(MAIN, self.identity.node.main_replica()))
+    }
+
+    /// Adopts each replica that holds data and is more up to date than the current choice. A
+    /// diverged replica is the last resort.
     fn adopt_newer_replicas(&mut self, mut replicas: BTreeMap<GroupId, GroupState>) {
         // `groups` includes a range that owns no keys, such as the source of an unfinished merge.
         // That range may have the only complete copy of the migrating keys.
@@ -257,8 +284,12 @@ impl Survivor {
             };
             // A range recovery abandons all replicas with IDs up to `last_lost_replica`.
             let is_abandoned = state.replica <= range.last_lost_replica;
-            let current_rank = self.replicas.get(&range.group).map(GroupState::rank);
-            let is_newer = current_rank.is_none_or(|current| state.rank() > current);
+            let rank = |state: &GroupState| {
+                let is_trusted = !self.diverged.contains(&(range.group, state.replica));
+                (is_trusted, state.rank())
+            };
+            let current_rank = self.replicas.get(&range.group).map(rank);
+            let is_newer = current_rank.is_none_or(|current| rank(&state) > current);
             // A store that is still importing a backup has only some of its keys.
             if is_newer && !is_abandoned && !state.store.is_importing() {
                 self.replicas.insert(range.group, state);
@@ -270,8 +301,14 @@ impl Survivor {
     #[must_use]
     pub fn losses(&self) -> Vec<String> {
         let mut lost = Vec::from_iter(self.corruption.iter().chain(&self.main.lost).cloned());
+        if self.is_main_diverged() {
+            lost.push(format!("main: {DIVERGED}"));
+        }
         for range in &self.ranges {
             let state = self.replicas.get(&range.group);
+            if state.is_some_and(|state| self.diverged.contains(&(range.group, state.replica))) {
+                lost.push(format!("range {}: {DIVERGED}", range.name));
+            }
             let unreadable = self.unreadable_replicas.get(&range.group);
             let range_losses = state
                 .map(|state| &state.lost)
@@ -324,6 +361,10 @@ impl Survivor {
         }
         if has_ranges {
             settings.ranges.recover_all_on(node);
+        }
+        if has_ranges || !self.diverged.is_empty() {
+            // The chosen replicas define the new cluster's data.
+            settings.diverged.clear();
             self.main.set_settings(&settings)?;
         }
         let identity = Identity {

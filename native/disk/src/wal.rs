@@ -96,6 +96,7 @@ mod replicas;
 mod reserve;
 mod rewrite;
 mod salvage;
+pub(crate) mod saved;
 mod scan;
 mod segment;
 mod state;

@@ -107,7 +107,7 @@ pub fn step(
             Some(_) => wait(AGREED),
             None => wait(
                 "waiting for the node that started the bootstrap. If it is permanently lost and \
-                 the cluster never started, stop all nodes and empty their data directories",
+                 the cluster never started, stop all nodes and move their data directories aside",
             ),
         };
     }

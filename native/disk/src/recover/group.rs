@@ -16,6 +16,7 @@ use raftwerk_wire::entries;
 use raftwerk_wire::explain::suspicion;
 use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::snapshot::set_length_and_hash;
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
@@ -38,7 +39,7 @@ pub struct GroupState {
 
 impl GroupState {
     /// Reads the snapshot in the directory at `path`, and applies the log.
-    pub(super) fn read(
+    pub(crate) fn read(
         path: &Path,
         cluster: ClusterId,
         group: GroupId,
@@ -94,6 +95,15 @@ impl GroupState {
     /// Orders replicas by how up to date their logs are (paper, section 5.4.1).
     pub(super) fn rank(&self) -> (Term, Index) {
         (self.last.term, self.last.index)
+    }
+
+    /// The replicas that differ from their group's majority, according to this state of `main`.
+    pub(crate) fn diverged_replicas(&self) -> BTreeSet<(GroupId, ReplicaId)> {
+        let mut all = BTreeSet::new();
+        for (group, divergence) in Settings::of(&self.store).diverged {
+            all.extend(divergence.replicas.into_iter().map(|id| (group, id)));
+        }
+        all
     }
 
     /// Replaces the settings of `main` by applying one more entry.

@@ -8,7 +8,7 @@ use raftwerk_wire::ids::{NodeId, ReplicaId};
 const OLD: ClusterId = ClusterId(0xfeed);
 
 /// Creates the data directory of node 2 in a three-node cluster, with this many puts in its log.
-fn survivor(path: &Path, keys: u64) {
+pub(crate) fn survivor(path: &Path, keys: u64) {
     let members = Members::of_voters([1, 2, 3].map(ReplicaId));
     let command = |index: u64| Entry {
         id: LogId::new(3, index),
@@ -23,13 +23,7 @@ fn survivor(path: &Path, keys: u64) {
         body: EntryBody::Membership(members.into()),
     };
     let entries = std::iter::once(membership).chain((2..2 + keys).map(command));
-    let files = DirFiles::new(&path.join("log")).unwrap();
-    let owner = FileIdentity {
-        format: record::FORMAT,
-        cluster: OLD,
-        node: NodeId(2),
-    };
-    let (mut log, _) = Wal::open(files, owner, Sizes::default()).unwrap();
+    let mut log = open_wal(path);
     let write = Write {
         seq: WriteSeq(0),
         install: None,
@@ -52,6 +46,26 @@ fn survivor(path: &Path, keys: u64) {
         initial_members: vec![NodeId(1), NodeId(2), NodeId(3)],
     })
     .unwrap();
+}
+
+pub(crate) fn open_wal(path: &Path) -> Wal<DirFiles> {
+    let files = DirFiles::new(&path.join("log")).unwrap();
+    let owner = FileIdentity {
+        format: record::FORMAT,
+        cluster: OLD,
+        node: NodeId(2),
+    };
+    Wal::open(files, owner, Sizes::default()).unwrap().0
+}
+
+/// Writes a snapshot of a [`survivor`] with this many keys, in which node 2 is the only voter.
+pub(crate) fn write_snapshot(path: &Path, keys: u64) -> LogId {
+    let source = tempfile::tempdir().unwrap();
+    survivor(source.path(), keys);
+    let mut main = Survivor::read(source.path()).unwrap().main;
+    main.bootstrap(path, OLD, MAIN, ReplicaId(2), |revision| revision + 1)
+        .unwrap();
+    main.last
 }
 
 /// Every file with its content, except the lock.
@@ -193,4 +207,55 @@ fn corruption_is_reported() {
         .unwrap()
         .to_string();
     assert!(message.contains("identity.json"), "{message}");
+}
+
+#[test]
+fn newer_snapshot_reveals_older_log_and_applied_file() {
+    // In the second case only `applied` lags, as it does after a power failure.
+    for (logged_keys, is_lost) in [(4, true), (14, false)] {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path();
+        survivor(path, logged_keys);
+        write_snapshot(path, 11);
+        let applied = BTreeMap::from([(MAIN, LogId::new(3, 5))]);
+        crate::identity::applied::add(&DirFiles::new(path).unwrap(), &applied).unwrap();
+        let losses = Survivor::read(path).unwrap().losses();
+        assert_eq!(losses.len(), usize::from(is_lost), "{losses:?}");
+    }
+}
+
+#[test]
+fn discarded_log_is_recovered_once_its_snapshot_is_back() {
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path();
+    survivor(path, 9);
+    open_wal(path)
+        .repair(MAIN, crate::wal::Repair::DiscardAll)
+        .unwrap();
+    write_snapshot(path, 4);
+    let found = Survivor::read(path).unwrap();
+    assert_eq!(found.main.store.keys(), 9);
+    assert!(found.losses().is_empty(), "{:?}", found.losses());
+}
+
+#[test]
+fn only_own_divergence_is_a_loss() {
+    for (wrong, reports) in [(1, 0), (2, 1)] {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path();
+        survivor(path, 3);
+        let mut main = Survivor::read(path).unwrap().main;
+        let mut settings = Settings::of(&main.store);
+        let divergence = settings.diverged.entry(MAIN).or_default();
+        divergence.replicas.insert(ReplicaId(wrong));
+        main.set_settings(&settings).unwrap();
+        let install = main.bootstrap(path, OLD, MAIN, ReplicaId(2), |revision| revision + 1);
+        open_wal(path).append(&[(MAIN, install.unwrap())]).unwrap();
+        let damage = crate::inspect::inspect(path, None).unwrap().damage;
+        assert_eq!(damage.len(), reports, "{damage:?}");
+        let found = Survivor::read(path).unwrap();
+        assert_eq!(found.losses().len(), reports);
+        found.create_cluster(ClusterId(7)).unwrap();
+        assert!(Survivor::read(path).unwrap().losses().is_empty());
+    }
 }

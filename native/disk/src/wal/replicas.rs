@@ -96,7 +96,7 @@ impl<F: Files> Wal<F> {
         })
     }
 
-    /// Saves a copy of every segment for manual analysis.
+    /// Saves a copy of every segment, which `raftwerk recover` can read.
     fn save_segments(&self) -> Result<(), WalError> {
         let names = names(&self.files)?;
         for name in names.iter().filter(|name| segment_number(name).is_some()) {

@@ -93,8 +93,8 @@ fn sync(dir: &Path) -> io::Result<()> {
 
 fn archive_error(data: &Path, err: &io::Error) -> NodeError {
     NodeError::Data(format!(
-        "this node was removed from its cluster and cannot archive the data in {}: {err}. Empty \
-         the directory and restart the node",
+        "this node was removed from its cluster and cannot archive the data in {}: {err}. Move \
+         the directory aside and restart the node",
         data.display()
     ))
 }

@@ -47,8 +47,14 @@ pub fn set_former_peers(data: &Path, former_peers: Vec<String>) -> Result<(), No
 pub fn read(data: &Path) -> Result<Option<JoinState>, NodeError> {
     let path = data.join(JOINING_FILE);
     read_json(&path).map_err(|err| {
+        let advice = if data.join("identity.json").exists() {
+            "Move this file aside and restart the node, which keeps its ID and data"
+        } else {
+            "Move this file aside and restart the node. If its cluster already exists, use --join \
+             without --bootstrap or --expect"
+        };
         NodeError::Data(format!(
-            "{} cannot be used: {err}. If the cluster is running, delete this file",
+            "{} cannot be used: {err}. {advice}",
             path.display()
         ))
     })

@@ -90,7 +90,8 @@ impl RunningNode {
                 parent: &self.span,
                 "the node has stopped with acknowledged writes missing from its disk: {loss}. Put \
                  back any files that were moved before you restart it. Otherwise keep what is left, \
-                 and replace the node if its cluster still has a quorum, or else restore a backup"
+                 and replace the node if its cluster still has a quorum, or else restore a backup. \
+                 A range that has no quorum without this node needs `raftwerk range recover`"
             );
         }
     }
