@@ -29,7 +29,7 @@ use crate::identity::{DataError, RandomError};
 use crate::older_versions;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, owner_of};
 use crate::wal::{DirFiles, MAIN, Sizes, State, Wal, WalError, saved};
-use raftwerk_core::{ClusterId, Index, LogId, Members};
+use raftwerk_core::{ClusterId, Index, LogId, Members, Term};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
@@ -92,6 +92,13 @@ pub enum RecoverError {
     .0.display()
 )]
     NewerMain(PathBuf),
+    /// An additional directory's ranges belong to a later range map, in a diverged `main`.
+    #[error(
+        "the ranges in {} follow a later range map, and its replica of main holds wrong data. \
+         Nothing was changed. Omit that directory, or recover it instead",
+        .0.display()
+    )]
+    NewerMap(PathBuf),
     /// The store rejected the updated settings.
     #[error("the new range map exceeds the settings size limit")]
     SettingsTooLarge,
@@ -137,6 +144,8 @@ pub struct Survivor {
     unreadable_replicas: BTreeMap<GroupId, Vec<String>>,
     /// The cluster's replicas that are known to hold wrong data.
     diverged: BTreeSet<(GroupId, ReplicaId)>,
+    /// The end of each range's newest log, even if that replica was passed over as diverged.
+    newest: BTreeMap<GroupId, (Term, Index)>,
 }
 
 impl Survivor {
@@ -223,6 +232,7 @@ impl Survivor {
             ranges: Settings::of(&main.store).ranges.ranges,
             replicas: BTreeMap::new(),
             diverged: main.diverged_replicas(),
+            newest: BTreeMap::new(),
             main,
             committed,
             members,
@@ -248,6 +258,11 @@ impl Survivor {
         if other.main.rank() > self.main.rank() {
             if !other.is_main_diverged() {
                 return Err(RecoverError::NewerMain(other.path));
+            }
+            // A store that has given keys away must not be combined with a map that expects them.
+            let layout = |map: RangeMap| (map.migration_count, map.last_group, map.migration);
+            if layout(other.map()) != layout(self.map()) {
+                return Err(RecoverError::NewerMap(other.path));
             }
             self.main.lost.push(format!(
                 "{} has later entries of main, which are not used because that replica holds \
@@ -284,14 +299,18 @@ impl Survivor {
             };
             // A range recovery abandons all replicas with IDs up to `last_lost_replica`.
             let is_abandoned = state.replica <= range.last_lost_replica;
+            // A store that is still importing a backup has only some of its keys.
+            if is_abandoned || state.store.is_importing() {
+                continue;
+            }
+            let newest = self.newest.entry(range.group).or_insert(state.rank());
+            *newest = state.rank().max(*newest);
             let rank = |state: &GroupState| {
                 let is_trusted = !self.diverged.contains(&(range.group, state.replica));
                 (is_trusted, state.rank())
             };
             let current_rank = self.replicas.get(&range.group).map(rank);
-            let is_newer = current_rank.is_none_or(|current| rank(&state) > current);
-            // A store that is still importing a backup has only some of its keys.
-            if is_newer && !is_abandoned && !state.store.is_importing() {
+            if current_rank.is_none_or(|current| rank(&state) > current) {
                 self.replicas.insert(range.group, state);
             }
         }
@@ -308,6 +327,12 @@ impl Survivor {
             let state = self.replicas.get(&range.group);
             if state.is_some_and(|state| self.diverged.contains(&(range.group, state.replica))) {
                 lost.push(format!("range {}: {DIVERGED}", range.name));
+            }
+            if state.map(GroupState::rank) < self.newest.get(&range.group).copied() {
+                lost.push(format!(
+                    "range {}: its latest entries are not used, because their replica holds wrong data",
+                    range.name
+                ));
             }
             let unreadable = self.unreadable_replicas.get(&range.group);
             let range_losses = state

@@ -226,16 +226,18 @@ fn newer_snapshot_reveals_older_log_and_applied_file() {
 
 #[test]
 fn discarded_log_is_recovered_once_its_snapshot_is_back() {
-    let temp = tempfile::tempdir().unwrap();
-    let path = temp.path();
-    survivor(path, 9);
-    open_wal(path)
-        .repair(MAIN, crate::wal::Repair::DiscardAll)
-        .unwrap();
-    write_snapshot(path, 4);
-    let found = Survivor::read(path).unwrap();
-    assert_eq!(found.main.store.keys(), 9);
-    assert!(found.losses().is_empty(), "{:?}", found.losses());
+    for covered_keys in [4, 9] {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path();
+        survivor(path, 9);
+        open_wal(path)
+            .repair(MAIN, crate::wal::Repair::DiscardAll)
+            .unwrap();
+        write_snapshot(path, covered_keys);
+        let found = Survivor::read(path).unwrap();
+        assert_eq!(found.main.store.keys(), 9);
+        assert!(found.losses().is_empty(), "{:?}", found.losses());
+    }
 }
 
 #[test]
@@ -257,5 +259,50 @@ fn only_own_divergence_is_a_loss() {
         assert_eq!(found.losses().len(), reports);
         found.create_cluster(ClusterId(7)).unwrap();
         assert!(Survivor::read(path).unwrap().losses().is_empty());
+    }
+}
+
+/// A survivor with one range, after this many puts and key migrations.
+fn sharded_survivor(keys: u64, migration_count: u64) -> Survivor {
+    let temp = tempfile::tempdir().unwrap();
+    survivor(temp.path(), keys);
+    let mut found = Survivor::read(temp.path()).unwrap();
+    found.ranges = vec![KeyRange {
+        group: GroupId(1),
+        from: "a".into(),
+        ..KeyRange::default()
+    }];
+    let mut settings = Settings::of(&found.main.store);
+    settings.ranges.ranges.clone_from(&found.ranges);
+    settings.ranges.generation = 1;
+    settings.ranges.migration_count = migration_count;
+    found.main.set_settings(&settings).unwrap();
+    found
+}
+
+#[test]
+fn passing_over_a_newer_diverged_range_replica_is_a_loss() {
+    for order in [[1, 2], [2, 1]] {
+        let mut found = sharded_survivor(1, 0);
+        found.diverged.insert((GroupId(1), ReplicaId(2)));
+        for id in order {
+            // Replica 2 has one more entry.
+            let mut state = sharded_survivor(id, 0).main;
+            state.replica = ReplicaId(id);
+            found.adopt_newer_replicas([(GroupId(1), state)].into());
+        }
+        assert_eq!(found.replicas[&GroupId(1)].replica, ReplicaId(1));
+        let losses = found.losses().join("; ");
+        assert!(losses.contains("latest entries are not used"), "{losses}");
+    }
+}
+
+#[test]
+fn ranges_from_after_a_migration_are_not_combined_with_an_older_map() {
+    for migrations in [0, 1] {
+        let mut other = sharded_survivor(2, migrations);
+        other.diverged.insert((MAIN, ReplicaId(2)));
+        let result = sharded_survivor(1, 0).adopt_ranges_from(other);
+        assert_eq!(result.is_ok(), migrations == 0, "{result:?}");
     }
 }

@@ -67,7 +67,7 @@ fn adopt_if_newer(live: &mut State, saved: State, snapshot: LogId) {
         saved.base == snapshot.index || saved.entries.iter().any(|entry| entry.id == snapshot);
     if saved.replica != live.replica
         || !continues_snapshot
-        || rank(&saved) <= rank(live)
+        || rank(&saved) < rank(live)
         || entries::first_corrupt(&saved.entries).is_some()
     {
         return;
