@@ -106,7 +106,11 @@ class Comparison:
         for revision in sorted({0, self.program.revision()} - self.compactions):
             expected = answer_of(self.etcd, "HashKV", dict(revision=revision))
             for node in self.nodes:
-                assert answer_of(node, "HashKV", dict(revision=revision)) == expected, revision
+                actual = answer_of(node, "HashKV", dict(revision=revision))
+                # etcd 3.5 lacks this field, so its value comes from the request.
+                if "hash_revision" in actual:
+                    expected.setdefault("hash_revision", str(revision or self.program.now))
+                assert actual == expected, revision
 
 
 def test_a_random_program_gives_the_answers_events_and_hashes_of_etcd(start, seed, pytestconfig):
