@@ -172,6 +172,12 @@ impl Step {
         self.after.is_leader() || self.before.is_leader() && self.before.term == self.after.term
     }
 
+    /// Whether the node received a snapshot and advanced its own.
+    pub fn installed_snapshot(&self) -> bool {
+        matches!(self.received_body(), Some(Body::InstallSnapshot { .. }))
+            && self.after.snapshot_len > self.before.snapshot_len
+    }
+
     pub fn became_leader(&self) -> bool {
         self.after.is_leader() && !(self.before.is_leader() && self.before.term == self.after.term)
     }
@@ -402,7 +408,7 @@ impl<'a> Cluster<'a> {
             return Ok(());
         };
         // Prefer to report the broken rule behind the flood, if there is one.
-        self.checker.check_endless_retries()?;
+        self.checker.check_endless_retries(&self.trace)?;
         let detail = format!(
             "The nodes flooded the network: this run exceeded {limit}.\nLook for messages that \
              trigger each other forever, such as a new request after every response."

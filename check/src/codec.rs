@@ -308,13 +308,14 @@ fn state(body: &Value, setup: Setup) -> Result<State> {
 fn entry(entry: &Value) -> Result<Entry> {
     let term = integer(&entry["term"]).ok_or(DecodeError::InvalidEntry)?;
     let command = &entry["command"];
-    // Any command other than a well-formed write or append counts as a no-op.
+    // Any command other than a well-formed write, append or read counts as a no-op.
     let write = integer(&command["key"]).zip(integer(&command["value"]));
     let write = write.filter(|(key, _)| {
         let expected_type = if *key == LIST_KEY { "append" } else { "write" };
         command["type"] == expected_type
     });
-    Ok(Entry { term, write })
+    let read = integer(&command["key"]).filter(|_| command["type"] == "read");
+    Ok(Entry { term, write, read })
 }
 
 /// Reads a required field. `expected` describes the values that `read` accepts.

@@ -23,6 +23,15 @@ pub struct Violation {
     pub liveness: bool,
     /// The number of the step that is to blame, if it is not the last one.
     pub cause: Option<usize>,
+    /// The URL query of a lesson that fits the evidence better than the rule's own.
+    pub lesson: Option<&'static str>,
+}
+
+/// The likely cause of a violation, and the URL query of the lesson about it.
+#[derive(Clone)]
+pub struct Advice {
+    pub text: String,
+    pub lesson: &'static str,
 }
 
 /// A problem with the program that is unrelated to Raft.
@@ -95,6 +104,15 @@ impl Failure {
             Failure::Rule(violation) => &violation.detail,
             Failure::Program(error) => &error.detail,
         }
+    }
+
+    /// Adds a likely cause to a violation.
+    pub(crate) fn with_advice(mut self, advice: Option<Advice>) -> Failure {
+        if let (Failure::Rule(violation), Some(advice)) = (&mut self, advice) {
+            violation.detail = format!("{}\n{}", violation.detail, advice.text);
+            violation.lesson = Some(advice.lesson);
+        }
+        self
     }
 
     pub(crate) fn is_liveness(&self) -> bool {

@@ -174,7 +174,13 @@ impl FailedRun {
 
     /// The URL query of the lesson about the broken rule.
     fn lesson(&self) -> Option<&'static str> {
-        let rule = self.failure.rule()?;
+        let Failure::Rule(violation) = &self.failure else {
+            return None;
+        };
+        if violation.lesson.is_some() {
+            return violation.lesson;
+        }
+        let rule = violation.rule;
         let step = self.trace.all_steps.last()?;
         // A vote has two conditions, each with its own lesson: one vote per term, and an up-to-date
         // log. Shrinking removes whatever is irrelevant, so if the candidate's and the voter's logs

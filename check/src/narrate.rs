@@ -26,6 +26,10 @@ pub fn describe(step: &Step) -> String {
     let (node, before, after) = step.parts();
     let mut parts = vec![match &step.action.trigger {
         Trigger::Start => return format!("{node} starts"),
+        Trigger::Restart if after.snapshot_len > 0 => format!(
+            "restarts from its snapshot up to entry {}",
+            after.program_index(after.snapshot_len)
+        ),
         Trigger::Restart => "restarts".into(),
         Trigger::ElectionTimeout => "times out".into(),
         Trigger::HeartbeatTimeout if step.sent.is_empty() => "gets a heartbeat timeout".into(),
@@ -61,6 +65,13 @@ pub fn describe(step: &Step) -> String {
         parts.push(format!(
             "commits {}",
             entry_range(after, before.commit, after.commit)
+        ));
+    }
+    let is_explained = matches!(step.action.trigger, Trigger::Compact | Trigger::Restart);
+    if after.snapshot_len > before.snapshot_len && !is_explained && !received_snapshot {
+        parts.push(format!(
+            "compacts its log up to entry {}",
+            after.program_index(after.snapshot_len)
         ));
     }
     parts.extend(
@@ -102,6 +113,7 @@ fn delivery(step: &Step, sent: &Sent) -> String {
     let reaction = match step.accepted() {
         Some(true) => "accepts",
         Some(false) => "rejects",
+        None if step.installed_snapshot() => "installs",
         None => "receives",
     };
     let subject = match body {
@@ -158,7 +170,7 @@ pub fn summary(state: &State) -> String {
         role_and_term(state),
         or_null(state.voted_for),
         state.program_index(state.commit),
-        terms(&state.log)
+        log_terms(state)
     )
 }
 
@@ -174,11 +186,28 @@ pub fn terms(log: &[Entry]) -> String {
     )
 }
 
-pub fn entry(Entry { term, write }: Entry) -> String {
-    match write {
-        Some((LIST_KEY, value)) => format!("an append of {value} from term {term}"),
-        Some((key, value)) => format!("a write of {value} to key {key} from term {term}"),
-        None => format!("a no-op from term {term}"),
+/// The terms in a node's log, after its snapshot if it has one: `[snapshot(index 4, term 1) 1 2]`.
+pub fn log_terms(state: &State) -> String {
+    terms_after_snapshot(&state.log, state)
+}
+
+/// Like [`log_terms`], for another log that starts with the same snapshot as `state`.
+fn terms_after_snapshot(log: &[Entry], state: &State) -> String {
+    let Some(([.., last], rest)) = log.split_at_checked(state.snapshot_len) else {
+        return terms(log);
+    };
+    let index = state.program_index(state.snapshot_len);
+    let mut items = vec![format!("snapshot(index {index}, term {})", last.term)];
+    items.extend(rest.iter().map(|entry| entry.term.to_string()));
+    format!("[{}]", excerpt(&items.join(" ")))
+}
+
+pub fn entry(Entry { term, write, read }: Entry) -> String {
+    match (write, read) {
+        (Some((LIST_KEY, value)), _) => format!("an append of {value} from term {term}"),
+        (Some((key, value)), _) => format!("a write of {value} to key {key} from term {term}"),
+        (None, Some(key)) => format!("a read of key {key} from term {term}"),
+        (None, None) => format!("a no-op from term {term}"),
     }
 }
 
@@ -187,9 +216,9 @@ pub fn describe_log_mismatch(step: &Step, expected: &[Entry]) -> String {
     let (node, before, after) = step.parts();
     let mut text = format!(
         "Terms in {node}'s log: before {}, expected {}, yours {}.",
-        terms(&before.log),
-        terms(expected),
-        terms(&after.log)
+        log_terms(before),
+        terms_after_snapshot(expected, after),
+        log_terms(after)
     );
     // If the first differing entries have the same term, the lists of terms do not show the
     // difference, so describe both entries.

@@ -2,8 +2,8 @@
 //! responds to retried appends and to a read.
 
 use crate::cluster::{Cluster, Trace};
-use crate::protocol::{LIST_KEY, Node, Request, Role};
-use crate::rules::COMMAND_FORMAT;
+use crate::protocol::{LIST_KEY, Node, Request, Role, State};
+use crate::rules::{COMMAND_FORMAT, explain_stall};
 use crate::{Failure, Rule};
 use std::collections::VecDeque;
 
@@ -124,7 +124,11 @@ impl Probe {
             let detail = format!(
                 "The leader {leader} received a write on a healthy network. Ten seconds later, {problem}"
             );
-            return fail_as_stalled(cluster, rule, detail);
+            let advice = lagging_node(&cluster.trace, self.current)
+                .filter(|_| rule == Rule::ReplicateEntries)
+                .and_then(|node| explain_stall(&cluster.trace, node));
+            return fail_as_stalled(cluster, rule, detail)
+                .map_err(|failure| failure.with_advice(advice));
         }
         // Another write is needed in two cases. If the leader has dropped the current write, the
         // fresh one replaces it.
@@ -162,6 +166,11 @@ impl Probe {
                 (
                     Rule::ExactlyOnce,
                     "Respond to a retry even if it has already been applied.",
+                )
+            } else if has_committed_read(cluster.state(self.leader)) {
+                (
+                    Rule::ReadProgress,
+                    "It has committed a read, so respond when you apply that entry.",
                 )
             } else {
                 (
@@ -225,6 +234,22 @@ fn sole_leader(trace: &Trace) -> Option<(Node, i64)> {
     agreed.then_some((leader, term))
 }
 
+/// Whether the last committed entry is a read.
+fn has_committed_read(state: &State) -> bool {
+    let last = state.log.iter().take(state.commit).next_back();
+    last.is_some_and(|entry| entry.read.is_some())
+}
+
+/// A running node whose log lacks the write.
+fn lagging_node(trace: &Trace, write: Request) -> Option<Node> {
+    let mut nodes = trace.running();
+    Some(
+        nodes
+            .find(|(_, state)| write.position_in(&state.log).is_none())?
+            .0,
+    )
+}
+
 /// A write must be appended, replicated, committed, acknowledged to the client, and announced to
 /// the followers as committed. For the first of these that has not happened, returns the rule and
 /// a description.
@@ -244,11 +269,7 @@ fn first_unmet_write_requirement(
     };
     let index = state.program_index(position);
     let commit = state.program_index(state.commit);
-    let lagging = cluster
-        .trace
-        .running()
-        .find(|(_, state)| write.position_in(&state.log).is_none());
-    Some(if let Some((node, _)) = lagging {
+    Some(if let Some(node) = lagging_node(&cluster.trace, write) {
         let reason = cluster.checker.lowest_rejected_prev_index(node).map(|prev| {
             format!(
                 "\n{node} rejects prev_log_index {prev}, and the leader never tries a lower one."
@@ -270,10 +291,15 @@ fn first_unmet_write_requirement(
             ),
         )
     } else if !cluster.checker.is_acknowledged(write) {
+        let hint = if state.snapshot_len > 0 && position == state.snapshot_len + 1 {
+            "\nIt is the first entry after the snapshot, which is where applying must continue."
+        } else {
+            ""
+        };
         (
             Rule::AppendAndRespond,
             format!(
-                "entry {index} is committed, but C1 has no `write_ok` with in_reply_to {}.",
+                "entry {index} is committed, but C1 has no `write_ok` with in_reply_to {}.{hint}",
                 write.id
             ),
         )

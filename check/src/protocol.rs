@@ -283,12 +283,21 @@ impl Response {
 }
 
 /// A log entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Eq)]
 pub struct Entry {
     /// The term in which it was created.
     pub term: i64,
     /// The key and value of a `write` or `append`, or `None` for any other command.
     pub write: Option<(i64, i64)>,
+    /// The key of a `read`.
+    pub read: Option<i64>,
+}
+
+/// A read has no effect, so one node may report it as a read and another as a no-op.
+impl PartialEq for Entry {
+    fn eq(&self, other: &Entry) -> bool {
+        (self.term, self.write) == (other.term, other.write)
+    }
 }
 
 /// The state that a node reports at the end of each step.

@@ -10,6 +10,7 @@ use raftwerk_wire::observe::{ProcessView, Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::{Caption, ClusterRecording, FailedCheck, RecordingItem, VERSION};
 use raftwerk_wire::view::{
     CommandView, DiskView, EntryView, LogView, MessageView, NodeCondition, NodeView, SHOWN_ENTRIES,
+    SnapshotView,
 };
 use std::rc::Rc;
 use std::time::UNIX_EPOCH;
@@ -117,15 +118,15 @@ fn message_events(step: &Step, message: &Message, age: u64) -> [RecordingItem; 2
         Body::RequestVoteRes { .. } => ("VoteReply", 0),
         Body::AppendEntries(request) => ("Append", request.entry_count),
         Body::AppendEntriesRes { .. } => ("AppendReply", 0),
-        Body::InstallSnapshot { .. } | Body::InstallSnapshotRes { .. } | Body::Custom(_) => {
-            ("Custom", 0)
-        }
+        Body::InstallSnapshot { .. } => ("SnapshotOffer", 0),
+        Body::InstallSnapshotRes { .. } => ("SnapshotReply", 0),
+        Body::Custom(_) => ("Custom", 0),
     };
     let accepted = message.body.accepted();
     let content = MessageView {
         kind: kind.into(),
         term: message.body.term().map_or(0, unsigned),
-        reply: accepted.is_some(),
+        reply: kind.ends_with("Reply"),
         accepted,
         entries,
         ..MessageView::default()
@@ -168,7 +169,8 @@ fn view(node: Node, state: &State, node_count: usize) -> NodeView {
     let term = unsigned(state.term);
     let vote = state.voted_for.map(id);
     let last = state.log.len() as u64;
-    let hidden = state.log.len().saturating_sub(SHOWN_ENTRIES);
+    let compacted = state.snapshot_len.min(state.log.len());
+    let hidden = state.log.len().saturating_sub(SHOWN_ENTRIES).max(compacted);
     NodeView {
         id: id(node),
         role: state.role,
@@ -181,7 +183,13 @@ fn view(node: Node, state: &State, node_count: usize) -> NodeView {
             first_shown: hidden as u64 + 1,
             entries: (1..).zip(&state.log).skip(hidden).map(entry_view).collect(),
         },
-        first: 1,
+        first: compacted as u64 + 1,
+        snapshot: (compacted > 0).then(|| SnapshotView {
+            last: compacted as u64,
+            last_term: unsigned(state.snapshot_term),
+            bytes: 0,
+            installing: false,
+        }),
         commit: last.min(state.commit as u64),
         // The checker cannot tell what a program has saved, so show everything as durable.
         disk: DiskView {
@@ -195,10 +203,11 @@ fn view(node: Node, state: &State, node_count: usize) -> NodeView {
 }
 
 fn entry_view((index, entry): (u64, &Entry)) -> EntryView {
-    let (kind, text) = match entry.write {
-        Some((LIST_KEY, value)) => ("command", format!("append {value}")),
-        Some((key, value)) => ("command", format!("put {key}={value}")),
-        None => ("noop", "no-op".into()),
+    let (kind, text) = match (entry.write, entry.read) {
+        (Some((LIST_KEY, value)), _) => ("command", format!("append {value}")),
+        (Some((key, value)), _) => ("command", format!("put {key}={value}")),
+        (None, Some(key)) => ("command", format!("read {key}")),
+        (None, None) => ("noop", "no-op".into()),
     };
     EntryView {
         index,

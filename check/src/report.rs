@@ -271,7 +271,7 @@ impl Report {
         } else if !Case::defaults().contains(&run.case) {
             // A flaky failure may depend on the runs before it, so the command repeats the whole
             // default check. An optional stage is not part of that, and must be added.
-            flags += &format!(" --with {}", run.case.name());
+            flags += &format!(" --with {}", run.case.stage().name());
         }
         for rule in &self.options.allowed {
             flags += &format!(" --allow {}", quote(rule.name()));

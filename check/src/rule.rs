@@ -93,17 +93,17 @@ rules! {
     "Section 8" {
         FreshReads "Fresh reads" "break=l4-no-round"
             "a read returns committed data that is no older than any earlier response.",
-        ReadProgress "Read progress" "lesson=one-write"
+        ReadProgress "Read progress" "lesson=read-index"
             "a leader that can reach a majority responds to reads.",
-        ExactlyOnce "Exactly once" "lesson=one-write"
+        ExactlyOnce "Exactly once" "break=c1-no-sessions"
             "a retried command is acknowledged again, but applied only once.",
     }
     "Section 7" {
-        Snapshots "Snapshots" "lesson=one-write"
+        Snapshots "Snapshots" "lesson=slow-follower"
             "a snapshot replaces a committed prefix of the log, and nothing else.",
     }
     "Figure 13" {
-        InstallSnapshot "InstallSnapshot" "lesson=one-write"
+        InstallSnapshot "InstallSnapshot" "lesson=conflicting-snapshot"
             "keep the log if it has the snapshot's last entry, and otherwise replace it.",
     }
     "Figure 3" {

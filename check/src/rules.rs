@@ -21,6 +21,7 @@ mod leader;
 mod safety;
 mod snapshots;
 mod state;
+mod state_machine;
 
 use crate::advisory::{Advisories, Advisory};
 use crate::cluster::{Step, Trigger};
@@ -28,6 +29,8 @@ use crate::protocol::{Body, Entry, MAX_NODES, Node, State};
 use crate::{Failure, Options, Rule, Violation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+
+pub use snapshots::explain_stall;
 
 pub const COMMAND_FORMAT: &str =
     "Its `command` must contain the request's `type`, `key` and `value`.";
@@ -77,6 +80,7 @@ struct NodeHistory {
     restorable: Vec<Rc<State>>,
     /// Whether the term, vote or log has changed since the last `save`.
     unsaved: bool,
+    restores: state_machine::Restores,
     this_term: TermHistory,
 }
 
@@ -119,6 +123,7 @@ impl Checker {
             self.check_arguments(step, sent)?;
         }
         self.track_restorable(step);
+        self.nodes[node.0].restores.record(step);
         self.check_safety(step, states)?;
         self.check_responses(step)?;
         self.check_save_order(step)
@@ -187,6 +192,7 @@ impl Checker {
             detail,
             liveness: false,
             cause: None,
+            lesson: None,
         }))
     }
 

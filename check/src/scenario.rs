@@ -10,10 +10,12 @@ mod elections;
 mod reads;
 mod replication;
 mod restarts;
+mod retries;
+mod snapshots;
 
-use crate::Options;
 use crate::cluster::{Cluster, Run, Setup};
 use crate::protocol::Program;
+use crate::{Options, Stage};
 use driver::{Driver, ScriptResult};
 
 /// The number of variations of each script. Consecutive seeds cycle through them.
@@ -26,6 +28,8 @@ pub struct Scenario {
     pub name: &'static str,
     node_count: usize,
     script: fn(&mut Driver) -> ScriptResult,
+    /// The stage whose features the script needs.
+    pub(crate) stage: Stage,
 }
 
 impl PartialEq for Scenario {
@@ -52,6 +56,8 @@ impl Scenario {
         Scenario::new("reordered-appends", 3, replication::reordered_appends),
         Scenario::new("stale-suffix-ack", 3, replication::stale_suffix_ack),
         Scenario::new("stale-suffix-commit", 3, replication::stale_suffix_commit),
+        Scenario::new("stale-suffix-resend", 3, replication::stale_suffix_resend),
+        Scenario::new("stale-suffix-partial", 3, replication::stale_suffix_partial),
         Scenario::new("old-term-ack", 5, replication::old_term_ack),
         Scenario::new("delayed-ack", 3, replication::delayed_ack),
         Scenario::new("minority-ack", 4, replication::minority_ack),
@@ -64,6 +70,37 @@ impl Scenario {
         Scenario::new("vote-after-restart", 5, restarts::vote_after_restart),
         Scenario::new("log-after-restart", 3, restarts::log_after_restart),
         Scenario::new("full-restart", 3, restarts::full_restart),
+        Scenario::new("retry-after-failover", 3, retries::retry_after_failover)
+            .needs(Stage::Retries),
+        Scenario::new("uncommitted-retry", 3, retries::uncommitted_retry).needs(Stage::Retries),
+        Scenario::new("late-snapshot", 3, snapshots::late_snapshot).needs(Stage::Snapshots),
+        Scenario::new(
+            "late-snapshot-response",
+            3,
+            snapshots::late_snapshot_response,
+        )
+        .needs(Stage::Snapshots),
+        Scenario::new(
+            "compacted-prev-entry",
+            3,
+            snapshots::compacted_previous_entry,
+        )
+        .needs(Stage::Snapshots),
+        Scenario::new("snapshot-of-prefix", 3, snapshots::snapshot_of_prefix)
+            .needs(Stage::Snapshots),
+        Scenario::new("conflicting-snapshot", 3, snapshots::conflicting_snapshot)
+            .needs(Stage::Snapshots),
+        Scenario::new("stale-suffix-snapshot", 3, replication::stale_suffix_resend)
+            .needs(Stage::Snapshots),
+        Scenario::new("restart-after-install", 3, snapshots::restart_after_install)
+            .needs(Stage::Snapshots),
+        Scenario::new("relayed-snapshot", 5, snapshots::relayed_snapshot).needs(Stage::Snapshots),
+        Scenario::new("retry-late-snapshot", 3, snapshots::late_snapshot)
+            .needs(Stage::SnapshotRetries),
+        Scenario::new("retry-after-install", 3, snapshots::restart_after_install)
+            .needs(Stage::SnapshotRetries),
+        Scenario::new("retry-relayed-snapshot", 5, snapshots::relayed_snapshot)
+            .needs(Stage::SnapshotRetries),
     ];
 
     const fn new(
@@ -75,7 +112,24 @@ impl Scenario {
             name,
             node_count,
             script,
+            stage: Stage::Restarts,
         }
+    }
+
+    const fn needs(self, stage: Stage) -> Scenario {
+        Scenario { stage, ..self }
+    }
+
+    /// Whether the script needs a feature that the default check does not.
+    pub(crate) fn is_optional(self) -> bool {
+        Stage::OPTIONAL.contains(&self.stage)
+    }
+
+    /// Whether this is an optional scenario whose features `stage` has.
+    pub(crate) fn runs_with(self, stage: Stage) -> bool {
+        self.is_optional()
+            && (stage.has_retries() || !self.stage.has_retries())
+            && (stage.has_snapshots() || !self.stage.has_snapshots())
     }
 
     /// Finds a scenario by its exact name.
@@ -90,9 +144,9 @@ impl Scenario {
     pub(crate) fn run(self, program: &mut dyn Program, options: &Options, seed: u64) -> Run {
         let setup = Setup {
             node_count: self.node_count,
-            snapshots: false,
+            snapshots: self.stage.has_snapshots(),
         };
-        let mut driver = Driver::new(Cluster::new(program, options, setup), seed);
+        let mut driver = Driver::new(Cluster::new(program, options, setup), self.stage, seed);
         let result = driver.start().and_then(|()| (self.script)(&mut driver));
         driver.finish(result)
     }

@@ -9,7 +9,7 @@ use crate::progress::{Next, Progress};
 use crate::protocol::{LIST_KEY, MAX_NODES, Node, Program, Request, Role};
 use crate::{Failure, Options, Stage};
 use raftwerk_core::rng::{Rng, mix};
-use sessions::Sessions;
+pub use sessions::Sessions;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
@@ -134,9 +134,15 @@ pub fn run(program: &mut dyn Program, options: &Options, stage: Stage, seed: u64
 
 /// Ends a scripted scenario: delivers its leftover messages on a healthy network, and checks that
 /// the cluster makes progress.
-pub fn heal_and_check_progress(cluster: Cluster, rng: Rng, leftovers: Vec<Rc<Sent>>) -> Run {
+pub fn heal_and_check_progress(
+    cluster: Cluster,
+    rng: Rng,
+    sessions: Sessions,
+    leftovers: Vec<Rc<Sent>>,
+) -> Run {
     // `Replication` is the stage that has client requests but no faults.
     let mut simulation = Simulation::new(cluster, Stage::Replication, rng, Rates::default());
+    simulation.sessions = sessions;
     for node in Node::all(simulation.node_count) {
         simulation.restart_timer(node);
     }

@@ -56,6 +56,14 @@ impl Stage {
         }
     }
 
+    /// The cases that selecting this stage runs. An optional stage starts with the scenarios for its
+    /// features, which find a bug sooner than random runs do.
+    pub fn cases(self) -> impl Iterator<Item = Case> {
+        let scenarios = Scenario::ALL.iter().copied();
+        let added = scenarios.filter(move |scenario| scenario.runs_with(self));
+        added.map(Case::Scenario).chain([Case::Stage(self)])
+    }
+
     /// The default number of seeds.
     pub(crate) fn runs(self) -> u64 {
         match self {
@@ -105,10 +113,10 @@ pub enum Case {
 }
 
 impl Case {
-    /// The name that selects all scenarios in place of a stage.
+    /// The name that selects the default scenarios in place of a stage.
     pub const ALL_SCENARIOS: &str = "scenarios";
 
-    /// The default stages, followed by all scenarios.
+    /// The default stages, followed by the default scenarios.
     #[must_use]
     pub fn defaults() -> Vec<Case> {
         Stage::DEFAULT
@@ -118,9 +126,12 @@ impl Case {
             .collect()
     }
 
-    /// All scenarios, in the order in which they run.
+    /// The scenarios of the default check, in the order in which they run.
     pub fn scenarios() -> impl Iterator<Item = Case> {
-        Scenario::ALL.iter().copied().map(Case::Scenario)
+        let scenarios = Scenario::ALL.iter().copied();
+        scenarios
+            .filter(|scenario| !scenario.is_optional())
+            .map(Case::Scenario)
     }
 
     /// The name on the command line.
@@ -137,6 +148,14 @@ impl Case {
         match self {
             Case::Stage(_) => "stage",
             Case::Scenario(_) => "scenario",
+        }
+    }
+
+    /// The stage itself, or the stage whose features the scenario needs.
+    pub(crate) fn stage(self) -> Stage {
+        match self {
+            Case::Stage(stage) => stage,
+            Case::Scenario(scenario) => scenario.stage,
         }
     }
 

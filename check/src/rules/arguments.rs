@@ -1,8 +1,9 @@
 //! The rule that the fields of a message agree with the state of its sender.
 
+use super::snapshots::explain_compacted_prev;
 use super::{Checker, Verdict};
 use crate::cluster::{Sent, Step};
-use crate::narrate::{or_null, role_and_term, summary, terms};
+use crate::narrate::{log_terms, or_null, role_and_term, summary};
 use crate::protocol::{AppendEntries, Body, Role};
 use crate::{ErrorKind, Failure, Rule, Violation};
 
@@ -102,10 +103,28 @@ impl Checker {
             request.prev_log_index,
             request.entry_count,
             state.program_index(state.log.len()),
-            terms(&state.log)
+            log_terms(state)
         );
-        if let Some(expected) = state.term_at(prev) {
-            self.check_field(sent, "prev_log_term", expected, request.prev_log_term)?;
+        // A leader may keep compacted entries for slow followers, so only a wrong term fails.
+        if let Some(expected) = state
+            .term_at(prev)
+            .filter(|term| *term != request.prev_log_term)
+        {
+            match explain_compacted_prev(sent, request) {
+                None => self.check_field(sent, "prev_log_term", expected, request.prev_log_term)?,
+                advice => {
+                    let detail = format!(
+                        "{} sent {} `append_entries` with prev_log_index {} and a wrong prev_log_term.\n{}: {}.",
+                        message.src,
+                        message.dest,
+                        request.prev_log_index,
+                        message.src,
+                        summary(state)
+                    );
+                    self.fail_unless_allowed(Rule::Arguments, detail)
+                        .map_err(|failure| failure.with_advice(advice))?;
+                }
+            }
         }
         // `leader_commit` must not exceed the leader's commit index. A lower value is safe: etcd,
         // for example, caps it at the follower's matchIndex. If the leader stepped down in this
@@ -213,6 +232,7 @@ impl Checker {
             detail,
             liveness: false,
             cause: Some(delivered.step_number),
+            lesson: None,
         })
     }
 }

@@ -2,8 +2,9 @@
 
 use super::{COMMAND_FORMAT, Checker, Verdict};
 use crate::cluster::{Step, Trigger};
-use crate::narrate::{list, or_null};
-use crate::protocol::{Entry, LIST_KEY, Request, Response, Session};
+use crate::failure::Advice;
+use crate::narrate::{entry, list, or_null};
+use crate::protocol::{Entry, LIST_KEY, Node, Request, Response, Session, State};
 use crate::{ErrorKind, Rule};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +28,8 @@ struct Invocation {
     /// The client's `observed_log_len` when it first sent the request. A read must reflect at least
     /// this many committed entries, or it is stale.
     observed_log_len: usize,
+    /// The length of the committed log at that time.
+    committed_len: usize,
     response_count: usize,
 }
 
@@ -68,6 +71,7 @@ impl Checker {
                 .or_insert(Invocation {
                     request,
                     observed_log_len: self.clients.observed_log_len,
+                    committed_len: self.committed_log.len(),
                     response_count: 0,
                 });
         }
@@ -85,11 +89,8 @@ impl Checker {
                 return Err(ErrorKind::Protocol.error(wrong_id_message()).into());
             };
             invocation.response_count += 1;
-            let Invocation {
-                request,
-                observed_log_len,
-                ..
-            } = *invocation;
+            let invocation = *invocation;
+            let request = invocation.request;
             // `append` requests build a list under one key. All other keys hold an integer.
             let is_list = request.key == LIST_KEY;
             match response {
@@ -99,13 +100,11 @@ impl Checker {
                     self.fail_unless_allowed(Rule::AppendAndRespond, wrong_id_message())?
                 }
                 Response::Written | Response::Appended => self.check_write(step, request)?,
-                Response::Read(value) if !is_list => {
-                    self.check_read(step, request.key, observed_log_len, *value)?
-                }
+                Response::Read(value) if !is_list => self.check_read(step, invocation, *value)?,
                 // For the list, null means that nothing has been appended yet.
-                Response::Read(None) => self.check_list_read(step, observed_log_len, &[])?,
+                Response::Read(None) => self.check_list_read(step, invocation, &[])?,
                 Response::ReadList(values) if is_list => {
-                    self.check_list_read(step, observed_log_len, values)?
+                    self.check_list_read(step, invocation, values)?
                 }
                 _ => {
                     let expected = if is_list {
@@ -164,59 +163,97 @@ impl Checker {
         found.is_some()
     }
 
-    /// Fresh reads: the value comes from a committed prefix of at least `min_log_len` entries.
-    fn check_read(
-        &mut self,
-        step: &Step,
-        key: i64,
-        min_log_len: usize,
-        value: Option<i64>,
-    ) -> Verdict {
+    /// Fresh reads: the value comes from a committed prefix that the client cannot know to be old.
+    fn check_read(&mut self, step: &Step, read: Invocation, value: Option<i64>) -> Verdict {
+        let key = read.request.key;
         let value_after = |log: &[Entry]| values_written(log, key).next_back();
-        if self.observe_read(min_log_len, |log| value_after(log) == value) {
+        if self.observe_read(read.observed_log_len, |log| value_after(log) == value) {
             return Ok(());
         }
-        let is_stale =
-            (0..min_log_len).any(|length| value_after(&self.committed_log[..length]) == value);
-        let reason = if is_stale {
-            STALE_READ
-        } else {
-            "No committed entry writes that value to this key."
+        let observed = &self.committed_log[..read.observed_log_len];
+        let is_stale = (0..observed.len()).any(|length| value_after(&observed[..length]) == value);
+        let advice = match value_after(observed).filter(|_| is_stale) {
+            Some(missed) => self.explain_missed_write(step, read, missed),
+            None => {
+                let (node, _) = self.read_source(step, read);
+                self.nodes[node.0].restores.explain(
+                    "No committed entry writes that value to this key. Apply an entry only once it is committed.",
+                )
+            }
         };
         let detail = format!(
-            "{}'s value for key {key}: expected {}, yours {}.\n{reason}",
+            "{}'s value for key {key}: expected {}, yours {}.",
             step.action.node,
             or_null(value_after(&self.committed_log)),
             or_null(value)
         );
         self.fail_unless_allowed(Rule::FreshReads, detail)
+            .map_err(|failure| failure.with_advice(Some(advice)))
     }
 
     /// Like `check_read`, for the key whose value is the list of all appended values. A list that
     /// only lacks the latest values is stale. Any other wrong list means that an append was lost,
     /// repeated or reordered.
-    fn check_list_read(&mut self, step: &Step, min_log_len: usize, values: &[i64]) -> Verdict {
-        if self.observe_read(min_log_len, |log| list_after(log) == values) {
+    fn check_list_read(&mut self, step: &Step, read: Invocation, values: &[i64]) -> Verdict {
+        if self.observe_read(read.observed_log_len, |log| list_after(log) == values) {
             return Ok(());
         }
         let expected = list_after(&self.committed_log);
-        let (rule, reason) = if expected.starts_with(values) {
-            (Rule::FreshReads, STALE_READ)
-        } else {
-            (
-                Rule::ExactlyOnce,
-                "Each committed `append` must appear once, in log order. When you apply an entry, skip it \
-                 unless its `seq` is above the last one applied for its `client_id`. Every node must \
-                 keep that table, also in snapshots.",
-            )
+        let (rule, advice) = match expected.strip_prefix(values) {
+            Some([missed, ..]) => (
+                Rule::FreshReads,
+                self.explain_missed_write(step, read, *missed),
+            ),
+            _ => {
+                let (node, _) = self.read_source(step, read);
+                (
+                    Rule::ExactlyOnce,
+                    self.nodes[node.0].restores.explain_list(values),
+                )
+            }
         };
         let detail = format!(
-            "{}'s value for key {LIST_KEY}: expected {}, yours {}.\n{reason}",
+            "{}'s value for key {LIST_KEY}: expected {}, yours {}.",
             step.action.node,
             list(&expected),
             list(values)
         );
         self.fail_unless_allowed(rule, detail)
+            .map_err(|failure| failure.with_advice(Some(advice)))
+    }
+
+    /// The node whose state machine produced a read's result, and its state. That is the node that
+    /// responds, unless it relays the result of a read that the leader has committed.
+    fn read_source<'a>(&self, step: &'a Step, read: Invocation) -> (Node, &'a State) {
+        let mut newly_committed = self.committed_log[read.committed_len..].iter();
+        let is_in_log = newly_committed.any(|entry| entry.read == Some(read.request.key));
+        match step.received() {
+            Some(sent)
+                if is_in_log && sent.message.body.is_custom() && sent.sender_state.is_leader() =>
+            {
+                (sent.message.src, &sent.sender_state)
+            }
+            _ => (step.action.node, &step.after),
+        }
+    }
+
+    /// Explains a read that does not reflect the committed write of `value`. If the node knew that
+    /// write to be committed, no way of confirming its leadership would have helped.
+    fn explain_missed_write(&self, step: &Step, read: Invocation, value: i64) -> Advice {
+        let (node, state) = self.read_source(step, read);
+        let write = Request {
+            value: Some(value),
+            ..read.request
+        };
+        match write.position_in(&state.log).filter(|position| *position <= state.commit) {
+            Some(position) => self.nodes[node.0].restores.explain(&format!(
+                "{node} has committed entry {}, {}, but the value from its state machine does not reflect it.\n\
+                 Apply every committed entry once, in order, and only then look up a read's value.",
+                state.program_index(position),
+                entry(state.log[position - 1])
+            )),
+            None => Advice { text: STALE_READ.into(), lesson: Rule::FreshReads.lesson() },
+        }
     }
 }
 

@@ -1,10 +1,12 @@
 //! The rules for receiving AppendEntries.
 
-use super::{Checker, Verdict};
-use crate::cluster::{Sent, Step};
+use super::snapshots::explain_compacted_prev;
+use super::{Checker, Verdict, explain_stall};
+use crate::cluster::{Sent, Step, Trace};
+use crate::failure::Advice;
 use crate::narrate::{
-    describe_commit_mismatch, describe_log_mismatch, describe_response_mismatch, role_and_term,
-    terms,
+    describe_commit_mismatch, describe_log_mismatch, describe_response_mismatch, log_terms,
+    role_and_term,
 };
 use crate::protocol::{AppendEntries, Entry, Node, Role, common_prefix};
 use crate::{Advisory, Failure, Rule};
@@ -38,7 +40,8 @@ impl Checker {
         }
         self.check_follows(step, leader)?;
         if !self.skips_committed_request(step, sent, request)? {
-            self.check_consistency(step, sent, request)?;
+            self.check_consistency(step, sent, request)
+                .map_err(|failure| failure.with_advice(explain_compacted_prev(sent, request)))?;
         }
         self.check_match_index(step, sent, request)?;
         // The lowest regular `prev_log_index` is the index before the first entry, but some
@@ -129,7 +132,7 @@ impl Checker {
             describe_response_mismatch(step, "append_entries_res", "success", prev_matches),
             request.prev_log_index,
             request.prev_log_term,
-            terms(&before.log)
+            log_terms(before)
         );
         if !prev_matches {
             // Deleting the conflicting previous entry and all after it is a legal variant.
@@ -342,9 +345,9 @@ impl Checker {
              Terms in {node}'s log: {}. In {}'s log: {}.\n\
              Acknowledge only what the request has verified and {node} has stored, not its whole log.",
             after.program_index(last_new.min(common_prefix(&after.log, &sent.sender_state.log))),
-            terms(&after.log),
+            log_terms(after),
             sent.message.src,
-            terms(&sent.sender_state.log)
+            log_terms(&sent.sender_state)
         );
         Ok(())
     }
@@ -361,17 +364,24 @@ impl Checker {
 
     /// Called when a run has sent too many messages. Reports the likely cause, if it is a leader
     /// that keeps retrying a rejected request unchanged.
-    pub fn check_endless_retries(&self) -> Verdict {
+    pub fn check_endless_retries(&self, trace: &Trace) -> Verdict {
         for node in Node::all(self.node_count) {
             let mut rejections = self.nodes[node.0].this_term.rejections.iter();
             if let Some((index, count)) =
                 rejections.find(|(_, count)| **count >= ENDLESS_REJECTIONS)
             {
                 let detail = format!(
-                    "{node} has rejected prev_log_index {index} {count} times, and the leader \
-                     keeps sending it.\nEither nextIndex is not lowered, or a wrong matchIndex holds it up."
+                    "{node} has rejected {count} requests with prev_log_index {index}, and the leader \
+                     keeps sending it."
                 );
-                return self.fail_as_stalled(Rule::ReplicateEntries, detail);
+                let advice = explain_stall(trace, node).unwrap_or_else(|| Advice {
+                    text: "Either nextIndex is not lowered, or a wrong matchIndex holds it up."
+                        .into(),
+                    lesson: Rule::ReplicateEntries.lesson(),
+                });
+                return self
+                    .fail_as_stalled(Rule::ReplicateEntries, detail)
+                    .map_err(|failure| failure.with_advice(Some(advice)));
             }
         }
         Ok(())

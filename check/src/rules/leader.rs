@@ -2,7 +2,7 @@
 
 use super::{Checker, Verdict, mark_as_liveness};
 use crate::cluster::{Sent, Step, Trigger};
-use crate::narrate::{describe_commit_mismatch, join, terms};
+use crate::narrate::{describe_commit_mismatch, join, log_terms};
 use crate::protocol::{AppendEntries, Node, common_prefix};
 use crate::{Advisory, Rule};
 
@@ -100,13 +100,17 @@ impl Checker {
                 .rfind(|&position| after.log_matches_at(position, term) && has_majority(position));
             describe_commit_mismatch(step, highest.unwrap_or(before.commit))
         };
+        let snapshot_hint = match after.snapshot_len {
+            0 => "",
+            _ => "For a snapshot, it is the last_included_index that was sent.\n",
+        };
         require!(
             self,
             Rule::LeaderCommit,
             has_majority(after.commit),
             "{}\nNodes known in term {term} to have entry {index}: [{}]. A majority of {} nodes is {}.\n\
              matchIndex is prev_log_index plus the number of entries in the acknowledged request.\n\
-             Reset it after each election, and ignore responses from earlier terms.",
+             {snapshot_hint}Reset it after each election, and ignore responses from earlier terms.",
             describe_mismatch(),
             join(nodes_with_entry(after.commit), " "),
             self.node_count,
@@ -124,7 +128,7 @@ impl Checker {
             "{}\n{node} is the leader in term {term}, but entry {index} is older. Terms in its log: {}.\n\
              Even if this run is harmless, Figure 8 shows how such an entry can be lost.",
             describe_mismatch(),
-            terms(&after.log)
+            log_terms(after)
         );
         let example = format!(
             "{node}, the leader in term {term}, committed entry {index} of an earlier term once every node had it."

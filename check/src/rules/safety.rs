@@ -3,7 +3,7 @@
 use super::{Checker, Verdict};
 use crate::Rule;
 use crate::cluster::Step;
-use crate::narrate::{describe_log_mismatch, entry, terms};
+use crate::narrate::{describe_log_mismatch, entry, log_terms, terms};
 use crate::protocol::{Node, State, common_prefix};
 use std::rc::Rc;
 
@@ -43,7 +43,7 @@ impl Checker {
                     "{node} is the leader in term {term} without entry {index}, which was committed in term {committed_in}.\n\
                      Terms in the committed log: {}. In {node}'s log: {}.",
                     terms(&self.committed_log),
-                    terms(&after.log)
+                    log_terms(after)
                 );
             }
         }
@@ -57,8 +57,8 @@ impl Checker {
                 Rule::LogMatching,
                 rest.all(|(entry, peer_entry)| entry.term != peer_entry.term),
                 "Terms in {node}'s log: {}. In {peer}'s log: {}.\nAt index {}, {node} has {}, and {peer} has {}.",
-                terms(&after.log),
-                terms(other),
+                log_terms(after),
+                log_terms(&states[peer.0]),
                 after.program_index(same + 1),
                 entry(after.log[same]),
                 entry(other[same])

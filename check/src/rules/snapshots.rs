@@ -4,11 +4,82 @@
 //! reads to reveal wrong contents.
 
 use super::{Checker, Verdict};
-use crate::cluster::{Sent, Step, Trigger};
+use crate::cluster::{Sent, Step, Trace, Trigger};
+use crate::failure::Advice;
 use crate::narrate::describe_log_mismatch;
-use crate::protocol::{Entry, State, common_prefix};
+use crate::protocol::{AppendEntries, Body, Entry, Node, State, common_prefix};
 use crate::{Failure, Rule};
 use std::rc::Rc;
+
+/// Advice for a failure that involves this request, if its sender has compacted the previous entry.
+pub fn explain_compacted_prev(sent: &Sent, request: AppendEntries) -> Option<Advice> {
+    let leader = &sent.sender_state;
+    (leader.position_of(request.prev_log_index) < leader.snapshot_len).then(|| Advice {
+        text: format!(
+            "{} has compacted its log up to entry {}, so it cannot send from prev_log_index {}. Send \
+             `install_snapshot` to a peer whose nextIndex is at most your snapshot_index.",
+            sent.message.src,
+            leader.program_index(leader.snapshot_len),
+            request.prev_log_index
+        ),
+        lesson: Rule::Snapshots.lesson(),
+    })
+}
+
+/// Why a follower does not catch up, if the last request that it received involves a snapshot.
+pub fn explain_stall(trace: &Trace, node: Node) -> Option<Advice> {
+    let step = trace.all_steps.iter().rfind(|step| {
+        step.action.node == node && step.received_body().is_some_and(Body::is_leader_request)
+    })?;
+    let sent = step.received()?;
+    let leader = sent.message.src;
+    let follower_state = &step.after;
+    let leader_state = &sent.sender_state;
+    let matching_len = common_prefix(&follower_state.log, &leader_state.log);
+    let text = match sent.message.body {
+        Body::InstallSnapshot {
+            last_included_index: index,
+            ..
+        } => {
+            if matching_len < leader_state.position_of(index) {
+                format!(
+                    "{node} receives {leader}'s snapshot up to entry {index}, but does not install it."
+                )
+            } else {
+                format!(
+                    "{node} already has the entries up to {index}, but {leader} still sends that snapshot.\n\
+                     Respond even to a snapshot that you do not need. On the response, raise matchIndex and nextIndex."
+                )
+            }
+        }
+        Body::AppendEntries(request) if step.accepted() != Some(true) => {
+            let prev = leader_state.position_of(request.prev_log_index);
+            if prev < follower_state.snapshot_len {
+                format!(
+                    "{node} has compacted its log up to entry {}, so a lower nextIndex cannot help.\n\
+                     Compacted entries are committed, and match the leader's. Accept the request, and skip them.",
+                    follower_state.program_index(follower_state.snapshot_len)
+                )
+            } else if prev <= leader_state.snapshot_len && matching_len < leader_state.snapshot_len
+            {
+                format!(
+                    "{node} needs {leader}'s snapshot up to entry {}: its log matches only up to index {}.\n\
+                     Send `install_snapshot` once nextIndex is at most your snapshot_index. A wrong matchIndex \
+                     can prevent that: a response acknowledges the snapshot that was sent, not your current one.",
+                    leader_state.program_index(leader_state.snapshot_len),
+                    leader_state.program_index(matching_len)
+                )
+            } else {
+                return None;
+            }
+        }
+        _ => return None,
+    };
+    Some(Advice {
+        text,
+        lesson: Rule::Snapshots.lesson(),
+    })
+}
 
 impl Checker {
     /// Prepends the entries that a node's snapshot replaces, so that the other rules see a whole log.
@@ -83,7 +154,7 @@ impl Checker {
             self,
             Rule::Snapshots,
             after.log == before.log,
-            "{}\nThese lists include the snapshot. `log` must hold exactly the entries after snapshot_index.",
+            "{}\n`log` must hold exactly the entries after snapshot_index.",
             describe_log_mismatch(step, &before.log)
         );
         Ok(())

@@ -6,8 +6,9 @@
 
 use super::VARIATIONS;
 use crate::cluster::{Cluster, Run, Sent, Trigger};
-use crate::protocol::{Body, Message, Node, Request, Role, State};
-use crate::{Failure, simulation};
+use crate::protocol::{Body, LIST_KEY, Message, Node, Request, Role, State};
+use crate::simulation::{self, Sessions};
+use crate::{Failure, Stage};
 use raftwerk_core::rng::{Rng, mix};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
@@ -25,6 +26,9 @@ const MAX_HEARTBEATS: usize = 150;
 const LATE_MESSAGES: usize = 24;
 /// The key that scripts write and read.
 const KEY: i64 = 0;
+/// With snapshots, committed writes alternate between these keys. Reads then show the last two, such
+/// as a snapshot's last entry and the entry after it.
+const SNAPSHOT_KEYS: [i64; 2] = [KEY, 1];
 
 /// Why a script ended early.
 pub enum Stop {
@@ -48,6 +52,11 @@ pub struct Driver<'a> {
     cluster: Cluster<'a>,
     rng: Rng,
     seed: u64,
+    /// The stage whose features the script uses.
+    stage: Stage,
+    sessions: Sessions,
+    /// The number of calls to [`Driver::commit_write`] that have succeeded.
+    committed_writes: usize,
     in_flight: Messages,
     /// Messages that the script has delayed. Some arrive after the network has healed.
     delayed: Messages,
@@ -55,11 +64,14 @@ pub struct Driver<'a> {
 
 /// The lifecycle of a run, and its parameters.
 impl<'a> Driver<'a> {
-    pub fn new(cluster: Cluster<'a>, seed: u64) -> Self {
+    pub fn new(cluster: Cluster<'a>, stage: Stage, seed: u64) -> Self {
         Driver {
             cluster,
             rng: Rng::new(mix(seed)),
             seed,
+            stage,
+            sessions: Sessions::default(),
+            committed_writes: 0,
             in_flight: Vec::new(),
             delayed: Vec::new(),
         }
@@ -88,7 +100,7 @@ impl<'a> Driver<'a> {
         }
         Run {
             unreached,
-            ..simulation::heal_and_check_progress(self.cluster, self.rng, late)
+            ..simulation::heal_and_check_progress(self.cluster, self.rng, self.sessions, late)
         }
     }
 
@@ -147,14 +159,49 @@ impl Driver<'_> {
         self.step(node, Trigger::Restart)
     }
 
-    pub fn read(&mut self, node: Node) -> ScriptResult {
-        let request = Request::read(self.cluster.next_request_id(), KEY);
+    /// Compacts the node's log, if the run uses snapshots and the node has anything to compact.
+    pub fn compact(&mut self, node: Node) -> ScriptResult {
+        if self.stage.has_snapshots() && self.cluster.can_compact(node) {
+            self.step(node, Trigger::Compact)?;
+        }
+        Ok(())
+    }
+
+    pub fn request(&mut self, node: Node, request: Request) -> ScriptResult {
         self.step(node, Trigger::Request(request))
+    }
+
+    pub fn read(&mut self, node: Node) -> ScriptResult {
+        self.request(node, Request::read(self.cluster.next_request_id(), KEY))
+    }
+
+    /// Sends a write whose effect [`Driver::lead_and_read`] observes. With retries, it is an append.
+    pub fn write_to_commit(&mut self, node: Node) -> ScriptResult<Request> {
+        let request = if self.stage.has_retries() {
+            let append = self.sessions.new_append(&self.cluster);
+            append.ok_or_else(|| Stop::Unreached("every client waits for a response".into()))?
+        } else {
+            let keys = self.observed_keys();
+            let key = keys[self.committed_writes % keys.len()];
+            Request::write(self.cluster.next_request_id(), key)
+        };
+        self.request(node, request)?;
+        Ok(request)
+    }
+
+    fn observed_keys(&self) -> &'static [i64] {
+        if self.stage.has_retries() {
+            &[LIST_KEY]
+        } else if self.stage.has_snapshots() {
+            &SNAPSHOT_KEYS
+        } else {
+            &[KEY]
+        }
     }
 
     fn write(&mut self, node: Node) -> ScriptResult<Request> {
         let request = Request::write(self.cluster.next_request_id(), KEY);
-        self.step(node, Trigger::Request(request))?;
+        self.request(node, request)?;
         Ok(request)
     }
 
@@ -400,14 +447,70 @@ impl Driver<'_> {
 
     /// Gets a new write acknowledged while the leader reaches only `followers`.
     pub fn commit_write(&mut self, leader: Node, followers: &[Node]) -> ScriptResult {
-        let mut write = self.write(leader)?;
+        let mut write = self.write_to_commit(leader)?;
         if write.position_in(&self.state(leader).log).is_none() {
             // The leader may be waiting for its no-op to commit. Let it, and try again.
             self.replicate(leader, followers)?;
             self.heartbeat_round(leader, followers)?;
-            write = self.write(leader)?;
+            if write.is_append() {
+                self.request(leader, write)?;
+            } else {
+                write = self.write_to_commit(leader)?;
+            }
         }
-        self.await_response(leader, followers, write)
+        self.await_response(leader, followers, write)?;
+        self.committed_writes += 1;
+        Ok(())
+    }
+
+    /// Runs until the leader sends `lagging` a snapshot, and returns those requests undelivered.
+    pub fn await_snapshot(
+        &mut self,
+        leader: Node,
+        others: &[Node],
+        lagging: Node,
+    ) -> ScriptResult<Messages> {
+        let is_snapshot =
+            |sent: &Rc<Sent>| matches!(sent.message.body, Body::InstallSnapshot { .. });
+        for _ in 0..MAX_HEARTBEATS {
+            self.heartbeat_round(leader, others)?;
+            let requests = self.intercept(leader, lagging);
+            if requests.iter().any(is_snapshot) {
+                return Ok(requests);
+            }
+            // The leader may need rejections to learn how far behind the follower is.
+            self.deliver(&requests)?;
+            self.deliver_in_flight(lagging, leader)?;
+            // A leader may keep compacted entries for slow followers.
+            if self.state(lagging).log.starts_with(&self.state(leader).log) {
+                break;
+            }
+        }
+        Err(Stop::Unreached(format!(
+            "{leader} sent no snapshot to {lagging}"
+        )))
+    }
+
+    /// Reveals a node's state machine: elects the node, retries every append, and reads each key.
+    pub fn lead_and_read(&mut self, node: Node, voters: &[Node]) -> ScriptResult {
+        self.elect(node, voters)?;
+        // The leader may reject requests until its no-op is committed.
+        self.replicate(node, voters)?;
+        self.heartbeat_round(node, voters)?;
+        for append in self.sessions.all() {
+            self.request(node, append)?;
+            self.exchange(node, voters)?;
+        }
+        // A read that bypasses the log does not wait for the retries, so let them commit first.
+        self.heartbeat_round(node, voters)?;
+        for &key in self.observed_keys() {
+            let read = Request::read(self.cluster.next_request_id(), key);
+            self.request(node, read)?;
+            self.lead_until(node, voters, "respond to a read", |cluster| {
+                cluster.checker.is_acknowledged(read)
+            })?;
+        }
+        self.replicate(node, voters)
     }
 
     /// Alternates exchanges and heartbeats until the goal holds. `task` describes the goal.

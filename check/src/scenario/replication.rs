@@ -1,7 +1,7 @@
 //! Scripts about log repair and commitment. The comment on each names the mistake that it exposes.
 
 use super::driver::{Driver, ScriptResult, any_accepted, skip_unless};
-use crate::protocol::Body;
+use crate::protocol::{Body, Node};
 
 /// Figure 7 with five nodes: a new leader's followers have missing entries, extra entries, or both,
 /// from several terms. Exposes wrong truncation and backtracking.
@@ -139,14 +139,88 @@ pub fn stale_suffix_ack(driver: &mut Driver) -> ScriptResult {
     let suffix_len = driver.pick_by_seed([1, 3, 1, 3]);
     driver.append_uncommitted(stale, suffix_len)?;
     driver.elect(leader, &[voter])?;
-    driver.heartbeat(leader)?;
+    acknowledge_before_suffix(driver, [leader, stale, voter], suffix_len)
+}
 
-    // The re-elected leader now contacts `stale`. Deliver the empty requests first, because entries
-    // would overwrite the suffix that `stale` has just appended.
+/// A follower with stale entries rejects a request from the leader's earlier term. The leader takes
+/// that for a mismatch, and resends entries that precede the stale ones, or its snapshot of them.
+/// Exposes acknowledging the whole log in response to those.
+pub fn stale_suffix_resend(driver: &mut Driver) -> ScriptResult {
+    let [leader, stale, voter] = driver.nodes();
+    driver.start_with_leader(leader)?;
+    driver.heartbeat(leader)?;
+    let old_requests = driver.intercept(leader, stale);
+    (0..2).try_for_each(|_| driver.commit_write(leader, &[voter]))?;
+    driver.replicate(leader, &[stale])?;
+    // For half of the seeds, the followers know that all these entries are committed.
+    if driver.pick_by_seed([false, true, true, false]) {
+        driver.heartbeat_round(leader, &[stale, voter])?;
+    }
+    // With snapshots, either the leader or the follower compacts the entries that will be resent.
+    driver.compact(driver.pick_by_seed([leader, stale, leader, leader]))?;
+    driver.elect(stale, &[voter])?;
+    let suffix_len = driver.pick_by_seed([1, 3, 1, 3]);
+    driver.append_uncommitted(stale, suffix_len)?;
+    driver.elect(leader, &[voter])?;
+
+    // `stale` learns the new term, but gets no entries. Its responses are lost, because a matchIndex
+    // would keep the leader from lowering nextIndex.
+    let mut requests = driver.intercept(leader, stale);
+    requests.retain(
+        |sent| !matches!(sent.message.body, Body::AppendEntries(request) if request.entry_count > 0),
+    );
+    driver.deliver(&requests)?;
+    driver.intercept(stale, leader);
+    driver.deliver(&old_requests)?;
+    let rejections = driver.intercept(stale, leader);
+    (0..driver.pick_by_seed([1, 2, 1, 3])).try_for_each(|_| driver.deliver(&rejections))?;
+    acknowledge_before_suffix(driver, [leader, stale, voter], suffix_len)
+}
+
+/// A leader backs up past the start of a follower's stale entries. If it limits its batches, its
+/// next request ends before them. Exposes acknowledging or committing the whole log in that case.
+pub fn stale_suffix_partial(driver: &mut Driver) -> ScriptResult {
+    let [stale, voter, leader] = driver.nodes();
+    driver.start_with_leader(stale)?;
+    (0..4).try_for_each(|_| driver.commit_write(stale, &[voter, leader]))?;
+    driver.replicate(stale, &[voter, leader])?;
+    // The stale entries have the same term as the shared ones, so fast backtracking skips both.
+    let suffix_len = 6;
+    driver.append_uncommitted(stale, suffix_len)?;
+    driver.elect(voter, &[leader])?;
+    driver.commit_write(voter, &[leader])?;
+    driver.heartbeat_round(voter, &[leader])?;
+    driver.elect(leader, &[voter])?;
+    driver.heartbeat(leader)?;
+    // A leader that decrements nextIndex goes too far if the rejection is duplicated.
+    let mut rejections = driver.deliver_and_hold_responses(leader, stale)?;
+    rejections.retain(|sent| {
+        matches!(
+            sent.message.body,
+            Body::AppendEntriesRes { success: false, .. }
+        )
+    });
+    rejections.truncate(1);
+    (0..driver.pick_by_seed([3, 6, 2, 4])).try_for_each(|_| driver.deliver(&rejections))?;
+    acknowledge_before_suffix(driver, [leader, stale, voter], suffix_len)
+}
+
+/// Delivers the leader's requests to a follower with `suffix_len` stale entries, and lets the leader
+/// count the responses toward new entries at the same indexes.
+fn acknowledge_before_suffix(
+    driver: &mut Driver,
+    [leader, stale, voter]: [Node; 3],
+    suffix_len: usize,
+) -> ScriptResult {
+    driver.heartbeat(leader)?;
+    // Deliver first the requests that end earliest, because later entries overwrite the suffix.
     let mut requests = driver.intercept(leader, stale);
     requests.sort_by_key(|sent| match sent.message.body {
-        Body::AppendEntries(request) => request.entry_count,
-        _ => 0,
+        Body::AppendEntries(request) => (
+            request.prev_log_index + request.entry_count as i64,
+            request.entry_count,
+        ),
+        _ => (i64::MIN, 0),
     });
     // Hold back the voter's responses. They acknowledge none of the writes below. Delivered at the
     // end, they make the leader recompute its commit index.
@@ -162,7 +236,7 @@ pub fn stale_suffix_ack(driver: &mut Driver) -> ScriptResult {
     let responses = driver.intercept(stale, leader);
     skip_unless(
         !responses.is_empty(),
-        format!("{stale} did not respond to a heartbeat"),
+        format!("{stale} did not respond to the leader"),
     )?;
     driver.deliver(&responses)?;
     if !writes_first {

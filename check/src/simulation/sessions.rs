@@ -18,7 +18,7 @@ impl Sessions {
     /// The next `append` that a random client sends: a new one, a retry or a late duplicate.
     pub fn next_append(&mut self, rng: &mut Rng, cluster: &Cluster) -> Request {
         let client = rng.below(CLIENTS as u64) as usize;
-        let history = &mut self.0[client];
+        let history = &self.0[client];
         if let Some(&latest) = history.last() {
             if rng.below(100) < LATE_DUPLICATE {
                 return history[rng.below(history.len() as u64) as usize];
@@ -27,6 +27,24 @@ impl Sessions {
                 return latest;
             }
         }
+        self.start_append(client, cluster)
+    }
+
+    /// A new `append` from the client that has sent the fewest, among those that wait for no
+    /// response. `None` if all of them wait.
+    pub fn new_append(&mut self, cluster: &Cluster) -> Option<Request> {
+        let is_idle = |client: &usize| {
+            let latest = self.0[*client].last();
+            latest.is_none_or(|append| cluster.checker.is_acknowledged(*append))
+        };
+        let client = (0..CLIENTS)
+            .filter(is_idle)
+            .min_by_key(|client| self.0[*client].len())?;
+        Some(self.start_append(client, cluster))
+    }
+
+    fn start_append(&mut self, client: usize, cluster: &Cluster) -> Request {
+        let history = &mut self.0[client];
         let request = Request {
             session: Some(Session {
                 client_id: client as i64 + 1,
@@ -36,6 +54,11 @@ impl Sessions {
         };
         history.push(request);
         request
+    }
+
+    /// Every request so far.
+    pub fn all(&self) -> Vec<Request> {
+        self.0.concat()
     }
 
     /// The latest request of each client, which it may still be waiting for.

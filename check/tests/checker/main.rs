@@ -4,6 +4,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod explanations;
 mod model;
 mod programs;
 mod quirks;

@@ -75,6 +75,8 @@ struct VolatileState {
     responsive_peers: BTreeSet<Node>,
     /// Requests that wait for the next heartbeat to be appended.
     buffered: Vec<Request>,
+    /// The appends that this node has added to its log as leader.
+    proposed: Vec<Request>,
     /// Requests that wait for the entry at a position to be applied.
     pending: Vec<(usize, Request)>,
     reads: Vec<PendingRead>,
@@ -335,7 +337,11 @@ impl Handler<'_> {
             Body::InstallSnapshot { .. } => self.install_snapshot(src, &payload),
             Body::InstallSnapshotRes { .. } if is_current_term => {
                 let success = true;
-                self.on_append_response(src, success, &payload)
+                let mut response = payload;
+                if self.has_quirk(CreditsCurrentSnapshot) {
+                    response.match_or_retry_position = self.state().snapshot_len;
+                }
+                self.on_append_response(src, success, &response)
             }
             // The model defines three message types: forward, pre_vote and pre_vote_res.
             Body::Custom(ref name) => match payload.forwarded {

@@ -25,11 +25,7 @@ fn check_shell_script(script: &str, timeout: Duration) -> Report {
 /// Checks the Python reference implementation after applying `edits` to its source. Each edit is a
 /// pair of the old text and its replacement.
 fn check_reference(edits: &[(&str, &str)], stage: Option<Stage>, runs: Option<u64>) -> Report {
-    let mut source = REFERENCE.to_string();
-    for (old, new) in edits {
-        assert!(source.contains(old), "{old}");
-        source = source.replace(old, new);
-    }
+    let source = edited(REFERENCE, edits);
     let cases = stage.map_or_else(Case::defaults, |stage| vec![Case::Stage(stage)]);
     check_python(
         &source,
@@ -39,6 +35,28 @@ fn check_reference(edits: &[(&str, &str)], stage: Option<Stage>, runs: Option<u6
             ..Options::default()
         },
     )
+}
+
+fn edited(source: &str, edits: &[(&str, &str)]) -> String {
+    let mut source = source.to_string();
+    for (old, new) in edits {
+        assert!(source.contains(old), "{old}");
+        source = source.replace(old, new);
+    }
+    source
+}
+
+/// Runs the scenarios of the optional stages on the edited extended reference.
+fn check_optional_scenarios(edits: &[(&str, &str)]) -> Report {
+    let options = Options {
+        cases: Stage::SnapshotRetries
+            .cases()
+            .filter(|case| matches!(case, Case::Scenario(_)))
+            .collect(),
+        strict: true,
+        ..Options::default()
+    };
+    check_python(&edited(EXTENDED_REFERENCE, edits), &options)
 }
 
 fn check_python(source: &str, options: &Options) -> Report {
@@ -105,6 +123,101 @@ fn the_extended_reference_passes_the_optional_stages() {
     // The basic reference fails an optional stage: it counts votes only when a response arrives.
     let report = check_reference(&[], Some(Stage::SingleNode), DEFAULT_RUNS);
     assert_violation(&report, "Candidates 2", "1 of 1 votes");
+}
+
+/// Each design is a list of edits that changes how snapshots are sent or acknowledged.
+#[test]
+#[ignore = "run by `cargo xtask test checker-all`"]
+fn other_snapshot_designs_pass_the_scenarios() {
+    let respond = r#"self.send(src, "install_snapshot_res", term=self.term, success=success, match_index=index)"#;
+    // The follower asks for a second chunk before it installs a snapshot.
+    let chunked = [
+        ("def replicate(self, peer):", "def replicate(self, peer, done=False):"),
+        (r#"data=self.snapshot["data"],"#, r#"data=self.snapshot["data"], done=done,"#),
+        (
+            "success = self.follow(body)\n",
+            "success = self.follow(body)
+        if not body['done']:
+            return self.send(src, 'install_snapshot_res', term=self.term, more=success, success=False)\n",
+        ),
+        ("            self.replicate(src)", "            self.replicate(src, body.get('more'))"),
+    ];
+    // The leader takes a new snapshot whenever it needs one.
+    let on_demand = [(
+        r#"if prev < self.snapshot["index"]:"#,
+        "if prev < self.snapshot['index']:
+            self.on_compact(None, {'index': self.last_applied})",
+    )];
+    // The leader assumes that its snapshot arrives, and the next rejection tells it otherwise.
+    let unacknowledged = [
+        (respond, "pass"),
+        (
+            "            return\n        self.send(",
+            "            self.next_index[peer] = self.snapshot['index'] + 1\n            return\n        self.send(",
+        ),
+    ];
+    // The follower rejects a compacted previous entry, and tells the leader where to continue.
+    let hinting = [
+        (
+            r#"prev < self.snapshot["index"] or"#,
+            r#"prev >= self.snapshot["index"] and"#,
+        ),
+        (
+            "match_index=last_new",
+            "match_index=last_new, skip_to=prev < self.snapshot['index'] and self.snapshot['index'] + 1",
+        ),
+        (
+            "max(self.next_index[src] - 1,",
+            "max(body.get('skip_to') or self.next_index[src] - 1,",
+        ),
+    ];
+    // As in the tutorial, the response has no `success`, and acknowledges nothing to an old leader.
+    let tutorial = [
+        (
+            "success=success, match_index=index)",
+            "match_index=index if success else 0)",
+        ),
+        (r#"if body["success"]:"#, "if body.get('success', True):"),
+    ];
+    let shared_response = [(r#""install_snapshot_res""#, r#""append_entries_res""#)];
+    for edits in [
+        &[][..],
+        &chunked,
+        &on_demand,
+        &unacknowledged,
+        &hinting,
+        &shared_response,
+        &tutorial,
+    ] {
+        let report = check_optional_scenarios(edits);
+        assert_eq!(report.exit_code(), 0, "{edits:?}\n{report}");
+        assert_eq!(report.json()["notes"], serde_json::json!([]), "{edits:?}");
+    }
+}
+
+/// The edited leader commits reads, but responds only to writes.
+#[test]
+fn an_unanswered_read_in_the_log_points_at_the_apply_loop() {
+    let only_writes = (
+        "if self.role == \"leader\":\n                value",
+        "if self.role == 'leader' and command['type'] == 'write':\n                value",
+    );
+    let report = check_reference(&[only_writes], Some(Stage::Replication), runs(1));
+    assert_violation(&report, "Read progress", "when you apply");
+}
+
+/// The edited leader sends a heartbeat with its snapshot's term where it should send the snapshot.
+#[test]
+fn a_compacted_previous_entry_calls_for_a_snapshot() {
+    let report = check_optional_scenarios(&[
+        (r#"if prev < self.snapshot["index"]:"#, "if False:"),
+        (
+            "prev_log_term=self.term_at(prev)",
+            "prev_log_term=self.term_at(prev) if prev >= self.snapshot['index'] else 0",
+        ),
+    ]);
+    assert_violation(&report, "Arguments", "Send `install_snapshot`");
+    assert_violation(&report, "Arguments", "log terms [snapshot(index ");
 }
 
 /// Each pair is a text replacement in the Python reference. `save_last` removes the line that moves

@@ -15,6 +15,9 @@ macro_rules! quirks {
             $($variant,)* $($advisory,)* $($bug,)* $($optional,)*
             /// A bug only in combination with a variant that sends part of the missing entries.
             CommitsUpToOwnLength,
+            /// Bugs only if the leader can back up past the start of a follower's stale entries.
+            AcknowledgesWholeLogWithEntries,
+            AcknowledgesLogAfterSnapshot,
         }
 
         /// Designs that pass even with `--strict`.
@@ -70,6 +73,8 @@ quirks! {
         RejectsUntilNoOpCommits,
         AppendsOnHeartbeat,
         RetriesOnHeartbeat,
+        // A rejection of a request from the leader's earlier term also lowers nextIndex.
+        BacksUpOnOldRejection,
         CompactsUnprompted,
         CommitRestartsAtZero,
     }
@@ -146,6 +151,8 @@ quirks! {
         AppliesRetries in Retries => "Exactly once",
         DetectsOnlyLatestRetry in Retries => "Exactly once",
         IgnoresRetries in Retries => "Exactly once",
+        OnlyLeaderKeepsSessions in Retries => "Exactly once",
+        DeduplicatesWhenAppending in Retries => "Exactly once",
         IgnoresCompact in Snapshots => "Snapshots",
         WrongSnapshotTerm in Snapshots => "Snapshots",
         InstallsOldSnapshot in Snapshots => "Snapshots",
@@ -154,6 +161,13 @@ quirks! {
         InstallSkipsData in Snapshots => "Fresh reads",
         SnapshotDataNotRestored in Snapshots => "Fresh reads",
         NeverSendsSnapshot in Snapshots => "Leaders 3",
+        LateSnapshotRollsBack in Snapshots => "Fresh reads",
+        InstallSkipsNextEntry in Snapshots => "Fresh reads",
+        InstalledDataNotKept in Snapshots => "Fresh reads",
+        CreditsCurrentSnapshot in Snapshots => "Leaders 3",
+        RejectsCompactedPrev in Snapshots => "Leaders 3",
+        SilentOnOldSnapshot in Snapshots => "Leaders 3",
         SnapshotOmitsSessions in SnapshotRetries => "Exactly once",
+        LateSnapshotRollsBackSessions in SnapshotRetries => "Exactly once",
     }
 }

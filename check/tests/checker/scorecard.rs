@@ -27,7 +27,7 @@ fn keep_going_gives_every_case_a_result() {
     );
     assert_eq!(
         json["scenarios"].as_array().unwrap().len(),
-        Scenario::ALL.len()
+        Case::scenarios().count()
     );
     assert_eq!(entry(&json, "figure-8")["result"], "passed");
     let failed = entry(&json, "full-restart");

@@ -74,8 +74,12 @@ fn assert_stages_pass(stages: &[Stage], runs: u64) {
     });
 }
 
+fn all_scenarios() -> Vec<Case> {
+    Vec::from_iter(Scenario::ALL.iter().copied().map(Case::Scenario))
+}
+
 fn assert_scenarios_pass(seeds: u64) {
-    assert_no_false_alarms(seeds, |_| Case::scenarios().collect());
+    assert_no_false_alarms(seeds, |_| all_scenarios());
 }
 
 /// The stages that consecutive seeds cycle through. The cluster size cycles every four seeds, so an
@@ -150,7 +154,7 @@ fn legal_variants_reach_every_scenario() {
     // Each variant alone, then plain Raft, then a typical production design.
     let combinations: [&[Quirk]; 2] = [&[], &[PreVote, StickyLeader, CheckQuorum, NoOp]];
     for quirks in VARIANTS.chunks(1).chain(combinations) {
-        for (case, status) in run(quirks, &only(Case::scenarios())).results {
+        for (case, status) in run(quirks, &only(all_scenarios())).results {
             if !matches!(status, Status::Passed { .. }) {
                 unreached.push(format!("{quirks:?}: {}", Report::line(case, &status)));
             }
@@ -226,7 +230,7 @@ fn each_bug_breaks_its_rule_and_shrinks() {
 fn optional_stages_find_their_bugs() {
     let mut wrong_verdicts = Vec::new();
     for &(bug, stage, expected) in OPTIONAL_BUGS {
-        let outcome = run(&[bug], &only([Case::Stage(stage)]));
+        let outcome = run(&[bug], &only(stage.cases()));
         if broken_rule(&outcome) != Some(expected) {
             wrong_verdicts.push((bug, broken_rule(&outcome)));
         }
@@ -320,9 +324,103 @@ const SCENARIO_BUGS: &[(&str, &[Quirk], &str)] = &[
         "Persistent state",
     ),
     ("full-restart", &[LogNotSaved], "Persistent state"),
+    (
+        "stale-suffix-resend",
+        &[BacksUpOnOldRejection, AcknowledgesWholeLogWithEntries],
+        "Match index",
+    ),
+    (
+        "stale-suffix-resend",
+        &[
+            BacksUpOnOldRejection,
+            AcknowledgesWholeLogWithEntries,
+            NoMatchIndexField,
+        ],
+        "Leaders 4",
+    ),
+    (
+        "stale-suffix-partial",
+        &[CommitsUpToOwnLength, Batching, FastBacktracking],
+        "AppendEntries 5",
+    ),
+    (
+        "stale-suffix-partial",
+        &[
+            AcknowledgesWholeLogWithEntries,
+            NoMatchIndexField,
+            OneEntryPerRequest,
+            FastBacktracking,
+            NoOp,
+        ],
+        "Leaders 4",
+    ),
+    (
+        "retry-after-failover",
+        &[OnlyLeaderKeepsSessions],
+        "Exactly once",
+    ),
+    (
+        "uncommitted-retry",
+        &[DeduplicatesWhenAppending],
+        "Exactly once",
+    ),
+    ("late-snapshot", &[LateSnapshotRollsBack], "Fresh reads"),
+    ("snapshot-of-prefix", &[InstallSkipsData], "Fresh reads"),
+    (
+        "late-snapshot-response",
+        &[CreditsCurrentSnapshot],
+        "Leaders 3",
+    ),
+    (
+        "late-snapshot-response",
+        &[SilentOnOldSnapshot],
+        "Leaders 3",
+    ),
+    ("compacted-prev-entry", &[RejectsCompactedPrev], "Leaders 3"),
+    (
+        "snapshot-of-prefix",
+        &[InstallDiscardsLog],
+        "InstallSnapshot",
+    ),
+    (
+        "conflicting-snapshot",
+        &[InstallKeepsConflicts],
+        "InstallSnapshot",
+    ),
+    (
+        "conflicting-snapshot",
+        &[InstallSkipsNextEntry],
+        "Fresh reads",
+    ),
+    (
+        "stale-suffix-snapshot",
+        &[BacksUpOnOldRejection, AcknowledgesLogAfterSnapshot],
+        "Leaders 4",
+    ),
+    (
+        "restart-after-install",
+        &[SnapshotDataNotRestored],
+        "Fresh reads",
+    ),
+    ("relayed-snapshot", &[InstalledDataNotKept], "Fresh reads"),
+    (
+        "retry-late-snapshot",
+        &[LateSnapshotRollsBackSessions],
+        "Exactly once",
+    ),
+    (
+        "retry-after-install",
+        &[SnapshotOmitsSessions],
+        "Exactly once",
+    ),
+    (
+        "retry-relayed-snapshot",
+        &[SnapshotOmitsSessions],
+        "Exactly once",
+    ),
 ];
 
-fn scenario(name: &str) -> Options {
+pub fn scenario(name: &str) -> Options {
     only([Case::Scenario(Scenario::named(name).unwrap())])
 }
 
@@ -351,7 +449,17 @@ fn each_scenario_finds_its_bug() {
 /// program also uses.
 #[test]
 fn scenarios_find_rare_bugs_in_other_designs() {
-    let bugs: [(&str, &[Quirk]); 3] = [
+    let bugs: [(&str, &[Quirk]); 6] = [
+        (
+            "stale-suffix-resend",
+            &[
+                BacksUpOnOldRejection,
+                AcknowledgesWholeLogWithEntries,
+                NoMatchIndexField,
+            ],
+        ),
+        ("late-snapshot", &[LateSnapshotRollsBack]),
+        ("late-snapshot-response", &[CreditsCurrentSnapshot]),
         (
             "stale-suffix-ack",
             &[AcknowledgesWholeLog, NoMatchIndexField],
@@ -365,7 +473,11 @@ fn scenarios_find_rare_bugs_in_other_designs() {
             // Some legal variants make the bug impossible to trigger, so there is nothing to find.
             let is_harmless = match name {
                 // Every request carries the no-op, which overwrites the stale suffix.
-                "stale-suffix-ack" => matches!(variant, NoOp | RejectsUntilNoOpCommits),
+                "stale-suffix-ack" | "stale-suffix-resend" => {
+                    matches!(variant, NoOp | RejectsUntilNoOpCommits)
+                }
+                // The follower's own snapshot is always newer than the late one.
+                "late-snapshot" => variant == CompactsUnprompted,
                 // The new leader's log cannot grow to the old index before its no-op commits.
                 "old-term-ack" => variant == RejectsUntilNoOpCommits,
                 _ => false,
@@ -468,7 +580,7 @@ fn rules_have_lessons_and_everything_is_documented() {
     }
     let cases = Case::defaults()
         .into_iter()
-        .chain(Stage::OPTIONAL.map(Case::Stage));
+        .chain(Stage::OPTIONAL.into_iter().flat_map(Stage::cases));
     for name in cases
         .map(Case::name)
         .chain(ADVISORIES.iter().map(|(_, advisory)| advisory.name()))

@@ -107,7 +107,12 @@ impl CheckFlags {
             .clone()
             .or(scenario)
             .unwrap_or_else(Case::defaults);
-        for case in self.with.iter().copied().map(Case::Stage) {
+        // A report's `--stage NAME --seed N` must replay that run, not fail in a scenario before it.
+        let is_replay = self.seed.is_some() && self.runs.is_none();
+        if is_replay && let [.., stage @ Case::Stage(_)] = cases[..] {
+            cases = vec![stage];
+        }
+        for case in self.with.iter().copied().flat_map(Stage::cases) {
             if !cases.contains(&case) {
                 cases.push(case);
             }
@@ -139,9 +144,9 @@ impl CheckFlags {
     }
 }
 
-/// The values of `--stage`: each stage, and all scenarios as a group.
+/// The values of `--stage`: each stage with its scenarios, and the default scenarios as a group.
 fn stage_choices() -> impl Iterator<Item = (&'static str, CaseGroup)> {
-    let choice = |stage: Stage| (stage.name(), vec![Case::Stage(stage)]);
+    let choice = |stage: Stage| (stage.name(), stage.cases().collect());
     Stage::DEFAULT
         .map(choice)
         .into_iter()

@@ -70,7 +70,7 @@ fn keep_going_lists_every_case() {
         "scenario figure-8                passed, 1 run\n",
         "single-node   FAILED with seed 0: Candidates 2\n",
         "snapshots     optional; add --with snapshots\n",
-        "29 passed, 1 failed, 0 not reached.",
+        "31 passed, 1 failed, 0 not reached.",
         "`--strict` follows `--`",
     ] {
         assert!(report.contains(expected), "{report}");
@@ -82,6 +82,13 @@ fn keep_going_lists_every_case() {
     );
     let report: Value = serde_json::from_str(&json).unwrap();
     assert_eq!(report["scenarios"][0]["reached"], 4, "{report}");
+    // An optional stage starts with its scenarios, unless one seed is replayed. The reference fails
+    // the first case, because it has no handler for `compact`.
+    for (flags, first_case) in [("", "scenario late-snapshot "), ("--seed 1 ", "snapshots ")] {
+        let arguments = format!("--stage snapshots {flags}-- python3 raft.py");
+        let report = check(path, &arguments, COULD_NOT_CHECK);
+        assert!(report.starts_with(first_case), "{report}");
+    }
 }
 
 #[test]

@@ -66,7 +66,10 @@ impl Handler<'_> {
             || self.has_quirk(IgnoresReads) && is_read
             || self.has_quirk(IgnoresRetries)
                 && request.session.is_some()
-                && self.is_applied(request);
+                && self.is_applied(request)
+            || self.has_quirk(DeduplicatesWhenAppending)
+                && self.node.proposed.contains(&request)
+                && !self.is_applied(request);
         let has_read_index = [
             ReadIndex,
             ReadIndexCountsOldResponses,
@@ -98,7 +101,9 @@ impl Handler<'_> {
     pub fn propose(&mut self, request: Request) {
         let write = request.value.map(|value| (request.key, value));
         let term = self.state().term;
-        self.state_mut().log.push(Entry { term, write });
+        let read = write.is_none().then_some(request.key);
+        self.state_mut().log.push(Entry { term, write, read });
+        self.node.proposed.extend(request.session.map(|_| request));
         if write.is_some() && self.has_quirk(RespondsBeforeCommit) {
             self.respond(request);
         } else if !self.has_quirk(NeverResponds) {
@@ -184,6 +189,9 @@ impl Handler<'_> {
         };
         if !is_retry || self.has_quirk(AppliesRetries) {
             self.node.machine.list.push(value);
+            if self.has_quirk(OnlyLeaderKeepsSessions) && !self.state().is_leader() {
+                return;
+            }
             self.node
                 .machine
                 .sessions

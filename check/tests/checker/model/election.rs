@@ -134,6 +134,7 @@ impl Handler<'_> {
             self.state_mut().log.push(Entry {
                 term: candidate.term,
                 write: None,
+                read: None,
             });
             self.commit_if_single_node();
         }

@@ -196,6 +196,8 @@ impl Handler<'_> {
             // term from a vote request. With pre-vote or sticky leaders that may never happen, so
             // the variant is then off, as in etcd.
             return;
+        } else if self.has_quirk(BacksUpOnOldRejection) {
+            (false, self.state().position_of(request.prev_log_index))
         } else {
             // Reject the deposed leader. If it has been re-elected when the rejection arrives, it
             // lowers nextIndex to the retry position, so send a position too high to have an effect.
@@ -245,6 +247,9 @@ impl Handler<'_> {
         {
             return (true, state.commit);
         }
+        if prev < state.snapshot_len && self.has_quirk(RejectsCompactedPrev) {
+            return (false, prev);
+        }
         // -1 means that there is no previous entry.
         let matches = state.term_at(prev).unwrap_or(-1) == request.prev_log_term
             || self.has_quirk(IgnoresPrevTerm) && prev <= state.log.len()
@@ -271,7 +276,9 @@ impl Handler<'_> {
         self.follow_commit(state.position_of(request.leader_commit), last_new);
         (
             true,
-            if self.has_quirk(AcknowledgesWholeLog) {
+            if self.has_quirk(AcknowledgesWholeLog)
+                || self.has_quirk(AcknowledgesWholeLogWithEntries) && request.entry_count > 0
+            {
                 self.state().log.len()
             } else {
                 last_new

@@ -44,9 +44,17 @@ impl Handler<'_> {
         let is_newer = leader.snapshot_len > self.node.machine.applied;
         if is_current && (is_newer || self.has_quirk(InstallsOldSnapshot)) {
             self.restore(payload);
+        } else if is_current && self.has_quirk(SilentOnOldSnapshot) {
+            return;
+        } else if is_current && leader.snapshot_len > self.state().snapshot_len {
+            self.roll_back(&payload.snapshot);
         }
         // The response acknowledges the snapshot's entries, or nothing to a deposed leader.
-        let acknowledged_len = if is_current { leader.snapshot_len } else { 0 };
+        let acknowledged_len = match is_current {
+            true if self.has_quirk(AcknowledgesLogAfterSnapshot) => self.state().log.len(),
+            true => leader.snapshot_len,
+            false => 0,
+        };
         let response = Body::InstallSnapshotRes {
             term: self.state().term,
         };
@@ -58,6 +66,17 @@ impl Handler<'_> {
                 ..Payload::default()
             },
         );
+    }
+
+    /// The bugs that load a snapshot although the node has already applied its entries.
+    fn roll_back(&mut self, snapshot: &StateMachine) {
+        if self.has_quirk(LateSnapshotRollsBack) {
+            let applied = self.node.machine.applied;
+            self.node.machine = snapshot.clone();
+            self.node.machine.applied = applied;
+        } else if self.has_quirk(LateSnapshotRollsBackSessions) {
+            self.node.machine.sessions.clone_from(&snapshot.sessions);
+        }
     }
 
     /// Replaces the state machine and the log's prefix with the leader's snapshot.
@@ -77,10 +96,14 @@ impl Handler<'_> {
         state.commit = old.commit.max(leader.snapshot_len);
         state.snapshot_len = leader.snapshot_len;
         state.snapshot_term = leader.snapshot_term;
-        self.node.snapshot = payload.snapshot.clone();
+        self.node.snapshot = match self.has_quirk(InstalledDataNotKept) {
+            true => Rc::new(StateMachine::empty_at(leader.snapshot_len)),
+            false => payload.snapshot.clone(),
+        };
         self.node.machine = match self.has_quirk(InstallSkipsData) {
             true => StateMachine::empty_at(leader.snapshot_len),
             false => (*payload.snapshot).clone(),
         };
+        self.node.machine.applied += usize::from(self.has_quirk(InstallSkipsNextEntry));
     }
 }
