@@ -159,6 +159,12 @@ impl Client {
         self.attempt
     }
 
+    /// The current operation's node, and the leader hints that it has followed since its last backoff.
+    pub fn route(&self) -> Option<(u64, u32)> {
+        let current = self.current.as_ref()?;
+        Some((current.node, current.hops))
+    }
+
     /// Stops generating operations.
     pub fn stop_workload(&mut self) {
         self.source.next_start = NEVER;

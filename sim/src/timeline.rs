@@ -3,7 +3,10 @@
 //! Its size is limited to [`MAX_SPANS`] spans per node and [`MAX_MARKS`] marks. Beyond that, the
 //! shortest spans are merged with their neighbours, and every second commit mark is dropped.
 
+mod observations;
 mod writes;
+
+pub use observations::{Observation, Observed};
 
 use crate::action::Action;
 use crate::history::Simulation;
@@ -97,6 +100,7 @@ pub(crate) struct Recorder {
     marks: Vec<Mark>,
     /// The recent client writes, so that the UI can point out one that was lost.
     pub writes: writes::Writes,
+    pub observations: observations::Observations,
     /// The commit index as of the previous event, to detect a new commit.
     committed: u64,
     /// The number of elections won as of the previous event, to detect a new leader.
@@ -141,6 +145,7 @@ impl Recorder {
         copy.timeline.lanes.retain(|lane| !lane.spans.is_empty());
         // Only a single Raft group has commits, elections and violations to track.
         if let Some(world) = world.as_world() {
+            copy.observations.rewind(world);
             copy.committed = world.main().committed();
             copy.elections = world.main().counts().elections;
             copy.has_violation = world.main().violation().is_some();
@@ -180,6 +185,7 @@ impl Recorder {
         };
         // Only a single Raft group has writes, elections, commits and violations to track.
         self.writes.record(world);
+        self.observations.record(world);
         let committed = world.main().committed();
         let elections = world.main().counts().elections;
         if elections > self.elections {
@@ -287,7 +293,8 @@ impl Recorder {
             .iter()
             .map(|lane| lane.spans.len())
             .sum();
-        (spans * size_of::<Span>() + self.marks.len() * size_of::<Mark>()) as u64
+        let marks = self.marks.len() * size_of::<Mark>();
+        (spans * size_of::<Span>() + marks + self.observations.memory()) as u64
     }
 }
 

@@ -5,10 +5,13 @@
 pub mod action;
 pub mod broken_rules;
 pub mod challenges;
+#[cfg(test)]
+mod claim_tests;
 pub mod cluster;
 pub mod display;
 pub mod entry;
 pub mod fired_rules;
+pub mod foresight;
 pub mod headline;
 pub mod lessons;
 pub mod membership;

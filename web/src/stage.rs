@@ -31,7 +31,7 @@ use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::display::{DisplayOptions, Mention};
-use crate::model::headline::{Headline, Repair, Suggestion, Tried};
+use crate::model::headline::{Advice, Headline, Repair, Suggestion, Tried};
 use crate::model::request::Draft;
 use crate::model::{message, nodes};
 use crate::widgets::size::SizeWatch;
@@ -341,11 +341,18 @@ impl Component for Stage {
             crash: self.tried.crash || !action_bar::can_crash(props),
             partition: self.tried.partition || props.faults == FaultSupport::None,
         };
-        let headline = props
-            .summary
+        let headline = props.summary.as_ref().map(|view| {
+            Headline::of(
+                view,
+                props.caps.is_live(),
+                display.foresight,
+                &props.repair,
+                tried,
+            )
+        });
+        let suggestion = headline
             .as_ref()
-            .map(|view| Headline::of(view, props.caps.is_live(), &props.repair, tried));
-        let suggestion = headline.as_ref().and_then(|headline| headline.suggestion);
+            .and_then(|headline| headline.advice.as_ref()?.suggestion());
         let is_feasible =
             props.faults != FaultSupport::None || suggestion == Some(Suggestion::Write);
         let shows_advice =
@@ -413,14 +420,15 @@ fn heading(props: &StageProps, headline: &Headline, shows_advice: bool) -> Html 
         return html! { <div class="stage-head"><div class="situation">{ caption }</div>{ props.toolbar.clone() }</div> };
     }
     let leader = nodes::newest_leader(&props.view).map(|node| node.id.to_string());
+    let title = headline.title.text();
     html! {
         <div class="stage-head">
             <div class="situation">
-                <h2 data-leader={leader} title={headline.title.clone()}>{ &headline.title }</h2>
+                <h2 data-leader={leader} title={title.clone()}>{ title }</h2>
                 if props.picked.is_some() {
                     <p>{ t!("stage.hint_pick") }</p>
                 } else {
-                    <p><span class="detail">{ &headline.detail }</span>if shows_advice { { " " }<span class="advice">{ &headline.advice }</span> }</p>
+                    <p><span class="detail">{ headline.detail() }</span>if shows_advice { { " " }<span class="advice">{ for headline.advice.iter().map(Advice::text) }</span> }</p>
                 }
             </div>
             { props.toolbar.clone() }

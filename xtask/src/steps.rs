@@ -181,7 +181,8 @@ pub const STEPS: &[Step] = &[
         simulate(workspace, "--profile mixed --seeds 5")
     }).needing(&[&[setup::UNIX]]),
     step("lint", When::Fast, "Clippy", |workspace| lint_with_suites(workspace, CRATES)).needing(&[&[setup::CLIPPY]]),
-    step("web", When::Fast, "the web UI's unit tests", |workspace| cargo(workspace, "test -p raftwerk-web")),
+    step("web", When::Fast, "the web UI's unit tests, and its narration against the simulator",
+        |workspace| cargo(workspace, "test -p raftwerk-web --features mutants")),
     step("tools", When::Fast, "the tests of xtask and the test harnesses, and the decoders' samples", rust::tools),
     step("chaos", When::All, "real nodes under random faults and load",
         |workspace| passed(CHAOS.run(workspace, &[]))).running(&[CHAOS]).timing_sensitive(),

@@ -4,7 +4,7 @@ use super::Group;
 use crate::clients::Client;
 use crate::faults::keeps_quorum_without;
 use crate::node::{Node, NodeRef};
-use crate::{Setup, Violation, World};
+use crate::{FaultPlan, Setup, Violation, World};
 use raftwerk_core::{Members, NodeId, Raft, StableHasher};
 use raftwerk_kv::{Keys, Store};
 use raftwerk_wire::ids::GroupId;
@@ -156,6 +156,20 @@ impl<'a> GroupView<'a> {
         // Nodes with corrupt disks already count as lost, so no further nodes abstain.
         let abstaining = 0;
         keeps_quorum_without(self.possible_memberships(), lost, abstaining)
+    }
+
+    /// Whether a fault that no view shows may stop progress: random faults, a disk that is stalled,
+    /// failing, full or corrupt, or a clock that drifts.
+    #[must_use]
+    pub fn has_hidden_faults(&self) -> bool {
+        let is_faulty = |node: &Node| {
+            node.stalled
+                || node.fails_next_write
+                || node.disk.free_bytes.is_some()
+                || node.disk.is_corrupt()
+                || node.clock.drifts()
+        };
+        self.setup.faults != FaultPlan::default() || self.nodes.iter().any(is_faulty)
     }
 
     /// Every membership that may take effect without a new request, except for those known only to

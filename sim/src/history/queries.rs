@@ -4,7 +4,7 @@ use super::branch::Branch;
 use super::{History, Simulation};
 use crate::action::Action;
 use crate::setup::Setup;
-use crate::timeline::{Timeline, TimelineMarker, TimelineMarkerKind};
+use crate::timeline::{Observation, Timeline, TimelineMarker, TimelineMarkerKind};
 use crate::world::World;
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 
@@ -287,6 +287,13 @@ impl<S: Simulation> History<S> {
     #[must_use]
     pub fn recent_writes(&self) -> Vec<EntryView> {
         self.branches[self.current].timeline.writes.entries()
+    }
+
+    /// The last `count` observations up to this position, oldest first.
+    #[must_use]
+    pub fn recent_observations(&self, count: usize) -> Vec<Observation> {
+        let timeline = &self.branches[self.current].timeline;
+        timeline.observations.until(self.position(), count)
     }
 
     /// Approximate memory use in bytes.

@@ -3,6 +3,18 @@
 use super::Setup;
 
 impl Setup {
+    /// The name of the active mutant, if any.
+    #[must_use]
+    pub fn mutant_name(&self) -> Option<&'static str> {
+        #[cfg(feature = "mutants")]
+        {
+            let host = self.host_mutant.map(|mutant| mutant.name_and_effect().0);
+            self.core_mutant.map(|mutant| mutant.rule.name()).or(host)
+        }
+        #[cfg(not(feature = "mutants"))]
+        None
+    }
+
     /// Describes the disabled rule and the affected nodes in two sentences. `None` if no mutant is
     /// active, as in every build without the `mutants` feature.
     #[must_use]

@@ -247,7 +247,7 @@ async fn feed_describes_a_write_and_steps_one_event_at_a_time() -> Result<()> {
         .wait_for_text(".feed .newest", "appends x=1")
         .await?;
     visitor.press("Step").await?;
-    browser.wait_for_text(".feed .newest", "stores x=1").await?;
+    browser.wait_for_text(".feed .newest", "adds x=1").await?;
     visitor.press("Back").await?;
     browser
         .wait_for_text(".feed .newest", "appends x=1")

@@ -169,14 +169,16 @@ impl Feed {
             faults: Rc::new(cluster.recent_faults(MAX_LISTED_ACTIONS, replicas)),
         };
         let mut actions = self.snapshot.faults.to_vec();
-        let mut writes = Vec::new();
-        // Only the simulator also knows the client requests and the overwritten writes.
+        let mut simulation = None;
+        // Only the simulator also knows the client requests and what no node traces.
         if let Some(driver) = shared.simulation() {
             self.position = driver.status().position;
             self.hash = debug_api::hex(driver.hash()).into();
             let current_event = self.position.current;
             actions.extend(replicas.marks(driver.requests(current_event, MAX_LISTED_ACTIONS)));
-            writes = driver.recent_writes();
+            let lesson = shared.driver.lesson();
+            let is_challenge = lesson.is_some_and(|lesson| lesson.challenge.is_some());
+            simulation = driver.narration_source(!is_challenge);
             hide_scripted_messages(shared, &mut actions);
         }
         let lines = narration::narrate(&Sources {
@@ -184,7 +186,7 @@ impl Feed {
             view: &self.snapshot.view,
             events: &self.snapshot.events,
             actions: &actions,
-            writes: &writes,
+            simulation,
             is_notable: &|event| cluster.is_notable(event),
             position_at: &|time| Cluster::position_at(cluster, time),
         });

@@ -4,6 +4,7 @@ use super::views::View;
 use super::{App, Tab};
 use crate::model::action::Selection;
 use crate::model::display::DisplayOptions;
+use crate::model::foresight::Foresight;
 use crate::model::headline::repair::Repair;
 use crate::source::live::replay::Replay;
 use crate::stage::Stage;
@@ -93,8 +94,14 @@ impl App {
                 .map_or(basic, DisplayOptions::of_lesson),
         };
         let inspector_adds_details = self.panels.tab == Tab::Inspect && !options.is_lesson;
+        let shared = self.shared.borrow();
+        let simulated = shared
+            .live
+            .is_none()
+            .then(|| shared.driver.history().world());
         DisplayOptions {
             details: options.details || inspector_adds_details,
+            foresight: simulated.map_or(Foresight::Safety, Foresight::of),
             ..options
         }
     }

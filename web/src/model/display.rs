@@ -9,6 +9,7 @@ pub mod mentions;
 pub use mentions::Mention;
 
 use crate::model::action::Action;
+use crate::model::foresight::Foresight;
 use crate::model::names::MemberNames;
 use raftwerk_sim::scenario::ScenarioFile;
 use raftwerk_wire::view::{ItemView, NodeCard, NodeCondition};
@@ -48,6 +49,8 @@ pub struct DisplayOptions {
     pub wide_cells: bool,
     /// The elements to highlight.
     pub highlighted: Rc<Vec<Mention>>,
+    /// What the headline and the logs may predict.
+    pub foresight: Foresight,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
 }
@@ -70,6 +73,7 @@ impl Default for DisplayOptions {
             members: MemberNames::default(),
             wide_cells: false,
             highlighted: Rc::default(),
+            foresight: Foresight::default(),
             lang: crate::base::text::language(),
         }
     }

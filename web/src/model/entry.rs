@@ -2,8 +2,13 @@
 
 use crate::base::text::t;
 use crate::model::display::DisplayOptions;
-use raftwerk_wire::view::{ClusterView, CommandView, EntryView, NodeCard, NodeCondition, NodeView};
-use std::collections::BTreeMap;
+use crate::model::foresight::Foresight;
+use crate::model::membership;
+use raftwerk_core::trace::Kind;
+use raftwerk_wire::view::{
+    ClusterView, CommandView, EntryView, EventView, NodeCard, NodeCondition, NodeView,
+};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How a node describes a change to the cluster's own settings, which has no short form.
 const SETTINGS_TEXT: &str = "change settings";
@@ -45,6 +50,45 @@ pub fn is_write(entry: &EntryView) -> bool {
         && entry.text != SETTINGS_TEXT
 }
 
+/// The nodes that deleted an entry in these events.
+pub fn deleted_by<'a>(entry: &EntryView, events: impl Iterator<Item = &'a EventView>) -> Vec<u64> {
+    let deletions = events.filter(|view| match view.event.kind {
+        Kind::CutLog {
+            at, mine, removed, ..
+        } => (at.0..at.0 + removed).contains(&entry.index) && mine.0 == entry.term,
+        _ => false,
+    });
+    Vec::from_iter(BTreeSet::from_iter(deletions.map(|view| view.event.node.0)))
+}
+
+/// Claims that `count` of `all` voters have an entry in their log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Copies {
+    pub count: usize,
+    pub all: usize,
+    /// How many a commit needs. A broken rule may change that.
+    pub needed: Option<usize>,
+}
+
+impl Copies {
+    #[must_use]
+    pub fn new(count: usize, all: usize, keeps_rules: bool) -> Copies {
+        let needed = keeps_rules.then_some(all / 2 + 1);
+        Copies { count, all, needed }
+    }
+
+    #[must_use]
+    pub fn text(self) -> String {
+        let Copies { count, all, needed } = self;
+        match needed {
+            _ if count == all => t!("narration.everywhere", all),
+            _ if count > all / 2 => t!("narration.majority", count, all),
+            Some(needed) => t!("headline.copies", count, all, needed),
+            None => t!("narration.copies", count, all),
+        }
+    }
+}
+
 /// Whether an entry is committed, from the point of view of the node that stores it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
@@ -77,7 +121,11 @@ impl Status {
 }
 
 /// The terms of the entries that any node knows to be committed, by index.
-pub struct CommittedLog(BTreeMap<u64, u64>);
+pub struct CommittedLog {
+    terms: BTreeMap<u64, u64>,
+    /// No leader repairs the logs of these nodes.
+    non_members: Vec<u64>,
+}
 
 impl CommittedLog {
     #[must_use]
@@ -93,15 +141,45 @@ impl CommittedLog {
             terms.extend(known.map(|entry| (entry.index, entry.term)));
         }
         // A crash erases commitIndex, so an index up to `view.committed` can still be missing here.
-        // The committed entry at such an index is the one that a majority of the logs has.
+        // Unless a check has failed, the committed entry at such an index is the one that a majority
+        // of the logs has.
+        let is_majority = |entry| {
+            2 * nodes()
+                .filter(|node| node.log.entries.contains(entry))
+                .count()
+                > view.nodes.len()
+        };
         for entry in nodes().flat_map(|node| &node.log.entries) {
-            let has_entry = |node: &&NodeView| node.log.entries.contains(entry);
             let is_unknown = entry.index <= view.committed && !terms.contains_key(&entry.index);
-            if is_unknown && 2 * nodes().filter(has_entry).count() > view.nodes.len() {
+            if is_unknown && view.violation.is_none() && is_majority(entry) {
                 terms.insert(entry.index, entry.term);
             }
         }
-        CommittedLog(terms)
+        CommittedLog {
+            terms,
+            non_members: membership::non_members(view),
+        }
+    }
+
+    #[must_use]
+    pub fn contains(&self, entry: &EntryView) -> bool {
+        self.terms.get(&entry.index) == Some(&entry.term)
+    }
+
+    /// The first index at which a node's log differs from the committed log. All entries after it
+    /// conflict too.
+    #[must_use]
+    pub fn first_conflict(&self, node: &NodeView) -> Option<u64> {
+        let differs = |entry: &&EntryView| {
+            self.terms
+                .get(&entry.index)
+                .is_some_and(|term| *term != entry.term)
+        };
+        node.log
+            .entries
+            .iter()
+            .find(differs)
+            .map(|entry| entry.index)
     }
 
     /// A node's entries with their status.
@@ -113,19 +191,22 @@ impl CommittedLog {
         // Use cluster-wide knowledge for a crashed node, and in lessons that hide commitIndex.
         let uses_cluster_commit = card.condition == NodeCondition::Crashed || !display.commits;
         let commit = card.view.as_ref().map_or(0, |node| node.commit);
-        let mut has_diverged = false;
+        // With a broken rule, the conflicting entry may be the one that survives.
+        let is_repaired =
+            display.foresight >= Foresight::Safety && !self.non_members.contains(&card.id);
+        let node = card.view.as_ref().filter(|_| is_repaired);
+        let first_conflict = node.and_then(|node| self.first_conflict(node));
         card.view
             .iter()
             .flat_map(|node| &node.log.entries)
             .map(move |entry| {
-                let committed_term = self.0.get(&entry.index);
-                // Once an entry differs from the committed log, all entries after it conflict too.
-                has_diverged |= committed_term.is_some_and(|term| *term != entry.term);
                 // The initial configuration has term 0, and is committed by definition.
                 let status = match entry.index <= commit || entry.term == 0 {
                     true => Status::Committed,
-                    false if has_diverged => Status::Conflicting,
-                    false if uses_cluster_commit && committed_term.is_some() => Status::Committed,
+                    false if first_conflict.is_some_and(|first| first <= entry.index) => {
+                        Status::Conflicting
+                    }
+                    false if uses_cluster_commit && self.contains(entry) => Status::Committed,
                     false => Status::Pending,
                 };
                 (entry, status)

@@ -1,16 +1,17 @@
 //! The headline, which states the cluster's situation, and the line below it, which explains it or
-//! suggests the next step.
+//! suggests the next step. Both are made of typed claims, which `claim_tests` checks against the simulator.
 
 mod advice;
+mod claim;
 pub mod repair;
 
+pub use advice::Advice;
+pub use claim::Claim;
 pub use repair::Repair;
 
-use crate::base::text::t;
-use crate::model::display::DisplayOptions;
-use crate::model::entry::{self, CommittedLog, Status};
+use crate::model::entry::{self, CommittedLog, Copies};
+use crate::model::foresight::Foresight;
 use crate::model::membership;
-use crate::model::narration::node_list;
 use crate::model::nodes::{self, condition, is_cut};
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition, NodeView};
@@ -33,128 +34,223 @@ pub struct Tried {
     pub partition: bool,
 }
 
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Headline {
-    pub title: String,
-    /// Explains the title. May be empty.
-    pub detail: String,
-    /// The next step. May be empty.
-    pub advice: String,
-    pub suggestion: Option<Suggestion>,
+    pub title: Claim,
+    /// Explain the title.
+    pub details: Vec<Claim>,
+    /// The next step.
+    pub advice: Option<Advice>,
 }
 
 impl Headline {
     /// `view` must include the logs. `is_live` marks a live cluster, whose entries change too fast to name.
     #[must_use]
-    pub fn of(view: &ClusterView, is_live: bool, repair: &Repair, tried: Tried) -> Headline {
-        let situation = Situation { view, is_live };
-        let (title, detail) = match nodes::leaders(view)[..] {
+    pub fn of(
+        view: &ClusterView,
+        is_live: bool,
+        foresight: Foresight,
+        repair: &Repair,
+        tried: Tried,
+    ) -> Headline {
+        let situation = Situation {
+            view,
+            committed: &CommittedLog::of(view),
+            is_live,
+            foresight,
+        };
+        let (title, details) = match situation.leaders()[..] {
             [] => situation.without_leader(),
             [leader] if situation.has_quorum(leader) => situation
                 .repairing(leader, repair)
                 .unwrap_or_else(|| situation.healthy(leader)),
             [leader] => situation.without_quorum(leader),
-            [newest, older, ..] => situation.two_leaders(newest, older),
+            [newest, older, ..] => situation.several_leaders(newest, older),
         };
-        let (advice, suggestion) = situation.next_step(tried);
         Headline {
             title,
-            detail,
-            advice,
-            suggestion,
+            details,
+            advice: situation.next_step(tried),
         }
+    }
+
+    /// The details in the reader's language. May be empty.
+    #[must_use]
+    pub fn detail(&self) -> String {
+        Vec::from_iter(self.details.iter().map(Claim::text)).join(" ")
     }
 }
 
-/// Queries on a cluster view, from which the headline is built. A description is (title, detail).
+/// A title and its details.
+type Description = (Claim, Vec<Claim>);
+
+/// Queries on a cluster view, from which the headline is built.
 #[derive(Clone, Copy)]
 struct Situation<'a> {
     view: &'a ClusterView,
+    committed: &'a CommittedLog,
     /// Whether the view comes from real nodes instead of the simulator.
     is_live: bool,
+    foresight: Foresight,
+}
+
+/// Whether the voters that `counts` accepts are a majority in a node's configuration, of both
+/// voter sets during joint consensus.
+fn is_quorum(node: &NodeView, counts: impl Fn(u64) -> bool) -> bool {
+    let is_majority =
+        |voters: &[u64]| voters.iter().filter(|id| counts(**id)).count() > voters.len() / 2;
+    is_majority(&node.voters) && (node.outgoing.is_empty() || is_majority(&node.outgoing))
+}
+
+fn ids<'a>(nodes: impl Iterator<Item = &'a NodeView>) -> Vec<u64> {
+    nodes.map(|node| node.id).collect()
+}
+
+/// A claim about a list of nodes, unless the list is empty.
+fn about(nodes: Vec<u64>, claim: impl FnOnce(Vec<u64>) -> Claim) -> Option<Claim> {
+    (!nodes.is_empty()).then(|| claim(nodes))
 }
 
 impl<'a> Situation<'a> {
-    fn running(self) -> impl Iterator<Item = &'a NodeView> {
-        let cards = self
-            .view
+    fn node(self, id: u64) -> Option<&'a NodeView> {
+        self.view
             .nodes
             .iter()
-            .filter(|card| card.condition == NodeCondition::Up);
-        cards.filter_map(|card| card.view.as_ref())
+            .find(|card| card.id == id)?
+            .view
+            .as_ref()
     }
 
-    /// Members that have crashed or are frozen.
+    /// The nodes that are up and have not halted.
+    fn running(self) -> impl Iterator<Item = &'a NodeView> {
+        let cards = self.view.nodes.iter();
+        let up = cards.filter(|card| card.condition == NodeCondition::Up);
+        up.filter_map(|card| card.view.as_ref())
+            .filter(|node| node.fenced.is_none())
+    }
+
+    /// Like `running`, but a live node that does not report to the web UI may still be running.
+    fn may_run(self, id: u64) -> bool {
+        match condition(self.view, id) {
+            NodeCondition::Up => self.node(id).is_none_or(|node| node.fenced.is_none()),
+            NodeCondition::Unknown => true,
+            NodeCondition::Crashed | NodeCondition::Frozen => false,
+        }
+    }
+
+    /// The running leaders, highest term first.
+    fn leaders(self) -> Vec<&'a NodeView> {
+        let mut leaders = nodes::leaders(self.view);
+        leaders.retain(|leader| leader.fenced.is_none());
+        leaders
+    }
+
+    /// Members that have crashed, have halted or are frozen.
     fn down(self) -> Vec<u64> {
         let non_members = membership::non_members(self.view);
-        let cards = self
-            .view
-            .nodes
-            .iter()
-            .filter(|card| !non_members.contains(&card.id));
-        let down = cards.filter(|card| {
-            matches!(
-                card.condition,
-                NodeCondition::Crashed | NodeCondition::Frozen
-            )
-        });
-        down.map(|card| card.id).collect()
+        let ids = self.view.nodes.iter().map(|card| card.id);
+        ids.filter(|id| !non_members.contains(id) && !self.may_run(*id))
+            .collect()
     }
 
-    /// The number of voters that a node can exchange messages with, including itself.
-    fn reachable_count(self, node: &NodeView, voters: &[u64]) -> usize {
-        // A live node that does not report to the web UI may still be running.
-        let responds = |id: u64| {
-            matches!(
-                condition(self.view, id),
-                NodeCondition::Up | NodeCondition::Unknown
-            )
-        };
-        voters
-            .iter()
-            .filter(|id| responds(**id) && self.is_open(node.id, **id))
-            .count()
+    fn has_link_faults(self) -> bool {
+        !self.view.cuts.is_empty() || !self.view.clogs.is_empty()
+    }
+
+    /// Whether messages pass in this direction.
+    fn passes(self, from: u64, to: u64) -> bool {
+        let mut clogs = self.view.clogs.iter();
+        !is_cut(self.view, from, to) && !clogs.any(|clog| (clog.from, clog.to) == (from, to))
     }
 
     /// Whether the link between two nodes works in both directions.
     fn is_open(self, from: u64, to: u64) -> bool {
-        !is_cut(self.view, from, to) && !is_cut(self.view, to, from)
+        self.passes(from, to) && self.passes(to, from)
     }
 
-    /// The running nodes that can exchange messages with a leader, including itself.
-    fn connected(self, leader: &'a NodeView) -> impl Iterator<Item = &'a NodeView> {
+    /// The running nodes that can exchange messages with a node, including itself.
+    fn connected(self, node: &'a NodeView) -> impl Iterator<Item = &'a NodeView> {
         self.running()
-            .filter(move |node| self.is_open(leader.id, node.id))
+            .filter(move |other| self.is_open(node.id, other.id))
     }
 
-    /// Whether a node can reach a majority, of both voter sets during joint consensus.
+    /// Whether a node can exchange messages with a majority.
     fn has_quorum(self, node: &NodeView) -> bool {
-        let sets = [&node.voters, &node.outgoing];
-        sets.iter().all(|voters| {
-            voters.is_empty() || self.reachable_count(node, voters) > voters.len() / 2
-        })
+        is_quorum(node, |id| self.may_run(id) && self.is_open(node.id, id))
     }
 
-    /// The candidates in the highest term, among those that can reach a majority.
+    /// Whether a leader is certain to commit what it appends, unless it is deposed first.
+    fn can_commit(self, leader: &'a NodeView) -> bool {
+        self.foresight == Foresight::Progress
+            && self.has_quorum(leader)
+            && self.connected(leader).all(|node| node.term <= leader.term)
+    }
+
+    /// Whether a leader is certain not to commit `index`. Even without a quorum, it may have
+    /// enough acknowledgments on their way.
+    fn cannot_commit(self, leader: &NodeView, index: u64) -> bool {
+        let may_acknowledge = |id: u64| {
+            let has_matched = leader
+                .peers
+                .iter()
+                .any(|peer| peer.id == id && peer.matched >= index);
+            let is_in_flight = self.view.flights.iter().any(|message| {
+                (message.from, message.to) == (id, leader.id)
+                    && !message.lost
+                    && message.content.term == leader.term
+            });
+            let may_respond = self.node(id).is_some_and(|node| {
+                let gets_entry = self.passes(leader.id, id) || node.log.last >= index;
+                self.may_run(id)
+                    && node.term <= leader.term
+                    && gets_entry
+                    && self.passes(id, leader.id)
+            });
+            has_matched || is_in_flight || may_respond
+        };
+        // A membership change can make another set of nodes a quorum.
+        let is_predictable = self.keeps_rules() && !self.is_live && leader.change.is_none();
+        is_predictable && !is_quorum(leader, may_acknowledge)
+    }
+
+    fn keeps_rules(self) -> bool {
+        self.foresight >= Foresight::Safety
+    }
+
+    /// The size of a majority and the number of voters, if one count describes the node's quorum.
+    fn quorum_size(self, node: &NodeView) -> Option<(usize, usize)> {
+        let all = node.voters.len();
+        (self.keeps_rules() && node.outgoing.is_empty()).then_some((all / 2 + 1, all))
+    }
+
+    /// The candidates that can reach a majority and are furthest along: in the highest term, and
+    /// past the pre-vote if any is.
     fn candidates(self) -> Vec<&'a NodeView> {
         let campaigns = |node: &&NodeView| {
             matches!(node.role, Role::Candidate | Role::PreCandidate) && self.has_quorum(node)
         };
-        let term = self.running().filter(campaigns).map(|node| node.term).max();
+        let stage = |node: &NodeView| (node.term, node.role);
+        let furthest = self.running().filter(campaigns).map(stage).max();
         self.running()
             .filter(campaigns)
-            .filter(|node| Some(node.term) == term)
+            .filter(|node| Some(stage(node)) == furthest)
             .collect()
     }
 
-    /// The last client write up to a node's commitIndex.
-    fn last_committed_write(self, node: &'a NodeView) -> Option<&'a EntryView> {
-        self.writes(node).rfind(|entry| entry.index <= node.commit)
+    /// A new leader's commitIndex lags, so this also asks what the other nodes know.
+    fn is_committed(self, node: &NodeView, entry: &EntryView) -> bool {
+        entry.index <= node.commit || self.committed.contains(entry)
     }
 
-    /// The last client write beyond a node's commitIndex.
+    fn last_committed_write(self, node: &'a NodeView) -> Option<&'a EntryView> {
+        self.writes(node)
+            .rfind(|entry| self.is_committed(node, entry))
+    }
+
     fn last_pending_write(self, node: &'a NodeView) -> Option<&'a EntryView> {
-        self.writes(node).rfind(|entry| entry.index > node.commit)
+        self.writes(node)
+            .next_back()
+            .filter(|entry| !self.is_committed(node, entry))
     }
 
     /// The client writes in a node's log. Yields nothing for a real cluster, whose entries change
@@ -170,62 +266,59 @@ impl<'a> Situation<'a> {
     }
 
     /// For example "S5 is down. S4 is frozen."
-    fn down_nodes_sentence(self) -> String {
+    fn down_nodes(self) -> Vec<Claim> {
         let is_frozen = |id: &u64| condition(self.view, *id) == NodeCondition::Frozen;
         let (frozen, crashed): (Vec<u64>, Vec<u64>) = self.down().into_iter().partition(is_frozen);
-        let crashed = match crashed.len() {
-            0 => String::new(),
-            count => t!("headline.down", nodes = node_list(&crashed), count),
-        };
-        let frozen = match frozen.len() {
-            0 => String::new(),
-            count => t!("headline.frozen", nodes = node_list(&frozen), count),
-        };
-        sentences([crashed, frozen])
+        let crashed = about(crashed, |nodes| Claim::Down { nodes });
+        let frozen = about(frozen, |nodes| Claim::Frozen { nodes });
+        crashed.into_iter().chain(frozen).collect()
     }
 
-    /// The title and detail when no node leads: no quorum, an election, or a wait for a timeout.
-    fn without_leader(self) -> (String, String) {
+    /// No node leads: there is no quorum, an election, or a wait for a timeout.
+    fn without_leader(self) -> Description {
         // A node whose state is unknown may be the leader.
         let mut cards = self.view.nodes.iter();
         let has_unknown_node = cards.any(|card| card.condition == NodeCondition::Unknown);
         if has_unknown_node || self.view.nodes.is_empty() {
-            return (
-                t!("bar.leader-unknown").to_string(),
-                self.down_nodes_sentence(),
-            );
+            return (Claim::LeaderUnknown, self.down_nodes());
         }
-        let could_win = |node: &NodeView| !node.voters.is_empty() && self.has_quorum(node);
-        if !self.running().any(could_win) && !self.voters_unknown() {
-            let title = if self.view.cuts.is_empty() {
-                t!("headline.too_few")
+        if !self.running().any(|node| self.has_quorum(node)) && !self.voters_unknown() {
+            let has_enough_nodes = |node| is_quorum(node, |id| self.may_run(id));
+            let title = if self.running().any(has_enough_nodes) {
+                Claim::NoSideHasMajority
             } else {
-                t!("headline.no_side")
+                Claim::TooFewRunning
             };
-            return (title.to_string(), t!("headline.stalled").to_string());
+            return (
+                title,
+                Vec::from_iter(self.keeps_rules().then_some(Claim::NothingCommits)),
+            );
         }
         let candidates = self.candidates();
         if let Some(first) = candidates.first() {
-            let ids = Vec::from_iter(candidates.iter().map(|node| node.id));
-            let nodes = node_list(&ids);
-            let count = ids.len();
+            let nodes = ids(candidates.iter().copied());
             let title = match first.role {
-                Role::PreCandidate => t!("headline.pre_vote", nodes, count),
-                _ => t!("headline.election", nodes, count, term = first.term),
+                Role::PreCandidate => Claim::PreVote { nodes },
+                _ => Claim::Election {
+                    nodes,
+                    term: first.term,
+                },
             };
-            return (title, votes_needed(first));
+            let size = self
+                .quorum_size(first)
+                .filter(|_| first.voters.contains(&first.id));
+            let needed = size.map(|(needed, all)| Claim::VotesNeeded { needed, all });
+            return (title, Vec::from_iter(needed));
         }
         // No election has started yet. Mention the previous leader if it has failed.
         let newest = self.running().max_by_key(|node| node.term);
-        let title = match newest
-            .and_then(|node| node.leader)
-            .map(|id| (id, condition(self.view, id)))
-        {
-            Some((node, NodeCondition::Crashed)) => t!("headline.leader_crashed", node),
-            Some((node, NodeCondition::Frozen)) => t!("headline.leader_frozen", node),
-            _ => t!("bar.no-leader").to_string(),
+        let previous = newest.and_then(|node| node.leader);
+        let title = match previous.map(|id| (id, condition(self.view, id))) {
+            Some((node, NodeCondition::Crashed)) => Claim::LeaderCrashed { node },
+            Some((node, NodeCondition::Frozen)) => Claim::LeaderFrozen { node },
+            _ => Claim::NoLeader,
         };
-        (title, t!("headline.timers").to_string())
+        (title, vec![Claim::TimersRun])
     }
 
     /// Whether nodes are running, but none has reported a configuration.
@@ -233,205 +326,237 @@ impl<'a> Situation<'a> {
         self.running().next().is_some() && self.running().all(|node| node.voters.is_empty())
     }
 
-    /// A write that the leader is about to overwrite on a node that it can reach. Always `None` for
-    /// a real cluster, whose entries change too fast to name.
-    fn conflicting_write(self, leader: &'a NodeView) -> Option<EntryView> {
-        let committed = CommittedLog::of(self.view);
-        let is_connected =
-            |id: u64| !self.is_live && self.connected(leader).any(|node| node.id == id);
-        let cards = self.view.nodes.iter().filter(|card| is_connected(card.id));
-        let mut entries =
-            cards.flat_map(|card| committed.statuses(card, &DisplayOptions::default()));
-        let conflicting = entries
-            .find(|(entry, status)| *status == Status::Conflicting && entry::is_write(entry));
-        conflicting.map(|(entry, _)| entry.clone())
+    /// A write that the leader is about to overwrite on a follower, with that follower and the
+    /// first index at which their logs differ.
+    fn conflict(self, leader: &'a NodeView) -> Option<(u64, u64, &'a EntryView)> {
+        let is_peer = |node: &&NodeView| leader.peers.iter().any(|peer| peer.id == node.id);
+        let mut followers = self.connected(leader).filter(is_peer);
+        let conflict = followers.find_map(|node| {
+            let index = self.committed.first_conflict(node)?;
+            let mut own = leader.log.entries.iter();
+            own.find(|entry| entry.index == index && self.committed.contains(entry))?;
+            let write = self.writes(node).find(|entry| entry.index >= index)?;
+            Some((node.id, index, write))
+        });
+        conflict.filter(|_| self.can_commit(leader))
     }
 
     /// Describes a step-down and the overwrite that follows it.
-    fn repairing(self, leader: &'a NodeView, repair: &Repair) -> Option<(String, String)> {
+    fn repairing(self, leader: &'a NodeView, repair: &Repair) -> Option<Description> {
         let node = leader.id;
         let term = leader.term;
+        let deposed = repair.deposed.filter(|old| *old != node);
         // Before the overwrite: a connected node still has a conflicting write.
-        if let Some(conflicting) = self.conflicting_write(leader) {
-            let entry = entry::label(&conflicting);
-            let index = conflicting.index;
-            let title = match repair.deposed {
-                Some(node) => t!("headline.deposed_entry", node, entry),
-                None => t!("headline.will_overwrite", node, term, entry),
-            };
-            return Some((title, t!("headline.conflict", node, term, index)));
-        }
-        // After the overwrite: nodes have truncated an uncommitted write.
-        let lost = self.view.lost.as_ref().filter(|lost| !lost.committed);
-        if let Some(lost) = lost.filter(|_| !repair.truncated.is_empty()) {
-            let nodes = node_list(&repair.truncated);
-            let count = repair.truncated.len();
-            let entry = entry::label(&lost.entry);
-            let title = t!("headline.overwritten", nodes, count, entry, node);
-            return Some((
-                title,
-                sentences([
-                    t!("headline.never_committed", entry),
-                    self.down_nodes_sentence(),
-                ]),
-            ));
-        }
-        // No write was lost, so report only the step-down.
-        let old = repair.deposed.filter(|old| *old != node)?;
-        Some((
-            t!("headline.deposed", old, node, term),
-            self.down_nodes_sentence(),
-        ))
-    }
-
-    /// Names the nodes that a leader cannot reach, or else those that have yet to learn of a commit.
-    fn lagging_nodes(self, leader: &'a NodeView) -> String {
-        let cut_off = self
-            .running()
-            .filter(|node| !self.is_open(leader.id, node.id));
-        let cut_off = Vec::from_iter(cut_off.map(|node| node.id));
-        if !cut_off.is_empty() {
-            return t!(
-                "headline.cut_off",
-                nodes = node_list(&cut_off),
-                count = cut_off.len()
-            );
-        }
-        let last_write_index = self
-            .last_committed_write(leader)
-            .map_or(0, |write| write.index);
-        let is_member = |id: u64| leader.peers.iter().any(|peer| peer.id == id);
-        let behind = self
-            .running()
-            .filter(|node| node.commit < last_write_index && is_member(node.id));
-        match &Vec::from_iter(behind.map(|node| node.id))[..] {
-            [] => String::new(),
-            behind => t!(
-                "headline.behind",
-                nodes = node_list(behind),
-                count = behind.len()
-            ),
-        }
-    }
-
-    /// The title and detail when the only leader has a quorum, including any write in progress.
-    fn healthy(self, leader: &'a NodeView) -> (String, String) {
-        let node = leader.id;
-        let term = leader.term;
-        let Some(pending) = self.last_pending_write(leader) else {
-            let title = match self.last_committed_write(leader) {
-                _ if self.is_committing_no_op(leader) => {
-                    t!("headline.committing_no_op", node, term)
-                }
-                Some(write) => t!(
-                    "headline.committed",
-                    node,
-                    term,
-                    entry = entry::label(write)
-                ),
-                None => t!("bar.leader", id = node, term),
-            };
-            return (
-                title,
-                sentences([self.down_nodes_sentence(), self.lagging_nodes(leader)]),
-            );
-        };
-        // A write is being replicated. Count its copies on voters, since no others help to commit it.
-        let has_entry = |node: &&NodeView| {
-            node.log
-                .entries
-                .iter()
-                .any(|entry| (entry.index, entry.term) == (pending.index, pending.term))
-        };
-        let count = self
-            .view
-            .nodes
-            .iter()
-            .filter_map(|card| card.view.as_ref())
-            .filter(|node| leader.voters.contains(&node.id))
-            .filter(has_entry)
-            .count();
-        let all = leader.voters.len();
-        let needed = leader.voters.len() / 2 + 1;
-        let detail = if pending.term < term {
-            t!("headline.earlier_term", entry = entry::label(pending), term)
-        } else if count < needed {
-            t!("headline.copies", count, all, needed)
-        } else {
-            t!("headline.awaiting_acks", count, all, node)
-        };
-        (
-            t!(
-                "headline.replicating",
+        if let Some((holder, index, write)) = self.conflict(leader) {
+            let entry = write.clone();
+            let title = Claim::WillOverwrite {
                 node,
                 term,
-                entry = entry::label(pending)
-            ),
-            detail,
-        )
+                entry,
+                holder,
+                deposed,
+            };
+            return Some((
+                title,
+                vec![Claim::LogsDiffer {
+                    node,
+                    term,
+                    holder,
+                    index,
+                }],
+            ));
+        }
+        // After the overwrite: nodes have truncated an uncommitted write for this leader.
+        let lost = self
+            .view
+            .lost
+            .as_ref()
+            .filter(|lost| !lost.committed && self.keeps_rules());
+        if let Some(entry) = lost.map(|lost| lost.entry.clone()) {
+            let truncations = repair
+                .truncations
+                .iter()
+                .filter(|view| view.event.term.0 == term);
+            let nodes = entry::deleted_by(&entry, truncations);
+            if !nodes.is_empty() {
+                let mut details = vec![Claim::NeverCommitted {
+                    entry: entry.clone(),
+                }];
+                details.extend(self.down_nodes());
+                return Some((Claim::Replaced { nodes, entry, node }, details));
+            }
+        }
+        // No write was lost, so report only the step-down.
+        let old = deposed?;
+        Some((Claim::Deposed { old, node, term }, self.down_nodes()))
     }
 
-    /// The title and detail when the only leader cannot reach a majority.
-    fn without_quorum(self, leader: &'a NodeView) -> (String, String) {
-        let node = leader.id;
-        let count = self.reachable_count(leader, &leader.voters);
-        let all = leader.voters.len();
-        let needed = all / 2 + 1;
-        let detail = match count {
-            0 | 1 => t!("headline.alone", node, all, needed),
-            _ => t!("headline.reaches", node, others = count - 1, all, needed),
+    /// Names the running nodes whose link to the leader is broken.
+    fn broken_links(self, leader: u64) -> Vec<Claim> {
+        let with_directions = |count: usize| {
+            ids(self.running().filter(|node| {
+                let directions = [self.passes(leader, node.id), self.passes(node.id, leader)];
+                directions.iter().filter(|passes| **passes).count() == count
+            }))
         };
-        if let Some(candidate) = self.candidates().first() {
+        let cut_off = about(with_directions(0), |nodes| Claim::CutOff { leader, nodes });
+        let one_way = about(with_directions(1), |nodes| Claim::OneWay { leader, nodes });
+        cut_off.into_iter().chain(one_way).collect()
+    }
+
+    /// The only leader has a quorum, and may be replicating a write.
+    fn healthy(self, leader: &'a NodeView) -> Description {
+        let node = leader.id;
+        let term = leader.term;
+        // Once its index is committed, a write is either committed or doomed.
+        let pending = self.last_pending_write(leader);
+        if let Some(write) = pending.filter(|write| write.index > self.view.committed) {
+            let entry = write.clone();
+            let progress = self.replication_progress(leader, write);
             return (
-                t!("headline.challenged", node, candidate = candidate.id),
-                detail,
+                Claim::Replicating { node, term, entry },
+                Vec::from_iter(progress),
             );
         }
-        let title = match self.last_pending_write(leader) {
-            Some(write) => t!("headline.stuck_entry", node, entry = entry::label(write)),
-            None => t!("headline.stuck", node),
+        let mut details = self.down_nodes();
+        let broken_links = self.broken_links(node);
+        let title = match self.last_committed_write(leader) {
+            _ if self.is_committing_no_op(leader) => Claim::CommittingNoOp { node, term },
+            Some(write) => {
+                let index = write.index;
+                let is_unaware = |other: &&NodeView| {
+                    other.commit < index && leader.peers.iter().any(|peer| peer.id == other.id)
+                };
+                let unaware = ids(self.running().filter(is_unaware));
+                if broken_links.is_empty() {
+                    details.extend(about(unaware, |nodes| Claim::Unaware { nodes, index }));
+                }
+                Claim::Committed {
+                    node,
+                    term,
+                    entry: write.clone(),
+                }
+            }
+            None => Claim::Leads { node, term },
         };
-        (title, detail)
+        details.extend(broken_links);
+        (title, details)
     }
 
-    /// The title and detail when several nodes consider themselves leader.
-    fn two_leaders(self, newest: &'a NodeView, older: &NodeView) -> (String, String) {
+    /// Counts a pending write's copies on voters, since no others help to commit it.
+    fn replication_progress(self, leader: &'a NodeView, write: &EntryView) -> Option<Claim> {
+        let node = leader.id;
+        let entry = write.clone();
+        if write.term < leader.term && self.keeps_rules() {
+            return Some(Claim::EarlierTerm {
+                entry,
+                term: leader.term,
+            });
+        }
+        // A joint configuration needs two majorities, which one count cannot describe.
+        if !leader.outgoing.is_empty() {
+            return None;
+        }
+        let voters = leader.voters.iter().filter_map(|id| self.node(*id));
+        let count = voters
+            .filter(|voter| voter.log.entries.contains(write))
+            .count();
+        let all = leader.voters.len();
+        Some(if count > all / 2 && self.can_commit(leader) {
+            Claim::AwaitingAcks {
+                node,
+                entry,
+                count,
+                all,
+            }
+        } else {
+            let copies = Copies::new(count, all, self.keeps_rules());
+            Claim::Copies {
+                node,
+                entry,
+                copies,
+            }
+        })
+    }
+
+    /// The only leader cannot exchange messages with a majority.
+    fn without_quorum(self, leader: &'a NodeView) -> Description {
+        let node = leader.id;
+        let cards = self.view.nodes.iter().map(|card| card.id);
+        let reached = Vec::from_iter(
+            cards.filter(|id| *id != node && self.may_run(*id) && self.passes(node, *id)),
+        );
+        let others = reached.iter().filter(|id| self.passes(**id, node)).count();
+        let mut details = Vec::new();
+        // Nodes that do not vote would make the counts look like a majority.
+        if reached
+            .iter()
+            .chain([&node])
+            .all(|id| leader.voters.contains(id))
+        {
+            details.push(if others < reached.len() {
+                Claim::Unanswered { node, others }
+            } else {
+                Claim::Reaches { node, others }
+            });
+        }
+        let size = self.quorum_size(leader);
+        details.extend(size.map(|(needed, all)| Claim::CommitNeeds { node, needed, all }));
+        let is_cut_off = |candidate: &&NodeView| !self.is_open(node, candidate.id);
+        let stuck = self
+            .last_pending_write(leader)
+            .filter(|write| self.cannot_commit(leader, write.index));
+        let title = match (self.candidates().into_iter().find(is_cut_off), stuck) {
+            (Some(candidate), _) => Claim::Challenged {
+                node,
+                candidate: candidate.id,
+            },
+            (None, Some(write)) => Claim::CannotCommit {
+                node,
+                entry: write.clone(),
+            },
+            (None, None) => Claim::NoMajority { node },
+        };
+        (title, details)
+    }
+
+    /// Several nodes consider themselves leader.
+    fn several_leaders(self, newest: &'a NodeView, older: &NodeView) -> Description {
         let node = newest.id;
         let term = newest.term;
         if older.term == term {
             return (
-                t!("headline.same_term", node, other = older.id, term),
-                String::new(),
+                Claim::SameTerm {
+                    node,
+                    other: older.id,
+                    term,
+                },
+                Vec::new(),
             );
         }
-        let count = match nodes::leaders(self.view).len() {
-            2 => t!("headline.two").to_string(),
-            more => more.to_string(),
-        };
-        let title = if self.has_quorum(newest) {
-            t!("headline.two_leaders", count, node)
+        let leaders = self.leaders();
+        let count = leaders.len();
+        let is_stuck = |leader: &NodeView| self.cannot_commit(leader, leader.commit + 1);
+        let are_older_stuck = leaders[1..].iter().all(|leader| is_stuck(leader));
+        let title = if are_older_stuck && self.can_commit(newest) {
+            Claim::OnlyOneCommits { count, node }
+        } else if are_older_stuck && is_stuck(newest) {
+            Claim::NoneCommits { count }
         } else {
-            t!("headline.two_stuck", count)
+            Claim::Leaders { count, node }
         };
-        let committed_write = self
+        let own_write = self
             .last_committed_write(newest)
             .filter(|write| write.term == term);
-        let progress = committed_write
-            .map(|write| t!("headline.has_committed", node, entry = entry::label(write)));
-        let stale = t!("headline.stale", node = older.id, term = older.term);
-        (title, sentences([progress.unwrap_or_default(), stale]))
-    }
-}
-
-/// Joins the sentences that are not empty.
-fn sentences(parts: [String; 2]) -> String {
-    parts.join(" ").trim().to_string()
-}
-
-fn votes_needed(candidate: &NodeView) -> String {
-    match (candidate.votes_needed, candidate.voters.len()) {
-        (0, _) => String::new(),
-        (needed, all) => t!("headline.votes_needed", needed, all),
+        let progress = own_write.map(|write| Claim::HasCommitted {
+            node,
+            entry: write.clone(),
+        });
+        let stale = Claim::Stale {
+            node: older.id,
+            term: older.term,
+        };
+        (title, progress.into_iter().chain([stale]).collect())
     }
 }
 
@@ -479,12 +604,17 @@ mod tests {
             nodes: (1..=5).map(card).collect(),
             ..ClusterView::default()
         };
-        let situation = Situation {
-            view: &view,
-            is_live: false,
-        };
-        let (_, detail) = situation.healthy(view.nodes[0].view.as_ref().unwrap());
-        assert_eq!(detail, "So far 1 of 3 nodes has it; 2 are needed.");
+        let headline = Headline::of(
+            &view,
+            false,
+            Foresight::Safety,
+            &Repair::default(),
+            Tried::default(),
+        );
+        assert_eq!(
+            headline.detail(),
+            "So far 1 of 3 nodes has it; 2 are needed."
+        );
     }
 
     /// Isolates the leader, writes to it and heals the network, and checks the title at each stage.
@@ -502,13 +632,14 @@ mod tests {
             Headline::of(
                 &history.view(history.now()),
                 is_live,
+                Foresight::of(history.world()),
                 &repair,
                 Tried::default(),
             )
         };
         // Steps the simulation until the title contains the expected text.
         let play_until = |history: &mut History, text: &str| {
-            while !headline(history).title.contains(text) {
+            while !headline(history).title.text().contains(text) {
                 assert!(
                     history.forward() && history.position() < 5_000,
                     "never: {text}"
@@ -539,7 +670,7 @@ mod tests {
         );
         play_until(&mut history, "Two leaders, but only");
         assert_eq!(
-            headline(&history).advice,
+            headline(&history).advice.unwrap().text(),
             "Press Heal to see what happens to x=2."
         );
         // After healing, the old leader steps down and loses its uncommitted write.

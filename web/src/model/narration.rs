@@ -1,25 +1,30 @@
 //! One sentence for each meaningful event, in the reader's language.
 //!
-//! Sentences come from four sources: trace events, faults, client requests and their results. Entries
+//! Each sentence is a typed [`Claim`], which `claim_tests` checks against the simulator. Claims come
+//! from trace events, faults, client requests, their results and the simulator's observations. Entries
 //! are named by their label (`x=1`) where it is known. Consecutive events that differ only in their
 //! node, such as three followers storing one entry, share a sentence.
 
+mod claim;
+mod deviation;
 mod entries;
 
-use crate::base::text::{sentence, t};
-use crate::model::display::truncate;
+pub use claim::{Claim, Entries, NamedEntry};
+pub use deviation::Deviation;
+
+use crate::base::text::t;
+use crate::model::entry::Copies;
 use crate::model::fired_rules::{self, RuleHighlight};
-use entries::Label;
-use raftwerk_core::LogId;
-use raftwerk_core::trace::{Cause, CommitReason, Event, FollowerReason, IgnoreReason, Kind, Role};
-use raftwerk_sim::{Action as SimAction, Op, TimelineMarker};
-use raftwerk_wire::explain::explain;
-use raftwerk_wire::view::{ClusterView, EntryView, EventView, OperationView};
-use std::collections::{BTreeMap, BTreeSet};
+use raftwerk_core::trace::{
+    Cause, CommitReason, Event, FollowerReason, IgnoreReason, Kind, ReadProof, Role,
+};
+use raftwerk_sim::{Action as SimAction, History, Observation, Observed, Setup, TimelineMarker};
+use raftwerk_wire::view::{ClientView, ClusterView, EntryView, EventView, NodeView, OperationView};
+use std::collections::BTreeSet;
 
 const MAX_LINES: usize = 40;
-/// Longer results are truncated. The Clients tab shows them in full.
-const MAX_RESULT_CHARS: usize = 80;
+/// The simulator's observations that cover a full feed.
+const MAX_OBSERVATIONS: usize = 400;
 
 /// One sentence of the feed.
 #[derive(Clone, Debug, PartialEq)]
@@ -44,12 +49,35 @@ pub struct Sources<'a> {
     pub is_sampled: bool,
     /// Faults and client requests.
     pub actions: &'a [TimelineMarker],
-    /// Recent writes, including those that no log contains any more.
-    pub writes: &'a [EntryView],
+    /// What a simulated run knows beyond its events.
+    pub simulation: Option<Simulation<'a>>,
     /// Which events get a sentence.
     pub is_notable: &'a dyn Fn(&EventView) -> bool,
     /// The position of the last event at or before a time.
     pub position_at: &'a dyn Fn(u64) -> u64,
+}
+
+/// Real nodes report none of this, so their feed has no redirects, lost entries or copy counts.
+pub struct Simulation<'a> {
+    pub setup: &'a Setup,
+    /// Recent writes, including those that no log contains any more.
+    pub writes: Vec<EntryView>,
+    pub observations: Vec<Observation>,
+    /// Whether to point out where a broken rule takes effect. That would give a challenge away.
+    pub shows_deviations: bool,
+}
+
+impl Simulation<'_> {
+    /// `None` unless the run is that of a single Raft group.
+    #[must_use]
+    pub fn of<S: raftwerk_sim::Simulation>(history: &History<S>) -> Option<Simulation<'_>> {
+        Some(Simulation {
+            setup: history.world().as_world()?.main().setup(),
+            writes: history.recent_writes(),
+            observations: history.recent_observations(MAX_OBSERVATIONS),
+            shows_deviations: true,
+        })
+    }
 }
 
 /// Whether a simulated event gets a sentence. Step and Back stop at these.
@@ -64,29 +92,92 @@ pub fn is_narrated(kind: &Kind) -> bool {
     }
 }
 
+/// A claim, and the moment of the run at which it holds.
+pub struct Statement {
+    pub position: u64,
+    pub time: u64,
+    pub claim: Claim,
+    /// The trace event behind it, as an index into [`Sources::events`].
+    event_index: Option<usize>,
+}
+
 /// The latest sentences, newest first.
 #[must_use]
 pub fn narrate(sources: &Sources) -> Vec<Line> {
+    let is_used = |client: &&ClientView| client.current.is_some() || !client.done.is_empty();
+    let mut used = sources.view.clients.iter().filter(is_used);
+    let has_one_client = used.all(|client| client.id == 1);
+    let events = sources.events;
+    let line = |statement: Statement| Line {
+        position: statement.position,
+        time: statement.time,
+        text: statement.claim.text(has_one_client),
+        event: statement.event_index.map(|index| events[index].clone()),
+        rule: statement
+            .event_index
+            .and_then(|index| fired_rules::rule_of(&events[index], &events[..index])),
+        is_fault: statement.claim.is_fault(),
+    };
+    statements(sources).into_iter().map(line).collect()
+}
+
+/// The claims behind [`narrate`], newest first.
+#[must_use]
+pub fn statements(sources: &Sources) -> Vec<Statement> {
     let narrator = Narrator::new(sources);
-    // Collect actions, events and results, each with its position in the run.
-    let mut items = Vec::new();
-    items.extend(
-        sources
-            .actions
-            .iter()
-            .map(|action| (action.position, Item::Action(action))),
-    );
-    let events = sources
-        .events
-        .iter()
-        .enumerate()
-        .filter(|(index, _)| narrator.has_own_sentence(*index));
-    items.extend(events.map(|(index, event)| (event.step, Item::Event(index))));
+    // Collect the items with their positions in the run. Within a position, they keep this order.
+    let actions = sources.actions.iter();
+    let mut items = Vec::from_iter(actions.map(|action| (action.position, Item::Action(action))));
+    for (index, event) in sources.events.iter().enumerate() {
+        if narrator.has_own_sentence(index) {
+            items.push((event.step, Item::Event(index)));
+        }
+        let deviation = narrator.deviation(index);
+        items.extend(deviation.map(|found| {
+            (
+                event.step,
+                Item::Claim(event.event.at.0, Claim::Deviation(found)),
+            )
+        }));
+    }
+    for seen in narrator.observations {
+        let node = seen.node;
+        let claim = match seen.kind {
+            Observed::Redirected { client, to } => Claim::Redirected { client, node, to },
+            Observed::LostEntries(_) => Claim::Lost {
+                node,
+                entries: Entries::of(seen.kind.lost_entries()),
+            },
+            Observed::Finished { .. } | Observed::Copies { .. } => continue,
+        };
+        items.push((seen.position, Item::Claim(seen.time, claim)));
+        let deviation = narrator.lost_acknowledged_entry(seen);
+        items.extend(deviation.map(|found| {
+            (
+                seen.position,
+                Item::Claim(seen.time, Claim::Deviation(found)),
+            )
+        }));
+    }
     for client in &sources.view.clients {
-        let results = client.done.iter().filter_map(|op| Some((op, op.ended?)));
-        items.extend(
-            results.map(|(op, ended)| ((sources.position_at)(ended), Item::Result(client.id, op))),
-        );
+        // Several events can share a time, so only the simulator's observations give an exact position.
+        let finished = Observed::Finished { client: client.id };
+        let mut ends = narrator
+            .observations
+            .iter()
+            .rev()
+            .filter(|seen| seen.kind == finished);
+        for (op, ended) in client
+            .done
+            .iter()
+            .rev()
+            .filter_map(|op| Some((op, op.ended?)))
+        {
+            let position = ends
+                .next()
+                .map_or_else(|| (sources.position_at)(ended), |seen| seen.position);
+            items.push((position, Item::Result(client.id, op)));
+        }
     }
     // `events` holds only recent events, so an oldest ID above 1 means that earlier ones are
     // missing. An action or result from that period would appear without its events. Drop those
@@ -119,7 +210,7 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
         .chunk_by(is_same)
         .rev()
         .take(MAX_LINES)
-        .map(|group| narrator.line(group))
+        .map(|group| narrator.statement(group))
         .collect()
 }
 
@@ -137,13 +228,14 @@ fn join(mut names: Vec<String>) -> String {
 }
 
 /// What one line of the feed describes.
-#[derive(Clone, Copy)]
 enum Item<'a> {
     Action(&'a TimelineMarker),
     /// An index into [`Sources::events`].
     Event(usize),
     /// A client's ID and its finished operation.
     Result(u64, &'a OperationView),
+    /// A claim with its time.
+    Claim(u64, Claim),
 }
 
 fn is_follower_commit(kind: &Kind) -> bool {
@@ -176,7 +268,13 @@ fn shares_sentence(a: &Event, b: &Event) -> bool {
                 ..
             },
         ) => to == other,
-        (Kind::Ignored { .. }, Kind::Ignored { .. }) => a.kind == b.kind,
+        (
+            Kind::Ignored {
+                reason: IgnoreReason::StaleTerm { .. },
+                ..
+            },
+            Kind::Ignored { .. },
+        ) => a.kind == b.kind,
         (Committed { to, .. }, Committed { to: other, .. }) => {
             to == other && is_follower_commit(&a.kind) && is_follower_commit(&b.kind)
         }
@@ -185,31 +283,56 @@ fn shares_sentence(a: &Event, b: &Event) -> bool {
     is_same_fact && a.term == b.term && a.node != b.node
 }
 
-/// Turns items into sentences. An `event_index` is an index into [`Sources::events`].
+/// Turns items into claims. An `event_index` is an index into [`Sources::events`].
 struct Narrator<'a> {
     sources: &'a Sources<'a>,
-    /// Every entry whose label is known, by index and term.
-    labels: BTreeMap<(u64, u64), Label<'a>>,
+    observations: &'a [Observation],
+    /// The name of the broken rule, if any.
+    broken_rule: Option<&'static str>,
+    /// The entries that are known from the events and observations, and may be in no log.
+    seen_entries: Vec<EntryView>,
 }
 
 impl<'a> Narrator<'a> {
     fn new(sources: &'a Sources<'a>) -> Narrator<'a> {
-        let logs = sources
-            .view
-            .nodes
+        let simulation = sources.simulation.as_ref();
+        let observations = simulation.map_or(&[][..], |run| &run.observations);
+        let no_ops = sources
+            .events
             .iter()
-            .filter_map(|card| card.view.as_ref());
-        let entries = logs
-            .flat_map(|node| &node.log.entries)
-            .chain(sources.writes);
-        let mut labels =
-            BTreeMap::from_iter(entries.map(|entry| ((entry.index, entry.term), Label::of(entry))));
-        for view in sources.events {
-            if let Kind::AppendedNoop { id } = view.event.kind {
-                labels.insert(index_and_term(id), Label::NoOp);
-            }
+            .filter_map(|view| match view.event.kind {
+                Kind::AppendedNoop { id } => Some(EntryView {
+                    index: id.index.0,
+                    term: id.term.0,
+                    kind: "noop".to_string(),
+                    ..EntryView::default()
+                }),
+                _ => None,
+            });
+        let lost = observations
+            .iter()
+            .flat_map(|seen| seen.kind.lost_entries());
+        Narrator {
+            sources,
+            observations,
+            broken_rule: simulation.and_then(|run| run.setup.mutant_name()),
+            seen_entries: no_ops.chain(lost).collect(),
         }
-        Narrator { sources, labels }
+    }
+
+    /// A node as it is now.
+    fn node(&self, id: u64) -> Option<&'a NodeView> {
+        let mut cards = self.sources.view.nodes.iter();
+        cards.find(|card| card.id == id)?.view.as_ref()
+    }
+
+    /// Whether the user fired the election timer, so that the time it had run means nothing.
+    fn is_forced_timeout(&self, event_index: usize) -> bool {
+        let step = self.sources.events[event_index].step;
+        let mut actions = self.sources.actions.iter();
+        actions.any(|action| {
+            action.position == step && matches!(action.action, Some(SimAction::TimeOut(_)))
+        })
     }
 
     /// The siblings of an event: all events of the same simulation step on the same
@@ -241,115 +364,89 @@ impl<'a> Narrator<'a> {
                     )
             )
         };
-        (self.sources.is_notable)(event) && !self.sibling_events(event_index).any(is_covered)
+        let is_timeout = matches!(event.event.kind, Kind::ElectionTimedOut { .. });
+        (self.sources.is_notable)(event)
+            && !self.sibling_events(event_index).any(is_covered)
+            && !(is_timeout && self.is_forced_timeout(event_index))
     }
 
-    /// Builds the feed line for a non-empty group of items that share a sentence. Each item comes
-    /// with its position in the run.
-    fn line(&self, group: &[(u64, Item)]) -> Line {
-        let (position, last) = group[group.len() - 1];
-        let line = |time: u64, text: String| Line {
-            position,
-            time,
-            text,
-            event: None,
-            rule: None,
-            is_fault: false,
-        };
-        match last {
-            Item::Action(action) => Line {
-                is_fault: !matches!(action.action, Some(SimAction::Request { .. })),
-                ..line(action.time, self.action(action))
-            },
+    /// The statement for a non-empty group of items that share a sentence. Each item comes with its
+    /// position in the run.
+    fn statement(&self, group: &[(u64, Item)]) -> Statement {
+        let (position, last) = &group[group.len() - 1];
+        let events = self.sources.events;
+        let (time, claim, event_index) = match last {
+            Item::Action(action) => (action.time, self.action(action), None),
             Item::Result(client, op) => {
-                line(op.ended.unwrap_or(op.started), self.result(client, op))
+                let claim = Claim::Result {
+                    client: *client,
+                    op: Box::new(OperationView::clone(op)),
+                };
+                (op.ended.unwrap_or(op.started), claim, None)
             }
-            Item::Event(event_index) => {
-                let events = self.sources.events;
+            Item::Claim(time, claim) => (*time, claim.clone(), None),
+            Item::Event(index) => {
                 let node = |(_, item): &(u64, Item)| match item {
-                    Item::Event(event_index) => Some(events[*event_index].event.node.0),
+                    Item::Event(index) => Some(events[*index].event.node.0),
                     _ => None,
                 };
                 let nodes = Vec::from_iter(BTreeSet::from_iter(group.iter().filter_map(node)));
-                let text = self
-                    .event(event_index, &nodes)
-                    .unwrap_or_else(|| explain(&events[event_index].event).what);
-                Line {
-                    event: Some(events[event_index].clone()),
-                    rule: fired_rules::rule_of(&events[event_index], &events[..event_index]),
-                    ..line(events[event_index].event.at.0, text)
-                }
+                let event = &events[*index].event;
+                let claim = self
+                    .event(*index, nodes)
+                    .unwrap_or_else(|| Claim::Traced(Box::new(event.clone())));
+                // "Why?" would justify these with the rule that is broken.
+                let has_reason =
+                    !matches!(claim, Claim::ReadIndex { .. } | Claim::Truncated { .. });
+                (event.at.0, claim, has_reason.then_some(*index))
             }
+        };
+        Statement {
+            position: *position,
+            time,
+            claim,
+            event_index,
         }
     }
 
-    /// A client's display name. It omits the number if only the first client has been used.
-    fn client(&self, id: u64) -> String {
-        let mut others = self
-            .sources
-            .view
-            .clients
-            .iter()
-            .filter(|client| client.id != 1);
-        if id == 1 && others.all(|client| client.current.is_none() && client.done.is_empty()) {
-            t!("narration.the_client").to_string()
-        } else {
-            format!("{} {id}", t!("client.name"))
-        }
-    }
-
-    /// The sentence for a client request or an injected fault.
-    fn action(&self, action: &TimelineMarker) -> String {
+    /// The claim for a client request or an injected fault.
+    fn action(&self, action: &TimelineMarker) -> Claim {
         match &action.action {
-            Some(SimAction::Request { client, node, op }) => {
-                let client = self.client(*client);
-                let label = op.label();
-                match op {
-                    Op::Get { .. } => t!("narration.read_request", client, label, node),
-                    _ => t!("narration.write_request", client, label, node),
-                }
-            }
+            Some(SimAction::Request { client, node, op }) => Claim::Request {
+                client: *client,
+                node: *node,
+                op: op.clone(),
+            },
             Some(SimAction::Partition(groups)) => {
-                // Nodes that no group lists form one more side.
-                let listed = groups.concat();
+                // Nodes that no group lists form one more side, unless they joined afterward.
+                let mut listed = groups.concat();
+                let later = self
+                    .sources
+                    .actions
+                    .iter()
+                    .filter(|other| other.position > action.position);
+                listed.extend(later.filter_map(|other| match other.action {
+                    Some(SimAction::Join(node)) => Some(node),
+                    _ => None,
+                }));
                 let all = self.sources.view.nodes.iter().map(|card| card.id);
-                let rest = Vec::from_iter(all.filter(|id| !listed.contains(id)));
-                let sides = groups.iter().chain([&rest]).filter(|side| !side.is_empty());
-                match &Vec::from_iter(sides.map(|side| node_list(side)))[..] {
-                    [first, second] => t!("narration.partition", first, second),
-                    sides => t!("narration.shatter", count = sides.len()),
+                let mut sides = groups.clone();
+                sides.push(all.filter(|id| !listed.contains(id)).collect());
+                sides.retain(|side| !side.is_empty());
+                // With a single side, the action only removes the earlier cuts.
+                if sides.len() > 1 {
+                    Claim::Partition { sides }
+                } else {
+                    Claim::Healed
                 }
             }
-            Some(SimAction::Heal) => t!("narration.heal").to_string(),
-            _ => sentence(&action.text),
+            Some(SimAction::Heal) => Claim::Healed,
+            _ => Claim::Fault(action.clone()),
         }
     }
 
-    /// The sentence for a finished operation. Only reads have a `mode`.
-    fn result(&self, client: u64, op: &OperationView) -> String {
-        let client = self.client(client);
-        let label = &op.label;
-        let node = op.node;
-        // Prefer the value that was read to the response's full text.
-        let result = truncate(
-            op.read
-                .as_ref()
-                .or(op.answer.as_ref())
-                .map_or("", String::as_str),
-            MAX_RESULT_CHARS,
-        );
-        let is_read = op.mode.is_some();
-        match (op.outcome.as_deref(), is_read) {
-            (Some("ok"), false) => t!("narration.written", client, label, node),
-            (Some("ok"), true) => t!("narration.read", client, result, node),
-            (Some("unknown"), false) => t!("narration.unknown", client, label),
-            _ => t!("narration.failed", client, label, result),
-        }
-    }
-
-    /// The sentence for an event that `nodes` share. `None` if it has no special wording, in which
-    /// case the caller uses [`explain`].
-    fn event(&self, event_index: usize, nodes: &[u64]) -> Option<String> {
+    /// The claim for an event that `nodes` share. `None` if the event's own explanation serves.
+    fn event(&self, event_index: usize, nodes: Vec<u64>) -> Option<Claim> {
         let Event {
             node,
             term,
@@ -359,8 +456,6 @@ impl<'a> Narrator<'a> {
         } = &self.sources.events[event_index].event;
         let node = node.0;
         let term = term.0;
-        let count = nodes.len();
-        let nodes = node_list(nodes);
         Some(match kind {
             // `Cause::Link` marks a pre-vote that starts before the timeout, because the connection
             // to the leader was lost. Any other pre-vote has no special wording.
@@ -368,99 +463,87 @@ impl<'a> Narrator<'a> {
                 let Cause::Link(leader) = cause else {
                     return None;
                 };
-                t!("narration.early_pre_vote", node, leader)
+                Claim::EarlyPreVote {
+                    node,
+                    leader: leader.0,
+                }
             }
             // The wording names the timeout, so it applies only if the same step reports one.
             Kind::StartedElection { .. } => {
-                let timeout_ms = self
+                let waited = self
                     .sibling_events(event_index)
                     .find_map(|kind| match kind {
-                        Kind::ElectionTimedOut { waited, .. } => Some(waited.0 / 1_000),
+                        Kind::ElectionTimedOut { waited, .. } => Some(waited.0),
                         _ => None,
-                    });
-                t!("narration.election", node, ms = timeout_ms?, term)
+                    })?;
+                let timeout = (!self.is_forced_timeout(event_index)).then_some(waited);
+                Claim::Election {
+                    node,
+                    term,
+                    timeout,
+                }
             }
-            Kind::GrantedVote { to, pre: false, .. } => {
-                t!("narration.vote", nodes, count, to, term)
-            }
+            Kind::GrantedVote { to, pre: false, .. } => Claim::Voted {
+                nodes,
+                to: to.0,
+                term,
+            },
             Kind::MembershipInForce {
                 id,
                 members,
                 rolled_back: false,
-            } if members.is_joint() => {
-                t!("narration.joint", node, index = id.index)
-            }
+            } if members.is_joint() => Claim::Joint {
+                node,
+                index: id.index.0,
+            },
             Kind::BecameLeader { votes } => {
-                let other_voters = Vec::from_iter(
-                    votes
-                        .iter()
-                        .map(|voter| voter.0)
-                        .filter(|voter| *voter != node),
-                );
-                if other_voters.is_empty() {
+                let (own, voters): (Vec<u64>, Vec<u64>) = votes
+                    .iter()
+                    .map(|voter| voter.0)
+                    .partition(|voter| *voter == node);
+                if own.is_empty() || voters.is_empty() {
                     return None;
                 }
-                t!(
-                    "narration.elected",
-                    node,
-                    term,
-                    voters = node_list(&other_voters),
-                    count = other_voters.len()
-                )
+                Claim::Elected { node, term, voters }
             }
             Kind::BecameFollower {
                 was: Role::Leader,
-                reason: FollowerReason::HigherTerm { from, .. },
-            } => {
-                t!("narration.deposed", node, term, from)
-            }
+                reason: FollowerReason::HigherTerm { from, theirs, .. },
+            } => Claim::Deposed {
+                node,
+                term: theirs.0,
+                from: from.0,
+            },
             Kind::Ignored {
                 from,
                 reason: IgnoreReason::StaleTerm { theirs, .. },
-            } => t!(
-                "narration.stale_term",
+            } => Claim::StaleTerm {
                 nodes,
-                count,
-                from,
-                stale = theirs.0,
-                term
-            ),
-            // The leader has appended a client's command.
+                from: from.0,
+                stale: theirs.0,
+                term,
+            },
             Kind::AppendedCommand { id, .. } => {
-                let entry = self.label(id.index.0, id.term.0);
-                let index = id.index;
-                if self.is_retry(event_index, *id) {
-                    t!("narration.retried", node, entry, index)
-                } else {
-                    t!("narration.appended", node, entry, index)
+                let entry = self.entry_at(event_index, id.index.0);
+                let is_repeated = self.is_repeated(event_index, &entry);
+                Claim::Appended {
+                    node,
+                    entry,
+                    is_repeated,
                 }
             }
-            // A follower has stored `new` entries, which end at index `last`.
+            // A follower has appended `new` entries, which end at index `last`.
             Kind::AcceptedAppend { last, new, .. } => {
-                let entries = self.entry_names(
-                    event_index,
-                    (last.0 + 1).saturating_sub(*new as u64),
-                    last.0,
-                );
-                let stored = t!("narration.stored", nodes, count, entries);
-                self.replication_progress(event_index, last.0)
-                    .map_or(stored.clone(), |copies| format!("{stored} {copies}"))
+                let first = (last.0 + 1).saturating_sub(*new as u64);
+                Claim::Accepted {
+                    nodes,
+                    entries: self.entries(event_index, first, last.0),
+                    copies: self.copies(event_index),
+                }
             }
-            // A follower has truncated its log, starting at `index`.
             Kind::CutLog {
-                at: index,
-                mine: first_deleted_term,
-                removed,
-                ..
+                at, mine, removed, ..
             } => {
-                let entry = match removed {
-                    0 | 1 => self.label(index.0, first_deleted_term.0),
-                    _ => t!(
-                        "narration.and_later",
-                        entry = self.label(index.0, first_deleted_term.0),
-                        count = removed - 1
-                    ),
-                };
                 // The same step appends the entries that replace the deleted ones.
                 let last = self
                     .sibling_events(event_index)
@@ -468,47 +551,66 @@ impl<'a> Narrator<'a> {
                         Kind::AcceptedAppend { last, .. } => Some(last.0),
                         _ => None,
                     });
-                let entries = self.entry_names(event_index, index.0, last.unwrap_or(index.0));
-                t!("narration.overwritten", node, entry, index, entries)
+                let Some(last) = last.filter(|last| *last >= at.0) else {
+                    return Some(Claim::Truncated {
+                        node,
+                        index: at.0,
+                        count: *removed,
+                    });
+                };
+                Claim::Overwritten {
+                    node,
+                    first: NamedEntry {
+                        index: at.0,
+                        contents: self.known_entry(at.0, mine.0),
+                    },
+                    count: *removed,
+                    entries: self.entries(event_index, at.0, last),
+                }
             }
             Kind::Committed { from, to, reason } => match reason {
                 // The leader commits. `matched` holds each voter's matchIndex.
                 CommitReason::Quorum { matched } => {
-                    let entries = self.entry_names(event_index, from.0 + 1, to.0);
-                    // List the acknowledging followers first, and the leader ("itself") last.
                     let holders = matched.iter().filter(|(_, index)| index >= to);
-                    let (leader_ack, others): (Vec<u64>, _) =
-                        holders.map(|(id, _)| id.0).partition(|id| *id == node);
-                    let names = others.iter().map(|id| format!("S{id}"));
-                    let itself = leader_ack
-                        .iter()
-                        .map(|_| t!("narration.itself").to_string());
-                    let names = Vec::from_iter(names.chain(itself));
-                    let count = names.len();
-                    let all = matched.len();
-                    t!(
-                        "narration.committed",
+                    Claim::Committed {
                         node,
-                        entries,
-                        count,
-                        all,
-                        nodes = join(names)
-                    )
+                        entries: self.entries(event_index, from.0 + 1, to.0),
+                        acknowledged: holders.map(|(id, _)| id.0).collect(),
+                        all: matched.len(),
+                    }
                 }
                 // A follower learns the commit index from its leader.
-                CommitReason::Leader(_) => {
-                    let entry = self.entry_names(event_index, to.0, to.0);
-                    t!("narration.learned", nodes, count, entry, index = to)
-                }
+                CommitReason::Leader(_) => Claim::Learned {
+                    nodes,
+                    entry: self.entry_at(event_index, to.0),
+                },
                 CommitReason::Snapshot(_) => return None,
+            },
+            // The event names a heartbeat round even if the leader has not waited for it.
+            Kind::ReadConfirmed {
+                proof: ReadProof::Round(_),
+                index,
+                reads,
+            } if self.broken_rule == Some(deviation::NO_READ_ROUND) => Claim::ReadIndex {
+                node,
+                index: index.0,
+                reads: *reads,
             },
             _ => return None,
         })
     }
-}
 
-fn index_and_term(id: LogId) -> (u64, u64) {
-    (id.index.0, id.term.0)
+    /// The copies of the last entry that a follower has accepted, as the simulator counted them.
+    fn copies(&self, event_index: usize) -> Option<Copies> {
+        let view = &self.sources.events[event_index];
+        let mut observations = self.observations.iter();
+        observations.find_map(|seen| match seen.kind {
+            Observed::Copies { count, all } if seen.position == view.step => {
+                Some(Copies::new(count, all, self.broken_rule.is_none()))
+            }
+            _ => None,
+        })
+    }
 }
 
 #[cfg(test)]

@@ -21,10 +21,8 @@ use crate::panels::panel::PanelProps;
 use crate::widgets::size::use_size;
 use ghosts::Ghosts;
 use grid::Grid;
-use raftwerk_core::trace::Kind;
 use raftwerk_wire::view::{ClusterView, EventView, LostEntry, SHOWN_KEYS};
 use row::Rows;
-use std::collections::BTreeSet;
 use web_sys::Element;
 use yew::prelude::*;
 
@@ -236,20 +234,7 @@ fn legend(props: &PanelProps) -> Html {
 /// An overwritten write, struck out. Without it, repaired logs would show no sign of the loss.
 fn lost_note(lost: &LostEntry, events: &[EventView]) -> Html {
     let index = lost.entry.index;
-    let term = lost.entry.term;
-    // Find the nodes that have deleted the entry. `CutLog` is a truncation of `removed` entries.
-    let deleted = events.iter().filter_map(|view| match view.event.kind {
-        Kind::CutLog {
-            at,
-            mine: deleted_term,
-            removed,
-            ..
-        } if (at.0..at.0 + removed).contains(&index) && deleted_term.0 == term => {
-            Some(view.event.node.0)
-        }
-        _ => None,
-    });
-    let nodes = Vec::from_iter(BTreeSet::from_iter(deleted));
+    let nodes = entry::deleted_by(&lost.entry, events.iter());
     let note = if lost.committed {
         t!("logs.lost", index)
     } else if nodes.is_empty() {

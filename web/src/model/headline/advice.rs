@@ -2,8 +2,65 @@
 
 use super::{Situation, Suggestion, Tried};
 use crate::base::text::t;
-use crate::model::{entry, nodes};
-use raftwerk_wire::view::OperationView;
+use crate::model::foresight::Foresight;
+use crate::model::{entry, membership};
+use raftwerk_wire::view::{EntryView, NodeView, OperationView};
+
+/// The longest election timeout worth waiting for, in microseconds. Lessons stop timers with longer ones.
+const MAX_WAIT: u64 = 5_000_000;
+
+/// A next step. It claims that the step is possible, and that it helps.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Advice {
+    Write,
+    Read,
+    Crash,
+    Partition,
+    /// Write to a leader that has no majority.
+    WriteToMinority,
+    WaitForLeader,
+    /// Healing is enough for writes to commit.
+    Heal,
+    /// Like `Heal`, and it decides the fate of a stale leader's entry.
+    HealEntry(EntryView),
+    Restart,
+    Explore,
+}
+
+impl Advice {
+    /// The advice in the reader's language.
+    #[must_use]
+    pub fn text(&self) -> String {
+        let text = match self {
+            Advice::Write => t!("advice.write"),
+            Advice::Read => t!("advice.read"),
+            Advice::Crash => t!("advice.crash"),
+            Advice::Partition => t!("advice.partition"),
+            Advice::WriteToMinority => t!("advice.write_minority"),
+            Advice::WaitForLeader => t!("advice.watch_majority"),
+            Advice::Heal => t!("advice.heal"),
+            Advice::HealEntry(write) => {
+                return t!("advice.heal_entry", entry = entry::label(write));
+            }
+            Advice::Restart => t!("advice.restart"),
+            Advice::Explore => t!("advice.explore"),
+        };
+        text.to_string()
+    }
+
+    /// The button that follows the advice.
+    #[must_use]
+    pub fn suggestion(&self) -> Option<Suggestion> {
+        match self {
+            Advice::Write | Advice::WriteToMinority => Some(Suggestion::Write),
+            Advice::Read => Some(Suggestion::Read),
+            Advice::Crash => Some(Suggestion::Crash),
+            Advice::Partition => Some(Suggestion::Partition),
+            Advice::Heal | Advice::HealEntry(_) => Some(Suggestion::Heal),
+            Advice::WaitForLeader | Advice::Restart | Advice::Explore => None,
+        }
+    }
+}
 
 impl<'a> Situation<'a> {
     fn latest_operation(self) -> Option<&'a OperationView> {
@@ -13,61 +70,109 @@ impl<'a> Situation<'a> {
         operations.max_by_key(|op| op.started)
     }
 
-    /// Returns the advice text and the button to highlight. Repairing a fault comes first, then
-    /// whatever the user has not tried yet.
-    pub(super) fn next_step(self, tried: Tried) -> (String, Option<Suggestion>) {
-        let leaders = nodes::leaders(self.view);
+    /// Whether too few nodes would be running even in a healed network.
+    pub(super) fn lacks_nodes(self) -> bool {
+        let non_members = membership::non_members(self.view);
+        let is_member =
+            |node: &&NodeView| !node.voters.is_empty() && !non_members.contains(&node.id);
+        let mut members = self.running().filter(is_member).peekable();
+        members.peek().is_none()
+            || members.any(|node| !super::is_quorum(node, |id| self.may_run(id)))
+    }
+
+    /// Whether a node that is down can come back. The simulator shows a wiped node as crashed, with
+    /// an empty disk.
+    fn can_restart(self) -> bool {
+        let is_wiped = |node: &NodeView| {
+            node.term == 0 && node.log.last == 0 && node.voters.is_empty() && !self.is_live
+        };
+        let has_run = self.view.committed > 0;
+        let is_gone = |id: &u64| has_run && self.node(*id).is_some_and(is_wiped);
+        !self.down().iter().all(is_gone)
+    }
+
+    /// Whether a majority is certain to replace `leader`: its nodes agree on the voters, reach each
+    /// other, and have no link to any other node.
+    fn has_independent_majority(self, leader: &NodeView) -> bool {
+        let is_independent = |node: &'a NodeView| {
+            let is_inside = |id: u64| self.is_open(node.id, id);
+            let is_sealed = |inner: &NodeView| {
+                self.running().all(|other| {
+                    let links = [
+                        self.passes(inner.id, other.id),
+                        self.passes(other.id, inner.id),
+                    ];
+                    links == [is_inside(other.id); 2]
+                })
+            };
+            let agrees = |other: &NodeView| {
+                (&other.voters, &other.outgoing) == (&node.voters, &node.outgoing)
+            };
+            !is_inside(leader.id)
+                && self.has_quorum(node)
+                && self
+                    .connected(node)
+                    .all(|inner| agrees(inner) && is_sealed(inner))
+        };
+        let settings = self.view.settings.as_ref();
+        let is_soon = settings.is_some_and(|settings| settings.timeouts.election_max <= MAX_WAIT);
+        self.foresight == Foresight::Progress && is_soon && self.running().any(is_independent)
+    }
+
+    /// Repairing a fault comes first, then whatever the user has not tried yet.
+    pub(super) fn next_step(self, tried: Tried) -> Option<Advice> {
+        let leaders = self.leaders();
         let latest = self.latest_operation();
-        let has_down_nodes = !self.down().is_empty();
-        let has_majority = self.running().any(|node| self.has_quorum(node));
-        let (advice, suggestion) = if !self.view.cuts.is_empty() {
-            // An uncommitted write on the older of two leaders will be overwritten after healing.
-            let stale_write = leaders
-                .get(1)
-                .and_then(|older| self.last_pending_write(older));
-            match (stale_write, &leaders[..]) {
-                (Some(write), _) => {
-                    return (
-                        t!("advice.heal_entry", entry = entry::label(write)),
-                        Some(Suggestion::Heal),
-                    );
+        let is_waiting = latest.is_some_and(|op| op.ended.is_none());
+        let restart = self.can_restart().then_some(Advice::Restart);
+        if self.lacks_nodes() {
+            return restart;
+        }
+        if self.has_link_faults() {
+            let has_majority = self.running().any(|node| self.has_quorum(node));
+            return Some(match leaders[..] {
+                [_, older, ..] => self
+                    .last_pending_write(older)
+                    .map_or(Advice::Heal, |write| Advice::HealEntry(write.clone())),
+                [leader] if has_majority && !self.has_quorum(leader) => {
+                    if !is_waiting && self.has_idle_client() {
+                        Advice::WriteToMinority
+                    } else if self.has_independent_majority(leader) {
+                        Advice::WaitForLeader
+                    } else {
+                        Advice::Heal
+                    }
                 }
-                // The leader is cut off. Suggest a write to it, unless one is already pending.
-                (_, [leader])
-                    if has_majority
-                        && !self.has_quorum(leader)
-                        && latest.is_none_or(|op| op.ended.is_some()) =>
-                {
-                    (t!("advice.write_minority"), Some(Suggestion::Write))
-                }
-                (_, [leader]) if has_majority && !self.has_quorum(leader) => {
-                    (t!("advice.watch_majority"), None)
-                }
-                _ => (t!("advice.heal"), Some(Suggestion::Heal)),
-            }
-        } else if !has_majority {
-            (t!("advice.restart"), None)
-        } else if leaders.len() != 1
-            || self.conflicting_write(leaders[0]).is_some()
-            || latest.is_some_and(|op| op.ended.is_none() || self.is_committing_no_op(leaders[0]))
+                _ => Advice::Heal,
+            });
+        }
+        // An election, a log repair or a request is in progress, so let the user watch it. A new
+        // leader's uncommitted no-op counts too, but does not delay the very first write.
+        let [leader] = leaders[..] else {
+            return None;
+        };
+        if self.conflict(leader).is_some()
+            || is_waiting
+            || latest.is_some() && self.is_committing_no_op(leader)
         {
-            // An election, a log repair or a request is in progress, so let the user watch it. A
-            // new leader's uncommitted no-op counts too, but does not delay the very first write.
-            ("", None)
-        } else if latest.is_none() && !self.view.clients.is_empty() {
-            (t!("advice.write"), Some(Suggestion::Write))
+            return None;
+        }
+        if latest.is_none() && self.has_idle_client() {
+            Some(Advice::Write)
         } else if !tried.crash {
-            (t!("advice.crash"), Some(Suggestion::Crash))
-        } else if !tried.partition {
-            (t!("advice.partition"), Some(Suggestion::Partition))
+            Some(Advice::Crash)
+        } else if !tried.partition && self.view.nodes.len() > 1 {
+            Some(Advice::Partition)
         } else if latest.is_some_and(|op| op.mode.is_none()) {
             // The latest operation was a write, since only reads have a mode.
-            (t!("advice.read"), Some(Suggestion::Read))
-        } else if has_down_nodes {
-            (t!("advice.restart"), None)
+            Some(Advice::Read)
         } else {
-            (t!("advice.explore"), None)
-        };
-        (advice.to_string(), suggestion)
+            restart.or(Some(Advice::Explore))
+        }
+    }
+
+    fn has_idle_client(self) -> bool {
+        let mut clients = self.view.clients.iter();
+        clients.any(|client| client.current.is_none())
     }
 }

@@ -9,19 +9,18 @@ use raftwerk_wire::view::EventView;
 pub struct Repair {
     /// The leader that stepped down.
     pub deposed: Option<u64>,
-    /// The nodes that deleted conflicting entries.
-    pub truncated: Vec<u64>,
+    /// The events in which nodes deleted conflicting entries.
+    pub truncations: Vec<EventView>,
 }
 
 impl Repair {
     /// Reads the events since the last fault, request or election. Both lists are ordered oldest first.
     #[must_use]
     pub fn of(events: &[EventView], faults: &[TimelineMarker]) -> Repair {
-        let since = faults.last().map_or(0, |fault| fault.time);
+        let since = faults.last().map_or(0, |fault| fault.position);
         let mut repair = Repair::default();
-        let events = events.iter().rev().map(|view| &view.event);
-        for event in events.take_while(|event| event.at.0 >= since) {
-            match event.kind {
+        for view in events.iter().rev().take_while(|view| view.step >= since) {
+            match view.event.kind {
                 // Stop at the last client request or election, because a step-down or truncation
                 // before it is no longer news.
                 Kind::AppendedCommand { .. }
@@ -29,14 +28,11 @@ impl Repair {
                 | Kind::BecameLeader { .. } => break,
                 Kind::BecameFollower {
                     was: Role::Leader, ..
-                } => repair.deposed = Some(event.node.0),
-                // The node truncated its log.
-                Kind::CutLog { .. } => repair.truncated.push(event.node.0),
+                } => repair.deposed = Some(view.event.node.0),
+                Kind::CutLog { .. } => repair.truncations.push(view.clone()),
                 _ => {}
             }
         }
-        repair.truncated.sort_unstable();
-        repair.truncated.dedup();
         repair
     }
 }

@@ -1,190 +1,111 @@
-//! Names the log entries that an event refers to, and describes their replication progress.
+//! Finds out which log entries an event refers to, although the logs may have changed since.
 
-use super::{MAX_RESULT_CHARS, Narrator, index_and_term, join};
-use crate::base::text::t;
-use crate::model::display::truncate;
+use super::{Entries, NamedEntry, Narrator, deviation};
 use crate::model::entry;
-use raftwerk_core::LogId;
-use raftwerk_core::trace::{CommitReason, Event, Kind};
+use raftwerk_core::trace::Kind;
 use raftwerk_sim::{Action as SimAction, TimelineMarker};
-use raftwerk_wire::view::{CommandView, EntryView};
-use std::collections::BTreeSet;
+use raftwerk_wire::view::EntryView;
 
-/// How a sentence refers to a log entry.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Label<'a> {
-    NoOp,
-    Session,
-    /// The text of its cell.
-    Text(&'a str),
-}
-
-impl Label<'_> {
-    pub fn of(entry: &EntryView) -> Label<'_> {
-        match (&entry.command, entry.kind.as_str()) {
-            (Some(CommandView::Session), _) => Label::Session,
-            (None, "noop") => Label::NoOp,
-            _ => Label::Text(entry::label(entry)),
-        }
-    }
-}
-
-impl Narrator<'_> {
-    /// Names the entry with this index and term, by its contents if they are known.
-    pub(super) fn label(&self, index: u64, term: u64) -> String {
-        match self.labels.get(&(index, term)) {
-            Some(Label::NoOp) => t!("narration.no_op", term),
-            Some(Label::Session) => t!("narration.session").to_string(),
-            Some(Label::Text(label)) => truncate(label, MAX_RESULT_CHARS),
-            None => t!("narration.entry", index),
-        }
+impl<'a> Narrator<'a> {
+    /// The entry with this index and term. `None` if it is unknown, or if a broken rule has given
+    /// two entries the same index and term.
+    pub(super) fn known_entry(&self, index: u64, term: u64) -> Option<EntryView> {
+        let cards = self.sources.view.nodes.iter();
+        let logs = cards.filter_map(|card| self.logged_entry(card.id, index));
+        let writes = self.sources.simulation.iter().flat_map(|run| &run.writes);
+        let all = logs.chain(writes).chain(&self.seen_entries);
+        let mut copies = all.filter(|entry| (entry.index, entry.term) == (index, term));
+        let first = copies.next()?;
+        let is_unique = self.broken_rule.is_none()
+            || copies.all(|copy| entry::label(copy) == entry::label(first));
+        is_unique.then(|| entry::labeled_copy(first, &self.sources.view.nodes).clone())
     }
 
-    /// The term that log entry `index` had at the time of an event, on that event's node.
-    fn term_at_event(&self, event_index: usize, index: u64) -> Option<u64> {
-        let Event { node, term, .. } = self.sources.events[event_index].event;
-        // Find the first later truncation (`CutLog`) on this node that starts at or before `index`.
-        let mut later_events = self.sources.events[event_index + 1..]
-            .iter()
-            .filter(|view| view.event.node == node);
-        let truncation = later_events.find_map(|view| match view.event.kind {
-            Kind::CutLog {
-                at: first_deleted,
-                mine: first_deleted_term,
-                ..
-            } if first_deleted.0 <= index => Some((first_deleted.0, first_deleted_term.0)),
-            _ => None,
-        });
-        let card = self
-            .sources
-            .view
-            .nodes
-            .iter()
-            .find(|card| card.id == node.0);
-        let mut log = card
-            .iter()
-            .filter_map(|card| card.view.as_ref())
-            .flat_map(|view| &view.log.entries);
-        let logged_term = log
-            .find(|entry| entry.index == index)
-            .map(|entry| entry.term);
-        match (truncation, logged_term) {
+    /// The entry that a node has at `index` now.
+    fn logged_entry(&self, node: u64, index: u64) -> Option<&'a EntryView> {
+        let entries = &self.node(node)?.log.entries;
+        let offset = index.checked_sub(entries.first()?.index)?;
+        entries
+            .get(usize::try_from(offset).ok()?)
+            .filter(|entry| entry.index == index)
+    }
+
+    /// The entry that an event's node had at `index` just after the event.
+    pub(super) fn entry_at(&self, event_index: usize, index: u64) -> NamedEntry {
+        let view = &self.sources.events[event_index];
+        let node = view.event.node;
+        let term = view.event.term.0;
+        let later = self.sources.events[event_index + 1..].iter();
+        let removal = later
+            .filter(|other| other.event.node == node)
+            .find(|other| match other.event.kind {
+                Kind::CutLog { at, .. } => at.0 <= index,
+                Kind::Booted { last, .. } => last.index.0 < index,
+                Kind::InstallingSnapshot { .. } => true,
+                _ => false,
+            });
+        let until = removal.map_or(u64::MAX, |removal| removal.step);
+        let observations = self.observations.iter();
+        let lost = observations
+            .filter(|seen| seen.node == node.0 && (view.step + 1..=until).contains(&seen.position))
+            .flat_map(|seen| seen.kind.lost_entries())
+            .find(|entry| entry.index == index);
+        let kept = || match removal.map(|removal| &removal.event.kind) {
+            // Real nodes may have dropped events. An entry of a later term is then a replacement.
+            None => {
+                let logged = self
+                    .logged_entry(node.0, index)
+                    .filter(|entry| entry.term <= term)?;
+                Some(entry::labeled_copy(logged, &self.sources.view.nodes).clone())
+            }
             // A truncation records only the term of the first entry that it deletes.
-            (Some((first_deleted, its_term)), _) if first_deleted == index => Some(its_term),
-            // The log still has the entry. An entry of a later term than the event would be a
-            // replacement.
-            (None, Some(logged_term)) if logged_term <= term.0 => Some(logged_term),
-            // The entry is gone. Its term is certain only if a single known entry has this index
-            // and is from the event's term or earlier.
-            _ => {
-                let mut known = self
-                    .labels
-                    .range((index, 0)..=(index, term.0))
-                    .map(|((_, term), _)| *term);
-                match (known.next(), known.next()) {
-                    (Some(only_term), None) => Some(only_term),
-                    _ => None,
-                }
+            Some(Kind::CutLog { at, mine, .. })
+                if at.0 == index && self.broken_rule != Some(deviation::CUT_ALL) =>
+            {
+                self.known_entry(index, mine.0)
             }
-        }
-    }
-
-    /// Names the log entries `first..=last` as they were at the time of an event, on its node.
-    pub(super) fn entry_names(&self, event_index: usize, first: u64, last: u64) -> String {
-        let name = |index: u64| match self.term_at_event(event_index, index) {
-            Some(term) => self.label(index, term),
-            None => t!("narration.entry", index),
+            Some(_) => None,
         };
-        // List up to three entries by name, and summarize more.
-        match last.saturating_sub(first) {
-            0..=2 => join((first..=last).map(name).collect()),
-            more => t!("narration.up_to", count = more + 1, entry = name(last)),
-        }
+        // The node's log matched its leader's, so an entry that this leader created there is the one.
+        let contents = lost.or_else(kept).or_else(|| self.known_entry(index, term));
+        NamedEntry { index, contents }
     }
 
-    /// Describes how many voters store an entry. `None` if it is committed or its history is unknown.
-    pub(super) fn replication_progress(&self, event_index: usize, index: u64) -> Option<String> {
-        let events = self.sources.events;
-        let Event { node, term, .. } = events[event_index].event;
-        let mut stored_on = BTreeSet::new();
-        // Walk back to the leader's append, collecting the followers that have accepted the entry.
-        for event in events[..=event_index]
-            .iter()
-            .rev()
-            .map(|view| &view.event)
-            .filter(|event| event.term == term)
-        {
-            match event.kind {
-                Kind::Committed {
-                    to,
-                    reason: CommitReason::Quorum { .. },
-                    ..
-                } if to.0 >= index => return None,
-                Kind::AcceptedAppend { last, .. } if last.0 >= index => {
-                    _ = stored_on.insert(event.node)
-                }
-                // The leader's own append is the entry's first copy, so the backward walk ends here.
-                Kind::AppendedCommand { id, .. } | Kind::AppendedNoop { id }
-                    if id.index.0 == index =>
-                {
-                    // Take the voters from `node`, whose event is being narrated, or from any other
-                    // node if it has no configuration. `max_by_key` prefers `true` to `false`.
-                    let views = self
-                        .sources
-                        .view
-                        .nodes
-                        .iter()
-                        .filter_map(|card| card.view.as_ref());
-                    let config = views
-                        .filter(|view| !view.voters.is_empty())
-                        .max_by_key(|view| view.id == node.0)?;
-                    stored_on.insert(event.node);
-                    let count = stored_on
-                        .iter()
-                        .filter(|id| config.voters.contains(&id.0))
-                        .count();
-                    let all = config.voters.len();
-                    let needed = config.voters.len() / 2 + 1;
-                    // A joint configuration needs two majorities, which one count cannot describe.
-                    return config.outgoing.is_empty().then(|| match count {
-                        _ if count == all => t!("narration.everywhere", all),
-                        _ if count < needed => t!("headline.copies", count, all, needed),
-                        _ => t!("narration.majority", count, all),
-                    });
-                }
-                _ => {}
-            }
-        }
-        None
+    /// The entries `first..=last` of an event's node just after the event.
+    pub(super) fn entries(&self, event_index: usize, first: u64, last: u64) -> Entries {
+        Entries::new(first, last, |index| self.entry_at(event_index, index))
     }
 
-    /// Whether the entry `id` is a retry: a client sent its command only once, but an earlier event
-    /// has already appended that command.
-    pub(super) fn is_retry(&self, event_index: usize, id: LogId) -> bool {
-        let events = self.sources.events;
-        let Some(label) = self.labels.get(&index_and_term(id)) else {
-            return false;
-        };
+    /// The position of the only client request for a write. With several identical requests, a
+    /// repeated request cannot be told from a new one.
+    pub(super) fn only_request(&self, event_index: usize, write: &EntryView) -> Option<u64> {
         let is_same_command = |action: &&TimelineMarker| {
-            action.position <= events[event_index].step
-                && match &action.action {
-                    Some(SimAction::Request { op, .. }) => *label == Label::Text(&op.label()),
-                    _ => false,
-                }
+            action.position <= self.sources.events[event_index].step
+                && matches!(&action.action, Some(SimAction::Request { op, .. }) if op.label() == entry::label(write))
         };
         let mut requests = self.sources.actions.iter().filter(is_same_command);
-        // With several identical requests, a retry cannot be told from a new request.
-        let (Some(request), None) = (requests.next(), requests.next()) else {
+        match (requests.next(), requests.next()) {
+            (Some(request), None) => Some(request.position),
+            _ => None,
+        }
+    }
+
+    /// Whether a client sent this command only once, but an earlier event has already appended it.
+    pub(super) fn is_repeated(&self, event_index: usize, entry: &NamedEntry) -> bool {
+        let Some(write) = &entry.contents else {
             return false;
         };
-        let appends_same_command = |kind: &Kind| match kind {
-            Kind::AppendedCommand { id: earlier, .. } => {
-                self.labels.get(&index_and_term(*earlier)) == Some(label)
-            }
-            _ => false,
+        let Some(sent) = self.only_request(event_index, write) else {
+            return false;
         };
-        events[..event_index]
-            .iter()
-            .any(|view| view.step >= request.position && appends_same_command(&view.event.kind))
+        let earlier = self.sources.events[..event_index].iter().rev();
+        earlier
+            .take_while(|view| view.step >= sent)
+            .any(|view| match view.event.kind {
+                Kind::AppendedCommand { id, .. } => self
+                    .known_entry(id.index.0, id.term.0)
+                    .is_some_and(|other| other.text == write.text),
+                _ => false,
+            })
     }
 }

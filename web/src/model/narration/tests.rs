@@ -1,7 +1,7 @@
 //! Checks the narration against simulated runs.
 
 use super::*;
-use raftwerk_sim::{History, Setup};
+use raftwerk_sim::{History, Op, Setup};
 
 /// A simulated run whose narration the tests read.
 struct Run(History);
@@ -52,7 +52,7 @@ impl Run {
                 history.requests(history.position(), max_actions),
             ]
             .concat(),
-            writes: &history.recent_writes(),
+            simulation: Simulation::of(history),
             is_notable: &|view| is_narrated(&view.event.kind),
             position_at: &|time| history.position_of_time(time).min(history.position()),
         })
@@ -97,7 +97,7 @@ fn an_overwritten_entry_keeps_its_name() {
     run.act(SimAction::Heal);
     run.play_until(&format!("S{old} deletes x=2"));
     assert!(run.has(&format!("S{old} appends x=2")) && run.has("steps down"));
-    assert!(run.has("and stores the term 3 no-op"), "{:#?}", run.lines());
+    assert!(run.has("and adds the term 3 no-op"), "{:#?}", run.lines());
 }
 
 #[test]
@@ -128,4 +128,52 @@ fn stale_leader_is_rejected() {
     // `beat` fires the old leader's heartbeat timer.
     run.act(SimAction::parse(&format!("beat {old}")).unwrap());
     run.play_until(&format!("a message from S{old}, because term 1 is stale"));
+}
+
+#[test]
+fn a_redirect_is_narrated() {
+    let mut run = Run::new();
+    let leader = run.leader();
+    let follower = leader % 5 + 1;
+    run.act(SimAction::parse(&format!("ask 1 at {follower}: put x=2")).unwrap());
+    run.play_until(&format!(
+        "redirected: S{follower} is not the leader, and points to S{leader}."
+    ));
+}
+
+#[test]
+fn an_unsynced_entry_is_lost_and_no_longer_counted() {
+    let mut run = Run::new();
+    let leader = run.leader();
+    run.write("2");
+    run.play_until("appends x=2");
+    run.act(SimAction::Crash(leader));
+    let lost = format!("S{leader} loses x=2, which was not yet synced to its disk.");
+    assert_eq!(run.lines()[0].text, lost);
+    run.play_until("x=2 to its log. So far 1 of 5 nodes has it");
+}
+
+#[test]
+fn a_request_follows_the_result_that_shares_its_time() {
+    let mut run = Run::new();
+    run.write("2");
+    let lines = run.lines();
+    assert!(
+        lines[0].text.contains("sends x=2") && lines[1].text.contains("x=1 is written"),
+        "{lines:#?}"
+    );
+}
+
+#[test]
+fn a_missing_key_and_a_forced_timeout_get_proper_sentences() {
+    let mut run = Run::new();
+    let leader = run.leader();
+    run.act(SimAction::parse(&format!("ask 1 at {leader}: get y")).unwrap());
+    run.play_until(&format!("receives S{leader}'s response: y is not set."));
+    let follower = leader % 5 + 1;
+    run.act(SimAction::TimeOut(follower));
+    assert_eq!(
+        run.lines()[0].text,
+        format!("S{follower} starts an election for term 2.")
+    );
 }

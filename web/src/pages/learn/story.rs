@@ -16,6 +16,7 @@ use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::display::DisplayOptions;
+use crate::model::foresight::Foresight;
 use crate::model::{broken_rules, lessons};
 use crate::pages::learn::figure::Figure;
 use crate::pages::learn::lesson_strip::LessonStrip;
@@ -191,7 +192,7 @@ impl Component for Chapter {
         let source_toggle = rule
             .as_ref()
             .map(|rule| self.source_toggle(rule, is_deleted));
-        let display = match &lesson {
+        let mut display = match &lesson {
             Some(lesson) => DisplayOptions::of_lesson(lesson),
             None => DisplayOptions {
                 lang: ctx.props().lang,
@@ -199,6 +200,7 @@ impl Component for Chapter {
                 ..self.free_play.display.clone()
             },
         };
+        display.foresight = Foresight::of(self.driver.history().world());
         let is_free_play = lesson.is_none();
         let reduced_motion = ctx.props().reduced_motion;
         let dispatch = &self.dispatch;

@@ -3,10 +3,11 @@
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport};
 use crate::model::cluster::{Capabilities, Cluster, EventPosition, SeekOutcome, Undo};
+use crate::model::narration::Simulation;
 use crate::model::replicas::Replicas;
 use crate::source::simulated::{Driver, Model};
-use raftwerk_sim::{Action as SimAction, BranchInfo, Timeline, TimelineMarker};
-use raftwerk_wire::view::{ClusterView, EntryView, EventView};
+use raftwerk_sim::{Action as SimAction, BranchInfo, Observed, Timeline, TimelineMarker};
+use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
 
 const MAX_LISTED_EVENTS: usize = 400;
@@ -26,8 +27,8 @@ pub trait Playback: Cluster {
     fn replicas(&self) -> Replicas;
     /// The last `limit` client requests up to a position, oldest first.
     fn requests(&self, until: u64, limit: usize) -> Vec<TimelineMarker>;
-    /// The log entries of the last writes, including entries that a later leader overwrote.
-    fn recent_writes(&self) -> Vec<EntryView>;
+    /// What the narration knows beyond the events. `None` for a sharded cluster.
+    fn narration_source(&self, shows_deviations: bool) -> Option<Simulation<'_>>;
 }
 
 /// The state of the playback controls.
@@ -83,8 +84,17 @@ impl<M: Model> Playback for Driver<M> {
         M::requests(self, until, limit)
     }
 
-    fn recent_writes(&self) -> Vec<EntryView> {
-        self.history().recent_writes()
+    fn narration_source(&self, shows_deviations: bool) -> Option<Simulation<'_>> {
+        let mut source = Simulation::of(self.history())?;
+        source.shows_deviations = shows_deviations;
+        let replicas = Playback::replicas(self);
+        for seen in &mut source.observations {
+            seen.node = replicas.node(seen.node);
+            if let Observed::Redirected { to, .. } = &mut seen.kind {
+                *to = replicas.node(*to);
+            }
+        }
+        Some(source)
     }
 }
 

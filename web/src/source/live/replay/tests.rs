@@ -216,7 +216,7 @@ fn narration() -> Vec<String> {
         view: &player.full_view(),
         events: &player.listed_events(),
         actions: &player.recent_faults(usize::MAX, &Default::default()),
-        writes: &[],
+        simulation: None,
         is_notable: &|event| player.is_notable(event),
         position_at: &|time| time,
     });

@@ -1,0 +1,286 @@
+//! What a headline can claim, and its wording.
+
+use crate::base::text::t;
+use crate::model::entry::{Copies, label};
+use crate::model::narration::node_list;
+use raftwerk_wire::view::EntryView;
+
+/// A statement about the cluster now. A prediction assumes that the user changes nothing.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Claim {
+    LeaderUnknown,
+    NoLeader,
+    TooFewRunning,
+    NoSideHasMajority,
+    /// A prediction.
+    NothingCommits,
+    PreVote {
+        nodes: Vec<u64>,
+    },
+    Election {
+        nodes: Vec<u64>,
+        term: u64,
+    },
+    LeaderCrashed {
+        node: u64,
+    },
+    LeaderFrozen {
+        node: u64,
+    },
+    TimersRun,
+    VotesNeeded {
+        needed: usize,
+        all: usize,
+    },
+    /// The nodes have crashed or halted.
+    Down {
+        nodes: Vec<u64>,
+    },
+    Frozen {
+        nodes: Vec<u64>,
+    },
+    /// No message passes between the leader and these nodes.
+    CutOff {
+        leader: u64,
+        nodes: Vec<u64>,
+    },
+    /// Messages between the leader and these nodes pass in one direction only.
+    OneWay {
+        leader: u64,
+        nodes: Vec<u64>,
+    },
+    Leads {
+        node: u64,
+        term: u64,
+    },
+    CommittingNoOp {
+        node: u64,
+        term: u64,
+    },
+    Committed {
+        node: u64,
+        term: u64,
+        entry: EntryView,
+    },
+    /// The commitIndex of these nodes is below `index`.
+    Unaware {
+        nodes: Vec<u64>,
+        index: u64,
+    },
+    Replicating {
+        node: u64,
+        term: u64,
+        entry: EntryView,
+    },
+    EarlierTerm {
+        entry: EntryView,
+        term: u64,
+    },
+    Copies {
+        node: u64,
+        entry: EntryView,
+        copies: Copies,
+    },
+    /// Predicts that the leader commits the entry, unless it is deposed first.
+    AwaitingAcks {
+        node: u64,
+        entry: EntryView,
+        count: usize,
+        all: usize,
+    },
+    /// The leader's messages reach only `others` running nodes.
+    Reaches {
+        node: u64,
+        others: usize,
+    },
+    /// The leader's messages reach more voters than the `others` that can respond.
+    Unanswered {
+        node: u64,
+        others: usize,
+    },
+    CommitNeeds {
+        node: u64,
+        needed: usize,
+        all: usize,
+    },
+    Challenged {
+        node: u64,
+        candidate: u64,
+    },
+    /// A prediction.
+    CannotCommit {
+        node: u64,
+        entry: EntryView,
+    },
+    NoMajority {
+        node: u64,
+    },
+    SameTerm {
+        node: u64,
+        other: u64,
+        term: u64,
+    },
+    /// `node` has the highest term of `count` leaders.
+    Leaders {
+        count: usize,
+        node: u64,
+    },
+    /// A prediction.
+    OnlyOneCommits {
+        count: usize,
+        node: u64,
+    },
+    /// A prediction.
+    NoneCommits {
+        count: usize,
+    },
+    HasCommitted {
+        node: u64,
+        entry: EntryView,
+    },
+    Stale {
+        node: u64,
+        term: u64,
+    },
+    /// Predicts that `holder` deletes the entry. `deposed` has just stepped down.
+    WillOverwrite {
+        node: u64,
+        term: u64,
+        entry: EntryView,
+        holder: u64,
+        deposed: Option<u64>,
+    },
+    /// The leader has a committed entry at `index`, and `holder` has another.
+    LogsDiffer {
+        node: u64,
+        term: u64,
+        holder: u64,
+        index: u64,
+    },
+    Replaced {
+        nodes: Vec<u64>,
+        entry: EntryView,
+        node: u64,
+    },
+    NeverCommitted {
+        entry: EntryView,
+    },
+    Deposed {
+        old: u64,
+        node: u64,
+        term: u64,
+    },
+}
+
+impl Claim {
+    /// The claim in the reader's language.
+    #[must_use]
+    pub fn text(&self) -> String {
+        let leaders = |count: &usize| match count {
+            2 => t!("headline.two").to_string(),
+            more => more.to_string(),
+        };
+        match self {
+            Claim::LeaderUnknown => t!("bar.leader-unknown").to_string(),
+            Claim::NoLeader => t!("bar.no-leader").to_string(),
+            Claim::TooFewRunning => t!("headline.too_few").to_string(),
+            Claim::NoSideHasMajority => t!("headline.no_side").to_string(),
+            Claim::NothingCommits => t!("headline.stalled").to_string(),
+            Claim::PreVote { nodes } => t!(
+                "headline.pre_vote",
+                nodes = node_list(nodes),
+                count = nodes.len()
+            ),
+            Claim::Election { nodes, term } => t!(
+                "headline.election",
+                nodes = node_list(nodes),
+                count = nodes.len(),
+                term
+            ),
+            Claim::LeaderCrashed { node } => t!("headline.leader_crashed", node),
+            Claim::LeaderFrozen { node } => t!("headline.leader_frozen", node),
+            Claim::TimersRun => t!("headline.timers").to_string(),
+            Claim::VotesNeeded { needed, all } => t!("headline.votes_needed", needed, all),
+            Claim::Down { nodes } => t!(
+                "headline.down",
+                nodes = node_list(nodes),
+                count = nodes.len()
+            ),
+            Claim::Frozen { nodes } => t!(
+                "headline.frozen",
+                nodes = node_list(nodes),
+                count = nodes.len()
+            ),
+            Claim::CutOff { nodes, .. } => t!(
+                "headline.cut_off",
+                nodes = node_list(nodes),
+                count = nodes.len()
+            ),
+            Claim::OneWay { nodes, .. } => t!(
+                "headline.one_way",
+                nodes = node_list(nodes),
+                count = nodes.len()
+            ),
+            Claim::Leads { node, term } => t!("bar.leader", id = node, term),
+            Claim::CommittingNoOp { node, term } => t!("headline.committing_no_op", node, term),
+            Claim::Committed { node, term, entry } => {
+                t!("headline.committed", node, term, entry = label(entry))
+            }
+            Claim::Unaware { nodes, .. } => t!(
+                "headline.behind",
+                nodes = node_list(nodes),
+                count = nodes.len()
+            ),
+            Claim::Replicating { node, term, entry } => {
+                t!("headline.replicating", node, term, entry = label(entry))
+            }
+            Claim::EarlierTerm { entry, term } => {
+                t!("headline.earlier_term", entry = label(entry), term)
+            }
+            Claim::Copies { copies, .. } => copies.text(),
+            Claim::AwaitingAcks {
+                node, count, all, ..
+            } => t!("headline.awaiting_acks", count, all, node),
+            Claim::Reaches { node, others: 0 } => t!("headline.alone", node),
+            Claim::Reaches { node, others } => t!("headline.reaches", node, others),
+            Claim::Unanswered { node, others: 0 } => t!("headline.unanswered", node),
+            Claim::Unanswered { node, others } => t!("headline.few_responses", node, others),
+            Claim::CommitNeeds { needed, all, .. } => t!("headline.commit_needs", needed, all),
+            Claim::Challenged { node, candidate } => t!("headline.challenged", node, candidate),
+            Claim::CannotCommit { node, entry } => {
+                t!("headline.stuck_entry", node, entry = label(entry))
+            }
+            Claim::NoMajority { node } => t!("headline.stuck", node),
+            Claim::SameTerm { node, other, term } => t!("headline.same_term", node, other, term),
+            Claim::Leaders { count, node } => t!("headline.leaders", count = leaders(count), node),
+            Claim::OnlyOneCommits { count, node } => {
+                t!("headline.two_leaders", count = leaders(count), node)
+            }
+            Claim::NoneCommits { count } => t!("headline.two_stuck", count = leaders(count)),
+            Claim::HasCommitted { node, entry } => {
+                t!("headline.has_committed", node, entry = label(entry))
+            }
+            Claim::Stale { node, term } => t!("headline.stale", node, term),
+            Claim::WillOverwrite {
+                entry,
+                deposed: Some(node),
+                ..
+            } => t!("headline.deposed_entry", node, entry = label(entry)),
+            Claim::WillOverwrite {
+                node, term, entry, ..
+            } => t!("headline.will_overwrite", node, term, entry = label(entry)),
+            Claim::LogsDiffer {
+                node, term, index, ..
+            } => t!("headline.conflict", node, term, index),
+            Claim::Replaced { nodes, entry, node } => t!(
+                "headline.overwritten",
+                nodes = node_list(nodes),
+                count = nodes.len(),
+                entry = label(entry),
+                node
+            ),
+            Claim::NeverCommitted { entry } => t!("headline.never_committed", entry = label(entry)),
+            Claim::Deposed { old, node, term } => t!("headline.deposed", old, node, term),
+        }
+    }
+}
