@@ -1,5 +1,5 @@
-//! Step and Back, which move by one narrated event: a trace event with a sentence, an action, or the
-//! end of a client's operation.
+//! Step and Back, which move by one narrated event: a trace event with a sentence, an action, or an
+//! observation such as the end of a client's operation.
 
 use super::Driver;
 use crate::model::narration::is_narrated;
@@ -21,8 +21,8 @@ impl Driver {
             .iter()
             .any(|view| view.step == position && is_narrated(&view.event.kind));
         let follows_action = || position > 0 && history.action_at(position - 1).is_some();
-        let ends_operation = || self.operation_ends().any(|time| time == history.now());
-        has_narrated_event || follows_action() || ends_operation()
+        let is_observed = || self.observed_positions().any(|seen| seen == position);
+        has_narrated_event || follows_action() || is_observed()
     }
 
     /// Goes to the next narrated event. Returns false without moving if there is none soon.
@@ -40,7 +40,7 @@ impl Driver {
         let history = &self.history;
         let position = self.history.position();
         // Find the latest of these before the current position: a narrated trace event, a fault, a
-        // client request, or the end of a client's operation.
+        // client request, or an observation.
         let events = history.recent_events(SEARCHED_EVENTS).into_iter();
         let events = events
             .filter(|view| is_narrated(&view.event.kind))
@@ -48,10 +48,9 @@ impl Driver {
         // Take the last two faults and the last two requests, because the latest of each may be at
         // the current position, and is then skipped.
         let actions = [history.recent_faults(2), history.requests(position, 2)].concat();
-        let end_times = self.operation_ends().filter(|time| *time < history.now());
         let candidates = events
             .chain(actions.iter().map(|action| action.position))
-            .chain(end_times.map(|time| history.position_of_time(time)));
+            .chain(self.observed_positions());
         let previous = candidates.filter(|candidate| *candidate < position).max();
         let Some(previous) = previous else {
             return false;
@@ -60,11 +59,9 @@ impl Driver {
         true
     }
 
-    /// When each client's last operation ended.
-    fn operation_ends(&self) -> impl Iterator<Item = u64> + use<> {
-        let clients = self.history.stage(self.history.now(), None).clients;
-        clients
-            .into_iter()
-            .filter_map(|client| client.done.last()?.ended)
+    /// The positions of the last few observations.
+    fn observed_positions(&self) -> impl Iterator<Item = u64> + use<> {
+        let observations = self.history.recent_observations(EVENTS_PER_STEP);
+        observations.into_iter().map(|seen| seen.position)
     }
 }
