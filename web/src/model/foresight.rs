@@ -3,6 +3,9 @@
 use raftwerk_sim::World;
 use raftwerk_wire::view::LinkQuality;
 
+/// Lessons stop the timers with an election timeout above this many microseconds.
+const MAX_ELECTION_TIMEOUT: u64 = 5_000_000;
+
 /// Each level includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Foresight {
@@ -11,7 +14,7 @@ pub enum Foresight {
     /// Raft's safety properties hold. This is all that is known about a real cluster.
     #[default]
     Safety,
-    /// Disks, clocks and link timing are healthy, so a connected majority makes progress.
+    /// Disks, clocks, timers and links are healthy, so a connected majority makes progress.
     Progress,
 }
 
@@ -28,6 +31,7 @@ impl Foresight {
         let is_timely = |link: &LinkQuality| {
             let round_trip = 2 * (link.delay_max + group.setup().disk.sync_max);
             link.loss_per_million == 0
+                && timeouts.election_max <= MAX_ELECTION_TIMEOUT
                 && timeouts.heartbeat + round_trip < timeouts.election_min
                 && timeouts.election_min + round_trip < timeouts.election_max
         };

@@ -289,10 +289,11 @@ impl<'a> Situation<'a> {
             } else {
                 Claim::TooFewRunning
             };
-            return (
-                title,
-                Vec::from_iter(self.keeps_rules().then_some(Claim::NothingCommits)),
-            );
+            // An entry in flight may be a configuration that needs fewer nodes.
+            let mut messages = self.view.flights.iter();
+            let is_settled = messages.all(|message| message.lost || message.content.entries == 0);
+            let stall = (self.keeps_rules() && is_settled).then_some(Claim::NothingCommits);
+            return (title, Vec::from_iter(stall));
         }
         let candidates = self.candidates();
         if let Some(first) = candidates.first() {

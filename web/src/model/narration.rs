@@ -358,6 +358,8 @@ impl<'a> Narrator<'a> {
                 (&event.event.kind, sibling),
                 (Kind::ElectionTimedOut { .. }, Kind::StartedElection { .. })
                     | (Kind::AcceptedAppend { .. }, Kind::CutLog { .. })
+                    // A pre-vote from an older term is traced as stale, but it counts.
+                    | (Kind::Ignored { .. }, Kind::CountedVote { .. })
                     | (
                         Kind::Committed { .. },
                         Kind::CutLog { .. } | Kind::AcceptedAppend { new: 1.., .. }

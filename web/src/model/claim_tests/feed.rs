@@ -142,18 +142,19 @@ impl Truth {
                 stale,
                 term,
             } => {
-                let messages = self.before.main().stage(0, None).flights;
-                let was_sent = messages.iter().any(|message| {
-                    (message.from, message.to, message.content.term) == (*from, actor, *stale)
-                });
                 stale < term
                     && after(&actor).term().0 == *term
-                    && (was_sent || is_from(from))
+                    && before(&actor).votes() == after(&actor).votes()
+                    && is_from(from)
                     && nodes.iter().all(|node| self.highest[node].1 >= *term)
             }
             Claim::Joint { node, index } => {
                 let command = logged(&self.world, *node, *index).and_then(|entry| entry.command);
-                matches!(command, Some(CommandView::Configuration(members)) if members.is_joint())
+                // A snapshot has the configuration, but not its entry.
+                let is_in_snapshot =
+                    after(node).first().0 > *index && self.members(*node).is_joint();
+                is_in_snapshot
+                    || matches!(command, Some(CommandView::Configuration(members)) if members.is_joint())
             }
             Claim::Appended {
                 node,

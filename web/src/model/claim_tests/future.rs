@@ -4,12 +4,17 @@ use super::truth::{Truth, has, running, term_led};
 use crate::model::foresight::Foresight;
 use crate::model::headline::{Advice, Claim};
 use raftwerk_sim::{Action, Op, World};
-use raftwerk_wire::view::{EntryView, NodeCondition};
+use raftwerk_wire::view::{EntryView, NodeCondition, Timeouts};
 
 /// Enough events for several elections and a client's retries.
 const EVENTUALLY: u64 = 6_000;
 /// Enough events for every message in flight to arrive, and for a few more rounds.
 const FOR_A_WHILE: u64 = 120;
+pub const TIMEOUTS: Timeouts = Timeouts {
+    election_min: 200_000,
+    election_max: 400_000,
+    heartbeat: 50_000,
+};
 const PROBE: &str = "probe";
 
 /// Whether `is_done` holds within `events`.
@@ -42,19 +47,23 @@ fn write(world: &mut World, node: u64) -> bool {
     act(world, Action::Request { client, node, op })
 }
 
-/// Whether a new entry commits: a leader's no-op, or a write that this function sends.
+/// Whether a new entry commits: a leader's no-op, or a write that this function sends. If a lesson's
+/// only client stays busy, it is enough that a leader has committed its whole log.
 fn makes_progress(world: &mut World) -> bool {
     let start = world.main().committed();
-    reaches(world, EVENTUALLY, |world| {
-        if let Some(leader) = world
+    let leader = |world: &World| {
+        world
             .main()
             .newest_leader()
             .filter(|node| term_led(world, *node).is_some())
-        {
-            write(world, leader);
-        }
+    };
+    let mut has_written = false;
+    let has_committed = reaches(world, EVENTUALLY, |world| {
+        has_written |= leader(world).is_some_and(|node| write(world, node));
         world.main().committed() > start
-    })
+    });
+    let core = leader(world).and_then(|node| running(world, node));
+    has_committed || !has_written && core.is_some_and(|view| view.commit() == view.last().index)
 }
 
 fn commit_index(world: &World, node: u64) -> u64 {
@@ -77,18 +86,19 @@ fn restart_all(world: &mut World) -> bool {
 
 impl Truth {
     /// Whether a leader commits `index` in its current term, given a write to work with. `None` if it
-    /// is deposed first.
+    /// is deposed first, or if no client is free to write.
     fn commits(&self, node: u64, index: u64, events: u64) -> Option<bool> {
         let term = self.term_led(node);
         let mut world = self.world.clone();
+        let lacks_entry =
+            |world: &World| running(world, node).is_some_and(|view| view.last().index.0 < index);
         let mut has_written = false;
         let has_ended = reaches(&mut world, events, |world| {
-            let lacks_entry = running(world, node).is_some_and(|view| view.last().index.0 < index);
-            has_written = lacks_entry
-                && (has_written && world.main().events() % 64 > 0 || write(world, node));
+            has_written |= lacks_entry(world) && write(world, node);
             term_led(world, node) != term || commit_index(world, node) >= index
         });
-        (term_led(&world, node) == term).then_some(has_ended)
+        let is_conclusive = term_led(&world, node) == term && (has_written || !lacks_entry(&world));
+        is_conclusive.then_some(has_ended)
     }
 
     fn is_stuck(&self, node: u64) -> bool {
@@ -111,8 +121,7 @@ impl Truth {
             }
             Claim::OnlyOneCommits { node, .. } => {
                 let next = commit_index(&self.world, *node) + 1;
-                let has_clients = self.group().setup().clients > 0;
-                (!has_clients || self.commits(*node, next, EVENTUALLY) != Some(false))
+                self.commits(*node, next, EVENTUALLY) != Some(false)
                     && self
                         .leaders()
                         .iter()
@@ -132,10 +141,8 @@ impl Truth {
         let mut world = self.world.clone();
         let leaders = self.leaders();
         // A bad disk or a slow network can keep any cluster from committing.
-        let recovers = |world: &mut World| {
-            let has_clients = world.main().setup().clients > 0;
-            Foresight::of(world) < Foresight::Progress || !has_clients || makes_progress(world)
-        };
+        let recovers =
+            |world: &mut World| Foresight::of(world) < Foresight::Progress || makes_progress(world);
         let has_broken_link = self
             .nodes()
             .any(|from| self.nodes().any(|to| !self.group().reaches(from, to)));
@@ -171,6 +178,10 @@ impl Truth {
     pub fn is_overwritten_eventually(&self, node: u64, entry: &EntryView) -> bool {
         let mut world = self.world.clone();
         act(&mut world, Action::StopFaults);
+        if Foresight::of(&world) < Foresight::Progress {
+            // A lesson may have stopped the timers.
+            act(&mut world, Action::Timeouts(Some(TIMEOUTS)));
+        }
         restart_all(&mut world);
         // Nothing repairs a node that is wiped or removed first, or a cluster that has lost a majority.
         let is_beyond_repair = |world: &World| {

@@ -1,12 +1,13 @@
 //! Random runs: a user who tries every action, in the playground or halfway through a script.
 
 use super::Run;
+use super::future::TIMEOUTS;
 use crate::model::broken_rules;
 use crate::model::headline::Tried;
 use crate::model::setup::preset;
 use raftwerk_sim::{Action, History, Op, Purpose, Setup, Stream};
 use raftwerk_wire::client::ReadMode;
-use raftwerk_wire::view::{LinkQuality, Timeouts};
+use raftwerk_wire::view::LinkQuality;
 
 const ACTIONS: u64 = 10;
 
@@ -213,10 +214,6 @@ fn action(history: &History, random: &mut Stream, has_all_faults: bool) -> Actio
                 duplicate_per_million: [0, 300_000][random.below(2) as usize],
             }),
         },
-        _ => Action::Timeouts(Some(Timeouts {
-            election_min: 200_000,
-            election_max: 400_000,
-            heartbeat: 50_000,
-        })),
+        _ => Action::Timeouts(Some(TIMEOUTS)),
     }
 }

@@ -6,9 +6,6 @@ use crate::model::foresight::Foresight;
 use crate::model::{entry, membership};
 use raftwerk_wire::view::{EntryView, NodeView, OperationView};
 
-/// The longest election timeout worth waiting for, in microseconds. Lessons stop timers with longer ones.
-const MAX_WAIT: u64 = 5_000_000;
-
 /// A next step. It claims that the step is possible, and that it helps.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Advice {
@@ -73,8 +70,13 @@ impl<'a> Situation<'a> {
     /// Whether too few nodes would be running even in a healed network.
     pub(super) fn lacks_nodes(self) -> bool {
         let non_members = membership::non_members(self.view);
-        let is_member =
-            |node: &&NodeView| !node.voters.is_empty() && !non_members.contains(&node.id);
+        // A node that is removing itself still decides the configuration while its log is the newest.
+        let log_end = |node: &NodeView| (node.log.last_term, node.log.last);
+        let newest = self.running().map(log_end).max();
+        let is_member = |node: &&NodeView| {
+            !node.voters.is_empty()
+                && (!non_members.contains(&node.id) || Some(log_end(node)) == newest)
+        };
         let mut members = self.running().filter(is_member).peekable();
         members.peek().is_none()
             || members.any(|node| !super::is_quorum(node, |id| self.may_run(id)))
@@ -114,9 +116,7 @@ impl<'a> Situation<'a> {
                     .connected(node)
                     .all(|inner| agrees(inner) && is_sealed(inner))
         };
-        let settings = self.view.settings.as_ref();
-        let is_soon = settings.is_some_and(|settings| settings.timeouts.election_max <= MAX_WAIT);
-        self.foresight == Foresight::Progress && is_soon && self.running().any(is_independent)
+        self.foresight == Foresight::Progress && self.running().any(is_independent)
     }
 
     /// Repairing a fault comes first, then whatever the user has not tried yet.
