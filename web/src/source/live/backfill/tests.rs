@@ -277,6 +277,25 @@ fn a_failover_without_a_timeout_marks_the_lost_leader() {
 }
 
 #[test]
+fn a_leader_is_not_blamed_when_its_frozen_followers_wake() {
+    let timeout = Kind::ElectionTimedOut {
+        waited: raftwerk_core::Span(20 * SECOND),
+        leader: Some(NodeId(2)),
+    };
+    // S2 steps down for lack of a quorum. Much later, S1 wakes and times out.
+    let items = vec![
+        state_item(55, 2, Role::Leader, 1, Some(2)),
+        state_item(49, 2, Role::Follower, 1, None),
+        event_item(31, 1, 1, timeout),
+        event_item(30, 1, 2, became_leader()),
+    ];
+    let aggregator = rebuild(recording(items), NOW);
+    let marks = overview(aggregator.history(), &Default::default(), NOW).marks;
+    let texts = Vec::from_iter(marks.into_iter().map(|mark| mark.text));
+    assert_eq!(texts, ["S1 leads in term 2"]);
+}
+
+#[test]
 fn only_a_lost_leader_is_marked_and_before_the_election() {
     let timeout = || Kind::ElectionTimedOut {
         waited: raftwerk_core::Span(1),

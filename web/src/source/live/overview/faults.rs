@@ -146,12 +146,22 @@ fn leader_losses(history: &LiveHistory) -> Vec<LeaderLoss> {
             let term = event.term.0;
             if by_term.get(&term).is_none_or(|first| loss.at < first.at)
                 && !follows_after(node, term, record.at)
+                && !had_stepped_down(history, &loss, term)
             {
                 by_term.insert(term, loss);
             }
         }
     }
     by_term.into_values().collect()
+}
+
+/// Whether the leader had already given up its term, as it does while its followers are frozen.
+fn had_stepped_down(history: &LiveHistory, loss: &LeaderLoss, term: u64) -> bool {
+    let state = history.state_at(loss.leader, loss.at.saturating_sub(REPORT_DELAY));
+    let view = state.and_then(|node| node.reported_state());
+    view.is_some_and(|view| {
+        view.term == term && matches!(view.role, Role::Follower | Role::PreCandidate)
+    })
 }
 
 /// Whether a node returned to the leader of `term`, as one does that was itself frozen or cut off.
