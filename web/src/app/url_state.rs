@@ -15,7 +15,7 @@ use crate::base::browser::real_now;
 use crate::base::text::{UserError, t};
 use crate::model::action::{Mode, Selection};
 use crate::model::page::{DataLocation, DisplayMode, Page};
-use crate::model::setup::{DEFAULT_CLIENTS, DEFAULT_NODES, DEFAULT_SEED};
+use crate::model::setup::{DEFAULT_CLIENTS, DEFAULT_NODES, default_setup};
 use crate::model::{broken_rules, lessons};
 use crate::source::host::Host;
 use crate::source::ranges::link::{self, Link};
@@ -29,6 +29,9 @@ use yew::Callback;
 
 /// The longest run token in a URL. All browsers accept this length.
 const MAX_TOKEN_LEN: usize = 60_000;
+/// The seed of a link such as `?nodes=3`, which sets up a run but names no seed. Released links
+/// depend on it.
+const IMPLIED_SEED: u64 = 0x4f2a;
 /// The query parameters that this module owns. Those that set up a run, such as `nodes` and `seed`,
 /// are read but never written, because a written URL has the whole run in its fragment.
 const PARAMETERS: &[&str] = &[
@@ -272,23 +275,23 @@ impl UrlState {
 
 /// Builds a run's setup from query parameters.
 fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
+    // A link with any of these parameters has the production rules, so that links from earlier
+    // releases show the same run.
+    if ["nodes", "seed", "clients", "lies", "autopilot"]
+        .iter()
+        .all(|name| get(name).is_none())
+    {
+        return default_setup();
+    }
     let number = |name: &str| get(name).and_then(|text| text.parse::<u64>().ok());
     let nodes = number("nodes").unwrap_or(DEFAULT_NODES).clamp(1, MAX_NODES);
     let seed = get("seed").and_then(|text| parse_seed(&text));
-    let mut setup = Setup::playground(nodes, seed.unwrap_or(DEFAULT_SEED));
+    let mut setup = Setup::playground(nodes, seed.unwrap_or(IMPLIED_SEED));
     setup.clients = number("clients")
         .unwrap_or(DEFAULT_CLIENTS)
         .clamp(1, MAX_CLIENTS);
     // `lies` is the number of acknowledged fsyncs that a faulty disk loses in a crash.
     setup.disk.volatile_syncs = number("lies").map_or(0, |count| count.min(64) as u32);
-    // `setup` has the production rules so far. A link with any of these parameters keeps them, so
-    // that links from earlier releases show the same run. Other runs use the paper's rules.
-    if ["nodes", "seed", "clients", "lies", "autopilot"]
-        .iter()
-        .all(|name| get(name).is_none())
-    {
-        setup = setup.with_paper_rules();
-    }
     setup.with_autopilot(number("autopilot").filter(|voters| VOTERS.contains(voters)))
 }
 
@@ -356,5 +359,11 @@ pub fn was_playing() -> Option<bool> {
 
 #[test]
 fn a_url_without_parameters_shows_the_default_run() {
-    assert_eq!(setup(|_| None), crate::model::setup::default_setup());
+    assert_eq!(setup(|_| None), default_setup());
+}
+
+#[test]
+fn a_link_without_a_seed_keeps_its_released_run() {
+    let setup = setup(|name| (name == "nodes").then(|| "3".to_string()));
+    assert_eq!((setup.seed, setup.paper_log), (0x4f2a, false));
 }

@@ -3,8 +3,8 @@
 use raftwerk_core::Switches;
 use raftwerk_sim::Setup;
 
-/// The seed of the run that a URL without parameters shows.
-pub const DEFAULT_SEED: u64 = 0x4f2a;
+/// The seed of a new playground. Its first election has a single candidate.
+const DEFAULT_SEED: u64 = 0x4f39;
 pub const DEFAULT_NODES: u64 = 5;
 pub const DEFAULT_CLIENTS: u64 = 2;
 
@@ -27,5 +27,32 @@ pub fn preset(current: Switches, production: bool) -> Switches {
         stickiness: production,
         lease_reads: production && current.lease_reads,
         ..current
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_core::trace::Kind;
+    use raftwerk_sim::History;
+
+    #[test]
+    fn first_election_has_one_candidate_under_both_presets() {
+        let paper = default_setup();
+        let production = Setup {
+            switches: preset(paper.switches, true),
+            paper_log: false,
+            ..paper.clone()
+        };
+        for setup in [paper, production] {
+            let mut history = History::new(setup);
+            history.run_until(1_000_000, u64::MAX);
+            let events = history.recent_events(usize::MAX);
+            let timeouts = events
+                .iter()
+                .filter(|view| matches!(view.event.kind, Kind::ElectionTimedOut { .. }));
+            assert_eq!(timeouts.count(), 1);
+            assert_eq!(history.world().main().leaders().count(), 1);
+        }
     }
 }
