@@ -107,6 +107,7 @@ pub const CHROMEDRIVER: Need = Need::Debian(
     Probe::VariableOrProgram("CHROMEDRIVER", &["chromedriver"]),
     &["chromium-driver"],
 );
+pub const FIREFOX: Need = program("firefox-esr", &["firefox-esr"]);
 pub const CURL: Need = program("curl", &["curl"]);
 pub const DIG: Need = program("dig", &["bind9-dnsutils"]);
 pub const DPKG: Need = program("dpkg-deb", &["dpkg"]);
@@ -214,6 +215,7 @@ impl Need {
             "axe" => Need::Python("axe"),
             "chromium" => CHROMIUM,
             "chromedriver" => CHROMEDRIVER,
+            "firefox" => FIREFOX,
             "curl" => CURL,
             "dig" => DIG,
             "etcdctl" => ETCDCTL,

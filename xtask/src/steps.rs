@@ -24,12 +24,13 @@ use std::path::PathBuf;
 use anyhow::Result;
 
 use crate::setup::{self, Need};
+use crate::ui::{self, Profile};
 use crate::workspace::{Workspace, run_checked};
 use crate::{compose, image, installed, mutation, sim, tidy};
 use rust::{CRATES, lint, lint_with_suites};
 use suite::{
-    AXE, BROWSER, CHAOS, CHECKER, LIMITS, NETWORK, PROCESSES, SCHEMATHESIS, STARTERS, SWEEPS,
-    Suite, TRUNK,
+    AXE, BROWSER, CHAOS, CHECKER, FIREFOX, LIMITS, NETWORK, PROCESSES, SCHEMATHESIS, STARTERS,
+    SWEEPS, Suite, TRUNK,
 };
 
 /// When a step runs.
@@ -215,6 +216,8 @@ pub const STEPS: &[Step] = &[
     ).needing(&[&[setup::UNIX]]),
     step("axe", When::All, "accessibility of the web UI", browser::test_accessibility)
         .running(&[AXE]).building(browser::build).timing_sensitive(),
+    step("firefox", When::All, "the web UI replays a link and commits a write in Firefox", |workspace| passed(FIREFOX.run(workspace, &[])))
+        .running(&[FIREFOX]).building(|workspace| ui::run(workspace, Profile::Quick)).timing_sensitive(),
     step("schemathesis", When::All, "requests generated from the OpenAPI description", schemathesis::run)
         .running(&[SCHEMATHESIS]).timing_sensitive(),
     step("proto", When::All, "the generated etcd API types are current", proto::run),

@@ -1,0 +1,63 @@
+//! The web UI runs in Firefox: it replays a released link exactly, and commits a write.
+//!
+//! Debian has no WebDriver for Firefox. A page therefore drives the UI in a frame, and prints its
+//! result with `dump`.
+
+use anyhow::{Context, Result, ensure};
+use raftwerk_tests::{FileServer, Process, dist, until_true};
+use std::fs;
+use std::process::Command;
+
+/// A run with two leaders, saved by release 0.5.0, and its state hash.
+const RUN: &str = "2BaqeAVh7InBhcGVyX2xvZyI6dHJ1ZSwic3dpdGNoZXMiOnsiY2hlY2tfcXVvcnVtIjpmYWxzZSwicHJlX3ZvdGUiOmZhbHNl\
+    LCJzdGlja2luZXNzIjpmYWxzZX19AgADMv-0FBYBBQABeAE0TuT8Fw0CAgQFAwECA0_k_BcWAQUAAXgBNQCTFgEA7AEB7QGkzDwWAQEAAXgB\
+    NgCuFgEBhgK0tkCF4_yKBgAAgOS35g";
+const HASH: &str = "8bab17ba615f3185";
+
+const SCRIPT: &str = r"
+    const ui = frames[0], all = css => [...ui.document.querySelectorAll(css)];
+    const until = async condition => { while (!condition()) await new Promise(requestAnimationFrame) };
+    await until(() => all('.node.leader').length === 2);
+    dump(`replayed to ${ui.raftwerk.hash()}\n`);
+    for (let step = 0; step < 8; step++) ui.document.body.dispatchEvent(new ui.KeyboardEvent('keydown', { key: '=', bubbles: true }));
+    all('[data-action=write]')[0].click();
+    await until(() => all('.cell.committed').some(cell => cell.textContent.startsWith('x=7')));
+    dump('committed\n');";
+
+/// Enables `dump`, prints page errors, and keeps Firefox from contacting its own services.
+const PREFERENCES: &str = r#"
+    user_pref("browser.dom.window.dump.enabled", true);
+    user_pref("devtools.console.stdout.content", true);
+    user_pref("network.dns.disabled", true);
+    user_pref("network.proxy.type", 0);
+    user_pref("network.trr.mode", 5);"#;
+
+#[tokio::test]
+async fn firefox_replays_a_link_and_commits_a_write() -> Result<()> {
+    let site = tempfile::tempdir()?;
+    std::os::unix::fs::symlink(dist(), site.path().join("ui"))?;
+    let page = format!(
+        "<!doctype html><iframe width=1280 height=720 src='ui/index.html?mode=playground#run={RUN}'></iframe>\
+         <script type=module>{SCRIPT}</script>"
+    );
+    fs::write(site.path().join("index.html"), page)?;
+    let server = FileServer::start(site.path())?;
+
+    let profile = tempfile::tempdir()?;
+    fs::write(profile.path().join("user.js"), PREFERENCES)?;
+    let mut firefox = Command::new("firefox-esr");
+    firefox.args(["--headless", "--no-remote", "--profile"]);
+    firefox.arg(profile.path()).arg(server.url());
+    firefox.env("HOME", profile.path());
+    let mut firefox = Process::start(firefox, &profile.path().join("output.log"))?;
+    for stage in ["replayed to", "committed"] {
+        let reached = until_true(stage, async || {
+            firefox.ensure_running()?;
+            Ok(firefox.output().contains(stage))
+        });
+        reached.await.with_context(|| firefox.output())?;
+    }
+    let output = firefox.output();
+    ensure!(output.contains(&format!("replayed to {HASH}")), "{output}");
+    Ok(())
+}
