@@ -5,6 +5,8 @@
 //! Unchanged files are not rewritten, so their times show when the UI changed. Any other file in the
 //! output directory is removed.
 
+mod manual;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
@@ -24,6 +26,7 @@ const NAME: &str = "raftwerk";
 const BUNDLER: &str = concat!(
     include_str!("../pack/src/main.rs"),
     include_str!("bundle.rs"),
+    include_str!("bundle/manual.rs"),
     include_str!("html.rs"),
     include_str!("pack.rs")
 );
@@ -60,6 +63,7 @@ impl Bundle<'_> {
         }
         let mut files = bindgen_files(&module)?;
         let index_html = render_index(&index_html, &directives, &sources, &mut files)?;
+        let index_html = render_manual(index_html, &mut files)?;
         files.insert("index.html".to_owned(), index_html.into_bytes());
         self.compress(workspace, &mut files)?;
         write_all(self.dist, &files)?;
@@ -206,6 +210,29 @@ fn render_index(
     }
     rendered.push_str(&index_html[offset..]);
     Ok(rendered)
+}
+
+/// Adds an HTML page for each Markdown file, and returns `index.html` with its links pointing to
+/// those pages. Trunk has no such step, so `trunk serve` shows the Markdown.
+fn render_manual(mut index_html: String, files: &mut Files) -> Result<String> {
+    let mut head = String::new();
+    for (rel, extension) in [("stylesheet", ".css"), ("icon", ".svg")] {
+        if let Some(name) = files.keys().find(|name| name.ends_with(extension)) {
+            write!(head, "<link rel=\"{rel}\" href=\"./{name}\">")?;
+        }
+    }
+    let names = Vec::from_iter(files.keys().map(String::as_str));
+    let mut pages = Files::new();
+    for (name, content) in &*files {
+        if let Some(page) = manual::page_name(name) {
+            index_html =
+                index_html.replace(&format!("href=\"{name}\""), &format!("href=\"{page}\""));
+            let html = manual::render(str::from_utf8(content)?, &names, &head);
+            pages.insert(page, html.into_bytes());
+        }
+    }
+    files.append(&mut pages);
+    Ok(index_html)
 }
 
 /// The tags that fetch the JavaScript and WebAssembly in parallel, and start the UI. They dispatch

@@ -4,7 +4,7 @@
 
 mod links;
 mod manual;
-mod markdown;
+pub mod markdown;
 mod terms;
 
 use std::collections::BTreeMap;

@@ -85,7 +85,9 @@ async fn story_is_readable_before_wasm_loads() -> Result<()> {
     browser.wait_for_text("#boot nav", "Learn").await?;
     assert_script(&browser, "return window.raftwerk === undefined").await?;
     browser.click("#write-your-own a").await?;
-    browser.wait_for_text("body > pre", "--starter").await?;
+    browser.wait_for_text(".manual pre", "--starter").await?;
+    browser.click(".manual a[href='check.html']").await?;
+    browser.find(".manual h2#rules").await?;
     Ok(())
 }
 

@@ -31,6 +31,13 @@ pub fn links(page: &str) -> Vec<String> {
     links
 }
 
+/// The anchor of the first heading with this title.
+pub fn slug(title: &str) -> String {
+    let mut slug = title.trim().to_lowercase().replace(' ', "-");
+    slug.retain(|c| c.is_alphanumeric() || "-_".contains(c));
+    slug
+}
+
 /// The anchors that GitHub generates for the page's headings.
 pub fn anchors(page: &str) -> BTreeSet<String> {
     let mut anchors = BTreeSet::new();
@@ -38,8 +45,7 @@ pub fn anchors(page: &str) -> BTreeSet<String> {
         let Some(title) = line.trim_start_matches('#').strip_prefix(' ') else {
             continue;
         };
-        let mut slug = title.trim().to_lowercase().replace(' ', "-");
-        slug.retain(|c| c.is_alphanumeric() || "-_".contains(c));
+        let slug = slug(title);
         let mut anchor = slug.clone();
         let mut repeats = 0;
         while !anchors.insert(anchor) {
