@@ -155,7 +155,7 @@ pub enum Msg {
     Write(u64),
     /// Reads through this node.
     Read(u64),
-    /// Performs the actions of a button, and resumes playback.
+    /// Performs the actions of a button.
     Press(Vec<Action>),
 }
 
@@ -399,17 +399,15 @@ impl Component for Stage {
     }
 }
 
-/// Dispatches a button's actions. In a simulation, injecting a fault also resumes playback.
+/// Dispatches a button's actions. In a simulation, a fault or a request also resumes playback,
+/// unless the user has paused it.
 fn press(props: &StageProps, actions: Vec<Action>) {
     // `display.details` is set while the inspector is open. The user is then stepping through the
     // run, so it stays paused.
     let resumes = props.caps.simulated
         && !props.display.details
         && matches!(actions.first(), Some(Action::Intervene(_)));
-    for action in actions
-        .into_iter()
-        .chain(resumes.then_some(Action::Play(true)))
-    {
+    for action in actions.into_iter().chain(resumes.then_some(Action::Resume)) {
         props.dispatch.emit(action);
     }
 }

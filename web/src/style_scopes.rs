@@ -137,6 +137,11 @@ fn every_style_sheet_stays_in_its_scope() {
         }
         let css = std::fs::read_to_string(&path).unwrap();
         assert_eq!(off_scale(&css), [""; 0], "{name} must use the shared scale");
+        // WebKit ignores this shorthand if it has more than the line, such as a color.
+        assert!(
+            !css.contains("text-decoration: line-through "),
+            "{name} must use the longhands of text-decoration"
+        );
         if GLOBAL.contains(&name) {
             continue;
         }

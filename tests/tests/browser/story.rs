@@ -51,11 +51,12 @@ async fn wait_for_story(browser: &Browser) -> Result<()> {
     browser.wait_for(figure).await.map(drop)
 }
 
-/// Clicks a lesson's primary button until the lesson has finished.
+/// Answers a lesson's questions, and clicks its primary button until the lesson has finished.
 async fn play(browser: &Browser, lesson: &str) -> Result<()> {
     let script = format!(
         "const lesson = document.querySelector(\"{lesson}\"); \
          if (lesson.dataset.standing === 'over') return true; \
+         lesson.querySelector('.ask:not(:has([aria-pressed=true])) button')?.click(); \
          const button = lesson.querySelector('.row button'); \
          button.scrollIntoView({{block: 'end'}}); button.click(); return false"
     );
@@ -307,7 +308,7 @@ async fn phone_figure_fits_after_a_wrong_answer() -> Result<()> {
     let figure = "const figure = document.querySelector('[data-chapter=two-leaders]'), \
         box = css => figure.querySelector(css).getBoundingClientRect();";
     browser.find(&chapter("two-leaders")).await?;
-    // Advance through the chapter, choosing each question's first answer, until one is wrong.
+    // Advance through the chapter, answering until a choice is wrong.
     let answer = "if (figure.querySelector('[data-right=false][aria-pressed=true]')) return true; \
         figure.scrollIntoView(false); \
         figure.querySelector('.ask:not(:has([aria-pressed=true])) button, .row button').click()";

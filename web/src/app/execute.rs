@@ -24,7 +24,14 @@ impl App {
             // cluster.
             _ if self.try_ranges_action(ctx, &action) => {}
             Action::Mode(mode) => self.visit_mode(ctx, mode),
-            Action::OpenPage(page) => self.visit(ctx, page),
+            Action::OpenPage(page) => {
+                // The link to Learn shows the whole course. Back and a lesson's close button return
+                // to the reader's search and scroll position.
+                if page == Page::Lessons {
+                    self.router.bookmark = Default::default();
+                }
+                self.visit(ctx, page);
+            }
             Action::Language(code) => {
                 media::choose_language(code);
                 self.shared.borrow_mut().driver.refresh();

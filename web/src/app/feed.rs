@@ -9,7 +9,7 @@ use crate::model::narration::{self, Line, Sources};
 use crate::model::periods;
 use crate::model::replicas::Replicas;
 use crate::source::live::timeline_data::LiveTimeline;
-use crate::widgets::timeline;
+use crate::widgets::timeline::Axis;
 use raftwerk_sim::{BranchInfo, Timeline, TimelineMarker};
 use raftwerk_wire::view::{ClientView, ClusterView, EventView, NodeCard};
 use std::rc::Rc;
@@ -127,7 +127,7 @@ impl Feed {
         if let Some(player) = &shared.replay {
             let (timeline, phases) = player.replay().timeline();
             shared.timeline_start = 0;
-            shared.timeline_duration = timeline.end_time;
+            shared.timeline_axis = Axis::linear(timeline.end_time);
             self.timeline = Rc::new(timeline);
             self.phases = Some(Rc::new(phases));
         } else if let Some(live) = shared
@@ -139,7 +139,7 @@ impl Feed {
             self.live_timeline = Rc::new(live.timeline_data(replicas));
             self.timeline = Rc::new(self.live_timeline.timeline());
             shared.timeline_start = self.live_timeline.overview.from;
-            shared.timeline_duration = self.timeline.end_time;
+            shared.timeline_axis = Axis::linear(self.timeline.end_time);
             shared.request_redraw();
         } else if let Some(driver) = shared.simulation().filter(|_| is_due) {
             self.timeline_at = now;
@@ -153,7 +153,7 @@ impl Feed {
             self.timeline = Rc::new(replicas.timeline(timeline));
             self.branches = Rc::new(driver.branches());
             shared.timeline_start = 0;
-            shared.timeline_duration = timeline::axis_end(self.timeline.end_time);
+            shared.timeline_axis = Axis::simulated(&self.timeline, shared.shows_ranges);
             shared.request_redraw();
         }
     }

@@ -16,6 +16,7 @@ use crate::source::ranges::remote::Remote;
 use crate::source::simulated::cluster::Playback;
 use crate::source::simulated::{Driver, Sharded};
 use crate::stage::SharedLayer;
+use crate::widgets::timeline::Axis;
 use gloo_render::{AnimationFrame, request_animation_frame};
 use gloo_timers::callback::Timeout;
 use std::cell::{OnceCell, RefCell};
@@ -119,8 +120,8 @@ pub struct Shared {
     pub pending_seek: Option<u64>,
     /// The time at the left edge of the timeline.
     pub timeline_start: u64,
-    /// The duration from the left to the right edge of the timeline.
-    pub timeline_duration: u64,
+    /// The timeline's scale, for times since `timeline_start`.
+    pub timeline_axis: Axis,
     /// Whether the live cluster has sent an update since the last frame.
     pub live_changed: bool,
     /// When to refresh the panels even if no event happens, on the clock of `real_now`.
@@ -155,7 +156,7 @@ impl Shared {
             animated: AnimatedElements::default(),
             pending_seek: None,
             timeline_start: 0,
-            timeline_duration: 1,
+            timeline_axis: Axis::linear(1),
             live_changed: false,
             refresh_at: f64::INFINITY,
             is_text_page: false,
@@ -320,7 +321,7 @@ impl Shared {
                 Some(player) => player.playhead() as f64,
                 None => now - self.timeline_start as f64,
             };
-            let fraction = (offset / self.timeline_duration as f64).clamp(0.0, 1.0);
+            let fraction = self.timeline_axis.fraction(offset).clamp(0.0, 1.0);
             let _ = write!(self.text_buffer, "translateX({:.3}%)", 100.0 * fraction);
             let _ = playhead
                 .style()

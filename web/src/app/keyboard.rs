@@ -14,7 +14,7 @@ use crate::widgets::shortcuts::{self, dom};
 use gloo_events::{EventListener, EventListenerOptions};
 use raftwerk_sim::scenario::LessonStatus;
 use wasm_bindgen::JsCast;
-use web_sys::KeyboardEvent;
+use web_sys::{HtmlElement, KeyboardEvent};
 use yew::prelude::*;
 
 impl App {
@@ -105,7 +105,14 @@ impl App {
                 self.stage.nudge = (count + 1, right, down);
             }
             KeyCommand::ToggleMoveTool => self.stage.move_tool = !self.stage.move_tool,
-            // Presentations and embeds have no request form.
+            // Presentations and embeds have no request form, so W and R press the stage's buttons.
+            KeyCommand::FocusRequestForm(op)
+                if self.current_view() == View::Presentation
+                    && let Some(button) = request_button(op) =>
+            {
+                // The click updates the stage, which Yew defers until this update has ended.
+                button.click();
+            }
             KeyCommand::FocusRequestForm(_) | KeyCommand::FocusReadMode
                 if matches!(self.current_view(), View::Presentation | View::Check) =>
             {
@@ -183,6 +190,13 @@ impl App {
             .unwrap_or(0);
         tabs[(index + 1) % tabs.len()]
     }
+}
+
+/// The action bar's button for the operation `put` or `get`, if the bar is shown.
+fn request_button(op: &str) -> Option<HtmlElement> {
+    let action = if op == "put" { "write" } else { "read" };
+    let button = browser::find(&format!("[data-action={action}]"))?;
+    button.dyn_into().ok()
 }
 
 /// Reports every key press in the document.

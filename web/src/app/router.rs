@@ -5,10 +5,12 @@ use super::views::View;
 use super::{App, Tab};
 use crate::app::url_state;
 use crate::base::browser::{document, store};
+use crate::base::handle::Handle;
 use crate::base::text;
 use crate::model::action::{Mode, Selection};
 use crate::model::page::{DisplayMode, Page};
 use crate::model::setup;
+use crate::pages::learn::course::Bookmark;
 use crate::source::host::Host;
 use crate::source::live::Live;
 use yew::prelude::*;
@@ -26,6 +28,7 @@ pub struct Router {
     pub is_url_stale: bool,
     /// Whether the run fits in the URL.
     pub fits_in_url: bool,
+    pub bookmark: Handle<Bookmark>,
     /// Whether playback resumes when the run is visible again.
     resumes_playback: bool,
     /// The page and language that were last written to the document.
@@ -42,6 +45,7 @@ impl Router {
             address_bar: url_state::AddressBar::default(),
             is_url_stale: false,
             fits_in_url: true,
+            bookmark: Handle::default(),
             resumes_playback: false,
             document_state: None,
         }

@@ -29,11 +29,15 @@ impl App {
         let live = shared.live.as_ref().map(|live| self.live_status(live));
         html! { <>
             <TopBar {current} host={self.host} {live} sharing={self.overlays.sharing} settings={self.overlays.settings}
-                lang={text::language()} on_settings={&callbacks.settings} dispatch={&callbacks.dispatch} />
+                can_present={self.can_present() && !self.prefs.narrow} lang={text::language()} on_settings={&callbacks.settings} dispatch={&callbacks.dispatch} />
             { self.share_popover() }
             if self.overlays.settings { { self.settings() } }
             if self.overlays.host_notice { { topbar::notice(self.host, &callbacks.dispatch, &callbacks.dismiss_host_notice) } }
         </> }
+    }
+
+    fn can_present(&self) -> bool {
+        !matches!(self.current_view(), View::Reading | View::Check)
     }
 
     /// The Settings popover. The run's settings appear only for a simulated Raft group.
@@ -58,8 +62,11 @@ impl App {
         let controls = (self.prefs.narrow && self.current_view() == View::Playground)
             .then(|| self.playground_controls())
             .or_else(|| self.replay_setting());
+        // A phone's header has no room for Present either.
+        let present =
+            (self.prefs.narrow && self.can_present()).then(|| topbar::present(&callbacks.dispatch));
         html! {
-            <Settings {run} controls={controls.unwrap_or_default()} theme={self.prefs.theme} reduced_motion={self.prefs.reduced_motion}
+            <Settings {run} controls={html! { <>{ controls }{ present }</> }} theme={self.prefs.theme} reduced_motion={self.prefs.reduced_motion}
                 character_keys={self.prefs.character_keys} lang={text::language()} has_help={self.router.page.has_run()}
                 on_reduced_motion={&callbacks.reduced_motion} close={callbacks.settings.reform(|()| false)} dispatch={&callbacks.dispatch} />
         }
@@ -87,6 +94,7 @@ impl App {
         match self.lesson_view() {
             Some(lesson) => html! {
                 <LessonStrip lesson={Rc::new(lesson)} playing={self.playing()}
+                    is_answered={self.router.shows_ranges || self.shared.borrow().driver.is_lesson_answered()}
                     display={self.display_options()} view={ViewProp(self.feed.snapshot.view.clone())}
                     dispatch={self.callbacks.dispatch.clone()} />
             },

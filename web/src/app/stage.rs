@@ -6,6 +6,7 @@ use crate::model::action::Selection;
 use crate::model::display::DisplayOptions;
 use crate::model::foresight::Foresight;
 use crate::model::headline::repair::Repair;
+use crate::model::page::{DisplayMode, Page};
 use crate::source::live::replay::Replay;
 use crate::stage::Stage;
 use crate::stage::layout::Layout;
@@ -52,6 +53,10 @@ impl App {
         // buttons. Elsewhere, a caption takes their place.
         let is_free_play = matches!(view, View::Playground | View::Console) || self.in_challenge();
         let summary = is_free_play.then(|| ViewProp(self.feed.snapshot.view.clone()));
+        // A presentation of the playground or the console keeps the buttons below its caption.
+        let presents_free_play = self.router.display_mode == DisplayMode::Presentation
+            && view == View::Presentation
+            && self.router.page == Page::Workspace;
         // `Repair` tells the headline whether the cluster is recovering from a fault.
         let repair = Repair::of(&self.feed.snapshot.events, &self.feed.snapshot.faults);
         let has_controls = view == View::Playground && !self.has_lesson() && !self.prefs.narrow;
@@ -62,7 +67,7 @@ impl App {
                 layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} nudge={self.stage.nudge}
                 layer={self.shared.borrow().layer.clone()} large={matches!(view, View::Presentation | View::Check)}
                 range_key={self.feed.replicas.demo_key(self.caps().demo_key)}
-                actions={is_free_play && !self.shows_recording() && self.phone_replay().is_none()} present={self.feed.present.clone().map(ViewProp)}
+                actions={(is_free_play || presents_free_play) && !self.shows_recording() && self.phone_replay().is_none()} present={self.feed.present.clone().map(ViewProp)}
                 faults={self.faults()} picked={self.stage.partition_side.clone()} dispatch={&self.callbacks.dispatch} />
         }
     }
@@ -83,7 +88,6 @@ impl App {
             }
             View::Console => DisplayOptions {
                 members: self.cached_metrics().health_log.names.clone(),
-                wide_cells: true,
                 clients: !self.shows_recording()
                     && self.phone_replay().is_none_or(|replay| replay.is_request()),
                 ..basic

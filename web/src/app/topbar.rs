@@ -2,10 +2,12 @@
 
 use crate::base::text::{self, t};
 use crate::model::action::{Action, Mode};
-use crate::model::page::Page;
+use crate::model::page::{DisplayMode, Page};
 use crate::source::host::Host;
+use crate::widgets::shortcuts::{self, Shortcut};
 use yew::prelude::*;
 
+const PRESENT_ICON: &str = "M3 4H21M5 4V15H19V4M12 15V18M8 21 12 18 16 21";
 const SHARE_ICON: &str = "M12 15V4M8 8 12 4 16 8M7 11H5V20H19V11H17";
 const SETTINGS_ICON: &str = "M4 7H13M17 7H20M4 17H7M11 17H20M13 7a2 2 0 1 0 4 0a2 2 0 1 0-4 0M7 17a2 2 0 1 0 4 0a2 2 0 1 0-4 0";
 
@@ -16,6 +18,8 @@ pub struct TopBarProps {
     pub host: Host,
     /// A live cluster's status, tabs and lock.
     pub live: Option<Html>,
+    /// Whether to offer the presentation view.
+    pub can_present: bool,
     /// Whether the Share and Settings popovers are open.
     pub sharing: bool,
     pub settings: bool,
@@ -58,9 +62,21 @@ pub fn TopBar(props: &TopBarProps) -> Html {
                 { link("mode-live", "Live".into(), live_unavailable_reason, Action::Mode(Mode::Live)) }
             </nav>
             if let Some(status) = props.live.clone() { <div class="live-status">{ status }</div> }
+            if props.can_present { { present(&props.dispatch) } }
             { toggle("share-open", t!("share.title"), SHARE_ICON, sharing, props.dispatch.reform(move |_| Action::Share(!sharing))) }
             { toggle("settings-open", t!("settings.title"), SETTINGS_ICON, settings, props.on_settings.reform(move |_| !settings)) }
         </header>
+    }
+}
+
+/// The button that opens the presentation view.
+pub fn present(dispatch: &Callback<Action>) -> Html {
+    let name = t!("bar.present");
+    let onclick = dispatch.reform(|_| Action::SetDisplayMode(DisplayMode::Presentation));
+    html! {
+        <button id="present" class="opens" aria-label={name} title={shortcuts::tooltip(name, Shortcut::Present)} {onclick}>
+            <svg viewBox="0 0 24 24" aria-hidden="true"><path d={PRESENT_ICON} /></svg><span>{ name }</span>
+        </button>
     }
 }
 

@@ -144,6 +144,8 @@ pub enum Action {
     TogglePlay,
     /// Plays (true) or pauses.
     Play(bool),
+    /// Plays a simulation, unless the user has paused it or is stepping through it.
+    Resume,
     /// Steps back one event.
     Back,
     /// Steps forward one event.

@@ -45,8 +45,6 @@ pub struct DisplayOptions {
     pub key: Option<Rc<str>>,
     /// The names of a live cluster's members.
     pub members: MemberNames,
-    /// Whether log cells widen for labels as long as those of real keys.
-    pub wide_cells: bool,
     /// The elements to highlight.
     pub highlighted: Rc<Vec<Mention>>,
     /// What the headline and the logs may predict.
@@ -71,7 +69,6 @@ impl Default for DisplayOptions {
             challenge: None,
             key: None,
             members: MemberNames::default(),
-            wide_cells: false,
             highlighted: Rc::default(),
             foresight: Foresight::default(),
             lang: crate::base::text::language(),
@@ -130,4 +127,35 @@ pub fn truncate(text: &str, max_chars: usize) -> String {
         .take(max_chars - 1)
         .chain(['\u{2026}'])
         .collect()
+}
+
+/// Shortens a label such as `user:name=Alice` to `max_chars` characters. Keys tend to share their
+/// start, so that goes first: `…name=Alice`.
+#[must_use]
+pub fn shorten_label(label: &str, max_chars: usize) -> String {
+    let key_chars = label
+        .split_once('=')
+        .map_or(0, |(key, _)| key.chars().count());
+    let excess = label.chars().count().saturating_sub(max_chars);
+    // The ellipsis takes one character, and the key keeps at least two.
+    let dropped = (excess + 1).min(key_chars.saturating_sub(2));
+    if excess == 0 || dropped < 2 {
+        return truncate(label, max_chars);
+    }
+    let rest = String::from_iter(label.chars().skip(dropped));
+    truncate(&format!("\u{2026}{rest}"), max_chars)
+}
+
+#[test]
+fn a_shortened_label_keeps_its_value_and_the_end_of_its_key() {
+    for (label, short) in [
+        ("city=Basel", "city=Basel"),
+        ("user:name=Alice", "…name=Alice"),
+        ("user:name=Bob", "…r:name=Bob"),
+        ("user:name=Maximiliane", "…me=Maximi…"),
+        ("x=0123456789", "x=01234567…"),
+        ("delete everything", "delete eve…"),
+    ] {
+        assert_eq!(shorten_label(label, 11), short);
+    }
 }

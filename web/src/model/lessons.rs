@@ -4,6 +4,7 @@
 //! question.
 
 use crate::base::text::{UserError, t};
+use raftwerk_core::rng::Rng;
 use raftwerk_sim::scenario::ScenarioFile;
 use std::sync::{Arc, LazyLock};
 
@@ -57,9 +58,55 @@ pub fn text<'a>(file: &'a ScenarioFile, key: &str) -> &'a str {
         .unwrap_or_default()
 }
 
+/// The order in which a lesson shows a question's choices, as indexes. Authors tend to put the right
+/// choice second. The order depends only on the lesson's ID, so a class sees the same buttons.
+#[must_use]
+pub fn choice_order(id: &str, count: usize) -> Vec<usize> {
+    let seed = id.bytes().fold(0, |seed: u64, byte| {
+        seed.wrapping_mul(31).wrapping_add(u64::from(byte))
+    });
+    let mut random = Rng::new(seed);
+    let mut order = Vec::from_iter(0..count);
+    order.sort_by_cached_key(|_| random.bits());
+    order
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_sim::scenario::{Advance, Lesson};
+
+    #[test]
+    fn no_fixed_position_answers_most_questions() {
+        // The position of each right choice, and the number of choices.
+        let mut answers = Vec::new();
+        for file in all() {
+            let (mut lesson, mut history) = Lesson::begin(file.clone()).unwrap();
+            let mut revealed = std::collections::BTreeMap::new();
+            loop {
+                lesson.perform_task();
+                match lesson.advance(&mut history, u64::MAX) {
+                    Advance::Played => continue,
+                    Advance::Stop => {}
+                    _ => break,
+                }
+                if let Some(question) = lesson.view(&history, "en").question
+                    && let Some(correct) = question.correct
+                {
+                    let order = choice_order(&file.id, question.choices.len());
+                    let position = order.iter().position(|index| *index == correct).unwrap();
+                    revealed.insert(question.text, (position, order.len()));
+                }
+            }
+            answers.extend(revealed.into_values());
+        }
+        assert!(answers.len() >= 30, "{answers:?}");
+        let right_at = |wanted| answers.iter().filter(|(at, _)| *at == wanted).count();
+        let right_last = answers.iter().filter(|(at, count)| at + 1 == *count);
+        for right in [right_at(0), right_at(1), right_at(2), right_last.count()] {
+            assert!(2 * right <= answers.len(), "{right} of {answers:?}");
+        }
+    }
 
     #[test]
     fn every_lesson_has_all_languages() {

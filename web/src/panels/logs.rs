@@ -13,7 +13,7 @@ use crate::base::browser::real_now;
 use crate::base::palette::term_class;
 use crate::base::text::t;
 use crate::model::action::{Action, Selection};
-use crate::model::display::truncate;
+use crate::model::display::shorten_label;
 use crate::model::entry::{self, CommittedLog};
 use crate::model::narration::node_list;
 use crate::model::nodes::leaders;
@@ -244,7 +244,7 @@ fn lost_note(lost: &LostEntry, events: &[EventView]) -> Html {
     };
     html! {
         <p class="lost-write" data-committed={lost.committed.to_string()}>
-            <s translate="no">{ truncate(entry::label(&lost.entry), 12) }</s>{ " " }{ note }
+            <s translate="no">{ shorten_label(entry::label(&lost.entry), 12) }</s>{ " " }{ note }
         </p>
     }
 }

@@ -17,6 +17,8 @@ mod record;
 mod seek;
 mod sharded;
 mod stepping;
+#[cfg(test)]
+mod tests;
 
 pub use group::Group;
 pub use sharded::Sharded;
@@ -79,6 +81,9 @@ pub struct Driver<M: Model = Group> {
     /// The simulated time that is shown, in microseconds. It moves smoothly between events.
     playhead: f64,
     playing: bool,
+    /// Whether the user pressed Pause or stepped. Playback also pauses by itself, as when a link
+    /// opens, and only such a pause ends with the user's next action.
+    is_paused_by_user: bool,
     /// The position of the speed slider.
     speed: i32,
     /// The user's setting: whether periods without any activity are fast-forwarded.
@@ -104,6 +109,7 @@ impl<M: Model> Driver<M> {
             model,
             playhead: 0.0,
             playing: true,
+            is_paused_by_user: false,
             speed: 0,
             skips_idle: true,
             is_skipping_idle: false,
@@ -142,9 +148,30 @@ impl<M: Model> Driver<M> {
     /// Starts or pauses playback.
     pub fn play(&mut self, on: bool) {
         self.playing = on;
+        self.is_paused_by_user &= !on;
         self.step_wait_ms = 0.0;
         self.is_skipping_idle = self.is_skipping_idle && on;
         self.is_skipping_to_caption = false;
+    }
+
+    /// Pauses until the user plays again, whatever else they do in between.
+    fn pause_by_user(&mut self) {
+        self.play(false);
+        self.is_paused_by_user = true;
+    }
+
+    /// Handles the Play and Pause button.
+    pub fn toggle_play(&mut self) {
+        if self.playing {
+            self.pause_by_user();
+        } else {
+            self.play(true);
+        }
+    }
+
+    /// Plays to show an action's effect, unless the user has paused.
+    pub fn resume(&mut self) {
+        self.play(!self.is_paused_by_user);
     }
 
     /// The position of the speed slider.

@@ -80,7 +80,8 @@ impl Stage {
     }
 }
 
-/// A button that is disabled if it has nothing to do.
+/// A button that is inactive if it has nothing to do. It is not `disabled`, because Heal and Crash
+/// would then drop the keyboard focus when pressed.
 fn button(
     ctx: &Context<Stage>,
     id: &'static str,
@@ -88,9 +89,9 @@ fn button(
     is_primary: bool,
     actions: Vec<Action>,
 ) -> Html {
-    let disabled = actions.is_empty();
+    let is_inactive = actions.is_empty();
     let onclick = ctx.link().callback(move |_| Msg::Press(actions.clone()));
-    html! { <button data-action={id} class={is_primary.then_some("primary")} {disabled} {onclick}>{ label }</button> }
+    html! { <button data-action={id} class={is_primary.then_some("primary")} aria-disabled={is_inactive.then_some("true")} {onclick}>{ label }</button> }
 }
 
 /// Causes an election without a fault. The leader chooses its successor.

@@ -3,7 +3,7 @@
 use super::geometry::{Geometry, Point};
 use crate::base::palette::term_class;
 use crate::base::text::{escape, t};
-use crate::model::display::truncate;
+use crate::model::display::{shorten_label, truncate};
 use crate::model::entry;
 use crate::model::message::{Endpoints, Message};
 use raftwerk_wire::view::{AppendRejection, ClusterView, NodeView};
@@ -100,7 +100,10 @@ impl Glyph {
     fn entries(message: &Message) -> Glyph {
         let count = message.content.entries;
         let (label, term) = match message.content.last_entry.as_deref() {
-            Some(last) if count == 1 => (truncate(entry::label(last), MAX_LABEL_CHARS), last.term),
+            Some(last) if count == 1 => (
+                shorten_label(entry::label(last), MAX_LABEL_CHARS),
+                last.term,
+            ),
             Some(last) => (t!("glyph.entries", count), last.term),
             None => (t!("glyph.entries", count), message.content.term),
         };
@@ -223,7 +226,7 @@ fn request_label(view: &ClusterView, client: u64, kind: &str) -> String {
         Some(op) => op.label.clone(),
         None => kind.to_string(),
     };
-    truncate(&label, MAX_LABEL_CHARS)
+    shorten_label(&label, MAX_LABEL_CHARS)
 }
 
 fn rejection_label(message: &Message) -> String {

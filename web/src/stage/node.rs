@@ -399,7 +399,7 @@ fn contents(model: &NodeModel, radius: f64) -> Html {
     let text = |class, middle: f64, size, label| text(class, middle * radius, size, label);
     let name = |middle: f64, size: f64| text("name", middle, size, format!("S{}", model.id));
     let value = |middle: f64, value: &str| {
-        let value = truncate(value, MAX_VALUE_CHARS);
+        let value = crate::model::display::shorten_label(value, MAX_VALUE_CHARS);
         let size = (0.46 * radius).min(2.4 * radius / value.chars().count() as f64);
         text("value", middle, size, value)
     };

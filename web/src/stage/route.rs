@@ -11,6 +11,9 @@ use crate::model::nodes::condition;
 use raftwerk_wire::view::{ClusterView, NodeCondition};
 use std::collections::BTreeMap;
 
+/// The distance from a link to a message that keeps right (CSS pixels). Oncoming messages then pass
+/// far enough apart to keep their labels.
+const LANE_MARGIN: f64 = 3.0;
 /// A dropped message stops after this fraction of its flight time, so that the stop is visible.
 const DROP_PROGRESS: f64 = 0.65;
 /// The space that a message without a label keeps from the nodes, from its center (CSS pixels).
@@ -117,7 +120,7 @@ impl Route {
     /// Moves a glyph of this size entirely to the right of its link, so that it passes oncoming
     /// messages.
     pub fn keep_right(&mut self, size: (f64, f64)) {
-        self.lane_offset = half_extent(size, self.right()) + 1.0;
+        self.lane_offset = half_extent(size, self.right()) + LANE_MARGIN;
     }
 
     /// The unit vector to the right of the direction of travel.

@@ -8,6 +8,8 @@ use yew::prelude::*;
 
 /// A longer label is set in smaller type.
 const SHORT_LABEL_CHARS: usize = 5;
+/// A key of this length is never shortened.
+const SHORT_KEY_CHARS: usize = 3;
 
 /// The classes of an entry's cell.
 #[must_use]
@@ -21,10 +23,20 @@ pub fn class(entry: &EntryView, status: Status) -> Classes {
     )
 }
 
+/// A label's text. The style sheet shortens a long key from its start, so that the value stays visible.
+pub fn text(label: &str) -> Html {
+    match label.split_once('=') {
+        Some((key, value)) if key.chars().count() > SHORT_KEY_CHARS => html! {
+            <span class="key-value"><span><bdi>{ key }</bdi></span><span>{ format!("={value}") }</span></span>
+        },
+        _ => label.into(),
+    }
+}
+
 /// The contents of an entry's cell. The style sheet shortens the term in narrow cells.
 pub fn contents(entry: &EntryView, shows_term: bool) -> Html {
     html! { <>
-        <span translate="no">{ label(entry) }</span>
+        <span translate="no">{ text(label(entry)) }</span>
         if shows_term { <small><span>{ t!("common.term") }{ " " }</span>{ entry.term }</small> }
     </> }
 }

@@ -1,15 +1,17 @@
 //! The timeline: terms and elections as labelled periods, with the user's actions above them.
 
+mod axis;
 mod captions;
 mod nodes;
 
+pub use axis::Axis;
 pub use nodes::NodeLanes;
 
 use crate::base::palette::term_class;
 use crate::base::text::t;
 use crate::base::units::format_millis;
 use crate::model::action::{Action, ReplayAction};
-use crate::model::display::truncate;
+use crate::model::display::{shorten_label, truncate};
 use crate::model::periods::{Measurement, Period, Phase, ReplayPhases, periods};
 use crate::widgets::lanes::use_scrub;
 use crate::widgets::size::use_size;
@@ -24,8 +26,7 @@ const MARK_WIDTH: f64 = 8.0;
 const LABEL_PADDING: f64 = 10.0;
 
 /// The time at the right edge. It grows in steps, so that the timeline does not creep.
-#[must_use]
-pub fn axis_end(end: u64) -> u64 {
+fn axis_end(end: u64) -> u64 {
     let mut axis_end = 400_000_u64;
     // Start at 400 ms and grow by 25% until at least 4% of the width is free.
     while axis_end - axis_end / 25 < end && axis_end < u64::MAX {
@@ -63,25 +64,24 @@ pub struct TimelineProps {
 #[function_component]
 pub fn TimelineBar(props: &TimelineProps) -> Html {
     let data = &props.data;
-    let axis_end = if props.is_live {
-        data.end_time.max(1)
+    let axis = Rc::new(if props.is_live {
+        Axis::linear(data.end_time)
     } else {
-        axis_end(data.end_time)
-    };
-    let scrub = use_scrub(
-        props
-            .dispatch
-            .reform(move |fraction: f64| Action::SeekTime((fraction * axis_end as f64) as u64)),
-    );
+        Axis::simulated(data, props.shows_ranges)
+    });
+    let scrub = use_scrub(props.dispatch.reform({
+        let axis = axis.clone();
+        move |fraction: f64| Action::SeekTime(axis.time_at(fraction))
+    }));
     let (width, _) = use_size(&scrub.bar);
     let seconds = format!("{:.1}", data.end_time as f64 / 1e6);
     html! {
         <div id="timeline" class={props.at_end.then_some("at-end")} ref={scrub.bar} role="slider" tabindex="0"
-            aria-label={t!("time.timeline", seconds)} aria-valuemin="0" aria-valuemax={(axis_end / 1_000).to_string()}
+            aria-label={t!("time.timeline", seconds)} aria-valuemin="0" aria-valuemax={(axis.time_at(1.0) / 1_000).to_string()}
             aria-valuenow={(props.now / 1_000).to_string()} aria-valuetext={format!("{:.3} s", props.now as f64 / 1e6)}
             onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={key_handler(&props.dispatch)}
             onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
-            <Track data={data.clone()} {width} {axis_end} is_live={props.is_live} replay={props.replay.clone()}
+            <Track data={data.clone()} {width} axis={axis.clone()} is_live={props.is_live} replay={props.replay.clone()}
                 at_end={props.at_end} shows_ranges={props.shows_ranges} lang={props.lang} dispatch={&props.dispatch} />
             <div class="playhead" ref={&props.playhead} />
         </div>
@@ -109,7 +109,7 @@ fn key_handler(dispatch: &Callback<Action>) -> Callback<KeyboardEvent> {
 struct TrackProps {
     data: Rc<Timeline>,
     width: f64,
-    axis_end: u64,
+    axis: Rc<Axis>,
     is_live: bool,
     replay: Option<Rc<ReplayPhases>>,
     at_end: bool,
@@ -122,7 +122,7 @@ struct TrackProps {
 #[function_component]
 fn Track(props: &TrackProps) -> Html {
     let data = &props.data;
-    let x = |time: u64| props.width * time as f64 / props.axis_end as f64;
+    let x = |time: u64| props.width * props.axis.fraction(time as f64);
     let replay = props.replay.as_deref();
     let periods = replay.map_or_else(|| periods(&data.lanes), |replay| replay.periods.clone());
     let bracket = replay.and_then(|replay| replay.bracket.as_ref());
@@ -333,7 +333,7 @@ fn action_label(mark: &TimelineMarker) -> Option<String> {
             op: op @ Op::Get { .. },
             ..
         } => t!("glyph.read", key = truncate(&op.label(), 10)),
-        SimAction::Request { op, .. } => truncate(&op.label(), 12),
+        SimAction::Request { op, .. } => shorten_label(&op.label(), 12),
         SimAction::Partition(_) => t!("timeline.partition").to_string(),
         SimAction::Reconfigure { .. } => t!("timeline.reconfigure").to_string(),
         SimAction::Heal => t!("timeline.heal").to_string(),

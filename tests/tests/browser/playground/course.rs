@@ -1,7 +1,7 @@
 //! The Learn and Challenges pages, and the story's sliders.
 
 use super::helpers::{open_url, set_field};
-use super::lessons::finish_lesson;
+use super::lessons::{ADVANCE_LESSON, finish_lesson};
 use anyhow::Result;
 use raftwerk_tests::Viewport;
 
@@ -18,14 +18,46 @@ async fn search_finds_a_lesson_and_completion_is_tracked() -> Result<()> {
         .click(".cards li:first-child [data-lesson=no-op]")
         .await?;
     browser.find("#lesson").await?;
+    // A lesson counts only once its question is answered.
     finish_lesson(&browser).await?;
+    browser.find("#lesson .unanswered").await?;
     browser.click("#lesson-leave").await?;
+    browser
+        .click("[data-lesson=no-op][data-done=false]")
+        .await?;
+    browser.find("#lesson").await?;
+    let answer = "const choice = document.querySelector('#lesson .ask button'); \
+        if (choice) { choice.click(); return true; }";
+    browser
+        .wait_for(&format!("{answer} {ADVANCE_LESSON}"))
+        .await?;
+    finish_lesson(&browser).await?;
+    browser.click("#lessons-open").await?;
     browser.find("[data-lesson=no-op][data-done=true]").await?;
     browser
         .find("section:has([data-lesson=no-op]) progress[value='1']")
         .await?;
     browser.click("#lessons #rules-open").await?;
     browser.find("[data-rule]").await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn back_restores_the_search_and_the_scroll_position() -> Result<()> {
+    let (mut browser, _server) = open_url(Viewport::PHONE, "?lessons").await?;
+    set_field(&browser, "course-search", "leader").await?;
+    browser.wait_for_text("#course-found", "results").await?;
+    let scroll = "const sheet = document.querySelector('main.sheet'); \
+        return new Promise(done => { sheet.addEventListener('scroll', () => done()); sheet.scrollTop = 300 })";
+    browser.script(scroll).await?;
+    browser
+        .script("document.querySelector('.cards [data-lesson]').click()")
+        .await?;
+    browser.find("#lesson").await?;
+    browser.script("history.back()").await?;
+    let is_restored = "return document.querySelector('#course-search')?.value === 'leader' \
+        && document.querySelector('main.sheet').scrollTop === 300";
+    browser.wait_for(is_restored).await?;
     browser.ensure_no_console_errors().await
 }
 

@@ -215,3 +215,14 @@ async fn disabled_shortcuts_persist_and_are_hidden() -> Result<()> {
     browser.find("#help[title='Shortcuts and legend']").await?;
     browser.ensure_no_console_errors().await
 }
+
+#[tokio::test]
+async fn tab_goes_from_the_header_to_the_playback_controls() -> Result<()> {
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    browser
+        .script("document.querySelector('#settings-open').focus()")
+        .await?;
+    browser.press("Tab").await?;
+    browser.find("#prev:focus").await?;
+    browser.ensure_no_console_errors().await
+}

@@ -36,7 +36,9 @@ async fn lesson_grades_an_answer_and_links_to_the_next() -> Result<()> {
     browser
         .wait_for_text("#lesson .said", "five nodes have just")
         .await?;
-    browser.click("#lesson .ask button:nth-of-type(1)").await?;
+    let choose = "[...document.querySelectorAll('#lesson .ask button')] \
+        .find(choice => choice.textContent === 'Two').click()";
+    browser.script(choose).await?;
     browser
         .find("#lesson .ask button[aria-pressed='true']")
         .await?;

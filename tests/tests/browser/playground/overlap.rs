@@ -1,6 +1,6 @@
 //! No two stage elements overlap, for every cluster size, window size and partition.
 
-use super::helpers::{leader, open_stage, speed_up};
+use super::helpers::{leader, open_stage, put, speed_up, wait_for_outcome};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::json;
@@ -48,8 +48,8 @@ const CLIPPED: &str = "
         .filter(box => box.scrollWidth > box.clientWidth + 1 || box.scrollHeight > box.clientHeight + 1)
         .map(box => `${box.textContent} is clipped`)";
 
-/// Steps through 40 events. Returns how many message labels it saw, and those that were covered by
-/// another labeled message or smaller than 10 pixels.
+/// Steps through 40 events. Returns how many message labels it saw, and those that touched
+/// another labeled message or were smaller than 10 pixels.
 const STEP_AND_CHECK_MESSAGES: &str = "return (async () => {
     let seen = 0;
     const problems = [];
@@ -67,8 +67,7 @@ const STEP_AND_CHECK_MESSAGES: &str = "return (async () => {
             for (const b of labeled.slice(at + 1)) {
                 const depth = Math.min(a.box.right - b.box.left, b.box.right - a.box.left,
                     a.box.bottom - b.box.top, b.box.bottom - a.box.top);
-                // Outlines and padding may overlap.
-                if (depth > 7) problems.push(`${a.name} overlaps ${b.name}`);
+                if (depth > 0) problems.push(`${a.name} overlaps ${b.name}`);
             }
         });
     }
@@ -261,5 +260,26 @@ async fn messages_are_drawn_when_events_arrive_faster_than_renders() -> Result<(
         sets.as_u64() > Some(1),
         "the stage showed {sets} sets of messages"
     );
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn values_of_long_keys_are_readable() -> Result<()> {
+    let (mut browser, _server) = open_stage(Viewport::DESKTOP, "?mode=playground&seed=7").await?;
+    speed_up(&browser).await?;
+    let leader = leader(&browser).await?;
+    for (key, value) in [("user:name", "Alice"), ("city", "Basel")] {
+        put(&browser, 1, leader, key, value).await?;
+        wait_for_outcome(&browser, value, "ok").await?;
+    }
+    browser.wait_for_text(".log-states", "=Basel").await?;
+    // Only the long key may be cut off.
+    let is_readable = "const parts = [...document.querySelectorAll('.key-value > span')]; \
+        return parts.length > 0 && parts.every(part => \
+            part.textContent === 'user:name' || part.scrollWidth <= part.clientWidth)";
+    for window in WINDOWS {
+        overlaps_at(&browser, "long-keys", window).await?;
+        browser.wait_for(is_readable).await?;
+    }
     browser.ensure_no_console_errors().await
 }

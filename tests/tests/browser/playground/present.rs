@@ -1,7 +1,9 @@
 //! Presentation mode: its text is legible from the back of a room, and a presentation remote
 //! controls it.
 
-use super::helpers::{open_playground, open_playground_with, share, speed_up};
+use super::helpers::{
+    open_playground, open_playground_with, open_tab, open_url, script_text, speed_up,
+};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::json;
@@ -97,7 +99,7 @@ async fn seven_logs_are_legible_on_a_projector() -> Result<()> {
 async fn remote_steps_and_blanks_the_screen() -> Result<()> {
     let (mut browser, _server) = open_playground(PROJECTOR).await?;
     browser.press("Space").await?;
-    share(&browser, "#present").await?;
+    browser.click("#present").await?;
     browser.find(".wall #told").await?;
     browser
         .wait_for("return location.search.includes('view=present')")
@@ -129,5 +131,31 @@ async fn remote_steps_and_blanks_the_screen() -> Result<()> {
     browser
         .wait_for("return !location.search.includes('view=')")
         .await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn lecturer_drives_a_paused_run_with_all_five_buttons() -> Result<()> {
+    let (mut browser, _server) = open_url(PROJECTOR, "?mode=playground").await?;
+    // The open inspector would keep the run paused by itself.
+    open_tab(&browser, "feed").await?;
+    browser.click("#present").await?;
+    browser.click(".wall #play").await?;
+    browser.wait_for_text("#play", "Play").await?;
+    browser.press("w").await?;
+    browser.find(".client[data-outcome=waits]").await?;
+    for action in ["read", "partition", "cut-off", "heal"] {
+        browser.click(&format!("[data-action={action}]")).await?;
+    }
+    browser
+        .find("[data-action=heal][aria-disabled]:focus")
+        .await?;
+    browser.click("[data-action=crash]").await?;
+    browser.find(".node.crashed").await?;
+    let label = script_text(
+        &browser,
+        "return document.querySelector('#play').textContent",
+    );
+    ensure!(label.await? == "Play", "an action ended the pause");
     browser.ensure_no_console_errors().await
 }

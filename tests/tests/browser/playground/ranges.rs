@@ -1,7 +1,7 @@
 //! The Ranges view with a simulated cluster.
 
 use super::helpers::{
-    choose_language, hash, open_playground, open_url, position, script_text, set_field, share,
+    choose_language, hash, open_playground, open_url, position, script_text, set_field,
 };
 use anyhow::{Result, ensure};
 use raftwerk_lab::runner::Script;
@@ -276,7 +276,7 @@ async fn playground_controls_work_in_the_ranges_view() -> Result<()> {
         .await?;
     browser.press("Escape").await?;
     browser.click("#ranges-join").await?;
-    share(&browser, "#present").await?;
+    browser.click("#present").await?;
     browser.find(".wall #ranges [data-holder='4']").await?;
     browser.press("PageDown").await?;
     browser

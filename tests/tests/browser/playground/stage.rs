@@ -178,7 +178,9 @@ async fn character_shortcuts_can_be_disabled() -> Result<()> {
 #[tokio::test]
 async fn a_slow_tap_on_restart_restarts_the_node() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::PHONE).await?;
-    browser.tap("[data-action=crash]:enabled").await?;
+    browser
+        .tap("[data-action=crash]:not([aria-disabled])")
+        .await?;
     browser.find(".node.crashed .restart").await?;
     // Hold the press for 600 ms, which is longer than the UI's long-press delay.
     let tap = "const button = document.querySelector('.restart'), \

@@ -60,6 +60,10 @@ pub fn all() -> Html {
             message(Shape::Response(Some(true)), ""),
             t!("sign.response"),
         ),
+        (
+            message(Shape::Response(Some(true)), ""),
+            t!("sign.received"),
+        ),
         (link("slow", ""), t!("sign.slow_link")),
         (link("lossy", ""), t!("sign.lossy_link")),
         (link("cut", BLOCKED), t!("sign.direction_cut")),

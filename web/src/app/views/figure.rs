@@ -1,6 +1,6 @@
 //! A presentation or an embed: stage, logs and one sentence, as large as the window allows.
 //!
-//! In a presentation, the playback controls appear only under the pointer.
+//! A presentation without the action bar shows its playback controls only under the pointer.
 
 use super::View;
 use crate::app::{App, Msg, display_mode};
@@ -115,6 +115,7 @@ impl App {
             mode
         };
         self.overlays.blank = false;
+        self.overlays.close_popovers();
         if self.router.display_mode == DisplayMode::Presentation {
             self.show_toast(ctx, t!("app.presenting").to_string(), None);
         }

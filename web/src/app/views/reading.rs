@@ -15,7 +15,7 @@ impl App {
             <div class="app reading">
                 { self.header() }
                 if self.router.page == Page::Lessons {
-                    <main key="lessons" class="sheet" tabindex="-1"><Learn lang={text::language()} dispatch={dispatch.clone()} /></main>
+                    <Learn lang={text::language()} bookmark={self.router.bookmark.clone()} dispatch={dispatch.clone()} />
                 } else if self.router.page == Page::Challenges {
                     <main key="challenges" class="sheet" tabindex="-1">{ course::challenges(dispatch) }</main>
                 } else if self.router.page == Page::Rules {

@@ -60,6 +60,8 @@ impl App {
     ) -> Html {
         let content = html! { <>
             { banners }
+            // The style sheet puts this last. Tab reaches it before the feed's many buttons.
+            <footer class="timebar">{ cards.footer }</footer>
             <main style={format!("--nodes:{}", self.feed.view.nodes.len().max(1))}>
                 <h1 class="visually-hidden">{ "Raftwerk" }</h1>
                 <div class="primary-column">
@@ -75,7 +77,6 @@ impl App {
                     if let Some(side) = cards.side { <aside class="card side-card" aria-label={t!("panel.all")}>{ side }</aside> }
                 </div>
             </main>
-            <footer class="timebar">{ cards.footer }</footer>
         </> };
         self.frame(ctx, classes!("workspace", scope.into()), content)
     }

@@ -1,7 +1,7 @@
 //! The logs as SVG, including the columns that are scrolled out of sight.
 
 use crate::base::text::{escape, t};
-use crate::model::display::{DisplayOptions, truncate};
+use crate::model::display::{DisplayOptions, shorten_label};
 use crate::model::entry::{self, CommittedLog, Status};
 use crate::widgets::colors::Colors;
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition};
@@ -118,7 +118,7 @@ fn cell(out: &mut String, (x, y): (f64, f64), entry: &EntryView, status: Status,
         (x + width / 2.0, y + 16.0),
         LABEL_FONT_SIZE,
         text_color,
-        &truncate(entry::label(entry), MAX_LABEL_CHARS),
+        &shorten_label(entry::label(entry), MAX_LABEL_CHARS),
     );
     text(
         out,

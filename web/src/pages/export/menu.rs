@@ -2,22 +2,18 @@
 
 use crate::base::text::t;
 use crate::model::action::{Action, Export};
-use crate::model::page::DisplayMode;
 use crate::source::host::Host;
-use crate::widgets::shortcuts::{self, Shortcut};
 use yew::prelude::*;
 
 pub fn buttons(dispatch: &Callback<Action>) -> Html {
-    let button = |id: &'static str, name: &str, title: String, action: Action| {
+    let export = |id: &'static str, name: &str, title: &'static str, export: Export| {
         let dispatch = dispatch.clone();
         let onclick = move |_| {
             dispatch.emit(Action::Share(false));
-            dispatch.emit(action.clone());
+            dispatch.emit(Action::Export(export));
         };
         html! { <button {id} {title} {onclick}>{ name }</button> }
     };
-    let export =
-        |id, name, title: &str, export| button(id, name, title.to_string(), Action::Export(export));
     let can_embed = Host::current() != Host::Cluster;
     html! { <>
         <h2>{ t!("export.image") }</h2>
@@ -33,10 +29,10 @@ pub fn buttons(dispatch: &Callback<Action>) -> Html {
             { export("export-shiviz", "ShiViz", t!("export.shiviz"), Export::ShiViz) }
         </div>
         <h2>{ t!("export.audience") }</h2>
-        <div class="row">
-            { button("present", t!("bar.present"), shortcuts::tooltip(t!("bar.present"), Shortcut::Present), Action::SetDisplayMode(DisplayMode::Presentation)) }
-            if can_embed { { export("export-embed", t!("export.embed"), t!("export.embed-hint"), Export::Embed) } }
-        </div>
-        if !can_embed { <p class="soft">{ t!("export.not-embeddable") }</p> }
+        if can_embed {
+            <div class="row">{ export("export-embed", t!("export.embed"), t!("export.embed-hint"), Export::Embed) }</div>
+        } else {
+            <p class="soft">{ t!("export.not-embeddable") }</p>
+        }
     </> }
 }

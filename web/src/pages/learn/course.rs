@@ -6,12 +6,13 @@ mod thumbnail;
 
 pub use card::Entry;
 
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::model::action::{Action, ReplayAction};
 use crate::model::page::Page;
 use crate::pages::learn::{self, progress};
 use card::{Track, card};
-use web_sys::HtmlInputElement;
+use web_sys::{Element, HtmlInputElement};
 use yew::prelude::*;
 
 /// The lesson after this one in the course.
@@ -22,11 +23,19 @@ pub fn lesson_after(id: &str) -> Option<Entry> {
     rest.nth(1)
 }
 
+/// Where the reader left the Learn page, so that Back can return there.
+#[derive(Default)]
+pub struct Bookmark {
+    query: String,
+    scroll_top: i32,
+}
+
 /// Props of [`Learn`].
 #[derive(Properties, PartialEq)]
 pub struct LearnProps {
     /// The current language, so that a change redraws the page.
     pub lang: &'static str,
+    pub bookmark: Handle<Bookmark>,
     /// Receives the reader's actions.
     pub dispatch: Callback<Action>,
 }
@@ -34,13 +43,31 @@ pub struct LearnProps {
 /// The Learn page.
 #[function_component]
 pub fn Learn(props: &LearnProps) -> Html {
-    let query = use_state(String::new);
+    let query = props.bookmark.borrow().query.clone();
+    let redraw = use_force_update();
     let oninput = {
-        let query = query.clone();
+        let bookmark = props.bookmark.clone();
         move |event: InputEvent| {
-            query.set(event.target_unchecked_into::<HtmlInputElement>().value());
+            bookmark.borrow_mut().query = event.target_unchecked_into::<HtmlInputElement>().value();
+            redraw.force_update();
         }
     };
+    let onscroll = {
+        let bookmark = props.bookmark.clone();
+        move |event: Event| {
+            bookmark.borrow_mut().scroll_top =
+                event.target_unchecked_into::<Element>().scroll_top();
+        }
+    };
+    let sheet = use_node_ref();
+    use_effect_with(
+        (sheet.clone(), props.bookmark.clone()),
+        |(sheet, bookmark)| {
+            if let Some(sheet) = sheet.cast::<Element>() {
+                sheet.set_scroll_top(bookmark.borrow().scroll_top);
+            }
+        },
+    );
     let dispatch = &props.dispatch;
     let all = card::lessons();
     let done = progress::completed_ids();
@@ -54,7 +81,7 @@ pub fn Learn(props: &LearnProps) -> Html {
         count => t!("course.results", count),
     });
     html! {
-        <div id="lessons" class="course">
+        <main class="sheet" tabindex="-1" ref={sheet} {onscroll}><div id="lessons" class="course">
             <header>
                 <div>
                     <h1>{ t!("course.title") }</h1>
@@ -63,7 +90,7 @@ pub fn Learn(props: &LearnProps) -> Html {
                 if done.is_empty() { { start_button(dispatch) } } else { { next_button(dispatch, &all, &done) } }
             </header>
             <input id="course-search" type="search" maxlength="200" autocomplete="off" {oninput}
-                value={(*query).clone()} aria-label={t!("course.search")} placeholder={t!("course.search_hint")} />
+                value={query.clone()} aria-label={t!("course.search")} placeholder={t!("course.search_hint")} />
             <p id="course-found" role="status">{ summary }</p>
             if let Some(found) = found {
                 <ol class="cards">{ for found.iter().map(|entry| card(dispatch, entry, &done)) }</ol>
@@ -71,7 +98,7 @@ pub fn Learn(props: &LearnProps) -> Html {
                 { for Track::ALL.map(|id| track(dispatch, id, &all, &done)) }
                 { crate::panels::figure2::credit() }
             }
-        </div>
+        </div></main>
     }
 }
 

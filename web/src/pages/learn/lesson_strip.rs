@@ -3,7 +3,7 @@
 use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand};
 use crate::model::display::DisplayOptions;
-use crate::model::{broken_rules, challenges};
+use crate::model::{broken_rules, challenges, lessons};
 use crate::pages::learn::challenge_strip::ChallengeStrip;
 use crate::pages::learn::course::lesson_after;
 use crate::pages::learn::progress::mark_completed;
@@ -26,6 +26,9 @@ pub struct StripProps {
     /// The displayed cluster.
     pub view: ViewProp,
     pub playing: bool,
+    /// Whether the reader has answered every question, rightly or not. Only then does the lesson
+    /// count as completed.
+    pub is_answered: bool,
     /// Whether the lesson is a chapter of the story, which supplies its own title and navigation.
     #[prop_or_default]
     pub is_in_story: bool,
@@ -53,8 +56,9 @@ pub fn LessonStrip(props: &StripProps) -> Html {
         Some(progress) => progress.verdict == Some(Verdict::Solved),
         None => lesson.status == LessonStatus::Finished,
     };
-    use_effect_with((lesson.id.clone(), is_finished), |(id, is_finished)| {
-        if *is_finished {
+    let is_completed = is_finished && (props.is_answered || lesson.challenge.is_some());
+    use_effect_with((lesson.id.clone(), is_completed), |(id, is_completed)| {
+        if *is_completed {
             mark_completed(id);
         }
     });
@@ -88,6 +92,9 @@ pub fn LessonStrip(props: &StripProps) -> Html {
                 if lesson.is_on_branch {
                     if let Some(question) = &lesson.question {
                         { question_view(props, question) }
+                    }
+                    if is_finished && !is_completed && !props.is_in_story {
+                        <p class="soft unanswered">{ t!("lesson.unanswered") }</p>
                     }
                     if let LessonStatus::Failed(reason) = &lesson.status {
                         <p class="soft">{ t!("lesson.stuck", why = reason) }</p>
@@ -130,7 +137,8 @@ fn status(lesson: &LessonView) -> &'static str {
 
 /// A question with its choices. The correct one is marked once the run has revealed it.
 fn question_view(props: &StripProps, question: &Question) -> Html {
-    let choice = |(index, text): (usize, &String)| {
+    let choice = |index: usize| {
+        let text = &question.choices[index];
         let is_correct = question.correct.map(|correct| correct == index);
         let chosen = question.chosen == Some(index);
         let verdict = match is_correct {
@@ -148,7 +156,7 @@ fn question_view(props: &StripProps, question: &Question) -> Html {
     html! {
         <div class="ask" role="group" aria-label={question.text.clone()}>
             <b>{ emphasize_names(&question.text) }</b>
-            { for question.choices.iter().enumerate().map(choice) }
+            { for lessons::choice_order(&props.lesson.id, question.choices.len()).into_iter().map(choice) }
             if question.chosen.is_some() && question.correct.is_none() {
                 <span class="soft">{ t!("lesson.pending") }</span>
             }

@@ -238,7 +238,7 @@ impl Component for Chapter {
             caption: html! {
                 if let Some(lesson) = lesson {
                     <LessonStrip lesson={Rc::new(lesson)} display={display} view={ViewProp(self.full_view.clone())} {playing}
-                        is_in_story=true dispatch={dispatch.clone()} />
+                        is_answered={self.driver.is_lesson_answered()} is_in_story=true dispatch={dispatch.clone()} />
                 } else {
                     <div class="row free">
                         if self.full_view.violation.is_some() {
@@ -246,7 +246,7 @@ impl Component for Chapter {
                         } else if rule.is_some() {
                             <p>{ t!("story.break_hint") }</p>
                         }
-                        <button onclick={dispatch.reform(move |_| Action::Play(!playing))}>
+                        <button onclick={dispatch.reform(|_| Action::TogglePlay)}>
                             { if playing { t!("common.pause") } else { t!("common.play") } }</button>
                         <button onclick={dispatch.reform(move |_| restart.clone())}>{ t!("lesson.again") }</button>
                         if let Some(message) = &self.free_play.error { <p role="alert">{ message }</p> }
@@ -336,8 +336,9 @@ impl Chapter {
         match action {
             Action::Intervene(fault) => {
                 self.free_play.error = self.driver.act(fault).err().map(String::from);
-                self.driver.play(true);
+                self.driver.resume();
             }
+            Action::TogglePlay => self.driver.toggle_play(),
             Action::Play(on) => self.driver.play(on),
             Action::Select(selection) => self.free_play.selection = selection,
             Action::PickPartitionSide(nodes) => self.free_play.picked = nodes,

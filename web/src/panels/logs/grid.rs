@@ -63,7 +63,7 @@ impl Grid {
         // Reserve 4 pixels for a commitIndex marker to the right of the last column.
         let width = (width - 4.0).max(NARROW_PITCH);
         let is_long = |entry: &EntryView| matches!(&entry.command, Some(CommandView::Write(label)) if label.chars().count() > SHORT_LABEL_CHARS);
-        let is_wide = display.wide_cells && nodes().flat_map(|node| &node.log.entries).any(is_long);
+        let is_wide = !display.is_lesson && nodes().flat_map(|node| &node.log.entries).any(is_long);
         // The pitch is the distance between columns.
         let preferred_pitch = if is_wide {
             width / (width / (WIDE_PITCH * scale)).floor().max(1.0)

@@ -88,7 +88,7 @@ impl Rows<'_> {
         };
         html! {
             <span key={card.id} class={classes!("log-state", self.row_class(card))} data-state={card.id.to_string()}
-                title={text.clone()} translate="no">{ text }</span>
+                title={text.clone()} translate="no">{ cell::text(&text) }</span>
         }
     }
 

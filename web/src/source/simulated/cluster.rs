@@ -182,7 +182,7 @@ impl<M: Model> Cluster for Driver<M> {
             action,
             Back | Forward | PreviousNotableEvent | NextNotableEvent | Seek(_) | Start
         ) {
-            self.play(false);
+            self.pause_by_user();
         }
         match *action {
             Back => _ = self.back(),
@@ -201,7 +201,8 @@ impl<M: Model> Cluster for Driver<M> {
             Action::ForwardTime => self.shift(M::TIME_STEP),
             Action::SeekTime(time) => self.seek_time(time),
             Action::Branch(branch) => self.switch(branch),
-            Action::TogglePlay => self.play(!self.playing()),
+            Action::TogglePlay => self.toggle_play(),
+            Action::Resume => self.resume(),
             Action::Play(on) => self.play(on),
             Action::Speed(level) => self.set_speed(level),
             Action::SkipIdle(on) => self.set_skip_idle(on),

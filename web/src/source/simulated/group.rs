@@ -217,7 +217,11 @@ impl Driver {
             && (forces_new_branch || lesson.is_challenge())
         {
             let challenge_has_ended = lesson.check_goals(&self.history);
-            self.play(!challenge_has_ended);
+            if challenge_has_ended {
+                self.play(false);
+            } else {
+                self.resume();
+            }
         }
         self.clamp_playhead();
         self.refresh();

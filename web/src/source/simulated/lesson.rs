@@ -64,6 +64,20 @@ impl Driver {
         Some(lesson.view(&self.history, text::language()))
     }
 
+    /// Whether the reader has answered as many questions as the lesson's main script asks.
+    #[must_use]
+    pub fn is_lesson_answered(&self) -> bool {
+        let lesson = self.model.lesson.as_ref();
+        let progress = lesson.and_then(|lesson| lesson.progress(&self.history));
+        progress.is_none_or(|progress| {
+            let Ok(file) = lessons::find(&progress.lesson) else {
+                return true;
+            };
+            let questions = file.steps.iter().filter(|step| step.question.is_some());
+            progress.answers.len() >= questions.count()
+        })
+    }
+
     /// The node names that this lesson borrows from a figure in the paper.
     #[must_use]
     pub fn names(&self) -> Vec<String> {

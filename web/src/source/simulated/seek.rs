@@ -36,13 +36,20 @@ impl<M: Model> Driver<M> {
         moved
     }
 
-    /// Steps until a condition holds or a lesson pauses. Returns false if neither happens soon.
+    /// Steps until a condition holds or a lesson pauses. If neither happens soon, returns false and
+    /// leaves the run as it was.
     pub(super) fn step_until(&mut self, found: impl Fn(&Self) -> bool) -> bool {
         let until = self.history.now() + SEARCH_LIMIT;
+        // Seeking back would keep the idle time that was searched, on the timeline and in links.
+        let before = self.history.clone();
         loop {
             match M::advance(self, until) {
                 Advance::Played if !found(self) => {}
-                result => return result != Advance::NotDue,
+                Advance::NotDue => {
+                    self.history = before;
+                    return false;
+                }
+                _ => return true,
             }
         }
     }
@@ -61,7 +68,7 @@ impl<M: Model> Driver<M> {
 
     /// Pauses and moves the playhead by a signed number of microseconds.
     pub fn shift(&mut self, delta: f64) {
-        self.play(false);
+        self.pause_by_user();
         self.seek_time((self.playhead + delta).max(0.0) as u64);
     }
 

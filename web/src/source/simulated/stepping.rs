@@ -27,10 +27,10 @@ impl Driver {
 
     /// Goes to the next narrated event. Returns false without moving if there is none soon.
     pub(super) fn step_forward(&mut self) -> bool {
-        let start = self.history.position();
+        let lesson = self.model.lesson.clone();
         let found = self.step_until(Driver::is_at_narrated_event);
         if !found {
-            self.history.seek(start);
+            self.model.lesson = lesson;
         }
         found
     }

@@ -1,19 +1,23 @@
-//! Keeps labeled messages from covering each other.
+//! Keeps labeled messages from touching each other.
 
 use crate::stage::geometry::Rect;
 
 /// The outline and padding around a message's text (CSS pixels on each side).
 const TEXT_MARGIN: f64 = 4.0;
 
+/// The least distance between two labeled messages (CSS pixels). Their outlines take 2 of these.
+const GAP: f64 = 4.0;
+
 /// The space that labeled messages take in one frame.
 #[derive(Default)]
 pub struct Occupied(Vec<Rect>);
 
 impl Occupied {
-    /// Reserves `bounds` and returns true, unless they would cover a reserved message's text.
-    /// Outlines may touch.
+    /// Reserves `bounds` and returns true, unless they would touch a reserved message.
     pub fn try_claim(&mut self, bounds: Rect) -> bool {
-        let is_free = !self.text_areas().any(|text| text.intersects(bounds));
+        let grown = |length: f64| length + 2.0 * GAP;
+        let padded = Rect::centered(bounds.center(), grown(bounds.width), grown(bounds.height));
+        let is_free = !self.0.iter().any(|other| other.intersects(padded));
         if is_free {
             self.0.push(bounds);
         }
@@ -39,6 +43,14 @@ mod tests {
         let entry_at = |x: f64| Rect::centered((x, 0.0).into(), 46.0, 26.0);
         // The third entry overlaps only the second, which was rejected.
         let claims = [0.0, 30.0, 60.0].map(|x| occupied.try_claim(entry_at(x)));
+        assert_eq!(claims, [true, false, true]);
+    }
+
+    #[test]
+    fn labels_keep_a_gap() {
+        let mut occupied = Occupied::default();
+        let entry_at = |y: f64| Rect::centered((0.0, y).into(), 46.0, 26.0);
+        let claims = [0.0, 27.0, 31.0].map(|y| occupied.try_claim(entry_at(y)));
         assert_eq!(claims, [true, false, true]);
     }
 }

@@ -87,11 +87,11 @@ impl Component for Cover {
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
         let changed = match msg {
             Msg::Act(Action::Intervene(fault @ (SimAction::Crash(_) | SimAction::Restart(_)))) => {
-                self.driver.play(true);
+                self.driver.resume();
                 self.driver.act(fault).is_ok()
             }
             Msg::Act(Action::TogglePlay) => {
-                self.driver.play(!self.driver.playing());
+                self.driver.toggle_play();
                 true
             }
             Msg::Act(_) | Msg::Poll => false,

@@ -1,0 +1,54 @@
+//! Tests of the playback controls.
+
+use super::Driver;
+use crate::model::action::{Action, LessonCommand};
+use crate::model::cluster::Cluster;
+use crate::model::setup::default_setup;
+use raftwerk_sim::Action as SimAction;
+
+fn playground() -> Driver {
+    let mut driver = Driver::new(default_setup());
+    driver.skip_first_election();
+    driver
+}
+
+#[test]
+fn an_action_ends_only_an_automatic_pause() {
+    for (pause, resumes) in [
+        (Action::TogglePlay, false),
+        (Action::NextNotableEvent, false),
+        (Action::Play(false), true),
+    ] {
+        let mut driver = playground();
+        driver.navigate(&pause);
+        driver.act(SimAction::Crash(1)).unwrap();
+        driver.navigate(&Action::Resume);
+        assert_eq!(driver.playing(), resumes, "{pause:?}");
+    }
+}
+
+#[test]
+fn pause_survives_an_action_in_a_challenge() {
+    let mut driver = Driver::of_lesson("two-crowns").unwrap();
+    driver.act(SimAction::Isolate(5)).unwrap();
+    assert!(driver.playing());
+    driver.navigate(&Action::TogglePlay);
+    driver.act(SimAction::Heal).unwrap();
+    assert!(!driver.playing());
+}
+
+#[test]
+fn a_step_that_finds_nothing_records_nothing() {
+    let mut driver = playground();
+    while driver.next_notable_event() {}
+    assert_eq!(driver.history().end(), driver.history().position());
+}
+
+#[test]
+fn a_lesson_is_answered_once_a_choice_is_made() {
+    let mut driver = Driver::of_lesson("cold-start").unwrap();
+    assert!(!driver.is_lesson_answered());
+    let choose = LessonCommand::ChooseAnswer(0);
+    driver.handle_lesson_command(&choose).unwrap();
+    assert!(driver.is_lesson_answered());
+}
