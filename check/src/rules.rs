@@ -165,6 +165,7 @@ impl Checker {
         self.check_leader_log(step)?;
         self.check_compaction(step)?;
         self.check_state(step)
+            .map_err(|failure| failure.with_advice(state_machine::explain_late_snapshot(step)))
     }
 
     /// The highest `leader_commit` that has been sent, as a position.

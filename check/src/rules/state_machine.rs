@@ -17,7 +17,7 @@ pub struct Restores {
 
 impl Restores {
     pub fn record(&mut self, step: &Step) {
-        let (node, before, after) = step.parts();
+        let (node, _, after) = step.parts();
         let number = step.number;
         let snapshot_advice = |text| {
             Some(Advice {
@@ -41,20 +41,10 @@ impl Restores {
                 )),
             };
         }
-        let Some(&Body::InstallSnapshot {
-            last_included_index: index,
-            ..
-        }) = step.received_body()
-        else {
-            return;
-        };
-        if before.position_of(index) <= before.commit {
-            self.late_snapshot = snapshot_advice(format!(
-                "{node} received a snapshot up to entry {index} in step {number}, when it had already committed \
-                 entry {}. Such a snapshot must not roll back the state machine.",
-                before.program_index(before.commit)
-            ));
+        if let Some(advice) = explain_late_snapshot(step) {
+            self.late_snapshot = Some(advice);
         } else if step.installed_snapshot() {
+            let index = after.program_index(after.snapshot_len);
             self.installed_snapshot = snapshot_advice(format!(
                 "{node} installed a snapshot up to entry {index} in step {number}. Its data must be the state \
                  after that entry, and replace the state machine. Entry {} is applied next.",
@@ -100,4 +90,25 @@ impl Restores {
         };
         advice
     }
+}
+
+/// Advice about a step in which the node receives a snapshot of entries that it has committed.
+pub fn explain_late_snapshot(step: &Step) -> Option<Advice> {
+    let (node, before, _) = step.parts();
+    let &Body::InstallSnapshot {
+        last_included_index: index,
+        ..
+    } = step.received_body()?
+    else {
+        return None;
+    };
+    (before.position_of(index) <= before.commit).then(|| Advice {
+        text: format!(
+            "{node} received a snapshot up to entry {index} in step {}, when it had already committed \
+             entry {}. Such a snapshot must not roll back the state machine.",
+            step.number,
+            before.program_index(before.commit)
+        ),
+        lesson: Rule::Snapshots.lesson(),
+    })
 }

@@ -195,6 +195,29 @@ fn other_snapshot_designs_pass_the_scenarios() {
     }
 }
 
+/// Mutants of the extended reference that Cosmic Ray generated, and that need a particular ordering.
+#[test]
+fn scenarios_kill_generated_mutants() {
+    let truncate_too_late = (
+        r#"- self.snapshot["index"] - 1 :]"#,
+        r#"+ self.snapshot["index"] - 1 :]"#,
+    );
+    let report = check_optional_scenarios(&[truncate_too_late]);
+    assert_violation(&report, "AppendEntries 3", "conflicts with the leader's");
+
+    let install_late = ("success and index > self", "success and index != self");
+    let report = check_optional_scenarios(&[install_late]);
+    assert_violation(&report, "State", "must not roll back the state machine");
+
+    let look_up_compacted = (
+        r#"index > self.snapshot["index"] and"#,
+        r#"index != self.snapshot["index"] and"#,
+    );
+    let report = check_optional_scenarios(&[look_up_compacted]);
+    assert_error(&report, "exit", "exit status: 1");
+    assert_eq!(report.json()["failure"]["scenario"], "compacted-prev-entry");
+}
+
 /// The edited leader commits reads, but responds only to writes.
 #[test]
 fn an_unanswered_read_in_the_log_points_at_the_apply_loop() {

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Process, Signal, Viewport, artifact, binary, root, until};
+use std::path::Path;
 use std::process::Command;
 
 /// Makes the reference implementation always truncate, and print markup while it does.
@@ -9,21 +10,22 @@ const BUG: &str = "if success:
             del self.log[prev:]
             print('<img src=x id=injected>', file=sys.stderr)";
 
-#[tokio::test]
-async fn failure_viewer_shows_the_rule_and_logs() -> Result<()> {
-    let directory = tempfile::tempdir()?;
-    let source = std::fs::read_to_string(root().join("check/tests/raft.py"))?;
-    std::fs::write(
-        directory.path().join("raft.py"),
-        source.replace("if success:", BUG),
-    )?;
+/// Checks a reference implementation with one text replaced, and opens the failure.
+async fn open_failure(
+    directory: &Path,
+    reference: &str,
+    (old, new): (&str, &str),
+    flags: &str,
+) -> Result<(Process, Browser)> {
+    let source = std::fs::read_to_string(root().join("check/tests").join(reference))?;
+    std::fs::write(directory.join("raft.py"), source.replace(old, new))?;
     let mut command = Command::new(binary()?);
-    command.args("check --stage replication --open -- python3 raft.py".split(' '));
+    command.args(format!("check {flags} --open -- python3 raft.py").split(' '));
     command
-        .current_dir(&directory)
+        .current_dir(directory)
         .env_remove("DISPLAY")
         .env_remove("WAYLAND_DISPLAY");
-    let mut checker = Process::start(command, &directory.path().join("log"))?;
+    let mut checker = Process::start(command, &directory.join("log"))?;
     let url = until("the viewer's URL", async || {
         checker.ensure_running()?;
         Ok(checker
@@ -34,8 +36,32 @@ async fn failure_viewer_shows_the_rule_and_logs() -> Result<()> {
     })
     .await?;
 
-    let mut browser = Browser::open(Viewport::DESKTOP).await?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&url).await?;
+    Ok((checker, browser))
+}
+
+#[tokio::test]
+async fn failure_viewer_shows_snapshots_and_reads() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let skip_data = (r#"body["data"]"#, r#"EMPTY_SNAPSHOT["data"]"#);
+    let flags = "--scenario conflicting-snapshot";
+    let (_checker, mut browser) =
+        open_failure(directory.path(), "raft_extended.py", skip_data, flags).await?;
+    browser
+        .find("#violation a[href='?lesson=slow-follower']")
+        .await?;
+    browser.find(".snapshot").await?;
+    browser.find("[data-entry][title*='read']").await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn failure_viewer_shows_the_rule_and_logs() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let truncate = ("if success:", BUG);
+    let (mut checker, mut browser) =
+        open_failure(directory.path(), "raft.py", truncate, "--stage replication").await?;
     browser
         .wait_for_text("#violation", "AppendEntries 3")
         .await?;
