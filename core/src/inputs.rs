@@ -94,7 +94,7 @@ impl Raft {
     }
 
     /// Starts a linearizable [read](crate#reads). It ends in exactly one `ReadAt` or `ReadFailed`
-    /// output.
+    /// output, but not within a bounded time, so the host needs its own timeout.
     ///
     /// # Errors
     /// Returns `NotLeader` if `path` needs a leader that this node is not or does not know. Also

@@ -207,11 +207,17 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! A crash can leave an incomplete last record. It was never reported as persisted, so truncate it. If an
-//! earlier record is corrupt, do not skip it: either refuse to start, or pass a [`Suspicion`] so that the
-//! node recovers the entries from its peers. Sync the file once before `boot`, because a killed process
-//! can leave writes that are readable but not yet durable. After creating or renaming a file, sync its
-//! directory too.
+//! A crash can leave an incomplete last record, but a record can also be corrupted after its fsync. To tell
+//! them apart, start each record with its length and a checksum of that length, and end it with a checksum
+//! of its contents. Without the first checksum, a corrupt length looks like the end of the file.
+//!
+//! | On replay | Meaning | What the host does |
+//! |---|---|---|
+//! | The file ends within a header, or before the end that a valid header announces | The record is incomplete, and was never reported as persisted. | Truncate it. |
+//! | A checksum does not match, even in the last record | The record may have been persisted. A power loss during a write can look the same. | Never skip it. Refuse to start, or follow [`Suspicion`] to recover the entries from peers. |
+//!
+//! Sync the file once before `boot`, because a killed process can leave writes that are readable but not yet
+//! durable. After creating or renaming a file, sync its directory too.
 //!
 //! After a restart, reset the state machine to the stored snapshot, or to its initial state if there is
 //! none. The core applies the later entries again once it learns that they are committed. A state machine
@@ -233,13 +239,20 @@
 //!
 //! To retry after `Unknown` or a client timeout, put a request ID in the command and let the state machine
 //! ignore duplicates. To return a command's result, record it under `entry.id` while applying, and look it
-//! up by the ID in `Committed`.
+//! up by the ID in `Committed`. That `Settled` comes in the same drain as the entry's `Apply`, and only on
+//! the node that proposed it. So drop all recorded results after each drain. If you apply on another thread,
+//! drop a result once both its drain has ended and any `Settled` from that drain has its response. Results
+//! that answer retries belong in the state machine instead, next to the request IDs.
 //!
 //! # Reads
 //!
 //! A linearizable read needs no log entry. Call [`read`](Raft::read), wait for [`Output::ReadAt`], and
 //! read the local state machine once it has applied `index`. A host that handles each `Apply` before it
 //! polls again can respond at once. After [`Output::ReadFailed`], it is safe to retry.
+//!
+//! **Reads need a timeout in the host.** The core sets no deadline: a follower that receives from its leader
+//! but cannot send to it keeps a read pending indefinitely. After your timeout, fail the client's request.
+//! Its ticket stays in use until the output arrives, and the read counts toward [`Limits::open_reads`].
 //!
 //! | [`ReadPath`] | Accepted by | Cost |
 //! |---|---|---|
@@ -348,8 +361,18 @@
 //! `Unknown`. Repeating a change is harmless. Retry after [`Refusal::NotReady`] and
 //! [`Refusal::ChangePending`].
 //!
-//! Memberships contain only IDs, so every host must be able to reach the new node before the change. To
-//! remove a node, leave it out of the target, and stop it after it reports [`Output::Removed`]. An
+//! | Outcome | What the host does |
+//! |---|---|
+//! | `Unknown`, or `Aborted` with [`Abort::LeadershipLost`] | Retry with the same target on the new leader. |
+//! | `Aborted` with [`Abort::NotCaughtUp`] | The voters are unchanged, and the node remains a learner. Retry once it is running and reachable, or remove it. |
+//! | `Aborted` with [`Abort::CalledOff`] | Do not retry automatically: [`call_off`](Raft::call_off) canceled the change. |
+//!
+//! Memberships contain only IDs, so hosts must distribute addresses themselves. Either use configuration or
+//! service discovery, or commit a command that records the new node's address in the state machine before
+//! you call `reconfigure`. The new node, or any that lags, must respond to a leader before it has applied that
+//! leader's address. So also send the sender's address with each connection.
+//!
+//! To remove a node, leave it out of the target, and stop it after it reports [`Output::Removed`]. An
 //! unreachable node may never report it, so you can also stop it once the change is `Committed`.
 //!
 //! See also [`Raft::transfer`] to move leadership, [`autopilot`] to replace failed voters automatically,

@@ -11,6 +11,7 @@ mod membership;
 mod mutants;
 mod paper;
 mod regressions;
+mod serialization;
 mod snapshot_send;
 mod snapshots;
 mod suspect;
