@@ -199,6 +199,9 @@ pub fn card(dispatch: &Callback<Action>, entry: &Entry, done: &[String]) -> Html
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::narration::is_narrated;
+    use raftwerk_sim::scenario::{Advance, Lesson, LessonStatus};
+    use raftwerk_wire::explain::explain;
 
     #[test]
     fn entries_have_summaries_and_tracks_have_lessons() {
@@ -208,5 +211,32 @@ mod tests {
         let mut tracks = Vec::from_iter(lessons().iter().filter_map(Entry::track));
         tracks.dedup();
         assert_eq!(tracks, Track::ALL);
+    }
+
+    #[test]
+    fn paper_lessons_use_the_paper_setting_and_label_departures() {
+        let mut files = lessons::all();
+        files.retain(|file| Track::of(file) == Track::Paper);
+        assert!(files.len() >= 16);
+        let mut unlabeled = std::collections::BTreeSet::new();
+        for file in files {
+            let setup = file.setup().unwrap();
+            assert_eq!(setup, setup.clone().with_paper_rules(), "{}", file.id);
+            let (mut lesson, mut history) = Lesson::begin(file).unwrap();
+            while lesson.advance(&mut history, u64::MAX) != Advance::Uncontrolled {
+                lesson.perform_task();
+            }
+            assert_eq!(lesson.view(&history, "en").status, LessonStatus::Finished);
+            for view in history.recent_events(usize::MAX) {
+                let explanation = explain(&view.event);
+                if is_narrated(&view.event.kind)
+                    && explanation.rule.contains("Specific to Raftwerk")
+                    && !explanation.what.contains("not in the paper")
+                {
+                    unlabeled.insert(explanation.what);
+                }
+            }
+        }
+        assert!(unlabeled.is_empty(), "{unlabeled:#?}");
     }
 }
