@@ -29,6 +29,8 @@ use truth::Truth;
 const LISTED_EVENTS: usize = 400;
 const LISTED_ACTIONS: usize = 60;
 const DEFAULT_SEEDS: u64 = 300;
+/// These found false claims about a stale pre-vote, and about healing during a membership change.
+const REGRESSION_SEEDS: [u64; 4] = [406, 1877, 2027, 3031];
 
 #[derive(Debug, PartialEq)]
 enum Said {
@@ -272,7 +274,7 @@ fn scripts_are_narrated_truthfully() {
     report.assert_all_true();
 }
 
-/// `RAFTWERK_SEEDS` is a number of seeds, or a range such as `17..18`.
+/// `RAFTWERK_SEEDS` is a number of seeds, or a range such as `17..18`. The regression seeds always run.
 #[test]
 fn random_runs_are_narrated_truthfully() {
     let seeds = std::env::var("RAFTWERK_SEEDS").map_or(0..DEFAULT_SEEDS, |text| {
@@ -285,7 +287,7 @@ fn random_runs_are_narrated_truthfully() {
             .map(|file| play_script(file, |_| {}).history),
     );
     let mut report = Report::default();
-    for seed in seeds.clone() {
+    for seed in seeds.clone().chain(REGRESSION_SEEDS) {
         random::play(seed, &scripts).check(&format!("seed {seed}"), &mut report);
     }
     report.assert_all_true();

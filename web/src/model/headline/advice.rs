@@ -82,6 +82,19 @@ impl<'a> Situation<'a> {
             || members.any(|node| !super::is_quorum(node, |id| self.may_run(id)))
     }
 
+    /// Whether a configuration may yet take effect that needs a node that is down. It may be in a log,
+    /// or only in a message from a leader that has since failed.
+    fn may_change_voters(self) -> bool {
+        let nodes = self.view.nodes.iter().filter_map(|card| card.view.as_ref());
+        let mut entries = nodes.flat_map(|node| &node.log.entries);
+        let mut messages = self.view.flights.iter();
+        entries.any(|entry| {
+            entry.kind == "members" && entry.term > 0 && entry.index > self.view.committed
+        }) || messages.any(|message| {
+            !message.lost && message.content.entries > 0 && !self.may_run(message.from)
+        })
+    }
+
     /// Whether a node that is down can come back. The simulator shows a wiped node as crashed, with
     /// an empty disk.
     fn can_restart(self) -> bool {
@@ -129,6 +142,9 @@ impl<'a> Situation<'a> {
             return restart;
         }
         if self.has_link_faults() {
+            if restart.is_some() && self.may_change_voters() {
+                return restart;
+            }
             let has_majority = self.running().any(|node| self.has_quorum(node));
             return Some(match leaders[..] {
                 [_, older, ..] => self
