@@ -29,8 +29,8 @@ use truth::Truth;
 const LISTED_EVENTS: usize = 400;
 const LISTED_ACTIONS: usize = 60;
 const DEFAULT_SEEDS: u64 = 300;
-/// These found false claims about a stale pre-vote, and about healing during a membership change.
-const REGRESSION_SEEDS: [u64; 4] = [406, 1877, 2027, 3031];
+/// These found false claims about a stale pre-vote, and during membership changes.
+const REGRESSION_SEEDS: [u64; 5] = [406, 1877, 2027, 3031, 5993];
 
 #[derive(Debug, PartialEq)]
 enum Said {

@@ -316,7 +316,9 @@ impl Truth {
         let before = |node: &u64| core(&self.before, *node).unwrap();
         let after = |node: &u64| core(&self.world, *node).unwrap();
         let is_minority = |node: &u64, count: &usize, all: &usize| {
-            2 * count <= *all && before(node).membership().unwrap().members.voters.len() == *all
+            // The same event may append a configuration.
+            let has_all = |view: View| view.membership().unwrap().members.voters.len() == *all;
+            2 * count <= *all && (has_all(before(node)) || has_all(after(node)))
         };
         let lacks_own_commit = |node: &u64| after(node).noop() > Some(after(node).commit());
         match deviation {

@@ -153,6 +153,14 @@ impl<'a> Narrator<'a> {
         ) || nodes.any(|node| !node.outgoing.is_empty())
     }
 
+    /// Whether a node may be a majority by itself.
+    fn may_be_only_voter(&self, node: NodeId) -> bool {
+        let mut kinds = self.sources.events.iter().map(|view| &view.event.kind);
+        kinds.any(|kind| matches!(kind, Kind::MembershipInForce { members, .. } if members.voters == [node]))
+            || self.node(node.0).is_none_or(|view| view.voters == [node.0])
+            || self.shown_rule().is_some_and(|(_, setup)| setup.initial_members().voters == [node])
+    }
+
     /// How an event departs from correct Raft, if it does.
     pub(super) fn deviation(&self, event_index: usize) -> Option<Deviation> {
         let (rule, setup) = self.shown_rule()?;
@@ -227,7 +235,9 @@ impl<'a> Narrator<'a> {
                     proof: ReadProof::Round(_),
                     ..
                 },
-            ) => (setup.nodes > 1).then_some(Deviation::UnconfirmedRead { node }),
+            ) => {
+                (!self.may_be_only_voter(event.node)).then_some(Deviation::UnconfirmedRead { node })
+            }
             (
                 "l1-no-own-entry",
                 Kind::ReadConfirmed {
