@@ -1,6 +1,6 @@
 # The start of every guide's script.
 set -o errexit -o pipefail
-trap 'echo "failed: $BASH_COMMAND"; tail ./*.log' ERR
+trap 'failed=$BASH_COMMAND; tail ./*.log || true; echo "failed: $failed"' ERR
 
 # An HTTP error fails the guide.
 curl() { command curl --silent --show-error --fail "$@"; }

@@ -123,7 +123,12 @@ GUIDES = [
         raftwerk get user/1 --read follower""",
         # The procedures are alternatives, so each starts from the original data.
         before={
-            "inspect n2": "stop_nodes; cp -a n3 original",
+            # The page recovers the newest log. A stopping leader starts an election, so n3 is sure
+            # to be ahead of n4 only if it has applied a write that followed the stop of n4.
+            "inspect n2": """stop_node n4
+                eventually 'raftwerk put city Basel'
+                eventually 'raftwerk get city --read follower'
+                stop_nodes; cp -a n3 original""",
             "--ranges-from": "rm -r n3; cp -a original n3",
             "range recover": """rm -r n3; cp -a original n3
                 for id in 3 4 5; do start $id; done
