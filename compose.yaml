@@ -1,7 +1,7 @@
 # A cluster of three or five nodes, without TLS or authentication. See docs/operate/containers.md.
 #
-#     docker compose up --detach   # the web console is at http://127.0.0.1:7878
-#     echo NODES=5 >> .env         # the next `up` grows the cluster
+#     docker compose up --detach           # the web console is at http://127.0.0.1:7878
+#     NODES=5 docker compose up --detach   # the size lasts until you set NODES=3
 #
 # The console links to the members' URLs, so each URL must work from both sides. Browsers resolve
 # `nodeN.localhost` to the published loopback port, and Docker resolves it to the container.
@@ -22,7 +22,7 @@ x-node: &node
   # Use the local build, not an unrelated registry image with the same name.
   pull_policy: never
   command: [node]
-  extends: { file: deploy/compose/sizes.yaml, service: "size-${NODES:-3}" }
+  extends: { file: deploy/compose/sizes.yaml, service: "size-${NODES:-unset}" }
   restart: unless-stopped
   stop_grace_period: 90s
 
@@ -42,7 +42,7 @@ services:
       RAFTWERK_LISTEN: 0.0.0.0:7901
       RAFTWERK_ADVERTISE: node1.localhost:7901
       RAFTWERK_ETCD_ADVERTISE: http://node1.localhost:7901
-    networks: { default: { aliases: [node, node1.localhost] } }
+    networks: { default: { aliases: [node1.localhost] } }
     ports: ["127.0.0.1:7901:7901", "127.0.0.1:7878:7901"]
     volumes: ["node1:/data"]
   node2:
@@ -53,7 +53,7 @@ services:
       RAFTWERK_LISTEN: 0.0.0.0:7902
       RAFTWERK_ADVERTISE: node2.localhost:7902
       RAFTWERK_ETCD_ADVERTISE: http://node2.localhost:7902
-    networks: { default: { aliases: [node, node2.localhost] } }
+    networks: { default: { aliases: [node2.localhost] } }
     ports: ["127.0.0.1:7902:7902"]
     volumes: ["node2:/data"]
   node3:
@@ -64,7 +64,7 @@ services:
       RAFTWERK_LISTEN: 0.0.0.0:7903
       RAFTWERK_ADVERTISE: node3.localhost:7903
       RAFTWERK_ETCD_ADVERTISE: http://node3.localhost:7903
-    networks: { default: { aliases: [node, node3.localhost] } }
+    networks: { default: { aliases: [node3.localhost] } }
     ports: ["127.0.0.1:7903:7903"]
     volumes: ["node3:/data"]
   node4:
@@ -76,7 +76,7 @@ services:
       RAFTWERK_ADVERTISE: node4.localhost:7904
       RAFTWERK_ETCD_ADVERTISE: http://node4.localhost:7904
       RAFTWERK_PREEMPTIBLE: "true"
-    networks: { default: { aliases: [node, node4.localhost] } }
+    networks: { default: { aliases: [node4.localhost] } }
     ports: ["127.0.0.1:7904:7904"]
     volumes: ["node4:/data"]
   node5:
@@ -88,7 +88,7 @@ services:
       RAFTWERK_ADVERTISE: node5.localhost:7905
       RAFTWERK_ETCD_ADVERTISE: http://node5.localhost:7905
       RAFTWERK_PREEMPTIBLE: "true"
-    networks: { default: { aliases: [node, node5.localhost] } }
+    networks: { default: { aliases: [node5.localhost] } }
     ports: ["127.0.0.1:7905:7905"]
     volumes: ["node5:/data"]
 

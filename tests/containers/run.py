@@ -61,11 +61,31 @@ def test_plain_up(options: argparse.Namespace) -> None:
         settle(project, load, 5)
         project.compose("up --detach", NODES="")
         settle(project, load, 5)
+        members = project.members()
+        for command in ["stop node4 node5", "stop", "down"]:
+            project.compose(command, NODES="")
+            running = project.compose("ps --quiet", NODES="5").split()
+            assert len(running) == (3 if "node4" in command else 0), command
+            time.sleep(DEAD_SECONDS if running else 0)
+            project.compose("up --wait", NODES="")
+            settle(project, load, 5)
+            assert project.members() == members, command
         expected = {node: f"http://node{node}.localhost:790{node}" for node in range(1, 6)}
         for node in expected:
             members = project.get(node, "/v1/cluster")["members"]
             assert {member["id"]: member["url"] for member in members} == expected, members
         project.compose("exec -T node1 /raftwerk put city Basel --endpoint node2:7878")
+
+        up(project, 3)
+        settle(project, load, 3)
+        project.compose("up --wait", NODES="")
+        wait_until(
+            "nodes 4 and 5 stand by",
+            lambda: project.compose("logs", NODES="").count(b"standing by") == 2,
+        )
+        settle(project, load, 3)
+        up(project, 5)
+        settle(project, load, 5)
 
 
 def test_stale_size(options: argparse.Namespace) -> None:

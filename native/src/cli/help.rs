@@ -24,7 +24,7 @@ const CLIENT_FLAGS: [Group; 1] = [("Client options", "endpoint timeout user pass
 
 #[rustfmt::skip]
 const NODE_FLAGS: [Group; 5] = [
-    ("Cluster", "bootstrap cluster initial-cluster bootstrap-members join expect leave zone preemptible ranges autopilot autopilot-stable-ms autopilot-dead-ms"),
+    ("Cluster", "bootstrap cluster initial-cluster bootstrap-members join expect keep-size leave zone preemptible ranges autopilot autopilot-stable-ms autopilot-dead-ms"),
     ("Timeouts", "heartbeat-ms election-ms-min election-ms-max lease-reads clock-drift-ppm"),
     ("Storage", "snapshot-entries snapshot-bytes snapshot-keep disk-reserve quota-bytes memory-bytes history-seconds \
                  history-bytes backup-dir backup-interval backup-keep"),

@@ -133,6 +133,30 @@ fn removed_node_rejoins_with_a_new_id() {
     assert_eq!(sh("find d2 -name extra"), "");
 }
 
+#[test]
+fn keep_size_holds_back_only_a_new_preemptible_node() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    net.set_dns_hosts([1]);
+    let flags = NODE_FLAGS.replace("--expect 3", "--expect 1");
+    net.start(1, &format!("{flags} --keep-size"));
+    net.wait_for_cluster();
+    let extra = format!("{flags} --preemptible");
+    net.start(2, &format!("{extra} --keep-size"));
+    wait_for_log("standing by", 1);
+    assert_eq!(status(1).unwrap().members.len(), 1);
+    net.kill(2);
+    net.start(2, &extra);
+    assert_eq!(net.wait_for_cluster()[&2], 2);
+    // A member restarts as usual, and stands by again once it is removed.
+    net.kill(2);
+    net.start(2, &format!("{extra} --keep-size"));
+    assert_eq!(net.wait_for_cluster()[&2], 2);
+    sh("raftwerk member remove 2");
+    wait_for_log("standing by", 2);
+}
+
 const ENABLE_AUTH: &str = "raftwerk access add-user root secret --timeout 60; \
                            raftwerk access grant root root --timeout 60; \
                            raftwerk access enable --timeout 60";

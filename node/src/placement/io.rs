@@ -17,6 +17,8 @@ pub struct PlacementConfig {
     pub preemptible: bool,
     /// The minimum cluster size, if autoscaling is enabled.
     pub min_nodes: Option<usize>,
+    /// The current number of voters is a minimum cluster size too.
+    pub keeps_size: bool,
     /// This node knows that its cluster was created with `--bootstrap`, and records that in the
     /// range map for all future leaders.
     pub self_healing: bool,

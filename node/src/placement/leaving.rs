@@ -33,7 +33,12 @@ impl Placement {
     }
 
     pub(super) fn min_nodes(&self) -> usize {
-        self.options.min_nodes.unwrap_or(REPLICAS)
+        let configured = self.options.min_nodes.unwrap_or(REPLICAS);
+        if !self.options.keeps_size {
+            return configured;
+        }
+        let voters = self.view.nodes.iter().filter(|node| node.voter);
+        configured.max(voters.count())
     }
 
     /// Call after refreshing the view. If this node wants to leave, starts a job that marks it as

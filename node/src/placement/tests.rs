@@ -14,6 +14,7 @@ struct Harness {
     map: RangeMap,
     /// The outcome of every proposal.
     proposal_outcome: TaskOutcome,
+    unreachable: Option<NodeId>,
     /// All outputs except view refreshes, read barriers and proposals.
     outputs: Vec<PlacementOutput>,
 }
@@ -42,6 +43,7 @@ impl Harness {
             now: Time(0),
             map: RangeMap::default(),
             proposal_outcome: TaskOutcome::Done,
+            unreachable: None,
             outputs: Vec::new(),
         }
     }
@@ -71,7 +73,7 @@ impl Harness {
         let members = [1, 2, 3].map(|id| MemberState {
             id: NodeId(id),
             voter: true,
-            is_reachable: true,
+            is_reachable: self.unreachable != Some(NodeId(id)),
         });
         self.placement.set_map(&self.map);
         let generation = self.map.generation;
@@ -186,4 +188,21 @@ fn stale_members_force_a_view_refresh() {
         harness.placement.poll(),
         Some(PlacementOutput::Task(job, Task::RefreshView))
     );
+}
+
+/// The minimum size is one, and node 3 has been down for longer than `dead_after`.
+#[test]
+fn keeps_size_lets_a_dead_voter_stay() {
+    for keeps_size in [false, true] {
+        let mut harness = Harness::new(Vec::new());
+        harness.placement.options.min_nodes = Some(1);
+        harness.placement.options.keeps_size = keeps_size;
+        harness.unreachable = Some(NodeId(3));
+        for _ in 0..5 {
+            harness.round();
+            harness.now = harness.now + Span::millis(10_000);
+        }
+        let shrinks = |output| matches!(output, PlacementOutput::Task(_, Task::ChangeMembers(_)));
+        assert_eq!(harness.outputs.into_iter().any(shrinks), !keeps_size);
+    }
 }

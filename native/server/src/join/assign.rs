@@ -151,6 +151,13 @@ enum ReserveError {
 
 impl Driver<'_> {
     async fn run(mut self) -> Result<Assignment, NodeError> {
+        if self.options.placement.keep_size && self.options.placement.preemptible {
+            info!(
+                parent: &logging::node(NO_ID),
+                "standing by: this node is not a member, and --keep-size keeps it from joining"
+            );
+            return std::future::pending().await;
+        }
         let deadline = Instant::now() + JOIN_TIMEOUT;
         let mut last_logged = String::new();
         loop {

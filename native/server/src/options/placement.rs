@@ -22,6 +22,11 @@ pub struct PlacementOptions {
     /// cluster never shrinks below this size. Must be the same on all nodes.
     #[arg(long, value_name = "NODES", conflicts_with = "autopilot", value_parser = clap::value_parser!(u8).range(1..=7))]
     pub expect: Option<u8>,
+    /// Leave the size of an existing cluster as it is, even if it exceeds --expect. The cluster then
+    /// does not shrink below its number of voters, and a new --preemptible node stands by instead of
+    /// joining.
+    #[arg(long, requires = "expect")]
+    pub keep_size: bool,
     /// On shutdown, drain this node and leave the cluster, provided that at least --expect nodes
     /// remain (3 without --expect).
     #[arg(long)]
@@ -75,6 +80,7 @@ impl NodeOptions {
             zone: self.placement.zone.clone().unwrap_or_default(),
             preemptible: self.placement.preemptible,
             min_nodes: self.placement.expect.map(usize::from),
+            keeps_size: self.placement.keep_size,
             self_healing: self.names.created_cluster,
             self_healing_stable_after: self
                 .autopilot_stable_ms
