@@ -169,7 +169,7 @@ def test_lost_volume(options: argparse.Namespace) -> None:
         settle(project, load, 3)
         project.compose("rm --stop --force node2")
         subprocess.run(["docker", "volume", "rm", f"{NAME}_node2"], check=True)
-        up(project, 3)
+        project.compose("up --detach", NODES="")
         wait_until("a new member votes", lambda: project.members().get(4) == "voter")
         settle(project, load, 3)
 
