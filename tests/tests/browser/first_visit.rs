@@ -43,7 +43,7 @@ impl Visitor {
     async fn press(&self, label: &str) -> Result<()> {
         let find = format!(
             "document.querySelector('[data-found]')?.removeAttribute('data-found'); \
-             return [...document.querySelectorAll('button:enabled')].findLast(button => {{ \
+             return [...document.querySelectorAll('button:enabled:not([aria-disabled])')].findLast(button => {{ \
                 const {{x, y, width, height}} = button.getBoundingClientRect(); \
                 return button.innerText.startsWith('{label}') \
                     && button.contains(document.elementFromPoint(x + width / 2, y + height / 2)) \

@@ -180,7 +180,9 @@ impl App {
     }
 
     fn tab_panel(&self, tab: Tab) -> Html {
-        html! { <div class="pane" role="tabpanel" tabindex="0" aria-label={tab.name()}>{ self.pane(tab) }</div> }
+        // A pane takes the focus so that keys can scroll it. The feed's sentences already do.
+        let tabindex = (tab != Tab::Feed).then_some("0");
+        html! { <div class="pane" role="tabpanel" {tabindex} aria-label={tab.name()}>{ self.pane(tab) }</div> }
     }
 
     /// Renders the contents of a tab.
