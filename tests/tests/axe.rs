@@ -176,7 +176,9 @@ async fn playground_has_no_serious_accessibility_violations() -> Result<()> {
         auditor.click_through(theme, &deleted).await?;
         auditor.open(&url_for("lessons"), "#lessons").await?;
         auditor.open(&url_for("challenges"), "#challenges").await?;
-        auditor.open(&url_for("ranges"), "#decisions").await?;
+        auditor.open(&url_for("ranges"), "[data-group]").await?;
+        let manage = [("#tab-manage", "#decisions")];
+        auditor.click_through(theme, &manage).await?;
         auditor.browser.press("?").await?;
         auditor.audit(&format!("{theme}, help of ranges")).await?;
         let presented = url_for("ranges&view=present");

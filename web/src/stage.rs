@@ -80,6 +80,9 @@ pub struct StageProps {
     /// Replaces the headline's text.
     #[prop_or_default]
     pub caption: Option<Html>,
+    /// Replaces the drawing of the nodes and clients.
+    #[prop_or_default]
+    pub picture: Option<Html>,
     /// Controls beside the headline.
     #[prop_or_default]
     pub toolbar: Html,
@@ -361,14 +364,14 @@ impl Component for Stage {
         html! {
             <div {class} lang={display.lang} style={format!("--scale:{:.2}", self.scale)}>
                 if let Some(headline) = &headline { { heading(props, headline, shows_advice) } }
-                <div class="scene">
+                if let Some(picture) = props.picture.clone() { <div class="scene" ref={&self.board}>{ picture }</div> } else { <div class="scene">
                     { self.board(ctx) }
                     { self.clients(props) }
                     if !props.large {
                         <Tools move_tool={props.move_tool} moved={!props.layout.is_ring()} lang={display.lang} dispatch={&props.dispatch} />
                     }
                     { self.menu(ctx) }
-                </div>
+                </div> }
                 if props.has_action_bar() || props.picked.is_some() { { self.action_bar(ctx, suggestion) } }
             </div>
         }

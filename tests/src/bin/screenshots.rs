@@ -127,10 +127,24 @@ async fn main() -> Result<()> {
         .wait_for(&format!("advance(200); {click_until_conflict}"))
         .await?;
     save(lesson, "lesson").await?;
-    // Wait until the table of key ranges shows at least three leaders.
+    // Crash S5, wait until its groups have new leaders, and then show a write in three logs.
     let ranges = open(&(server.url() + "?ranges"), (1280, 720), &[]).await?;
+    for key in ["5", "x", "Escape"] {
+        ranges.press(key).await?;
+    }
     ranges
-        .wait_for("advance(500); return document.querySelectorAll('td .is-leader').length > 2")
+        .wait_for("advance(100); return document.querySelector('.situation h2').textContent.includes('S5 is down')")
+        .await?;
+    ranges.click("[data-action=write]").await?;
+    ranges
+        .wait_for(
+            "advance(50); return document.querySelectorAll('[data-key=pin] .copy').length === 3",
+        )
+        .await?;
+    ranges
+        .wait_for(
+            "return document.getElementById('ranges').getAnimations({subtree: true}).length === 0",
+        )
         .await?;
     save(ranges, "ranges").await?;
     screenshot_real_cluster().await

@@ -112,10 +112,10 @@ async fn range_can_be_added_inspected_and_drained() -> Result<()> {
         .await?;
     browser.find("[data-role='leader']").await?;
     browser.click("#tab-ranges").await?;
-    // Unlock changes, and add the range `users` for the keys from `u` to `v`.
-    browser.click("#ranges-arm").await?;
+    // Add the range `users` for the keys from `u` to `v`.
+    browser.click("#tab-manage").await?;
     browser.find("#drain-3").await?;
-    let fill = "const all = document.querySelectorAll('#ranges input'); \
+    let fill = "const all = document.querySelectorAll('.manage input'); \
         ['users', 'u', 'v'].forEach((text, at) => all[at].value = text)";
     browser.script(fill).await?;
     browser.click("#range-add").await?;
@@ -123,24 +123,22 @@ async fn range_can_be_added_inspected_and_drained() -> Result<()> {
     browser
         .wait_for_text("#decisions", "from main to users has ended")
         .await?;
-    browser.find("[data-row='users'] .is-leader").await?;
+    browser.find("[data-group='users'] .is-leader").await?;
     browser.screenshot(&artifact("live-ranges.png")).await?;
-    browser.click("[data-range='users']").await?;
+    browser.click("#group-open").await?;
     browser
         .wait_for_text("#live-notice", "replicas of range users")
         .await?;
     browser.wait_for_text("#live-status", "3 of 3").await?;
     browser.find("[data-role='leader']").await?;
     browser.click("#tab-ranges").await?;
-    browser.click("#ranges-arm").await?;
+    browser.click("#tab-manage").await?;
     // Draining moves a node's replicas elsewhere. With only three nodes, that happens only if the
     // node is down.
     nodes.kill(3);
     browser.wait_for_text("#ranges", "silent").await?;
     browser
-        .wait_for(
-            "return document.querySelectorAll('.holder:not(.down) .arc.is-leader').length >= 2",
-        )
+        .wait_for("return document.querySelectorAll('#ranges .is-leader').length >= 2")
         .await?;
     browser.click("#drain-3").await?;
     browser.click("#confirm").await?;
@@ -156,13 +154,13 @@ async fn live_range_can_be_split_merged_and_removed() -> Result<()> {
     browser
         .goto(&format!("http://127.0.0.1:{}/?mode=live&ranges", ports[0]))
         .await?;
-    browser.find("[data-row='main'] .is-leader").await?;
+    browser.find("[data-group='main'] .is-leader").await?;
     let write = "Promise.all(['uma', 'una', 'ute'].map(key => fetch('v1/kv/' + key, {method: 'PUT', body: 'x'})))\
-        .then(() => window.written = true); document.getElementById('ranges-arm').click()";
+        .then(() => window.written = true); document.getElementById('tab-manage').click()";
     browser.script(write).await?;
     browser.wait_for("return !!window.written").await?;
     browser.find("#range-add").await?;
-    let add = "const all = document.querySelectorAll('#ranges input'); \
+    let add = "const all = document.querySelectorAll('.manage input'); \
         ['users', 'u', 'v'].forEach((text, at) => all[at].value = text); \
         document.getElementById('range-add').click()";
     browser.script(add).await?;
@@ -177,24 +175,34 @@ async fn live_range_can_be_split_merged_and_removed() -> Result<()> {
         browser
             .wait_for_text("#decisions", &format!("{migration} has ended"))
             .await?;
-        let button = format!("document.querySelector('[data-row={row}] [data-do={change}]')");
+        let select = format!(
+            "const select = document.getElementById('group'); select.value = '{row}'; \
+             select.dispatchEvent(new Event('change', {{bubbles: true}}))"
+        );
+        browser.script(&select).await?;
+        browser
+            .find(&format!("[data-group={row}].selected"))
+            .await?;
         browser
             .script(&format!(
-                "{button}.scrollIntoView({{block: 'center'}}); {button}.click()"
+                "document.querySelector('[data-do={change}]').click()"
             ))
             .await?;
         browser
             .screenshot(&artifact(&format!("live-{change}.png")))
             .await?;
         browser
-            .wait_for_text(".confirmation", "Past revisions are lost")
+            .wait_for_text(
+                ".confirmation",
+                "The keys that move lose their past revisions",
+            )
             .await?;
         browser.click("#confirm").await?;
     }
     browser
         .wait_for_text("#decisions", "from users to main has ended")
         .await?;
-    browser.wait_for_text("[data-row='main']", "3 keys").await
+    browser.wait_for_text("#group-summary", "3 keys").await
 }
 
 #[tokio::test]
@@ -204,36 +212,37 @@ async fn live_range_shows_writes_and_labels_replicas_by_node() -> Result<()> {
     browser
         .goto(&format!("http://127.0.0.1:{}/?mode=live&ranges", ports[0]))
         .await?;
-    browser.find("[data-row='main'] .is-leader").await?;
-    browser.click("#ranges-arm").await?;
+    browser.find("[data-group='main'] .is-leader").await?;
+    browser.click("#tab-manage").await?;
     // Drain S1, so that the new range's replica IDs (1 and 2) differ from its node IDs (2 and 3).
     browser.click("#drain-1").await?;
     browser.click("#confirm").await?;
     browser
         .wait_for_text("#decisions", "S1 is being drained")
         .await?;
-    browser.wait_for("return document.querySelectorAll('.holder:not(.down)').length === 3 && document.querySelector('[data-row=main] [data-on=\"1\"] .is-follower')").await?;
-    let add = "const all = document.querySelectorAll('#ranges input'); \
+    browser.wait_for("return document.querySelectorAll('.node-row:not(.down)').length === 3 && document.querySelector('[data-group=main] [data-on=\"1\"]:not(.is-leader)')").await?;
+    let add = "const all = document.querySelectorAll('.manage input'); \
         ['users', 'u', 'v'].forEach((text, at) => all[at].value = text); \
         document.getElementById('range-add').click()";
     browser.script(add).await?;
     browser.click("#confirm").await?;
-    browser.find("[data-row='users'] .is-leader").await?;
+    browser.find("[data-group='users'] .is-leader").await?;
     browser
         .script("fetch('v1/kv/uma', {method: 'PUT', body: 'x'.repeat(3200)})")
         .await?;
-    // The write is animated on its way to the range.
+    // The write appears in the range's column, and in its logs.
     browser.find(".trip[data-to='users']").await?;
+    browser.find(".group-log .cell[title*='uma']").await?;
     browser
-        // The row shows the key count and the size, which is a little over 3 kB.
-        .wait_for_text("[data-row='users']", "1 key \u{b7} 3.")
+        // The summary shows the key count and the size, which is a little over 3 kB.
+        .wait_for_text("#group-summary", "1 key \u{b7} 3.")
         .await?;
     // Record whether any node is ever shown as unknown while the view switches to the range.
     let watch = "new MutationObserver(() => window.lost ||= \
         !!document.querySelector('[data-node][data-condition=unknown]'))\
         .observe(document.body, {subtree: true, childList: true, attributes: true})";
     browser.script(watch).await?;
-    browser.click("[data-range='users']").await?;
+    browser.click("#group-open").await?;
     let shows_nodes_2_and_3 = "return [...document.querySelectorAll('[data-role][data-node][data-condition=up]')]\
         .map(node => node.dataset.node).join() === '2,3'";
     browser.wait_for(shows_nodes_2_and_3).await?;

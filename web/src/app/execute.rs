@@ -97,6 +97,7 @@ impl App {
             Action::Ranges(open) => self.show_ranges(ctx, open),
             Action::LivePage(page) => self.open_live_page(ctx, page),
             Action::Browse(location) => self.browse(ctx, location),
+            Action::SelectGroup(name) => self.select_group(name),
             Action::ShowGroup(name) => self.show_group(ctx, name),
             Action::SetDisplayMode(mode) => self.set_display_mode(ctx, mode),
             Action::Export(export) => self.export(ctx, export),

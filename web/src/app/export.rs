@@ -11,19 +11,13 @@ impl App {
     /// Runs an export. Failures and the embed code's confirmation appear as a toast.
     pub(super) fn export(&mut self, ctx: &Context<Self>, format: Export) {
         let outcome = match format {
-            // The Ranges view has no single Raft log, so its image has no logs and it has no trace.
-            Export::Svg | Export::Png if self.router.shows_ranges => export::save_image(
-                format,
-                &Default::default(),
-                &self.display_options(),
-                &self.caption(),
-            ),
+            // The Ranges view has no trace.
             Export::Text | Export::Json | Export::ShiViz if self.router.shows_ranges => {
                 Err(UserError::new(t!("app.events-need-range")))
             }
             Export::Svg | Export::Png => export::save_image(
                 format,
-                &self.feed.snapshot.view,
+                &self.feed.logs,
                 &self.display_options(),
                 &self.caption(),
             ),
@@ -55,7 +49,11 @@ impl App {
     /// caption, else the latest event.
     fn caption(&self) -> String {
         // The Ranges view has no notes.
-        if let Some(newest) = self.latest_range_event() {
+        if self.router.shows_ranges {
+            let newest = self
+                .latest_narration()
+                .map(|(text, _)| text)
+                .unwrap_or_default();
             return self.lesson_view().map_or(newest, |lesson| lesson.text);
         }
         let driver = &self.shared.borrow().driver;

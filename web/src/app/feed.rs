@@ -50,6 +50,8 @@ pub struct Feed {
     pub present: Option<Rc<ClusterView>>,
     /// The latest complete snapshot.
     pub snapshot: Snapshot,
+    /// The Raft group whose logs are shown, as of `snapshot`. In the Ranges view, the user selects it.
+    pub logs: Rc<ClusterView>,
     /// The narration as of `snapshot`, newest first.
     pub lines: Rc<Vec<Line>>,
     pub timeline: Rc<Timeline>,
@@ -103,6 +105,9 @@ impl Feed {
             let is_timeline_due =
                 interval == 0.0 || roles_changed || now - self.timeline_at >= TIMELINE_INTERVAL;
             self.take_snapshot(shared, now);
+            self.logs = shared
+                .range_logs()
+                .unwrap_or_else(|| self.snapshot.view.clone());
             self.update_timeline(shared, now, is_timeline_due);
         }
         // A refresh normally follows an event. If the interval has held back the snapshot of the
@@ -190,6 +195,7 @@ impl Feed {
             is_notable: &|event| cluster.is_notable(event),
             position_at: &|time| Cluster::position_at(cluster, time),
         });
+        let lines = shared.with_range_lines(lines);
         // Announce the newest sentence to screen readers, at a limited rate.
         if let Some(newest) = lines
             .first()

@@ -44,6 +44,8 @@ pub enum Tab {
     Events,
     /// Node lanes and the space-time diagram.
     Time,
+    /// The nodes and the forms of the Ranges view.
+    Manage,
     /// The logs, which have a card of their own.
     Logs,
 }
@@ -58,6 +60,7 @@ impl Tab {
             Tab::Clients => "tab-clients",
             Tab::Events => "tab-events",
             Tab::Time => "tab-time",
+            Tab::Manage => "tab-manage",
             Tab::Logs => "tab-logs",
         }
     }
@@ -71,6 +74,7 @@ impl Tab {
             Tab::Clients => t!("panel.clients"),
             Tab::Events => t!("panel.events"),
             Tab::Time => t!("panel.time"),
+            Tab::Manage => t!("ranges.manage"),
             Tab::Logs => t!("panel.logs"),
         }
     }
@@ -139,7 +143,9 @@ impl App {
     /// The tabs and the open panel of a simulated run.
     pub(super) fn side_tabs(&self, ctx: &Context<Self>) -> Html {
         let (basic, advanced) = TABS.split_at(FIRST_ADVANCED_TAB);
-        let shown = self.panels.tab;
+        let shown = Some(self.panels.tab)
+            .filter(|tab| TABS.contains(tab))
+            .unwrap_or(Tab::Feed);
         let open = ctx.link().callback(|_| Msg::Tab(TABS[FIRST_ADVANCED_TAB]));
         let is_advanced = advanced.contains(&shown);
         html! { <>
@@ -203,6 +209,7 @@ impl App {
             Tab::Clients => html! { <KvPanel ..props /> },
             Tab::Events => html! { <Events ..props /> },
             Tab::Time => self.time_pane(),
+            Tab::Manage => self.manage_ranges(),
             Tab::Logs => html! { <Logs ..props /> },
         }
     }

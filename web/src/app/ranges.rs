@@ -2,19 +2,28 @@
 
 use super::{App, Msg};
 use crate::app::files::OpenedFile;
+use crate::app::frame_loop::Shared;
 use crate::base::browser;
 use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand, Mode, Selection};
+use crate::model::narration::Line;
 use crate::model::page::{DisplayMode, Page};
 use crate::source::live::Live;
 use crate::source::ranges::link::Link;
 use crate::source::ranges::remote;
 use crate::source::ranges::script::lesson_named;
-use crate::source::simulated::Driver;
+use crate::source::ranges::{Focus, Scene};
+use crate::source::simulated::{Driver, Sharded};
+use raftwerk_sim::Action as SimAction;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::scenario::LessonView;
 use raftwerk_wire::ranges::MAIN;
+use raftwerk_wire::view::ClusterView;
+use std::rc::Rc;
 use yew::prelude::*;
+
+/// Keys to suggest in a simulation. Background clients never write them.
+const SIMULATED_KEYS: [&str; 5] = ["cap", "hut", Sharded::FIRST_KEY, "tie", "zoo"];
 
 impl App {
     /// The active lesson, if any.
@@ -27,19 +36,40 @@ impl App {
         }
     }
 
-    /// Describes the latest range event, if the Ranges view is open.
-    pub(super) fn latest_range_event(&self) -> Option<String> {
+    /// The sharded cluster on screen.
+    pub(super) fn range_scene(&self) -> Scene {
         let shared = self.shared.borrow();
-        let newest = || match &shared.live {
-            Some(live) => shared
-                .remote
-                .scene(live, &self.cached_metrics())
-                .latest_decision(),
-            None => shared.sharded().caption(),
-        };
-        self.router
-            .shows_ranges
-            .then(|| newest().unwrap_or_default())
+        match &shared.live {
+            Some(live) => shared.remote.scene(
+                live,
+                &self.feed.view,
+                &self.feed.logs,
+                &self.cached_metrics(),
+            ),
+            None => shared.sharded().scene(),
+        }
+    }
+
+    /// Shows a group's logs, and puts one of its keys into the action bar.
+    pub(super) fn select_group(&mut self, name: String) {
+        let map = &self.range_scene().view.map;
+        let suffix = self.caps().demo_key;
+        let from = map.named(&name).map_or("", |range| &range.from);
+        // A real cluster gets a key that is unlikely to exist.
+        let words = SIMULATED_KEYS.iter().filter(|_| self.caps().is_simulated());
+        let mut keys = words
+            .map(|word| word.to_string())
+            .chain([format!("{from}{suffix}"), format!("{from}!{suffix}")]);
+        let key = keys.find(|key| map.name_of(map.group_of(key.as_bytes())) == name);
+        self.stage.range_key = Some(key.unwrap_or_default());
+        {
+            let mut shared = self.shared.borrow_mut();
+            match shared.live {
+                Some(_) => shared.remote.focus = Focus::Group(name),
+                None => shared.sharded_mut().set_focus(Focus::Group(name)),
+            }
+        }
+        self.refresh_all_views();
     }
 
     /// Reports a range change that the simulated cluster has rejected.
@@ -65,6 +95,8 @@ impl App {
         self.start_browser_history_entry(ctx);
         self.show_page(ctx, Page::Workspace);
         self.router.shows_ranges = open;
+        self.stage.partition_side = None;
+        self.stage.range_key = None;
         self.overlays.toast = None;
         self.stage.selection = Selection::Nothing;
         self.shared.borrow_mut().driver.play(false);
@@ -75,6 +107,7 @@ impl App {
     /// Loads the sharded run from a link. `playing` overrides the playback state if it is set.
     /// Returns a warning to show, if any.
     pub(super) fn open_ranges(&mut self, link: &Link, playing: Option<bool>) -> Option<String> {
+        self.stage.range_key = None;
         // Pause the playground's single Raft group, which the Ranges view hides.
         self.shared.borrow_mut().driver.play(false);
         // A live cluster shows its own ranges, so the link's run is ignored.
@@ -111,8 +144,23 @@ impl App {
                 self.open_ranges(&Link::start(id), None);
                 Ok(None)
             }
+            // A replay needs the stage of the Cluster tab.
+            Action::Replay(_) if self.router.shows_ranges => {
+                self.show_ranges(ctx, false);
+                return false;
+            }
+            // The view turns to the key's group, and the caller sends the request.
+            Action::Intervene(SimAction::Request { op, .. })
+                if self.router.shows_ranges && !self.caps().is_simulated() =>
+            {
+                let remote = &mut self.shared.borrow_mut().remote;
+                remote.focus = Focus::Key(op.key().to_string());
+                remote.request = Some(op.clone());
+                return false;
+            }
             // A live cluster gets the change as an HTTP request.
-            Action::ChangeRanges(Event::Change(change)) if !self.caps().is_simulated() => {
+            Action::ChangeRanges(event @ Event::Change(change)) if !self.caps().is_simulated() => {
+                self.shared.borrow_mut().remote.focus.follow(event);
                 remote::change(change, self.callbacks.dispatch.clone());
                 Ok(None)
             }
@@ -146,9 +194,9 @@ impl App {
         true
     }
 
-    /// Focuses the key field of the Ranges view's write form.
+    /// Focuses the key field in the action bar.
     pub(super) fn focus_range_key(&self) {
-        browser::focus("#range-key");
+        browser::focus(".action-bar [name=key]");
     }
 
     /// Shows one range's Raft group in the node diagram. A simulated range opens in the playground
@@ -217,6 +265,29 @@ impl App {
         self.stage.selection = Selection::Nothing;
         self.lock.relock();
         self.refresh_all_views();
+    }
+}
+
+impl Shared {
+    /// The logs of the selected group in the Ranges view, unless the app's own view has them.
+    pub(super) fn range_logs(&mut self) -> Option<Rc<ClusterView>> {
+        match &self.live {
+            Some(live) if self.shows_ranges => self.remote.logs(live),
+            _ => {
+                self.remote.disconnect();
+                let sharded = self.shows_ranges.then(|| self.sharded())?;
+                Some(sharded.state().logs(sharded.focus()))
+            }
+        }
+    }
+
+    /// The feed of the Ranges view if it is open, and otherwise `lines`.
+    pub(super) fn with_range_lines(&self, lines: Vec<Line>) -> Vec<Line> {
+        match &self.live {
+            _ if !self.shows_ranges => lines,
+            Some(live) => self.remote.lines(live, lines),
+            None => self.sharded().state().lines(),
+        }
     }
 }
 

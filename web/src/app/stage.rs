@@ -28,6 +28,8 @@ pub struct StageState {
     pub menu_requests: u32,
     /// The nodes on one side of a partition, while the user is choosing.
     pub partition_side: Option<Vec<u64>>,
+    /// A key of the group that the user has selected in the Ranges view.
+    pub range_key: Option<String>,
     /// The node names of the current lesson, if it reenacts a figure in the Raft paper.
     pub names: Rc<Vec<String>>,
 }
@@ -83,6 +85,12 @@ impl App {
                 return DisplayOptions {
                     timers: false,
                     clients: false,
+                    ..basic
+                };
+            }
+            _ if self.router.shows_ranges => {
+                return DisplayOptions {
+                    suggestions: false,
                     ..basic
                 };
             }

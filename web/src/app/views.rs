@@ -54,6 +54,7 @@ impl App {
             View::Check => self.check_view(ctx),
             View::Presentation => self.figure_view(ctx),
             View::Ranges => self.ranges_view(ctx),
+            View::Lesson if self.router.shows_ranges => self.ranges_view(ctx),
             View::Console => self.console_view(ctx),
             View::Lesson | View::Playground => self.workspace_view(ctx),
         }

@@ -227,6 +227,8 @@ pub enum Action {
     ChangeRanges(raftwerk_sim::ranges::Event),
     /// Restarts the simulated sharded cluster.
     NewCluster,
+    /// Shows the logs of the Raft group of this name in the Ranges view.
+    SelectGroup(String),
     /// Puts the Raft group of this name on the stage.
     ShowGroup(String),
     /// Switches between the normal, presentation and embedded layouts.

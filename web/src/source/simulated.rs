@@ -28,7 +28,7 @@ use crate::model::cluster::Undo;
 use crate::model::replicas::Replicas;
 use crate::model::speed::{FASTEST, SLOWEST};
 use raftwerk_sim::scenario::Advance;
-use raftwerk_sim::{Action as SimAction, History, Simulation, TimelineMarker};
+use raftwerk_sim::{Action as SimAction, History, Simulation, Timeline, TimelineMarker};
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
 
@@ -62,6 +62,11 @@ pub trait Model: Sized {
     /// The last `limit` client requests up to a position, oldest first.
     fn requests(_driver: &Driver<Self>, _until: u64, _limit: usize) -> Vec<TimelineMarker> {
         Vec::new()
+    }
+
+    /// The timeline to show.
+    fn timeline(driver: &Driver<Self>) -> Timeline {
+        driver.history.timeline()
     }
 
     /// Computes the view that [`Driver::view`] caches.

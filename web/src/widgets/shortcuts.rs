@@ -85,7 +85,6 @@ impl Shortcut {
                 | S::CutOne
                 | S::CutBoth
                 | S::Hold
-                | S::Partition
                 | S::Deliver
                 | S::Drop
                 | S::Duplicate

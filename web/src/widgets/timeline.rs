@@ -43,9 +43,10 @@ pub struct TimelineProps {
     pub now: u64,
     /// Whether nothing is recorded after the playhead.
     pub at_end: bool,
-    /// Whether the run is that of the Ranges view. Only that view draws `Commit` marks, which stand
-    /// for replica placement decisions and joins there.
-    pub shows_ranges: bool,
+    /// The group whose terms the Ranges view shows. Only that view draws `Commit` marks, which stand
+    /// for the decisions of the range map there.
+    #[prop_or_default]
+    pub group: Option<AttrValue>,
     /// Whether the data is from a real cluster. It then fills the width, and elections link to
     /// replays.
     #[prop_or_default]
@@ -67,7 +68,7 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
     let axis = Rc::new(if props.is_live {
         Axis::linear(data.end_time)
     } else {
-        Axis::simulated(data, props.shows_ranges)
+        Axis::simulated(data, props.group.is_some())
     });
     let scrub = use_scrub(props.dispatch.reform({
         let axis = axis.clone();
@@ -82,7 +83,7 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
             onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={key_handler(&props.dispatch)}
             onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
             <Track data={data.clone()} {width} axis={axis.clone()} is_live={props.is_live} replay={props.replay.clone()}
-                at_end={props.at_end} shows_ranges={props.shows_ranges} lang={props.lang} dispatch={&props.dispatch} />
+                at_end={props.at_end} group={props.group.clone()} lang={props.lang} dispatch={&props.dispatch} />
             <div class="playhead" ref={&props.playhead} />
         </div>
     }
@@ -113,7 +114,7 @@ struct TrackProps {
     is_live: bool,
     replay: Option<Rc<ReplayPhases>>,
     at_end: bool,
-    shows_ranges: bool,
+    group: Option<AttrValue>,
     lang: &'static str,
     dispatch: Callback<Action>,
 }
@@ -139,14 +140,12 @@ fn Track(props: &TrackProps) -> Html {
             width
         };
         let (term, labels) = labels(*phase);
-        // In the Ranges view every range has its own terms. The timeline shows those of the main
-        // Raft group, so its labels say so.
-        let in_main = |label| t!("timeline.in_main", label);
-        let labels = if props.shows_ranges {
-            labels.into_iter().map(in_main).collect()
-        } else {
-            labels
-        };
+        // In the Ranges view every group has its own terms, so the longest label names the group.
+        let named = props
+            .group
+            .as_ref()
+            .map(|group| format!("{group}, {}", labels[0]));
+        let labels = Vec::from_iter(named.into_iter().chain(labels));
         let label = labels
             .iter()
             .find(|label| text_width(label) + LABEL_PADDING < width);
@@ -167,7 +166,7 @@ fn Track(props: &TrackProps) -> Html {
     // Leader marks are only needed on a real cluster, where they start a replay.
     let marks = Vec::from_iter(data.marks.iter().filter(|mark| match mark.kind {
         // In the Ranges view, a commit is a placement decision.
-        TimelineMarkerKind::Commit => props.shows_ranges,
+        TimelineMarkerKind::Commit => props.group.is_some(),
         TimelineMarkerKind::Leader => props.is_live,
         _ => true,
     }));
@@ -177,11 +176,11 @@ fn Track(props: &TrackProps) -> Html {
             TimelineMarkerKind::Request => Rank::Request,
             _ => Rank::Fault,
         };
-        // An election's mark offers a replay. Any other mark without a user action gets a caption
-        // only on a live cluster.
+        // An election's mark offers a replay. Any other mark without an action gets a caption only
+        // on a live cluster, or if it is a change to the ranges.
         let text = match action_label(mark) {
             _ if mark.kind == TimelineMarkerKind::Leader => t!("replay.play").to_string(),
-            None if props.is_live => mark.text.clone(),
+            None if props.is_live || mark.kind == TimelineMarkerKind::Fault => mark.text.clone(),
             label => label?,
         };
         Some(Caption {

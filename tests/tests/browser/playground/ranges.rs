@@ -1,8 +1,6 @@
 //! The Ranges view with a simulated cluster.
 
-use super::helpers::{
-    choose_language, hash, open_playground, open_url, position, script_text, set_field,
-};
+use super::helpers::{choose_language, hash, open_playground, open_url, script_text, set_field};
 use anyhow::{Result, ensure};
 use raftwerk_lab::runner::Script;
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact, until};
@@ -40,10 +38,23 @@ async fn open_paused() -> Result<(Browser, FileServer)> {
     Ok((browser, server))
 }
 
-/// Adds a fourth node, and steps through the notable events until a replica is being moved.
+/// Adds a sixth node, and steps through the notable events until a replica is being moved.
 async fn run_until_a_replica_moves(browser: &Browser) -> Result<()> {
     browser.click("#ranges-join").await?;
     press_until(browser, "]", "document.querySelector('#ranges .move')").await
+}
+
+/// Writes a key with the action bar, and steps until the client has its response.
+async fn write(browser: &Browser, key: &str) -> Result<()> {
+    let fill = format!(
+        "const field = document.querySelector('.action-bar [name=key]'); field.value = '{key}'; \
+         field.dispatchEvent(new Event('input', {{bubbles: true}}))"
+    );
+    browser.script(&fill).await?;
+    browser.click("[data-action=write]").await?;
+    let is_written =
+        format!("document.querySelector('.requester')?.textContent.includes('wrote {key}')");
+    press_until(browser, ".", &is_written).await
 }
 
 async fn wait_for_hash(browser: &Browser, hash: &str) -> Result<()> {
@@ -60,6 +71,7 @@ async fn earlier_decisions_follow_a_language_switch() -> Result<()> {
     choose_language(&browser, "de").await?;
     browser.find("#lesson[lang=de]").await?;
     browser.click("#workbench").await?;
+    browser.click("#tab-manage").await?;
     let german = "hat 4 Replikate, S4 dagegen 0";
     browser.wait_for_text("#decisions", german).await?;
     let timeline =
@@ -76,7 +88,7 @@ async fn links_and_branches_restore_the_same_state() -> Result<()> {
         .screenshot(&artifact("playground-ranges.png"))
         .await?;
     browser
-        .wait_for_text("#decisions", "has 4 replicas, while S4 has 0")
+        .wait_for_text(".feed", "has 3 replicas, while S6 has 0")
         .await?;
     let hash_during_move = hash(&browser).await?;
     browser.click("#share-open").await?;
@@ -94,17 +106,17 @@ async fn links_and_branches_restore_the_same_state() -> Result<()> {
     // An action in the past starts a branch, and the original is kept.
     browser.press("Home").await?;
     browser
-        .wait_for("return !document.querySelector('[data-machine=\"4\"]')")
+        .wait_for("return !document.querySelector('[data-holder=\"6\"]')")
         .await?;
     browser.press("2").await?;
     browser.press("x").await?;
     browser
-        .wait_for_text("[data-machine='2']", "crashed")
+        .wait_for_text("[data-holder='2']", "crashed")
         .await?;
     browser.find("#branch").await?;
     browser.wait_for_text(".toast", "New branch").await?;
     browser.click("#undo").await?;
-    browser.find("#drain-2 ~ #crash-2").await?;
+    browser.find("[data-holder='2']:not(.down)").await?;
     browser.press("End").await?;
     wait_for_hash(&browser, &hash_during_move).await?;
 
@@ -114,7 +126,7 @@ async fn links_and_branches_restore_the_same_state() -> Result<()> {
     browser
         .wait_for_text(".toast", "This run is damaged")
         .await?;
-    browser.find("[data-machine='3']").await?;
+    browser.find("[data-holder='3']").await?;
     browser.ensure_no_console_errors().await
 }
 
@@ -147,12 +159,12 @@ async fn version_1_link_warns_once_and_then_replays_exactly() -> Result<()> {
     let (mut browser, _server) =
         open_ranges(&format!("mode=playground&ranges#ranges={token}")).await?;
     browser.wait_for_text(".toast", "timing may differ").await?;
-    browser.find("[data-row=carts-2]").await?;
+    browser.find("[data-group=carts-2]").await?;
     // Once the URL has been rewritten in format version 2, a reload shows no warning.
     let split = hash(&browser).await?;
     browser.press("Home").await?;
     browser
-        .wait_for("return !document.querySelector('[data-row=carts-2]')")
+        .wait_for("return !document.querySelector('[data-group=carts-2]')")
         .await?;
     browser
         .wait_for("return location.hash.startsWith('#ranges=2')")
@@ -171,94 +183,106 @@ async fn version_1_link_warns_once_and_then_replays_exactly() -> Result<()> {
 }
 
 #[tokio::test]
-async fn write_is_routed_to_its_range_leader() -> Result<()> {
+async fn write_drops_onto_the_axis_and_replicates_within_its_column() -> Result<()> {
     let (mut browser, _server) = open_paused().await?;
-    let letters =
-        "return [...document.querySelectorAll('.letter')].map(l => l.textContent).join('')";
-    ensure!(script_text(&browser, letters).await? == "abcdefghijklmnopqrstuvwxyz");
-    browser.press("w").await?;
-    set_field(&browser, "range-key", "kiwi").await?;
-    browser.press("Enter").await?;
+    let bounds =
+        "return [...document.querySelectorAll('.bound')].map(b => b.textContent).sort().join('')";
+    ensure!(script_text(&browser, bounds).await? == "agmsw");
+    let owners =
+        "return [...document.querySelectorAll('.interval')].map(i => i.dataset.owner).join()";
+    ensure!(script_text(&browser, owners).await? == "main,carts,items,orders,users,main");
+    write(&browser, "kiwi").await?;
     browser
-        .find(".trip[data-key='kiwi'][data-to='items']")
+        .wait_for_text(".feed", "sorts between g and m")
         .await?;
+    browser.find("[data-group=items].selected").await?;
     browser
-        .script("document.getElementById('ranges').focus()")
+        .find(".group-log .cell.committed[title*='kiwi=1']")
         .await?;
-    // JavaScript for the text of the matching element that is nearest to the animated write.
-    let nearest = |css: &str| {
-        format!(
-            "(() => {{ const at = e => {{ const r = e.getBoundingClientRect(); \
-                 return [r.x + r.width / 2, r.y + r.height / 2] }}; \
-             const [x, y] = at(document.querySelector('[data-key=kiwi] rect')); \
-             const far = e => Math.hypot(at(e)[0] - x, at(e)[1] - y); \
-             return [...document.querySelectorAll('{css}')].sort((a, b) => far(a) - far(b))[0].textContent \
-             }})()"
-        )
+    // Rewind to the tick in which the client got its response, and then compare the copies with
+    // the replicas.
+    let line = "[...document.querySelectorAll('.feed .sentence')].find(line => line.textContent.includes('has committed'))";
+    browser.script(&format!("{line}.click()")).await?;
+    let nodes = |css: &str, name: &str| {
+        format!("[...document.querySelectorAll('{css}')].map(e => e.dataset.{name}).sort().join()")
     };
-    // The write first travels to its key's letter, and then to the range's leader.
-    press_until(
-        &browser,
-        ".",
-        "document.querySelector('[data-row=items].written')",
-    )
-    .await?;
-    browser
-        .wait_for(&format!("return {} === 'k'", nearest(".letter")))
-        .await?;
-    // The leader then replicates the write to its two followers.
-    let copies = "document.querySelectorAll('[data-key=kiwi] .copy').length === 2";
-    press_until(&browser, ".", copies).await?;
-    let leader = "document.querySelector('[data-row=items] td:has(.is-leader)').dataset.on";
+    let copies = nodes("[data-key=kiwi][data-to=items] [data-copy]", "copy");
+    let replicas = nodes("[data-group=items] [data-on]", "on");
     browser
         .wait_for(&format!(
-            "return {} === 'S' + {leader}",
-            nearest(".holder .name")
+            "return {copies} === {replicas} && {copies}.length === 5"
         ))
         .await?;
-    let before = position(&browser).await?;
-    browser.click("#speed-menu summary").await?;
-    browser.click("#back").await?;
-    browser.click("#speed-menu summary").await?;
-    ensure!(position(&browser).await? == before - 1);
-    // The classes `t1` to `t8` are the colors of Raft terms.
-    let terms = "return document.querySelectorAll('#ranges .owner:is(.t1, .t2, .t3, .t4, .t5, .t6, .t7, .t8), .owner :is(.t1, .t2, .t3, .t4, .t5, .t6, .t7, .t8)').length";
-    ensure!(
-        browser.script(terms).await? == 0,
-        "only replicas have the color of a term"
-    );
+    browser.click("[data-action=read]").await?;
+    press_until(
+        &browser,
+        "]",
+        "document.querySelector('.requester').textContent.includes('read: kiwi=1')",
+    )
+    .await?;
+    write(&browser, "zoo").await?;
+    browser.find("[data-group=main].selected").await?;
     browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
-async fn split_migrates_keys_and_merge_undoes_it() -> Result<()> {
+async fn faults_appear_in_the_picture_the_headline_and_the_feed() -> Result<()> {
     let (mut browser, _server) = open_paused().await?;
-    for key in ["kiwi", "kale", "lime", "lime"] {
-        set_field(&browser, "range-key", key).await?;
-        browser.click("#range-write").await?;
-        let arrived = format!("document.querySelector('[data-key={key}] .copy')");
-        press_until(&browser, ".", &arrived).await?;
+    // S2 leads the selected range, which has its other replicas on S3 and S4.
+    browser.click("[data-action=crash]").await?;
+    browser
+        .wait_for_text(".feed", "S2 crashes. It led orders.")
+        .await?;
+    browser.press("3").await?;
+    browser.click("[data-action=crash]").await?;
+    browser.find("[data-group=orders].stuck").await?;
+    browser
+        .wait_for_text(".situation h2", "no majority")
+        .await?;
+    for node in [2, 3] {
+        browser.click(&format!("[data-restart='{node}']")).await?;
+        browser
+            .wait_for_text(".feed", &format!("S{node} restarts."))
+            .await?;
     }
-    browser.click("[data-row=items] [data-do=Split]").await?;
-    // The split creates `items-2`, and migrates the key `lime` to it. `#hand-over` is the panel
-    // that shows a migration in progress.
-    let is_migrating = "document.querySelector('.trip.handed[data-key=lime][data-to=items-2]')";
-    press_until(&browser, ".", is_migrating).await?;
-    browser.wait_for_text(".owner.handed", "items-2").await?;
+    browser.click("[data-action=partition]").await?;
+    browser.click("[data-action=cut-off]").await?;
+    browser.find("#ranges .partition").await?;
+    browser.click("[data-action=heal]").await?;
+    browser
+        .wait_for("return !document.querySelector('#ranges :is(.partition, .stuck)')")
+        .await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn split_divides_a_column_and_merge_undoes_it() -> Result<()> {
+    let (mut browser, _server) = open_paused().await?;
+    for key in ["kiwi", "kale", "lime"] {
+        write(&browser, key).await?;
+    }
+    browser.press("Home").await?;
+    browser.press("End").await?;
+    browser.click("[data-do=Split]").await?;
+    // `#hand-over` shows a migration in progress.
+    press_until(
+        &browser,
+        ".",
+        "document.querySelector('[data-group=items-2].receiving')",
+    )
+    .await?;
     browser.find("#hand-over [data-do=Abort]").await?;
     browser
         .screenshot(&artifact("playground-split.png"))
         .await?;
     press_until(&browser, "]", "!document.querySelector('#hand-over')").await?;
-    browser.click("[data-row=items-2] [data-do=Merge]").await?;
-    press_until(
-        &browser,
-        "]",
-        "!document.querySelector('[data-row=items-2]')",
-    )
-    .await?;
+    browser.click("[data-group=items-2] .frame").await?;
+    browser.find("[data-group=items-2].selected").await?;
+    browser.click("[data-do=Merge]").await?;
+    press_until(&browser, "]", "document.querySelector('#hand-over')").await?;
+    press_until(&browser, "]", "!document.querySelector('#hand-over')").await?;
     browser
-        .wait_for_text("[data-row=items]", "g \u{2264} key < m")
+        .wait_for_text("#group-summary", "g \u{2264} key < m")
         .await?;
     browser.ensure_no_console_errors().await
 }
@@ -277,13 +301,13 @@ async fn playground_controls_work_in_the_ranges_view() -> Result<()> {
     browser.press("Escape").await?;
     browser.click("#ranges-join").await?;
     browser.click("#present").await?;
-    browser.find(".wall #ranges [data-holder='4']").await?;
+    browser.find(".wall #ranges [data-holder='6']").await?;
     browser.press("PageDown").await?;
     browser
-        .wait_for_text("#told", "S4 joins as a learner")
+        .wait_for_text("#told", "S6 joins main as a learner")
         .await?;
     browser.press("Escape").await?;
-    browser.find("#decisions").await?;
+    browser.find(".feed").await?;
     browser
         .goto(&format!("{}?ranges&view=embed", server.url()))
         .await?;
@@ -301,8 +325,8 @@ async fn range_group_is_labeled_with_node_ids() -> Result<()> {
         "document.querySelector('#lesson-do')?.textContent.includes('Split carts')",
     )
     .await?;
-    let replica_nodes = "return [...document.querySelectorAll('[data-row=orders] td:has(svg)')]\
-        .map(cell => cell.dataset.on).join()";
+    let replica_nodes = "return [...document.querySelectorAll('[data-group=orders] [data-on]')]\
+        .map(cell => cell.dataset.on).sort().join()";
     let replica_nodes = script_text(&browser, replica_nodes).await?;
     ensure!(
         // The list reads like `2,3,4`. Replica IDs count from 1, so without S1 they cannot all
@@ -311,9 +335,11 @@ async fn range_group_is_labeled_with_node_ids() -> Result<()> {
         "{replica_nodes}"
     );
     // The diagram of the range's Raft group must name these nodes, and not the replica IDs.
-    let leader = "return document.querySelector('[data-row=orders] td:has(.is-leader)').dataset.on";
+    let leader = "return document.querySelector('[data-group=orders] .is-leader').dataset.on";
     let leader = script_text(&browser, leader).await?;
-    browser.click("[data-range='orders']").await?;
+    browser.click("[data-group=orders] .frame").await?;
+    browser.find("[data-group=orders].selected").await?;
+    browser.click("#group-open").await?;
     let shows_replica_nodes = format!(
         "return [...document.querySelectorAll('[data-role][data-node]')].map(n => n.dataset.node).join() \
          === '{replica_nodes}' && location.search.includes('group=orders')"
@@ -354,7 +380,7 @@ async fn lesson_has_tasks_and_is_fully_translated() -> Result<()> {
         .wait_for_text("#lesson-do", "Lege den Bereich carts an")
         .await?;
     browser.click("#lesson-do").await?;
-    browser.find("[data-range='carts']").await?;
+    browser.find("[data-group=carts]").await?;
     let english = "const labels = [...document.querySelectorAll('.app [aria-label], .app [title]')]\
         .map(e => `${e.ariaLabel} ${e.title}`).join(' '); \
         return (document.querySelector('.app').innerText + labels)\
@@ -366,10 +392,10 @@ async fn lesson_has_tasks_and_is_fully_translated() -> Result<()> {
     browser.press("x").await?;
     browser.click("#lesson-back").await?;
     browser
-        .wait_for("return !document.querySelector('.holder.down')")
+        .wait_for("return !document.querySelector('.node-row.down')")
         .await?;
     browser.click("#workbench").await?;
-    browser.find("#decisions").await?;
+    browser.find("#tab-manage").await?;
     browser.find("#lesson").await?;
     browser.ensure_no_console_errors().await
 }
@@ -380,7 +406,7 @@ async fn lesson_crashes_a_leader_during_a_split() -> Result<()> {
     browser.find(".lesson-view #lesson").await?;
     let asks_for_crash = "document.querySelector('#lesson-do')?.textContent.includes('Crash S')";
     press_until(&browser, "PageDown", asks_for_crash).await?;
-    browser.wait_for_text(".owner.handed", "goods").await?;
+    browser.find("[data-group=goods].receiving").await?;
     browser.screenshot(&artifact("lesson-split.png")).await?;
     press_until(
         &browser,
@@ -388,7 +414,7 @@ async fn lesson_crashes_a_leader_during_a_split() -> Result<()> {
         "document.querySelector('[data-standing=over]')",
     )
     .await?;
-    browser.find("[data-row=goods] .is-leader").await?;
+    browser.find("[data-group=goods] .is-leader").await?;
     browser
         .wait_for("return !document.querySelector('#hand-over')")
         .await?;
@@ -400,6 +426,10 @@ async fn phone_adds_a_range_and_rejects_an_overlap() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::PHONE).await?;
     browser.tap("#settings-open").await?;
     browser.tap("#ranges-open").await?;
+    browser.find("#tab-manage").await?;
+    browser
+        .script("document.getElementById('tab-manage').click()")
+        .await?;
     browser.find("#range-name").await?;
     set_field(&browser, "range-name", "zoo").await?;
     let add = "document.getElementById('range-add').click()";
@@ -409,14 +439,14 @@ async fn phone_adds_a_range_and_rejects_an_overlap() -> Result<()> {
         .await?;
     set_field(&browser, "range-from", "z").await?;
     browser.script(add).await?;
-    browser.find("[data-range='zoo']").await?;
+    browser.find("[data-group=zoo]").await?;
     browser
         .wait_for("return document.getElementById('ranges').scrollWidth <= innerWidth")
         .await?;
     browser
         .script("document.getElementById('ranges-close').click()")
         .await?;
-    browser.find(".stage").await?;
+    browser.find("[data-role][data-node]").await?;
     browser.ensure_no_console_errors().await
 }
 

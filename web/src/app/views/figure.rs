@@ -8,7 +8,6 @@ use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::page::DisplayMode;
 use crate::pages::learn::figure::Figure;
-use crate::pages::ranges::Section;
 use crate::widgets::playback_controls::{self, Labels};
 use crate::widgets::sentence::emphasize_names;
 use crate::widgets::shortcuts::{self, Shortcut};
@@ -19,9 +18,9 @@ impl App {
     /// Renders the presentation or embed layout.
     pub(super) fn figure_view(&self, ctx: &Context<Self>) -> Html {
         let unblank = ctx.link().callback(|_: MouseEvent| Msg::Blank(false));
-        // Beside the diagram: the range table, the space-time diagram or the logs.
+        // Beside the diagram: the space-time diagram or the logs.
         let side_panel = if self.router.shows_ranges {
-            Some(self.ranges_part(Section::Table))
+            Some(self.range_logs(&self.range_scene().into()))
         } else if self.shows_spacetime() {
             Some(self.spacetime(true))
         } else {
@@ -31,7 +30,7 @@ impl App {
         let figure = Figure {
             caption: self.figure_caption(),
             stage: if self.router.shows_ranges {
-                self.ranges_part(Section::Ring)
+                self.range_stage(&self.range_scene().into(), Html::default())
             } else {
                 self.stage()
             },
@@ -61,9 +60,7 @@ impl App {
         }
         html! {
             <section class="told" id="told" aria-label={t!("app.latest-event")}>
-                if let Some(text) = self.latest_range_event() {
-                    <p>{ text }</p>
-                } else if let Some((summary, compared)) = self.latest_narration() {
+                if let Some((summary, compared)) = self.latest_narration() {
                     <p>{ emphasize_names(&summary) }</p>
                     if let Some(compared) = compared { <p class="soft">{ compared }</p> }
                 }

@@ -157,7 +157,7 @@ impl App {
         html! { <>
             { playback_controls::buttons(dispatch, is_running, &Labels::new(is_running)) }
             <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now.saturating_sub(timeline_start)} at_end={is_present}
-                is_live=true replay={self.feed.phases.clone()} shows_ranges=false playhead={&shared.animated.playhead}
+                is_live=true replay={self.feed.phases.clone()} group={self.router.shows_ranges.then_some(MAIN)} playhead={&shared.animated.playhead}
                 lang={text::language()} dispatch={seek} />
             // The fixed width keeps the timeline from resizing when the button appears.
             <div class="moment-slot">

@@ -4,7 +4,6 @@ use super::View;
 use crate::app::{App, Tab, settings};
 use crate::base::text::t;
 use crate::model::action::Action;
-use crate::pages::ranges::Section;
 use crate::widgets::panes::{Edge, Pane};
 use yew::prelude::*;
 
@@ -22,26 +21,14 @@ impl App {
     /// The playground, a lesson or a challenge.
     pub(super) fn workspace_view(&self, ctx: &Context<Self>) -> Html {
         let lesson = self.has_lesson().then(|| self.lesson());
-        let footer = self.footer();
-        let cards = if self.router.shows_ranges {
-            Cards {
-                stage: self.ranges_part(Section::Ring),
-                logs: None,
-                side: Some(self.ranges_part(Section::Table)),
-                lesson,
-                footer,
-            }
-        } else {
-            Cards {
-                stage: self.stage(),
-                logs: self.display_options().logs.then(|| self.pane(Tab::Logs)),
-                side: Some(self.side_tabs(ctx)),
-                lesson,
-                footer,
-            }
+        let cards = Cards {
+            stage: self.stage(),
+            logs: self.display_options().logs.then(|| self.pane(Tab::Logs)),
+            side: Some(self.side_tabs(ctx)),
+            lesson,
+            footer: self.footer(),
         };
-        let banners =
-            html! { <>if !self.router.shows_ranges { { self.banners() } }{ self.notice() }</> };
+        let banners = html! { <>{ self.banners() }{ self.notice() }</> };
         let scope = if self.current_view() == View::Lesson {
             "lesson-view"
         } else {
@@ -58,11 +45,17 @@ impl App {
         banners: Html,
         cards: Cards,
     ) -> Html {
+        let log_rows = if self.router.shows_ranges {
+            // A live range has no rows until it is connected, and most have three.
+            self.feed.logs.nodes.len().max(3)
+        } else {
+            self.feed.view.nodes.len().max(1)
+        };
         let content = html! { <>
             { banners }
             // The style sheet puts this last. Tab reaches it before the feed's many buttons.
             <footer class="timebar">{ cards.footer }</footer>
-            <main style={format!("--nodes:{}", self.feed.view.nodes.len().max(1))}>
+            <main style={format!("--nodes:{log_rows}")}>
                 <h1 class="visually-hidden">{ "Raftwerk" }</h1>
                 <div class="primary-column">
                     <section class="card stage-card">{ cards.stage }</section>

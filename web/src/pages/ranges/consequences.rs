@@ -1,38 +1,32 @@
 //! What a range operation means for clients, shown before it runs on a real cluster.
 
+use crate::base::text::t;
 use raftwerk_wire::ranges::{MAIN, RangeChange};
 
 /// The question to confirm, and the operation's effects.
 pub fn consequences(change: &RangeChange) -> (String, Vec<String>) {
     match change {
-        RangeChange::Add { name, .. } => (format!("Add range {name}?"), split(MAIN, name)),
-        RangeChange::Split { name, new, .. } => (format!("Split range {name}?"), split(name, new)),
+        RangeChange::Add { name, .. } => (t!("ranges.ask-add", name), split(MAIN, name)),
+        RangeChange::Split { name, new, .. } => (t!("ranges.ask-split", name), split(name, new)),
         RangeChange::Merge { name, into } => {
-            (format!("Merge {name} into {into}?"), merge(name, into))
+            (t!("ranges.ask-merge", name, into), merge(name, into))
         }
-        RangeChange::Remove { name } => (format!("Remove range {name}?"), merge(name, MAIN)),
+        RangeChange::Remove { name } => (t!("ranges.ask-remove", name), merge(name, MAIN)),
         RangeChange::Move { name, from, to } => (
-            format!("Move a replica of {name}?"),
-            vec![format!(
-                "The range is copied to S{to}, then removed from S{from}."
-            )],
+            t!("ranges.ask-move", name),
+            vec![t!("ranges.effect-move", from, to)],
         ),
         RangeChange::Drain { node } => (
-            format!("Drain S{node}?"),
-            vec![format!(
-                "All range replicas move off S{node}. It gets no new ones until you undrain it."
-            )],
+            t!("ranges.ask-drain", node),
+            vec![t!("ranges.effect-drain", node)],
         ),
         RangeChange::Undrain { node } => (
-            format!("Undrain S{node}?"),
-            vec![format!("Replicas may move to S{node} again.")],
+            t!("ranges.ask-undrain", node),
+            vec![t!("ranges.effect-undrain", node)],
         ),
         RangeChange::Abort {} => (
-            "Abort the key migration?".to_string(),
-            vec![
-                "The keys stay in their original range, unless ownership has already changed."
-                    .to_string(),
-            ],
+            t!("ranges.ask-abort").to_string(),
+            vec![t!("ranges.effect-abort").to_string()],
         ),
     }
 }
@@ -40,27 +34,23 @@ pub fn consequences(change: &RangeChange) -> (String, Vec<String>) {
 /// The effects of moving keys between two ranges, which splits and merges share.
 fn migration(source: &str, target: &str) -> Vec<String> {
     vec![
-        format!(
-            "If any keys move, the entire history of {source} and {target} is compacted. Past revisions are lost for good."
-        ),
-        format!(
-            "Requests wait while their keys are copied from {source} to {target}, and may time out. Watches on those keys are canceled."
-        ),
+        t!("ranges.effect-history").to_string(),
+        t!("ranges.effect-wait", source, target),
     ]
 }
 
 fn split(source: &str, target: &str) -> Vec<String> {
     let mut effects = migration(source, target);
     effects.extend([
-        "Transactions cannot cross the new range boundary.".to_string(),
-        format!("Clients must name {target} to use its keys with a session or lease. etcd clients need its port (--etcd-range) or header."),
-        "While ranges exist, etcdctl snapshot save fails unless it names one. Use raftwerk backup.".to_string(),
+        t!("ranges.effect-transactions").to_string(),
+        t!("ranges.effect-clients", target),
+        t!("ranges.effect-snapshot").to_string(),
     ]);
     effects
 }
 
 fn merge(source: &str, target: &str) -> Vec<String> {
     let mut effects = migration(source, target);
-    effects.push(format!("Sessions in {source} end. Its clients must switch to {target} and renew their leases there."));
+    effects.push(t!("ranges.effect-sessions", source, target));
     effects
 }

@@ -4,6 +4,22 @@ use crate::base::text::t;
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ranges::RangeChange;
 
+/// Longer lists of names end with a count.
+const MAX_LISTED_NAMES: usize = 3;
+
+/// "a", "a and b", "a, b and c", or "a, b and 5 more".
+pub fn name_list(names: &[String]) -> String {
+    let (first, last) = match names {
+        [] | [_] => return names.concat(),
+        [first @ .., last] if names.len() <= MAX_LISTED_NAMES => (first, last.clone()),
+        _ => {
+            let (first, rest) = names.split_at(MAX_LISTED_NAMES - 1);
+            (first, t!("ranges.more", count = rest.len()))
+        }
+    };
+    t!("common.and", first = first.join(", "), last)
+}
+
 pub fn action_label(event: &Event) -> String {
     match event {
         // A split with an end key (`to`) takes an interval from the main group. The user asks for
@@ -23,6 +39,7 @@ pub fn action_label(event: &Event) -> String {
         Event::Change(RangeChange::Drain { node }) => t!("ranges.do-drain", node),
         Event::Change(RangeChange::Undrain { node }) => t!("ranges.do-undrain", node),
         Event::Write { key, .. } => t!("ranges.do-write", key),
+        Event::Machine(request) => request.to_string(),
         Event::Join => t!("ranges.do-join").to_string(),
         Event::Stop(node) => t!("ranges.do-stop", node),
         Event::Crash(node) => t!("ranges.do-crash", node),

@@ -1,13 +1,17 @@
 //! `#ranges=` links and saved files: a [`Recording`] of the cluster with ranges.
 
 use super::link_v1;
+use super::requests::client_request;
 use super::script::{Lesson, lesson_named};
 use super::simulation::MAX_TICKS;
 use super::state::{State, client_write};
 use crate::base::text::{UserError, t};
 use crate::source::ranges::changes::{merge, split, split_main};
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{History, MAX_FILE, Recording, decode, decode_token, strip_code_fence};
+use raftwerk_sim::{
+    Action as SimAction, History, MAX_FILE, Op, Recording, decode, decode_token, strip_code_fence,
+};
+use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::RangeChange;
 use serde::{Deserialize, Serialize};
@@ -23,13 +27,20 @@ pub const MAX_RECORDED_TICKS: u64 = 3 * MAX_TICKS;
 /// such prefix, but its tokens all begin with `M`, so the two cannot be confused.
 const VERSION: char = '2';
 const FILE_VERSION: u64 = 2;
-/// Separates the fields of an action. The UI's inputs drop control characters.
+/// Separates the fields of an action. The UI accepts no control characters.
 const FIELD_SEPARATOR: &str = "\t";
+
+/// The number of nodes without a lesson: in a new run, and in one from release 0.5.0 or earlier.
+const NEW_RUN_NODES: u64 = 5;
+pub(super) const OLDER_RUN_NODES: u64 = 3;
+/// Stands in [`Origin::lesson`] for a run that began with [`NEW_RUN_NODES`]. A link stores its fields
+/// by position, so it cannot gain one.
+const NEW_RUN: &str = "five-nodes";
 
 /// The stored form of [`Link::initial_lesson`] and [`Link::in_lesson`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Origin {
-    /// The ID of the lesson that the run began with, or an empty string.
+    /// The ID of the lesson that the run began with, or else [`NEW_RUN`] or an empty string.
     pub lesson: String,
     /// Whether the reader still follows that lesson.
     pub guided: bool,
@@ -70,7 +81,11 @@ impl Link {
     /// A link to the current position of a run.
     #[must_use]
     pub fn to(history: &History<State>, in_lesson: bool) -> Link {
-        let lesson = history.world().lesson.map_or("", |lesson| lesson.id);
+        let lesson = match history.world().lesson {
+            Some(lesson) => lesson.id,
+            None if history.world().initial_nodes == NEW_RUN_NODES => NEW_RUN,
+            None => "",
+        };
         let run = Some(history.recording_with(Origin {
             lesson: lesson.to_string(),
             guided: in_lesson,
@@ -80,6 +95,16 @@ impl Link {
             run,
             ..Link::start(lesson)
         }
+    }
+
+    /// The state in which the run began.
+    #[must_use]
+    pub fn initial_state(&self) -> State {
+        let nodes = match &self.run {
+            Some(run) if run.setup.lesson != NEW_RUN => OLDER_RUN_NODES,
+            _ => NEW_RUN_NODES,
+        };
+        State::new(self.initial_lesson, nodes)
     }
 
     /// The ID of the active lesson, or an empty string.
@@ -171,7 +196,7 @@ impl Link {
         }
         let Origin { lesson, guided } = &run.setup;
         let initial_lesson = lesson_named(lesson);
-        if initial_lesson.is_none() && !lesson.is_empty() {
+        if initial_lesson.is_none() && !lesson.is_empty() && lesson != NEW_RUN {
             return Err(UserError::new(t!("ranges.unknown-lesson", lesson)));
         }
         Ok(Link {
@@ -236,6 +261,12 @@ fn encode_action(event: &Event) -> String {
         Event::Change(RangeChange::Merge { name, into }) => return format!("m\t{name}\t{into}"),
         Event::Change(RangeChange::Remove { name }) => return format!("r\t{name}"),
         Event::Write { key, .. } => return format!("w\t{key}"),
+        Event::Machine(SimAction::Request { op, .. }) => {
+            return match op {
+                Op::Put { key, value } => format!("v\t{key}\t{value}"),
+                _ => format!("g\t{}", op.key()),
+            };
+        }
         // The arguments of the remaining actions are node IDs.
         Event::Change(RangeChange::Abort {}) => ('b', Vec::new()),
         Event::Change(RangeChange::Drain { node }) => ('d', vec![*node]),
@@ -264,6 +295,14 @@ pub fn decode_action(text: &str) -> Option<Event> {
         ["r", name] => Event::Change(RangeChange::Remove { name: name.into() }),
         ["b"] => Event::Change(RangeChange::Abort {}),
         ["w", key] => client_write(key),
+        ["v", key, value] => client_request(Op::Put {
+            key: key.into(),
+            value: value.into(),
+        }),
+        ["g", key] => client_request(Op::Get {
+            key: key.into(),
+            mode: ReadMode::default(),
+        }),
         ["d", _] => Event::Change(RangeChange::Drain {
             node: NodeId(node()?),
         }),
@@ -293,7 +332,7 @@ mod tests {
 
     #[test]
     fn truncated_or_invalid_link_is_rejected() {
-        let history = History::starting_at(State::new(lesson_named("scaling")));
+        let history = History::starting_at(Link::start("scaling").initial_state());
         let in_lesson = true;
         let mut link = Link::to(&history, in_lesson);
         let token = link.to_token().unwrap();

@@ -1,17 +1,23 @@
-//! The cluster with ranges as a [`Simulation`]. The timeline shows each node's role in `main`, and
-//! marks actions, placement decisions and the elections of ranges.
+//! The cluster with ranges as a [`Simulation`]. Each tick is compared with the one before, which gives
+//! the facts of the feed and the marks of the timeline.
 
+use super::facts::{Fact, MAX_FACTS};
 use super::labels::action_label;
 use super::link::Operation;
 use super::state::State;
-use crate::base::text::t;
+use super::views::leader_node;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::TimelineMarkerKind::{Commit, Fault, Leader};
+use raftwerk_sim::TimelineMarkerKind::{Commit, Fault};
 use raftwerk_sim::ranges::{Cluster, Event, TICK};
-use raftwerk_sim::{ActionError, MarkSubject, Note, Simulation};
-use raftwerk_wire::ids::ReplicaId;
+use raftwerk_sim::{Action as SimAction, ActionError, MarkSubject, Note, Simulation, Timeline};
+use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::MAIN_GROUP;
 use raftwerk_wire::view::NodeCondition;
+use std::rc::Rc;
+
+/// The timeline records a lane for each node in each group. A lane's ID is its group times this
+/// number, plus its node.
+const LANES_PER_GROUP: u64 = 100;
 
 /// A branch ends after five minutes, because opening a link replays all of it.
 pub const MAX_TICKS: u64 = 12_000;
@@ -61,16 +67,40 @@ impl Simulation for State {
     }
 
     fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))> {
-        self.cluster.nodes().map(|(node, condition)| {
-            // A node that has not joined the main group yet is drawn as a follower in term 0.
-            let member = self.cluster.group(MAIN_GROUP).node_status(node.0);
-            (node.0, member.unwrap_or((Role::Follower, 0, condition)))
+        let cluster = &self.cluster;
+        group_ids(cluster).flat_map(move |group| {
+            cluster.nodes().map(move |(node, condition)| {
+                let replica = match cluster.map().group(group) {
+                    Some(range) => range.replica_on(node).map(|replica| replica.id),
+                    None => Some(node.main_replica()),
+                };
+                let status =
+                    replica.and_then(|replica| cluster.group(group).node_status(replica.0));
+                // A node without a replica counts as a follower in term 0.
+                let lane = u64::from(group.0) * LANES_PER_GROUP + node.0;
+                (lane, status.unwrap_or((Role::Follower, 0, condition)))
+            })
         })
     }
 
     fn marks(&self, _: Option<&Operation>) -> Vec<MarkSubject> {
-        self.notes.iter().cloned().map(MarkSubject::Note).collect()
+        self.marks.clone()
     }
+}
+
+/// Reduces a run's timeline to the lanes of one group.
+pub fn timeline_of(group: GroupId, mut timeline: Timeline) -> Timeline {
+    timeline.lanes.retain_mut(|lane| {
+        let is_in_group = lane.node / LANES_PER_GROUP == u64::from(group.0);
+        lane.node %= LANES_PER_GROUP;
+        is_in_group
+    });
+    timeline
+}
+
+fn group_ids(cluster: &Cluster) -> impl Iterator<Item = GroupId> {
+    let ranges = cluster.map().groups().map(|range| range.group);
+    ranges.chain([MAIN_GROUP])
 }
 
 impl State {
@@ -79,80 +109,142 @@ impl State {
         self.tick >= MAX_TICKS || self.cluster.violation().is_some()
     }
 
-    /// Runs one tick and records its timeline markers. Returns false if the run has ended.
+    /// Runs one tick and records its facts and marks. Returns false if the run has ended.
     fn run_tick(&mut self, action: Option<&Event>) -> bool {
         if self.has_ended() {
             return false;
         }
-        let before = Counters::of(&self.cluster);
+        let before = Summary::of(&self.cluster);
+        let mut facts = Vec::from_iter(action.and_then(|action| self.fact_of(action)));
         let outcome = self.advance(action);
-        self.notes = before.changes(&self.cluster);
-        if let Some(action) = action.cloned() {
-            let text = move || match &outcome {
-                Ok(()) => action_label(&action),
-                Err(err) => format!("{}: {err}", action_label(&action)),
-            };
-            // Every user action is marked as a `Fault`, even a harmless one such as a write.
-            self.notes.insert(0, Note::new(Fault, text));
+        self.marks.clear();
+        match (action.cloned(), outcome) {
+            (Some(action), Err(err)) => {
+                facts.clear();
+                let text = move || format!("{}: {err}", action_label(&action));
+                self.marks.push(MarkSubject::Note(Note::new(Fault, text)));
+            }
+            (Some(action), Ok(())) => {
+                let request = self.latest_request();
+                let request = request.filter(|request| request.started_at + 1 == self.tick);
+                facts.extend(request.map(|request| request.routed(&self.cluster)));
+                let action = request.map_or(action, |request| {
+                    super::requests::client_request(request.op.clone())
+                });
+                self.marks.push(mark_of(action));
+            }
+            (None, _) => {}
+        }
+        facts.extend(self.rejection.clone().map(Fact::Rejected));
+        facts.extend(before.changes(&self.cluster, action));
+        facts.extend(self.update_requests());
+        // `main` commits the decisions.
+        let decisions = facts
+            .iter()
+            .filter(|fact| matches!(fact, Fact::Decided(..)));
+        let mark = |fact: Fact| MarkSubject::Note(Note::new(Commit, move || fact.text()));
+        self.marks.extend(decisions.cloned().map(mark));
+        if !facts.is_empty() {
+            let all = Rc::make_mut(&mut self.facts);
+            all.extend(facts.into_iter().map(|fact| (self.tick, fact)));
+            all.drain(..all.len().saturating_sub(MAX_FACTS));
         }
         true
     }
+
+    /// The fact that an action is about to create, unless [`Summary::changes`] will find it.
+    fn fact_of(&self, action: &Event) -> Option<Fact> {
+        match action {
+            Event::Change(_) | Event::Join | Event::Stop(_) => {
+                Some(Fact::Requested(action.clone()))
+            }
+            Event::CutOff(side) => {
+                let nodes = self.cluster.nodes().map(|(node, _)| node.0);
+                let (first, second): (Vec<u64>, _) =
+                    nodes.partition(|node| side.contains(&NodeId(*node)));
+                if first.is_empty() || second.is_empty() {
+                    (!self.cut_off.is_empty()).then_some(Fact::Healed)
+                } else {
+                    Some(Fact::Partitioned(first, second))
+                }
+            }
+            _ => None,
+        }
+    }
 }
 
-/// Counters that are compared before and after a tick. Each increase gets a timeline marker.
-struct Counters {
-    /// The range map's version, which each placement decision increments.
+/// An action's mark. An action that a single Raft group has too is labeled as it is there.
+fn mark_of(action: Event) -> MarkSubject {
+    MarkSubject::Fault(match action {
+        Event::Machine(request) => request,
+        Event::Crash(node) => SimAction::Crash(node.0),
+        Event::CutOff(side) if side.is_empty() => SimAction::Heal,
+        Event::CutOff(side) => SimAction::Partition(vec![side.iter().map(|node| node.0).collect()]),
+        _ => return MarkSubject::Note(Note::new(Fault, move || action_label(&action))),
+    })
+}
+
+/// What is compared before and after a tick.
+struct Summary {
+    /// The range map's version, which each decision increments.
     generation: u64,
-    /// The number of elections in each Raft group, indexed by group.
-    elections: Vec<u64>,
+    nodes: Vec<(NodeId, NodeCondition)>,
+    /// Each group's running leader, with its term.
+    leaders: Vec<(GroupId, NodeId, u64)>,
     /// The highest node ID in the main group.
     newest_member: u64,
 }
 
-impl Counters {
-    fn of(cluster: &Cluster) -> Counters {
-        let elections = |group| cluster.group(group).counts().elections;
-        Counters {
+impl Summary {
+    fn of(cluster: &Cluster) -> Summary {
+        let leader = |group| leader_node(cluster, group).map(|(node, term)| (group, node, term));
+        let members = cluster.group(MAIN_GROUP).members();
+        Summary {
             generation: cluster.map().generation,
-            elections: cluster.groups().map(elections).collect(),
-            newest_member: cluster
-                .group(MAIN_GROUP)
-                .members()
-                .all()
-                .last()
-                .map_or(0, |id| id.0),
+            nodes: cluster.nodes().collect(),
+            leaders: group_ids(cluster).filter_map(leader).collect(),
+            newest_member: members.all().last().map_or(0, |id| id.0),
         }
     }
 
-    /// Markers for the joins, placement decisions and elections since these counters were taken.
-    /// The main group commits joins and placement decisions, so those are `Commit` markers.
-    fn changes(&self, cluster: &Cluster) -> Vec<Note> {
-        let now = Counters::of(cluster);
+    /// What has changed since this summary was taken, in a tick that began with `action`.
+    fn changes(&self, cluster: &Cluster, action: Option<&Event>) -> Vec<Fact> {
+        use NodeCondition::{Crashed, Frozen, Up};
+        let now = Summary::of(cluster);
         let map = cluster.map();
-        let mut notes = Vec::new();
-        // Other changes appear as placement decisions in the range map. A join does not, because
-        // the node itself requests it, so detect it from the members of the main group.
-        let newest = now.newest_member;
-        if newest > self.newest_member {
-            notes.push(Note::new(Commit, move || t!("ranges.joined", newest)));
+        let mut facts = Vec::new();
+        for &(node, was) in &self.nodes {
+            let condition = now.nodes.iter().find(|(id, _)| *id == node);
+            facts.push(
+                match (was, condition.map_or(Crashed, |(_, condition)| *condition)) {
+                    (Up | Frozen, Crashed) if action == Some(&Event::Crash(node)) => {
+                        let led = self.leaders.iter().filter(|(_, leader, _)| *leader == node);
+                        let led = led
+                            .map(|(group, ..)| map.name_of(*group).to_string())
+                            .collect();
+                        Fact::Crashed { node, led }
+                    }
+                    (Up | Frozen, Crashed) => Fact::Stopped(node),
+                    (Crashed, Up) => Fact::Restarted(node),
+                    (Up, Frozen) => Fact::Frozen(node),
+                    (Frozen, Up) => Fact::Thawed(node),
+                    _ => continue,
+                },
+            );
         }
-        if now.generation > self.generation
-            && let Some(reason) = map.reasons.last().cloned()
-        {
-            notes.push(Note::new(Commit, move || {
-                reason.localized().unwrap_or_default()
-            }));
+        // A join is not a decision of the range map, because the node itself requests it.
+        if now.newest_member > self.newest_member {
+            facts.push(Fact::Joined(NodeId(now.newest_member)));
         }
-        for range in map.groups() {
-            let group = range.group.index();
-            let leader = cluster.group(range.group).newest_leader();
-            if let Some(node) = leader.and_then(|replica| range.node_of(ReplicaId(replica)))
-                && now.elections.get(group) > self.elections.get(group)
+        facts.extend(Fact::decisions(map, self.generation));
+        for &(group, node, term) in &now.leaders {
+            // A leader that thaws has not won a new election.
+            if !self.leaders.contains(&(group, node, term)) && !self.nodes.contains(&(node, Frozen))
             {
-                let range = range.name.clone();
-                notes.push(Note::new(Leader, move || t!("ranges.elected", node, range)));
+                let group = map.name_of(group).to_string();
+                facts.push(Fact::Elected { node, group, term });
             }
         }
-        notes
+        facts
     }
 }

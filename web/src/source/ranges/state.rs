@@ -1,78 +1,46 @@
-//! The simulated cluster at one tick, with its animated writes and lesson progress. All of it follows
+//! The simulated cluster at one tick, with its requests, feed and lesson progress. All of it follows
 //! from the initial state and the actions, so rewinding restores all of it.
 
+use super::facts::Fact;
+use super::requests::{Request, Sender};
 use super::script::Lesson;
 use crate::base::text::t;
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{ActionError, Note};
-use raftwerk_wire::ids::{GroupId, NodeId};
-use raftwerk_wire::ranges::{MigrationPhase, RangeChange, RangeMap};
+use raftwerk_sim::{Action as SimAction, ActionError, MarkSubject};
+use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::ranges::{MigrationPhase, RangeChange};
 use raftwerk_wire::view::NodeCondition;
+use std::rc::Rc;
 
-/// The keys that background clients cycle through. Consecutive keys are far apart on the ring.
+/// The keys that background clients cycle through. Consecutive keys are far apart on the key axis.
 const WORDS: [&str; 19] = [
     "hat", "tea", "bike", "pen", "lamp", "yarn", "egg", "rope", "vase", "kite", "drum", "map",
     "soap", "ink", "zip", "cup", "nail", "jam", "fan",
 ];
+// Links replay the background writes and the steps of lessons, so these five must not change.
 /// Ticks between background writes.
 const WRITE_INTERVAL_TICKS: u64 = 14;
-/// The diagram draws the key space as a ring of letters, and animates each write in slow motion. A
-/// write reaches its key's letter on the ring this many ticks after it began.
-pub const TICKS_TO_REACH_RING: u64 = 4;
-/// Ticks from the start of a write until it moves on toward the leader of its range.
-pub const TICKS_TO_LEAVE_RING: u64 = 6;
-/// Ticks from the start of a write until it reaches that leader.
-pub const TICKS_TO_REACH_LEADER: u64 = 10;
-/// Ticks from the start of a write until it is visibly on its way.
-const TICKS_TO_MOVE_VISIBLY: u64 = 2;
-/// The ticks that the animation from the leader to the followers takes.
-pub const REPLICATION_TICKS: u64 = 4;
+/// The minimum and maximum number of ticks for which a write holds back background writes.
+const MIN_WRITE_TICKS: u64 = 10;
+const MAX_WRITE_TICKS: u64 = 210;
+/// The minimum number of ticks from a lesson's task, or from the first key that its split copies, to
+/// the next step.
+const MIN_STEP_TICKS: u64 = 14;
+const MIN_COPYING_TICKS: u64 = 2;
 /// Ticks that a new cluster runs before it is shown, so that its writes in flight can finish.
 const SETTLING_TICKS: u64 = 10;
-/// Ticks after which a simulated client has timed out.
-const CLIENT_TIMEOUT_TICKS: u64 = 210;
+/// Ticks for which a write stays on the stage after it has ended.
+pub const USER_WRITE_SHOWN_TICKS: u64 = 40;
+const BACKGROUND_WRITE_SHOWN_TICKS: u64 = 12;
 
-/// A write that is being animated.
-#[derive(Clone, Default, PartialEq)]
-pub struct AnimatedWrite {
-    pub key: String,
+/// A write that holds back background writes.
+#[derive(Clone)]
+struct RecentWrite {
+    key: String,
     /// Ticks since it began.
-    pub age: u64,
-    /// The age at which it was acknowledged.
-    pub acked_at: Option<u64>,
+    age: u64,
     /// The key's revision before this write. A different revision means that it has been applied.
-    pub previous_revision: Option<u64>,
-    /// Set if this is a migrating key instead of a client write.
-    pub migration: Option<MigrationRoute>,
-}
-
-/// The IDs of the Raft groups between which a key migrates.
-#[derive(Clone, Copy, PartialEq)]
-pub struct MigrationRoute {
-    pub source: GroupId,
-    pub target: GroupId,
-}
-
-/// Starts animating `key` if a migration is copying keys and this one is not already animated.
-pub fn animate_migration(writes: &mut Vec<AnimatedWrite>, map: &RangeMap, key: &str) {
-    let is_animated = writes
-        .iter()
-        .any(|write| write.key == key && write.migration.is_some());
-    if let Some(migration) = &map.migration
-        && migration.phase == MigrationPhase::Copying
-        && !is_animated
-    {
-        writes.push(AnimatedWrite {
-            key: key.to_string(),
-            // No client waits for a migrating key, so it need not pause at the leader.
-            acked_at: Some(TICKS_TO_REACH_LEADER),
-            migration: Some(MigrationRoute {
-                source: migration.source,
-                target: migration.target,
-            }),
-            ..AnimatedWrite::default()
-        });
-    }
+    previous_revision: Option<u64>,
 }
 
 /// The reader's progress through a lesson.
@@ -84,6 +52,8 @@ pub struct Progress {
     pub step_started_at: u64,
     /// The tick at which the reader performed the action that this step asks for.
     pub task_done_at: Option<u64>,
+    /// The tick at which a key migration first copied a key during this step.
+    first_key_copied_at: Option<u64>,
     /// The tick at which the reader first performed an action that the lesson did not ask for.
     pub first_unscripted_action_at: Option<u64>,
 }
@@ -100,12 +70,18 @@ impl Progress {
 pub struct State {
     pub cluster: Cluster,
     pub tick: u64,
-    pub writes: Vec<AnimatedWrite>,
+    /// The number of nodes that the run began with.
+    pub initial_nodes: u64,
+    recent_writes: Vec<RecentWrite>,
+    /// The pending and recent requests, oldest first. The user's latest request always stays.
+    pub requests: Vec<Request>,
+    /// The newest facts with their ticks, oldest first. Checkpoints share them.
+    pub facts: Rc<Vec<(u64, Fact)>>,
     /// The lesson that the run began with.
     pub lesson: Option<&'static Lesson>,
     pub progress: Progress,
-    /// The notable events of the last tick.
-    pub notes: Vec<Note>,
+    /// The timeline marks of the last tick.
+    pub marks: Vec<MarkSubject>,
     /// Why the cluster rejected a request in the last tick.
     pub rejection: Option<String>,
     /// The nodes that are partitioned from the rest.
@@ -113,28 +89,44 @@ pub struct State {
 }
 
 impl State {
-    pub fn new(lesson: Option<&'static Lesson>) -> State {
-        let nodes = lesson.map_or(3, |lesson| lesson.initial_nodes);
+    /// A lesson has its own number of nodes.
+    pub fn new(lesson: Option<&'static Lesson>, nodes: u64) -> State {
+        let nodes = lesson.map_or(nodes, |lesson| lesson.initial_nodes);
         let ranges = lesson.map_or(4, |lesson| lesson.initial_ranges);
         let mut cluster = Cluster::playground(nodes, ranges);
-        // Turn off the simulator's random writes, which would not be animated.
+        // Turn off the simulator's random writes, which would not be drawn.
         cluster.act_when_idle(vec![Event::Load(0)]);
         (0..SETTLING_TICKS).for_each(|_| cluster.tick());
         State {
             cluster,
             tick: 0,
-            writes: Vec::new(),
+            initial_nodes: nodes,
+            recent_writes: Vec::new(),
+            requests: Vec::new(),
+            facts: Rc::default(),
             lesson,
             progress: Progress::default(),
-            notes: Vec::new(),
+            marks: Vec::new(),
             rejection: None,
             cut_off: Vec::new(),
         }
     }
 
-    /// Applies an action and starts the animation of any write.
+    /// Applies the user's action.
     pub fn apply(&mut self, event: &Event) -> Result<(), ActionError> {
-        let mut event = event.clone();
+        if let Event::Machine(SimAction::Request { op, .. }) = event {
+            let request = Request::send(&mut self.cluster, op, self.tick).ok_or_else(|| {
+                let map = self.cluster.map();
+                let group = map.name_of(map.group_of(op.key().as_bytes()));
+                ActionError::Custom(t!("ranges.client-busy", group))
+            })?;
+            self.requests.push(request);
+            return Ok(());
+        }
+        self.apply_to_cluster(event.clone(), Sender::Writer)
+    }
+
+    fn apply_to_cluster(&mut self, mut event: Event, sender: Sender) -> Result<(), ActionError> {
         // Route a write to the first running, connected node.
         if let Event::Write { node, .. } = &mut event {
             let is_reachable = |(id, condition): &(NodeId, NodeCondition)| {
@@ -150,18 +142,24 @@ impl State {
         self.cluster.act(event.clone())?;
         match event {
             Event::CutOff(nodes) => self.cut_off = nodes,
-            Event::Write { key, .. } => self.writes.push(AnimatedWrite {
-                // `acked_write` returns the receipt of the key's last acknowledged write.
-                previous_revision: self
-                    .cluster
-                    .acked_write(&key)
-                    .map(|receipt| receipt.revision),
-                key,
-                ..AnimatedWrite::default()
-            }),
+            Event::Write { key, .. } => {
+                self.requests
+                    .extend(Request::find(&self.cluster, &key, sender, self.tick));
+                self.recent_writes.push(RecentWrite {
+                    previous_revision: acked_revision(&self.cluster, &key),
+                    key,
+                    age: 0,
+                });
+            }
             _ => {}
         }
         Ok(())
+    }
+
+    /// The user's latest request.
+    pub fn latest_request(&self) -> Option<&Request> {
+        let mut requests = self.requests.iter();
+        requests.rfind(|request| request.sender != Sender::Background)
     }
 
     /// The action that the lesson is waiting for.
@@ -194,21 +192,28 @@ impl State {
         self.cluster.tick();
         self.rejection = self.cluster.take_rejection();
         self.tick += 1;
-        self.update_writes();
+        self.age_writes();
+        let migration = self.cluster.map().migration.as_ref();
+        let is_copying =
+            migration.is_some_and(|migration| migration.phase == MigrationPhase::Copying);
+        if is_copying
+            && self
+                .cluster
+                .copying()
+                .is_some_and(|progress| progress.key.is_some())
+        {
+            self.progress.first_key_copied_at.get_or_insert(self.tick);
+        }
         // The lesson moves to its next step once the effects of the completed task have played out.
         let step_task = || lesson.and_then(|lesson| lesson.task(step, &self.cluster));
         let is_step_over = |task_done_at| match step_task() {
-            // After a split, move on as soon as a migrating key has visibly moved, because the next
-            // step crashes a node during the migration.
-            Some(Event::Change(RangeChange::Split { .. })) => self
-                .writes
-                .iter()
-                .any(|write| write.migration.is_some() && write.age >= TICKS_TO_MOVE_VISIBLY),
-            // Otherwise, wait for the length of a write's animation and until the cluster is idle.
-            _ => {
-                self.tick >= task_done_at + TICKS_TO_REACH_LEADER + REPLICATION_TICKS
-                    && self.cluster.is_idle()
+            // After a split, move on as soon as keys are being copied, because the next step crashes
+            // a node during the migration.
+            Some(Event::Change(RangeChange::Split { .. })) => {
+                let copied_at = self.progress.first_key_copied_at;
+                copied_at.is_some_and(|at| self.tick >= at + MIN_COPYING_TICKS)
             }
+            _ => self.tick >= task_done_at + MIN_STEP_TICKS && self.cluster.is_idle(),
         };
         if self.progress.follows_script() && self.progress.task_done_at.is_some_and(is_step_over) {
             self.progress = Progress {
@@ -225,48 +230,56 @@ impl State {
     fn start_background_write(&mut self) {
         let key = WORDS[(self.tick / WRITE_INTERVAL_TICKS) as usize % WORDS.len()];
         let owner = |key: &str| Some(self.cluster.map().range_of(key.as_bytes())?.group);
-        let waiting = || self.writes.iter().filter(|write| write.acked_at.is_none());
+        let waiting = || self.recent_writes.iter();
         // Allow at most two unacknowledged writes, in different ranges, so that one of the
         // simulator's clients stays free for the reader's own writes.
         let has_capacity =
             waiting().count() < 2 && waiting().all(|other| owner(&other.key) != owner(key));
         if self.tick.is_multiple_of(WRITE_INTERVAL_TICKS) && owner(key).is_some() && has_capacity {
-            _ = self.apply(&client_write(key));
+            _ = self.apply_to_cluster(client_write(key), Sender::Background);
         }
     }
 
-    /// Ages the animated writes, drops finished ones, and animates the key that is being migrated.
-    fn update_writes(&mut self) {
+    fn age_writes(&mut self) {
         let cluster = &self.cluster;
-        self.writes.retain_mut(|write| {
+        self.recent_writes.retain_mut(|write| {
             write.age += 1;
-            let revision = cluster
-                .acked_write(&write.key)
-                .map(|receipt| receipt.revision);
-            // A write counts as acknowledged once its animation has reached the leader and the key
-            // has a new revision.
-            if write.acked_at.is_none()
-                && write.age >= TICKS_TO_REACH_LEADER
-                && revision != write.previous_revision
-            {
-                write.acked_at = Some(write.age);
-            }
-            let lifetime = write.acked_at.map_or(CLIENT_TIMEOUT_TICKS, |acked_at| {
-                acked_at + REPLICATION_TICKS
-            });
-            write.age < lifetime
+            let is_acked = acked_revision(cluster, &write.key) != write.previous_revision;
+            write.age
+                < if is_acked {
+                    MIN_WRITE_TICKS
+                } else {
+                    MAX_WRITE_TICKS
+                }
         });
-        if let Some(key) = cluster
-            .copying()
-            .and_then(|migration| migration.key.as_ref())
-        {
-            animate_migration(
-                &mut self.writes,
-                cluster.map(),
-                &String::from_utf8_lossy(key),
-            );
-        }
     }
+
+    /// Updates the requests after a tick, and returns what has happened to the user's.
+    pub(super) fn update_requests(&mut self) -> Vec<Fact> {
+        let latest = self.latest_request().map(|request| request.started_at);
+        let tick = self.tick;
+        let mut facts = Vec::new();
+        self.requests.retain_mut(|request| {
+            let is_users = request.sender != Sender::Background;
+            let shown_for = if is_users {
+                USER_WRITE_SHOWN_TICKS
+            } else {
+                BACKGROUND_WRITE_SHOWN_TICKS
+            };
+            let is_recent = request.ended_at.is_none_or(|at| tick < at + shown_for);
+            if is_recent {
+                let news = request.update(&mut self.cluster, tick);
+                facts.extend(news.into_iter().filter(|_| is_users));
+            }
+            is_recent || latest == Some(request.started_at)
+        });
+        facts
+    }
+}
+
+/// The revision of a key's last acknowledged write.
+fn acked_revision(cluster: &Cluster, key: &str) -> Option<u64> {
+    cluster.acked_write(key).map(|write| write.revision)
 }
 
 /// A client write of `key`. Node 0 is a placeholder, which [`State::apply`] replaces.

@@ -1,40 +1,90 @@
 //! Converts the simulated cluster into the UI's view types.
 
+use super::group::Group;
 use super::labels::action_label;
-use super::state::State;
+use super::requests::{Request, Sender};
+use super::state::{State, USER_WRITE_SHOWN_TICKS};
+use super::{Focus, Scene, Write};
 use crate::base::text::{self, t};
+use crate::model::narration::Line;
 use crate::model::replicas::Replicas;
-use crate::source::ranges::Scene;
-use raftwerk_sim::ranges::TICK;
+use raftwerk_core::trace::Role;
+use raftwerk_sim::ranges::{Cluster, TICK};
 use raftwerk_sim::scenario::{LessonStatus, LessonView, Task};
-use raftwerk_sim::{Action as SimAction, Recording};
-use raftwerk_wire::ranges::MAIN_GROUP;
-use raftwerk_wire::view::{ClusterView, NodeCard};
+use raftwerk_sim::{Action as SimAction, Recording, Timeline};
+use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
+use raftwerk_wire::ranges::{KeyRange, MAIN_GROUP};
+use raftwerk_wire::view::{ClientView, ClusterView, NodeCard, NodeCondition};
 use std::rc::Rc;
 
 impl State {
-    /// The scene to draw. `tick_ms` is the real duration of a tick in milliseconds, or 0 while
-    /// paused.
-    pub fn scene(&self, tick_ms: u32, cannot_continue: bool) -> Scene {
+    /// The scene to draw. `cannot_continue` means that the run cannot record another tick.
+    pub fn scene(&self, focus: &Focus, cannot_continue: bool) -> Scene {
         let cluster = &self.cluster;
         let mut view = cluster.view().clone();
+        view.map = cluster.map().clone();
+        // A report is a few ticks old, and would contradict the logs.
+        for report in &mut view.reports {
+            report.keys = cluster.group(report.group).keys(usize::MAX).len() as u64;
+        }
         // The map records migration progress only periodically, so use the current counts.
         if let Some((migration, copying)) = view.map.migration.as_mut().zip(cluster.copying()) {
             migration.copied = copying.copied;
             migration.keys = copying.keys;
         }
+        let nodes = cluster.nodes().map(|(node, _)| node.0);
+        let (first, second): (Vec<u64>, _) =
+            nodes.partition(|node| self.cut_off.contains(&NodeId(*node)));
+        let is_shown = |request: &&Request| {
+            let is_recent = |at| self.tick < at + USER_WRITE_SHOWN_TICKS;
+            !request.is_read() && request.ended_at.is_none_or(is_recent)
+        };
+        let write = |request: &Request| Write {
+            id: request.started_at,
+            group: request.group,
+            key: Some(request.op.key().to_string()),
+            label: (request.sender != Sender::Background).then(|| request.operation.label.clone()),
+            copies: request.copies(cluster),
+        };
+        let ranges = view.map.groups().map(Some).chain([None]);
+        let request = self.latest_request();
         Scene {
-            view: Rc::new(view),
             nodes: cluster.nodes().collect(),
-            cut_off: self.cut_off.clone(),
-            writes: self.writes.clone(),
-            tick_ms,
+            cuts: self.minimal_view().cuts,
+            sides: [first, second]
+                .into_iter()
+                .filter(|side| !side.is_empty())
+                .collect(),
+            groups: ranges.map(|range| group(cluster, range)).collect(),
+            selected: focus.resolve(&view.map),
+            request: request
+                .map(|request| (request.op.key().to_string(), request.operation.clone())),
+            writes: self.requests.iter().filter(is_shown).map(write).collect(),
             status: self.status(cannot_continue),
+            view: Rc::new(view),
             ..Scene::default()
         }
     }
 
-    /// The status line: a violation, or why the cluster cannot make progress. Empty if all is well.
+    /// The logs of the group in focus, by node.
+    pub fn logs(&self, focus: &Focus) -> Rc<ClusterView> {
+        logs(&self.cluster, focus.resolve(self.cluster.map()))
+    }
+
+    /// The part of the run's timeline that concerns the group in focus.
+    pub fn timeline(&self, focus: &Focus, timeline: Timeline) -> Timeline {
+        super::simulation::timeline_of(focus.resolve(self.cluster.map()), timeline)
+    }
+
+    /// The feed, newest first.
+    pub fn lines(&self) -> Vec<Line> {
+        let facts = self.facts.iter().rev();
+        facts
+            .map(|(tick, fact)| fact.line(*tick, tick * TICK))
+            .collect()
+    }
+
+    /// A violation, or the limit that the run has reached. Empty if all is well.
     /// `cannot_continue` means that the run cannot record another tick.
     pub fn status(&self, cannot_continue: bool) -> String {
         let cluster = &self.cluster;
@@ -44,15 +94,12 @@ impl State {
             None if cluster.is_out_of_ids() => {
                 t!("ranges.out-of-ids")
             }
-            None if cluster.view().leader.is_none() => {
-                t!("ranges.main-leaderless")
-            }
             None => "",
         };
         state.to_string()
     }
 
-    /// A minimal view with only the nodes and cut links, which is all that shortcuts need.
+    /// A minimal view with only the nodes, the cut links and an idle client, for shortcuts and buttons.
     pub fn minimal_view(&self) -> ClusterView {
         let mut nodes = Vec::new();
         let mut cuts = Vec::new();
@@ -74,6 +121,12 @@ impl State {
             now: self.tick * TICK,
             nodes,
             cuts,
+            clients: vec![ClientView {
+                id: 1,
+                leader: None,
+                current: None,
+                done: Vec::new(),
+            }],
             ..ClusterView::default()
         }
     }
@@ -116,15 +169,66 @@ impl State {
     /// One range's run so far, with the mapping from its replica IDs to nodes.
     pub fn group_recording(&self, name: &str) -> (Recording, Replicas) {
         let cluster = &self.cluster;
-        let Some(range) = cluster.map().groups().find(|range| range.name == name) else {
-            // Any other name means the main group, whose IDs need no mapping.
-            return (cluster.run_of(MAIN_GROUP).into(), Replicas::default());
-        };
-        // The current map omits replicas that have moved away, so read every earlier map too.
-        let mut replicas = Replicas::of(name);
-        for index in 0..=cluster.group(MAIN_GROUP).committed() {
-            replicas.record_map(cluster.map_at(index));
+        let group = Focus::Group(name.to_string()).resolve(cluster.map());
+        (cluster.run_of(group).into(), replicas(cluster, group))
+    }
+}
+
+/// The mapping from a group's replica IDs to nodes.
+fn replicas(cluster: &Cluster, group: GroupId) -> Replicas {
+    let Some(range) = cluster.map().group(group) else {
+        return Replicas::default();
+    };
+    // The current map omits replicas that have moved away, so read every earlier map too. A name
+    // may have belonged to another group before.
+    let mut replicas = Replicas::of(&range.name);
+    let maps = (0..=cluster.group(MAIN_GROUP).committed()).map(|index| cluster.map_at(index));
+    maps.filter(|map| map.group(group).is_some())
+        .for_each(|map| replicas.record_map(map));
+    replicas
+}
+
+/// A group's complete view, with node IDs.
+pub(super) fn logs(cluster: &Cluster, group: GroupId) -> Rc<ClusterView> {
+    let mut view = cluster.group(group).view(cluster.now());
+    if group == MAIN_GROUP {
+        view.nodes
+            .retain(|card| cluster.nodes().any(|(node, _)| node.0 == card.id));
+    }
+    replicas(cluster, group).view(Rc::new(view))
+}
+
+/// The node and the term of a group's newest leader, if it is running and still leads.
+pub(super) fn leader_node(cluster: &Cluster, group: GroupId) -> Option<(NodeId, u64)> {
+    let replica = cluster.group(group).newest_leader()?;
+    let (Role::Leader, term, NodeCondition::Up) = cluster.group(group).node_status(replica)? else {
+        return None;
+    };
+    match cluster.map().group(group) {
+        Some(range) => Some((range.node_of(ReplicaId(replica))?, term)),
+        None => Some((NodeId(replica), term)),
+    }
+}
+
+/// A range's group, or `main` for `None`.
+fn group(cluster: &Cluster, range: Option<&KeyRange>) -> Group {
+    let view = cluster.group(range.map_or(MAIN_GROUP, |range| range.group));
+    let members = view.members();
+    let voter_sets = [&members.voters, &members.outgoing];
+    let voter_sets = Vec::from(voter_sets.map(|set| set.iter().map(|id| id.0).collect()));
+    let status = |replica| match view.node_status(replica) {
+        // A crashed replica reports its last role.
+        Some((_, term, NodeCondition::Crashed)) => (Role::Follower, term),
+        Some((role, term, _)) => (role, term),
+        None => (Role::Follower, 0),
+    };
+    match range {
+        Some(range) => Group::of_range(range, voter_sets, status),
+        None => {
+            let all = members.all();
+            let nodes = cluster.nodes().map(|(node, _)| node);
+            let joined = nodes.filter(|node| all.iter().any(|id| id.0 == node.0));
+            Group::main(joined, voter_sets, status)
         }
-        (cluster.run_of(range.group).into(), replicas)
     }
 }

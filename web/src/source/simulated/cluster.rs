@@ -69,7 +69,7 @@ impl<M: Model> Playback for Driver<M> {
     }
 
     fn timeline(&self) -> Timeline {
-        self.history().timeline()
+        M::timeline(self)
     }
 
     fn branches(&self) -> Vec<BranchInfo> {

@@ -4,14 +4,14 @@ use super::{Driver, Model};
 use crate::base::text::{UserError, t};
 use crate::model::action::LessonCommand;
 use crate::model::cluster::Undo;
-use crate::model::speed::rate;
-use crate::source::ranges::Scene;
 use crate::source::ranges::changes::split_main;
 use crate::source::ranges::link::{Link, MAX_ACTIONS, MAX_RECORDED_TICKS, Operation};
-use crate::source::ranges::state::State;
+use crate::source::ranges::requests::client_request;
+use crate::source::ranges::state::{State, client_write};
+use crate::source::ranges::{Focus, Scene};
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_sim::scenario::{Advance, LessonView};
-use raftwerk_sim::{Action as SimAction, History};
+use raftwerk_sim::{Action as SimAction, History, Op, Timeline};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::ClusterView;
@@ -19,12 +19,21 @@ use raftwerk_wire::view::ClusterView;
 /// The initial speed, 1:5, which is slow enough to follow a replica move.
 const DEFAULT_SPEED: i32 = 9;
 
+/// The longest key or value in characters, so that every run fits in a link.
+const MAX_TEXT_CHARS: usize = 32;
+
 /// The [`Model`] of the Ranges view.
 pub struct Sharded {
     /// Whether the reader still follows the lesson that the run began with.
     in_lesson: bool,
     /// Why the cluster rejected a request, until the UI has shown it.
     rejection: Option<String>,
+    focus: Focus,
+}
+
+impl Sharded {
+    /// The key in the action bar of a new run. Background clients never write it.
+    pub const FIRST_KEY: &str = "pin";
 }
 
 impl Model for Sharded {
@@ -56,8 +65,30 @@ impl Model for Sharded {
     }
 
     fn next_notable_event(driver: &mut Driver<Self>) -> bool {
-        // A tick is notable if it produced a timeline marker.
-        driver.step_until(|driver| !driver.state().notes.is_empty())
+        // A tick is notable if the feed has a sentence for it.
+        driver.step_until(|driver| {
+            let state = driver.state();
+            state
+                .facts
+                .last()
+                .is_some_and(|(tick, _)| *tick == state.tick)
+        })
+    }
+
+    fn previous_notable_event(driver: &mut Driver<Self>) -> bool {
+        let state = driver.state();
+        let previous = state
+            .facts
+            .iter()
+            .map(|(tick, _)| *tick)
+            .rfind(|tick| *tick < state.tick);
+        previous.map(|tick| driver.history.seek(tick)).is_some()
+    }
+
+    fn timeline(driver: &Driver<Self>) -> Timeline {
+        driver
+            .state()
+            .timeline(driver.focus(), driver.history.timeline())
     }
 
     fn stage_view(driver: &mut Driver<Self>) -> ClusterView {
@@ -74,6 +105,10 @@ impl Model for Sharded {
             SimAction::Freeze(node) => Event::Freeze(NodeId(node)),
             SimAction::Restart(node) | SimAction::Thaw(node) => Event::Start(NodeId(node)),
             SimAction::Isolate(node) => Event::CutOff(vec![NodeId(node)]),
+            SimAction::Partition(sides) if !sides.is_empty() => {
+                Event::CutOff(sides[0].iter().copied().map(NodeId).collect())
+            }
+            SimAction::Request { op, .. } => driver.request(op)?,
             SimAction::Reconnect(_) | SimAction::Heal => Event::CutOff(Vec::new()),
             _ => return Err(UserError::new(t!("ranges.one-group"))),
         })
@@ -83,7 +118,7 @@ impl Model for Sharded {
 impl Driver<Sharded> {
     /// Opens a link. Lessons and saved runs start paused.
     pub fn of_link(link: &Link) -> Self {
-        let start = State::new(link.initial_lesson);
+        let start = link.initial_state();
         let history = match &link.run {
             Some(recording) => History::replayed(start, recording),
             None => History::starting_at(start),
@@ -91,6 +126,13 @@ impl Driver<Sharded> {
         let model = Sharded {
             in_lesson: link.in_lesson,
             rejection: None,
+            focus: Focus::Key(
+                history
+                    .world()
+                    .latest_request()
+                    .map_or(Sharded::FIRST_KEY, |request| request.op.key())
+                    .to_string(),
+            ),
         };
         Driver {
             playing: link.run.is_none() && !link.in_lesson,
@@ -108,18 +150,42 @@ impl Driver<Sharded> {
     }
 
     pub fn scene(&self) -> Scene {
-        // The real time that one tick takes at the current speed.
-        let tick_ms = TICK as f64 / 1_000.0 / rate(self.speed);
-        let animation_step_ms = if self.playing { tick_ms as u32 } else { 0 };
-        self.state()
-            .scene(animation_step_ms, self.cannot_continue())
+        self.state().scene(self.focus(), self.cannot_continue())
     }
 
-    /// Describes the last notable event.
-    pub fn caption(&self) -> Option<String> {
-        let note = self.history.note_until(self.history.position());
-        note.map(|note| note.text)
-            .or_else(|| self.scene().latest_decision())
+    pub fn focus(&self) -> &Focus {
+        &self.model.focus
+    }
+
+    pub fn focused_name(&self) -> &str {
+        self.focus().name(self.state().cluster.map())
+    }
+
+    pub fn set_focus(&mut self, focus: Focus) {
+        self.model.focus = focus;
+    }
+
+    /// The event that sends a read or a write from the action bar.
+    fn request(&self, op: Op) -> Result<Event, UserError> {
+        let value = match &op {
+            Op::Put { value, .. } => value,
+            Op::Get { .. } => "",
+            _ => return Err(UserError::new(t!("ranges.one-group"))),
+        };
+        let fits_in_link =
+            |text: &str| text.chars().count() <= MAX_TEXT_CHARS && !text.contains(char::is_control);
+        if !fits_in_link(op.key()) || !fits_in_link(value) {
+            return Err(UserError::new(t!(
+                "ranges.too-long",
+                limit = MAX_TEXT_CHARS
+            )));
+        }
+        // A lesson that asks for a write to this key accepts any value.
+        let is_put = matches!(op, Op::Put { .. });
+        let task = self
+            .task()
+            .filter(|task| is_put && *task == client_write(op.key()));
+        Ok(task.unwrap_or_else(|| client_request(op)))
     }
 
     pub fn take_rejection(&mut self) -> Option<String> {
@@ -175,6 +241,7 @@ impl Driver<Sharded> {
         // Validate on a copy, so that a rejected action is not recorded.
         self.state().clone().apply(&event).map_err(UserError::new)?;
         let before = self.undo_point();
+        self.model.focus.follow(&event);
         self.history
             .act(Operation(event), self.history.now() + TICK)
             .map_err(UserError::new)?;

@@ -7,7 +7,7 @@ fn wait(driver: &mut Driver<Sharded>, ticks: u64) {
     (0..ticks).for_each(|_| assert!(driver.forward()));
 }
 
-/// A run in which a node joins, a range is added, and nodes 1 and 4 are partitioned off.
+/// A run in which a sixth node joins, a range is added, and nodes 1 and 4 are partitioned off.
 fn sample_run() -> Driver<Sharded> {
     let mut driver = Driver::of_link(&Link::free_play());
     driver.change(Event::Join).unwrap();
@@ -66,16 +66,10 @@ fn an_action_in_the_past_starts_a_branch_that_links_keep() {
 }
 
 #[test]
-fn stepping_visits_every_timeline_marker_in_both_directions() {
+fn stepping_visits_every_sentence_in_both_directions() {
     let mut driver = sample_run();
-    let mut marks = Vec::from_iter(
-        driver
-            .history
-            .timeline()
-            .marks
-            .iter()
-            .map(|mark| mark.position),
-    );
+    let lines = driver.state().lines();
+    let mut marks = Vec::from_iter(lines.iter().rev().map(|line| line.position));
     marks.dedup();
     assert!(marks.len() > 3);
     driver.seek(0);
@@ -156,4 +150,104 @@ fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
     let (step, _) = lesson.caption_number;
     assert!(lesson.is_on_branch);
     assert_eq!(step, 2);
+}
+
+/// The feed, oldest first.
+fn feed(driver: &Driver<Sharded>) -> String {
+    let lines = driver.state().lines().into_iter().rev();
+    Vec::from_iter(lines.map(|line| line.text)).join("\n")
+}
+
+fn request(driver: &mut Driver<Sharded>, op: &str) {
+    let Operation(event) = op.to_string().try_into().unwrap();
+    driver.change(event).unwrap();
+}
+
+#[test]
+fn a_write_is_narrated_read_back_and_replayed() {
+    let mut driver = Driver::of_link(&Link::free_play());
+    request(&mut driver, "v\tnut\t7");
+    wait(&mut driver, 10);
+    let scene = driver.scene();
+    let write = scene.writes.iter().find(|write| write.label.is_some());
+    assert_eq!(write.unwrap().copies.len(), 3);
+    request(&mut driver, "g\tnut");
+    wait(&mut driver, 10);
+    request(&mut driver, "v\tzoo\t1");
+    wait(&mut driver, 10);
+    assert_eq!(driver.focused_name(), "main");
+    let text = feed(&reopen_from_link(&driver));
+    for sentence in [
+        "“nut” sorts between m and s, so the client asks orders.",
+        "nut=7 to the log of orders.",
+        "The client learns that orders has committed nut=7.",
+        "The client reads from orders: nut=7.",
+        "No range covers “zoo”, so the client asks main.",
+    ] {
+        assert!(text.contains(sentence), "{sentence} is not in:\n{text}");
+    }
+    driver.state().cluster.clone().finish().unwrap();
+}
+
+#[test]
+fn a_write_follows_its_key_through_a_merge() {
+    for delay in 0..16 {
+        let mut driver = Driver::of_link(&Link::free_play());
+        request(&mut driver, "m\torders\titems");
+        wait(&mut driver, delay);
+        request(&mut driver, "v\tnut\t7");
+        wait(&mut driver, 120);
+        request(&mut driver, "g\tnut");
+        wait(&mut driver, 10);
+        let text = feed(&driver);
+        assert!(text.contains("has committed nut=7."), "{text}");
+        assert!(text.contains("reads from items: nut=7."), "{text}");
+    }
+}
+
+#[test]
+fn the_feed_reports_crashes_restarts_and_partitions() {
+    let mut driver = Driver::of_link(&Link::free_play());
+    let scene = driver.scene();
+    let node = scene.leader(&scene.groups[0]).unwrap().node;
+    for event in [
+        Event::Crash(node),
+        Event::Start(node),
+        Event::CutOff(vec![NodeId(1), NodeId(2)]),
+        Event::CutOff(Vec::new()),
+    ] {
+        driver.change(event).unwrap();
+        wait(&mut driver, 20);
+    }
+    let text = feed(&driver);
+    assert!(
+        text.starts_with(&format!("S{node} crashes. It led carts")),
+        "{text}"
+    );
+    for sentence in [
+        &format!("S{node} restarts."),
+        "now leads carts, in term",
+        "separates S1 and S2 from S3, S4 and S5.",
+        "The network heals.",
+    ] {
+        assert!(text.contains(sentence), "{sentence} is not in:\n{text}");
+    }
+}
+
+#[test]
+fn links_with_three_nodes_or_a_lesson_keep_their_state_hash() {
+    for (token, hash) in [
+        (
+            "2AAABAAMIwJoMA3gJMjGo4koBajLQpUwGdwlraXdpAJQBAAGUAaDq4QGF1fDdAwAAbYm8jw",
+            0x7407_a4bc_3bbc_2a85,
+        ),
+        (
+            "2EXBhcnRpdGlvbmVkLXN0b3JlAQEABwGowwEHdwl6ZWJyYQ_Y8RYLYQljYXJ0cwlhCWcdiKAsBXcJY3VwK7jOQQxhCW9yZGVycwltCXM56PxWA2QJMWGogZQBD3AJY2FydHMJYwlnb29kc3CA86oBA3gJMgCNAgABjQKIu5oDx86BxAEAACvcv8o",
+            0xa27f_60ab_1880_6747,
+        ),
+    ] {
+        let driver = Driver::of_link(&Link::from_token(token).unwrap());
+        assert_eq!(driver.history.hash(), hash);
+        assert_eq!(driver.link().to_token().unwrap(), token);
+    }
 }

@@ -1,9 +1,9 @@
-//! The controls, node list and placement decisions of the full Ranges view.
+//! The Manage tab: the form that adds a range, the nodes with their buttons, and the decisions.
 
 use super::RangesProps;
 use crate::base::text::{self, t};
 use crate::model::action::{Action, Selection};
-use crate::source::ranges::state::client_write;
+use crate::source::ranges::labels::name_list;
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{Health, RangeChange};
@@ -18,47 +18,42 @@ const RANGE_FIELDS: [(&str, &str); 3] = [
     ("range-from", "ranges.from"),
     ("range-to", "ranges.to"),
 ];
-/// The element ID and label key of the form that writes a key.
-const KEY_FIELD: (&str, &str) = ("range-key", "ranges.key");
+
+#[derive(Properties, PartialEq)]
+pub struct ManageProps {
+    pub ranges: RangesProps,
+    /// Whether the stage has buttons that add a node and close the view. A phone has no room for them.
+    pub has_toolbar: bool,
+}
+
+#[function_component]
+pub fn Manage(
+    ManageProps {
+        ranges,
+        has_toolbar,
+    }: &ManageProps,
+) -> Html {
+    html! {
+        <div class="manage">
+            if ranges.is_editable { { ranges.form() } }
+            { ranges.nodes() }
+            if !ranges.scene.is_live {
+                <div class="row">
+                    if !has_toolbar {
+                        { ranges.button("ranges-join", t!("ranges.add-node"), Action::ChangeRanges(Event::Join)) }
+                        { ranges.button("ranges-close", t!("ranges.one-group-view"), Action::Ranges(false)) }
+                    }
+                    { ranges.button("ranges-reset", t!("ranges.reset"), Action::NewCluster) }
+                </div>
+            }
+            { ranges.decisions() }
+        </div>
+    }
+}
 
 impl RangesProps {
-    /// The buttons that act on the whole cluster, and its status line.
-    pub(super) fn actions(&self) -> Html {
-        html! {
-            <div class="row deeds">
-                if self.scene.is_live {
-                    if !self.is_editable { { self.button("ranges-arm", "Unlock changes", Action::Unlock(true)) } }
-                } else {
-                    { self.button("ranges-join", t!("members.add-node"), Action::ChangeRanges(Event::Join)) }
-                    { self.button("ranges-reset", t!("ranges.reset"), Action::NewCluster) }
-                    { self.button("ranges-close", t!("ranges.close"), Action::Ranges(false)) }
-                }
-                <p id="ranges-status" class="soft grow">{ &self.scene.status }</p>
-            </div>
-        }
-    }
-
-    /// The forms that write a key and add a range.
-    pub(super) fn forms(&self) -> Html {
-        let add = || {
-            let [name, from, to] = RANGE_FIELDS.map(|(id, _)| input_value(id));
-            Event::add(&name, &from, &to)
-        };
-        html! { <>
-            if !self.scene.is_live {
-                { self.form(&[KEY_FIELD], ("range-write", t!("kv.write")), || client_write(&input_value(KEY_FIELD.0))) }
-            }
-            if self.is_editable { { self.form(&RANGE_FIELDS, ("range-add", t!("ranges.add")), add) } }
-        </> }
-    }
-
-    /// A form with text fields and a submit button. `event` reads the fields when it is submitted.
-    fn form(
-        &self,
-        fields: &[(&'static str, &'static str)],
-        (id, label): (&'static str, &'static str),
-        event: fn() -> Event,
-    ) -> Html {
+    /// The form that adds a range.
+    fn form(&self) -> Html {
         // A simulated run is stored in a link, which longer input could make too large.
         let max_length = (!self.scene.is_live).then_some("32");
         let field = |(id, label): &(&'static str, &'static str)| {
@@ -68,13 +63,21 @@ impl RangesProps {
         };
         let onsubmit = self.dispatch.reform(move |submit: SubmitEvent| {
             submit.prevent_default();
-            Action::ChangeRanges(event())
+            let [name, from, to] = RANGE_FIELDS.map(|(id, _)| input_value(id));
+            Action::ChangeRanges(Event::add(&name, &from, &to))
         });
-        html! { <form {onsubmit}>{ for fields.iter().map(field) }<button {id}>{ label }</button></form> }
+        html! { <form {onsubmit}>{ for RANGE_FIELDS.iter().map(field) }<button id="range-add">{ t!("ranges.add") }</button></form> }
+    }
+
+    pub(super) fn drain_status(&self, node: NodeId) -> &'static str {
+        match self.scene.view.map.groups_on(node).next() {
+            Some(_) => t!("ranges.draining"),
+            None => t!("ranges.drained"),
+        }
     }
 
     /// The node list, with each node's status and buttons.
-    pub(super) fn nodes(&self) -> Html {
+    fn nodes(&self) -> Html {
         let node = |(node, condition): &(NodeId, NodeCondition)| {
             let selected = (self.selection == Selection::Node(node.0)).then_some("chosen");
             html! {
@@ -88,7 +91,7 @@ impl RangesProps {
         html! { <ul class="machines" aria-label={t!("ranges.nodes")}>{ for self.scene.nodes.iter().map(node) }</ul> }
     }
 
-    /// A comma-separated summary of a node's role, zone and health.
+    /// A summary of a node's roles, zone and health.
     fn node_summary(&self, node: NodeId, condition: NodeCondition) -> String {
         let view = &self.scene.view;
         let placement = view.map.label(node);
@@ -96,12 +99,16 @@ impl RangesProps {
         let member = view.nodes.iter().find(|state| state.id == node);
         let health = member.map(|state| state.health);
         let zone = t!("ranges.zone", zone = placement.zone);
-        let has_replicas = view.map.groups_on(node).next().is_some();
-        let drain_status = if has_replicas {
-            t!("ranges.draining")
-        } else {
-            t!("ranges.drained")
-        };
+        let led = self.scene.led_by(node);
+        let leads = t!("ranges.leads-groups", groups = name_list(&led));
+        let held = Vec::from_iter(
+            view.map
+                .ranges
+                .iter()
+                .filter(|range| range.replica_on(node).is_some())
+                .map(|range| range.name.clone()),
+        );
+        let holds = t!("ranges.holds", groups = name_list(&held));
         let mut statuses = Vec::new();
         for (applies, status) in [
             (member.is_some_and(|state| state.voter), t!("ranges.voter")),
@@ -113,24 +120,25 @@ impl RangesProps {
                 member.is_none() && condition == NodeCondition::Up,
                 t!("ranges.joining"),
             ),
+            (!held.is_empty(), &holds),
+            (!led.is_empty(), &leads),
             (!placement.zone.is_empty(), &zone),
-            (condition == NodeCondition::Crashed, t!("ranges.crashed")),
-            (condition == NodeCondition::Frozen, t!("ranges.frozen")),
-            (self.scene.cut_off.contains(&node), t!("ranges.isolated")),
+            (condition == NodeCondition::Crashed, t!("node.crashed")),
+            (condition == NodeCondition::Frozen, t!("node.frozen")),
             (health == Some(Health::Silent), t!("ranges.silent")),
             (health == Some(Health::Dead), t!("ranges.dead")),
             (placement.full, t!("ranges.disk-full")),
-            (placement.draining, drain_status),
+            (placement.draining, self.drain_status(node)),
             (placement.leaving, t!("ranges.leaving")),
         ] {
             if applies {
                 statuses.push(status);
             }
         }
-        statuses.join(", ")
+        statuses.join(" \u{b7} ")
     }
 
-    /// A node's buttons. A live node, whose condition is unknown, can only be drained.
+    /// A node's buttons. A live node can only be drained here.
     fn controls(&self, node: NodeId, condition: NodeCondition) -> Vec<Html> {
         let button = |id: &str, label: &'static str, event| {
             html! {
@@ -153,7 +161,7 @@ impl RangesProps {
             )
         };
         let crash_or_start = match condition {
-            NodeCondition::Unknown => return vec![drain],
+            _ if self.scene.is_live => return vec![drain],
             NodeCondition::Up => button("crash", t!("ranges.crash"), Event::Crash(node)),
             _ => button("start", t!("ranges.start"), Event::Start(node)),
         };
@@ -164,19 +172,18 @@ impl RangesProps {
         ]
     }
 
-    /// The placement decisions, newest first, each numbered by the map generation that it produced.
-    pub(super) fn decisions(&self) -> Html {
+    /// The decisions that the range map remembers, newest first. Unlike the feed, these include the
+    /// time before the view was opened.
+    fn decisions(&self) -> Html {
         let map = &self.scene.view.map;
         let newest_first = (0..=map.generation).rev().zip(map.localized_decisions());
         let row = |(number, reason): (u64, String)| {
             html! { <li key={number} value={number.to_string()}>{ reason }</li> }
         };
-        html! {
-            <section class="decided" aria-label={t!("ranges.decisions")} tabindex="0">
-                <h2>{ if map.is_unused() { t!("ranges.no-decisions") } else { t!("ranges.latest-decisions") } }</h2>
-                <ol id="decisions" aria-live="polite">{ for newest_first.map(row) }</ol>
-            </section>
-        }
+        html! { <>
+            <h2>{ if map.is_unused() { t!("ranges.no-decisions") } else { t!("ranges.latest-decisions") } }</h2>
+            <ol id="decisions">{ for newest_first.map(row) }</ol>
+        </> }
     }
 }
 

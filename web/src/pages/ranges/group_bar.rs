@@ -1,0 +1,154 @@
+//! The heading of the logs: the selected group, the buttons that act on it, and the progress of a key
+//! migration.
+
+use super::RangesProps;
+use crate::base::text::t;
+use crate::base::units::{counted, format_size};
+use crate::model::action::Action;
+use crate::model::display::truncate;
+use crate::source::ranges::changes::{merge, split};
+use crate::source::ranges::group::Group;
+use crate::source::ranges::labels::action_label;
+use raftwerk_sim::ranges::Event;
+use raftwerk_wire::ranges::{KeyRange, MigrationPhase, RangeChange};
+use web_sys::HtmlSelectElement;
+use yew::prelude::*;
+
+const MAX_BOUND_CHARS: usize = 24;
+
+#[function_component]
+pub fn GroupBar(props: &RangesProps) -> Html {
+    let scene = &props.scene;
+    let selected = scene.group(scene.selected);
+    let select = use_node_ref();
+    // Once the user has chosen an option, the `selected` attribute no longer has any effect.
+    use_effect_with(
+        (selected.map(|group| group.name.clone()), scene.groups.len()),
+        {
+            let select = select.clone();
+            move |(name, _)| {
+                if let Some((select, name)) = select.cast::<HtmlSelectElement>().zip(name.as_ref())
+                {
+                    select.set_value(name);
+                }
+            }
+        },
+    );
+    let Some(group) = selected else {
+        return html! {};
+    };
+    let option = |group: &Group| html! { <option key={group.id.0} value={group.name.clone()}>{ &group.name }</option> };
+    let onchange = props.dispatch.reform(|event: yew::Event| {
+        Action::SelectGroup(event.target_unchecked_into::<HtmlSelectElement>().value())
+    });
+    let range = scene
+        .view
+        .map
+        .named(&group.name)
+        .filter(|_| props.is_editable && scene.view.map.migration.is_none());
+    let summary = props.summary(group);
+    html! {
+        <div class="group-bar">
+            <label><span>{ t!("ranges.logs-of") }</span><select id="group" ref={select} {onchange}>{ for scene.groups.iter().map(option) }</select></label>
+            <div class="changes">
+                { for range.and_then(|range| props.range_buttons(range)) }
+                <button id="group-open" title={t!("ranges.open-hint")} onclick={props.click(Action::ShowGroup(group.name.clone()))}>{ t!("ranges.open") }</button>
+            </div>
+            if let Some(progress) = props.migration_progress() {
+                { progress }
+            } else {
+                <p id="group-summary" class="soft" title={summary.clone()}>{ summary }</p>
+            }
+        </div>
+    }
+}
+
+impl RangesProps {
+    /// Summarizes a group's key bounds and size.
+    pub(super) fn summary(&self, group: &Group) -> String {
+        let scene = &self.scene;
+        let mut facts = vec![match scene.view.map.group(group.id) {
+            Some(range) => {
+                let from = truncate(&range.from, MAX_BOUND_CHARS);
+                let to = truncate(&range.to, MAX_BOUND_CHARS);
+                let key = t!("ranges.any-key");
+                match (from.is_empty(), to.is_empty()) {
+                    (true, true) => t!("ranges.all-keys").to_string(),
+                    (true, false) => format!("{key} < {to}"),
+                    (false, true) => format!("{from} \u{2264} {key}"),
+                    (false, false) => format!("{from} \u{2264} {key} < {to}"),
+                }
+            }
+            None => t!("ranges.other-keys").to_string(),
+        }];
+        // A live server measures size and load. The simulator only counts keys.
+        if let Some(stats) = scene.stats.iter().find(|stats| stats.name == group.name) {
+            facts.extend([
+                t!("ranges.key-count", count = stats.keys),
+                format_size(stats.bytes),
+            ]);
+            facts.push(counted(stats.writes, "write") + "/s");
+            if !stats.problem_summary.is_empty() {
+                facts.push(stats.problem_summary.clone() + " " + &stats.remedy);
+            }
+        } else if let Some(report) = scene.view.report(group.id) {
+            facts.push(t!("ranges.key-count", count = report.keys));
+        }
+        facts.join(" \u{b7} ")
+    }
+
+    /// A range's Split, Merge and Remove buttons. Merge targets the preceding range, or else the
+    /// following one.
+    fn range_buttons(&self, range: &KeyRange) -> Option<Html> {
+        let map = &self.scene.view.map;
+        let name = &range.name;
+        // An empty `to` means that the range has no upper bound, so nothing follows it.
+        let is_adjacent =
+            |first: &KeyRange, next: &KeyRange| !first.to.is_empty() && first.to == next.from;
+        let mut others = map.ranges.iter();
+        let neighbor = others.find(|other| is_adjacent(other, range) || is_adjacent(range, other));
+        // A split names its new range after this one, plus a unique number. Splitting "carts"
+        // gives "carts-2" at first, and every key migration in the cluster raises the number.
+        const FIRST_SUFFIX: u64 = 2;
+        let stem = name.split('-').next()?;
+        let new_name = format!("{stem}-{}", FIRST_SUFFIX + map.migration_count);
+        let remove = Event::Change(RangeChange::Remove { name: name.clone() });
+        let mut buttons =
+            vec![self.change_button("Split", t!("ranges.split"), split(name, None, &new_name))];
+        if let Some(other) = neighbor {
+            buttons.push(self.change_button("Merge", t!("ranges.merge"), merge(name, &other.name)));
+        }
+        buttons.push(self.change_button("Remove", t!("ranges.remove"), remove));
+        Some(Html::from_iter(buttons))
+    }
+
+    /// The progress bar of the current key migration.
+    fn migration_progress(&self) -> Option<Html> {
+        let map = &self.scene.view.map;
+        let migration = map.migration.as_ref()?;
+        let phase_label = match migration.phase {
+            MigrationPhase::Copying => t!("ranges.copying"),
+            MigrationPhase::Switched => t!("ranges.finishing"),
+            MigrationPhase::Aborting => t!("ranges.aborting"),
+        };
+        let source = map.name_of(migration.source);
+        let target = map.name_of(migration.target);
+        Some(html! {
+            <p id="hand-over">
+                { format!("{phase_label}: {source} \u{2192} {target}") }
+                <progress aria-label={phase_label} max={migration.keys.max(1).to_string()} value={migration.copied.to_string()} />
+                if self.is_editable && migration.phase == MigrationPhase::Copying {
+                    { self.change_button("Abort", t!("ranges.abort"), Event::Change(RangeChange::Abort {})) }
+                }
+            </p>
+        })
+    }
+
+    fn change_button(&self, id: &'static str, label: &str, event: Event) -> Html {
+        let title = action_label(&event);
+        html! {
+            <button data-do={id} {title} onclick={self.click(Action::ChangeRanges(event))}>
+                { label }</button>
+        }
+    }
+}
