@@ -80,6 +80,7 @@ impl Scenario {
             snapshots::late_snapshot_response,
         )
         .needs(Stage::Snapshots),
+        Scenario::new("old-term-snapshot", 3, snapshots::old_term_snapshot).needs(Stage::Snapshots),
         Scenario::new(
             "compacted-prev-entry",
             3,

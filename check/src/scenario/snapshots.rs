@@ -37,6 +37,8 @@ pub fn late_snapshot(driver: &mut Driver) -> ScriptResult {
         None => {
             let newer = fall_behind(driver, leader, &[other], follower)?;
             driver.deliver(&newer)?;
+            // No AppendEntries has raised the commit index yet.
+            driver.deliver(&snapshot)?;
         }
     }
     driver.exchange(leader, &[follower])?;
@@ -79,6 +81,27 @@ pub fn late_snapshot_response(driver: &mut Driver) -> ScriptResult {
         driver.intercept(leader, follower);
         (0..driver.pick_by_seed([1, 1, 0, 2])).try_for_each(|_| driver.deliver(&responses))?;
     }
+    driver.commit_write(leader, &[follower])?;
+    driver.lead_and_read(follower, &[other])
+}
+
+/// A snapshot from a re-elected leader's earlier term reaches a follower that still needs it. The
+/// response has the current term. Exposes acknowledging a snapshot that was rejected.
+pub fn old_term_snapshot(driver: &mut Driver) -> ScriptResult {
+    let [follower, leader, other] = driver.nodes();
+    driver.start_with_leader(follower)?;
+    // The follower's stale entries end before, at or after the snapshot.
+    driver.append_uncommitted(follower, driver.pick_by_seed([1, 4, 3, 8]))?;
+    driver.elect(leader, &[other])?;
+    let snapshot = fall_behind(driver, leader, &[other], follower)?;
+    driver.elect(other, &[leader])?;
+    // Without the no-op that `other` may have appended, `leader` could not win again.
+    driver.replicate(other, &[leader])?;
+    driver.elect(leader, &[other])?;
+    // The follower learns the new term, and its rejection is lost.
+    driver.deliver_and_hold_responses(leader, follower)?;
+    driver.deliver(&snapshot)?;
+    driver.deliver_in_flight(follower, leader)?;
     driver.commit_write(leader, &[follower])?;
     driver.lead_and_read(follower, &[other])
 }
@@ -161,6 +184,10 @@ pub fn conflicting_snapshot(driver: &mut Driver) -> ScriptResult {
 pub fn restart_after_install(driver: &mut Driver) -> ScriptResult {
     let [leader, other, follower] = driver.nodes();
     driver.start_with_leader(leader)?;
+    // For one seed, the follower's `log` is empty before and after, so only the snapshot changes.
+    if driver.pick_by_seed([true, false, false, false]) {
+        driver.compact(follower)?;
+    }
     let snapshot = fall_behind(driver, leader, &[other], follower)?;
     driver.deliver(&snapshot)?;
     driver.replicate(leader, &[follower])?;

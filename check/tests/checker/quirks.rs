@@ -18,6 +18,8 @@ macro_rules! quirks {
             /// Bugs only if the leader can back up past the start of a follower's stale entries.
             AcknowledgesWholeLogWithEntries,
             AcknowledgesLogAfterSnapshot,
+            /// A bug that random runs rarely expose.
+            AcknowledgesRejectedSnapshot,
         }
 
         /// Designs that pass even with `--strict`.

@@ -376,6 +376,11 @@ const SCENARIO_BUGS: &[(&str, &[Quirk], &str)] = &[
         &[SilentOnOldSnapshot],
         "Leaders 3",
     ),
+    (
+        "old-term-snapshot",
+        &[AcknowledgesRejectedSnapshot],
+        "Leaders 3",
+    ),
     ("compacted-prev-entry", &[RejectsCompactedPrev], "Leaders 3"),
     (
         "snapshot-of-prefix",

@@ -53,6 +53,7 @@ impl Handler<'_> {
         let acknowledged_len = match is_current {
             true if self.has_quirk(AcknowledgesLogAfterSnapshot) => self.state().log.len(),
             true => leader.snapshot_len,
+            false if self.has_quirk(AcknowledgesRejectedSnapshot) => leader.snapshot_len,
             false => 0,
         };
         let response = Body::InstallSnapshotRes {
