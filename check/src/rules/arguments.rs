@@ -3,6 +3,7 @@
 use super::snapshots::explain_compacted_prev;
 use super::{Checker, Verdict};
 use crate::cluster::{Sent, Step};
+use crate::failure::Advice;
 use crate::narrate::{log_terms, or_null, role_and_term, summary};
 use crate::protocol::{AppendEntries, Body, Role};
 use crate::{ErrorKind, Failure, Rule, Violation};
@@ -47,15 +48,25 @@ impl Checker {
                 ..
             } => {
                 self.check_role(sent, Role::Leader)?;
+                let explain = |failure: Failure| {
+                    failure.with_advice(Some(Advice {
+                        text:
+                            "Send the index and term of the last entry that the snapshot replaces."
+                                .into(),
+                        lesson: Rule::Snapshots.lesson(),
+                    }))
+                };
                 let position = state.position_of(last_included_index);
                 // The leader may send a snapshot of any committed prefix. Only an index beyond the
                 // commit index fails, and the report then suggests the leader's own snapshot index.
                 if position > state.commit {
                     let expected = state.program_index(state.snapshot_len);
-                    self.check_field(sent, "last_included_index", expected, last_included_index)?;
+                    self.check_field(sent, "last_included_index", expected, last_included_index)
+                        .map_err(explain)?;
                 }
                 if let Some(expected) = state.term_at(position) {
-                    self.check_field(sent, "last_included_term", expected, last_included_term)?;
+                    self.check_field(sent, "last_included_term", expected, last_included_term)
+                        .map_err(explain)?;
                 }
             }
             // A vote that responds to this step's request is checked by `check_vote`. Any other

@@ -64,10 +64,10 @@ pub fn explain_stall(trace: &Trace, node: Node) -> Option<Advice> {
             {
                 format!(
                     "{node} needs {leader}'s snapshot up to entry {}: its log matches only up to index {}.\n\
-                     Send `install_snapshot` once nextIndex is at most your snapshot_index. A wrong matchIndex \
-                     can prevent that: a response acknowledges the snapshot that was sent, not your current one.",
+                     Send `install_snapshot` once nextIndex is at most your snapshot_index. {}",
                     leader_state.program_index(leader_state.snapshot_len),
-                    leader_state.program_index(matching_len)
+                    leader_state.program_index(matching_len),
+                    explain_missing_snapshot(trace, node, leader, leader_state.term)
                 )
             } else {
                 return None;
@@ -79,6 +79,55 @@ pub fn explain_stall(trace: &Trace, node: Node) -> Option<Advice> {
         text,
         lesson: Rule::Snapshots.lesson(),
     })
+}
+
+/// The likely reason why the leader of `term` does not send `node` the snapshot that it needs.
+fn explain_missing_snapshot(trace: &Trace, node: Node, leader: Node, term: i64) -> String {
+    let snapshot_term = |sent: &Sent| match sent.message.body {
+        Body::InstallSnapshot { term, .. }
+            if sent.message.src == leader && sent.message.dest == node =>
+        {
+            Some(term)
+        }
+        _ => None,
+    };
+    let steps = || trace.all_steps.iter();
+    let last_received = steps()
+        .filter(|step| step.after.term == term)
+        .filter_map(|step| Some((step, snapshot_term(step.received()?)?)))
+        .next_back();
+    let last_sent = steps().rfind(|step| {
+        step.sent
+            .iter()
+            .any(|sent| snapshot_term(sent) == Some(term))
+    });
+    match (last_received, last_sent) {
+        (Some((step, sent_in)), _) if sent_in < term => format!(
+            "In step {}, {node} received a snapshot from an earlier term. The response must \
+             acknowledge nothing, or the leader's matchIndex becomes too high.",
+            step.number
+        ),
+        (Some((step, _)), _) if lacks_received_snapshot(step) => format!(
+            "In step {}, {node} received a snapshot that it needed, but did not install it. Skip one \
+             only if its last_included_index is at most your commit index.",
+            step.number
+        ),
+        (None, Some(step)) => format!(
+            "The snapshot from step {} never arrived. Repeat it until {node} responds.",
+            step.number
+        ),
+        _ => "A wrong matchIndex can prevent that: a response acknowledges the snapshot that was \
+              sent, not your current one."
+            .into(),
+    }
+}
+
+fn lacks_received_snapshot(step: &Step) -> bool {
+    matches!(
+        step.received_body(),
+        Some(&Body::InstallSnapshot { last_included_index, .. })
+            if step.after.commit < step.after.position_of(last_included_index)
+    )
 }
 
 impl Checker {

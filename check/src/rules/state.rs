@@ -47,8 +47,13 @@ impl Checker {
         let (node, before, after) = step.parts();
         let restorable = std::mem::take(&mut self.nodes[node.0].restorable);
         self.nodes[node.0].this_term = TermHistory::default();
-        let advice = "Send `save` in every step that changes the term, vote or log, and \
-            restore all three from `saved` in `init`.";
+        let advice = if before.snapshot_len > after.snapshot_len {
+            "Send `save` in every step that changes the term, vote, log or snapshot, and \
+            restore all four from `saved` in `init`."
+        } else {
+            "Send `save` in every step that changes the term, vote or log, and \
+            restore all three from `saved` in `init`."
+        };
         let restored_term_and_vote = restorable
             .iter()
             .any(|state| (state.term, state.voted_for) == (after.term, after.voted_for));

@@ -84,6 +84,7 @@ impl Restores {
              above the last one applied for its `client_id`. Every node must keep that table, also in snapshots."
         ));
         advice.lesson = if advice.lesson == Rule::Snapshots.lesson() {
+            advice.text += "\nCopy the state machine deeply into and out of a snapshot, or later appends change both.";
             "break=s11-no-sessions"
         } else {
             Rule::ExactlyOnce.lesson()

@@ -61,6 +61,18 @@ const EXPLANATIONS: &[(&str, &[Quirk], &str, &str)] = &[
         "lesson=slow-follower",
     ),
     (
+        "old-term-snapshot",
+        &[AcknowledgesRejectedSnapshot],
+        "a snapshot from an earlier term",
+        "lesson=slow-follower",
+    ),
+    (
+        "retry-after-install",
+        &[SnapshotOmitsSessions],
+        "Copy the state machine deeply",
+        "break=s11-no-sessions",
+    ),
+    (
         "late-snapshot-response",
         &[SilentOnOldSnapshot],
         "Respond even to a snapshot",

@@ -218,6 +218,85 @@ fn scenarios_kill_generated_mutants() {
     assert_eq!(report.json()["failure"]["scenario"], "compacted-prev-entry");
 }
 
+/// The edited node saves only when its term, vote or `log` changes, which an empty log may not.
+#[test]
+fn a_snapshot_that_replaces_an_empty_log_must_be_saved() {
+    let ignore_snapshot = (
+        "before != self.persistent()",
+        "before[:3] != self.persistent()[:3]",
+    );
+    let report = check_optional_scenarios(&[ignore_snapshot]);
+    assert_violation(&report, "Persistent state", "log or snapshot");
+}
+
+/// The edited leader sends each peer one snapshot per term, and only heartbeats after that.
+#[test]
+fn a_lost_snapshot_must_be_repeated() {
+    let report = check_optional_scenarios(&[
+        ("self.votes = set()", "self.votes, self.sent = set(), set()"),
+        (
+            r#"if prev < self.snapshot["index"]:"#,
+            "if peer in self.sent:
+            prev = max(prev, self.snapshot['index'])
+        if prev < self.snapshot['index']:
+            self.sent.add(peer)",
+        ),
+    ]);
+    assert_violation(&report, "Leaders 3", "never arrived");
+}
+
+#[test]
+fn a_wrong_last_included_term_links_to_the_snapshot_lesson() {
+    let current_term = (
+        r#"last_included_term=self.snapshot["term"]"#,
+        "last_included_term=self.term",
+    );
+    let report = check_optional_scenarios(&[current_term]);
+    assert_violation(&report, "Arguments", "last_included_term");
+    assert!(
+        report.to_string().contains("?lesson=slow-follower"),
+        "{report}"
+    );
+}
+
+/// The edited follower compares a snapshot with the commit index that it had before installing any.
+#[test]
+fn an_older_snapshot_follows_a_newer_one() {
+    let report = check_optional_scenarios(&[
+        (
+            "self.outbox = []",
+            "self.outbox, self.learned = [], self.commit_index",
+        ),
+        (
+            "self.apply()\n",
+            "self.apply()
+        if body['type'] != 'install_snapshot':
+            self.learned = self.commit_index\n",
+        ),
+        (
+            "success and index > self.commit_index",
+            "success and index > self.learned",
+        ),
+        (
+            "if self.term_at(index) == term",
+            "if index >= self.snapshot['index'] and self.term_at(index) == term",
+        ),
+    ]);
+    assert_violation(&report, "InstallSnapshot", "must keep them");
+}
+
+/// The edited follower takes a long log for proof that it has the snapshot's entries.
+#[test]
+fn a_skipped_snapshot_points_at_the_follower() {
+    let compare_length = (
+        "success and index > self.commit_index",
+        "success and index > self.last_index()",
+    );
+    let options = crate::verdicts::scenario("conflicting-snapshot");
+    let report = check_python(&edited(EXTENDED_REFERENCE, &[compare_length]), &options);
+    assert_violation(&report, "Leaders 3", "did not install it");
+}
+
 /// The edited leader commits reads, but responds only to writes.
 #[test]
 fn an_unanswered_read_in_the_log_points_at_the_apply_loop() {
