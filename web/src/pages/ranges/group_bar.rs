@@ -3,7 +3,7 @@
 
 use super::RangesProps;
 use crate::base::text::t;
-use crate::base::units::{counted, format_size};
+use crate::base::units::format_size;
 use crate::model::action::Action;
 use crate::model::display::truncate;
 use crate::source::ranges::changes::{merge, split};
@@ -87,7 +87,7 @@ impl RangesProps {
                 t!("ranges.key-count", count = stats.keys),
                 format_size(stats.bytes),
             ]);
-            facts.push(counted(stats.writes, "write") + "/s");
+            facts.push(t!("ranges.write-rate", count = stats.writes));
             if !stats.problem_summary.is_empty() {
                 facts.push(stats.problem_summary.clone() + " " + &stats.remedy);
             }

@@ -55,6 +55,8 @@ pub enum Fact {
         group: String,
         operation: OperationView,
     },
+    /// A background client has begun to write a key that the user wrote.
+    AlsoWritten(String),
 }
 
 /// What a read has returned, or `None` for a write. A live cluster reports only the response's text.
@@ -119,6 +121,7 @@ impl Fact {
                     second = node_list(second)
                 )
             }
+            Fact::AlsoWritten(key) => t!("ranges.also-written", key),
             Fact::Healed => t!("narration.heal").to_string(),
             Fact::Routed { key, group, bounds } => {
                 let key = short(key);

@@ -10,6 +10,7 @@ use raftwerk_sim::{Action as SimAction, ActionError, MarkSubject};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{MigrationPhase, RangeChange};
 use raftwerk_wire::view::NodeCondition;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 /// The keys that background clients cycle through. Consecutive keys are far apart on the key axis.
@@ -73,6 +74,8 @@ pub struct State {
     /// The number of nodes that the run began with.
     pub initial_nodes: u64,
     recent_writes: Vec<RecentWrite>,
+    /// The background clients' keys that the user has written since they last did.
+    shared_keys: BTreeSet<&'static str>,
     /// The pending and recent requests, oldest first. The user's latest request always stays.
     pub requests: Vec<Request>,
     /// The newest facts with their ticks, oldest first. Checkpoints share them.
@@ -102,6 +105,7 @@ impl State {
             tick: 0,
             initial_nodes: nodes,
             recent_writes: Vec::new(),
+            shared_keys: BTreeSet::new(),
             requests: Vec::new(),
             facts: Rc::default(),
             lesson,
@@ -266,6 +270,15 @@ impl State {
             } else {
                 BACKGROUND_WRITE_SHOWN_TICKS
             };
+            if request.started_at + 1 == tick && !request.is_read() {
+                let key = request.op.key();
+                if is_users {
+                    self.shared_keys
+                        .extend(WORDS.iter().find(|word| **word == key));
+                } else if self.shared_keys.remove(key) {
+                    facts.push(Fact::AlsoWritten(key.to_string()));
+                }
+            }
             let is_recent = request.ended_at.is_none_or(|at| tick < at + shown_for);
             if is_recent {
                 let news = request.update(&mut self.cluster, tick);

@@ -84,6 +84,24 @@ fn stepping_visits_every_sentence_in_both_directions() {
 }
 
 #[test]
+fn the_feed_reports_a_background_write_to_the_users_key_once() {
+    let mut driver = Driver::of_link(&Link::free_play());
+    let write = crate::source::ranges::state::client_write("pen");
+    driver.change(write).unwrap();
+    // The background clients cycle through their keys twice.
+    wait(&mut driver, 540);
+    let lines = driver.state().lines();
+    let reports = lines
+        .iter()
+        .filter(|line| line.text.contains("also writes"));
+    let reports = Vec::from_iter(reports.map(|line| &line.text));
+    assert!(
+        matches!(reports[..], [text] if text.contains("pen")),
+        "{reports:?}"
+    );
+}
+
+#[test]
 fn a_link_replays_splits_merges_and_aborts() {
     let mut driver = Driver::of_link(&Link::free_play());
     // The actions are in their link encoding: a letter and tab-separated arguments.
