@@ -19,6 +19,9 @@ const VOLATILE_SYNCS: u32 = 2;
 impl App {
     /// Carries out an action that has passed the lock in [`App::perform`].
     pub(super) fn execute(&mut self, ctx: &Context<Self>, action: Action) {
+        self.overlays
+            .toast
+            .take_if(|toast| toast.ends_with_next_action);
         match action {
             // This guard has a side effect: it performs the action if it is for the sharded
             // cluster.
@@ -140,7 +143,12 @@ impl App {
         let was_past = self.is_past();
         let outcome = self.shared.borrow_mut().cluster_mut().navigate(&action);
         match outcome {
-            SeekOutcome::Failed(err) => self.show_toast(ctx, err.to_string(), None),
+            SeekOutcome::Failed(err) => {
+                self.show_toast(ctx, err.to_string(), None);
+                if let Some(toast) = &mut self.overlays.toast {
+                    toast.ends_with_next_action = true;
+                }
+            }
             // Back in the present, a toast such as "the past is read-only" no longer applies.
             SeekOutcome::Moved if was_past && !self.is_past() => self.overlays.toast = None,
             SeekOutcome::Moved => {}

@@ -34,6 +34,8 @@ impl Overlays {
 pub struct Toast {
     text: String,
     undo: Option<Undo>,
+    /// The next action may make the text false, and so dismisses it.
+    pub ends_with_next_action: bool,
     _timer: Option<Timeout>,
 }
 
@@ -43,6 +45,7 @@ impl Toast {
         Toast {
             text,
             undo: None,
+            ends_with_next_action: false,
             _timer: None,
         }
     }
@@ -99,6 +102,7 @@ impl App {
         self.overlays.toast = Some(Toast {
             text,
             undo,
+            ends_with_next_action: false,
             _timer: Some(timer),
         });
     }

@@ -159,3 +159,19 @@ async fn lecturer_drives_a_paused_run_with_all_five_buttons() -> Result<()> {
     ensure!(label.await? == "Play", "an action ended the pause");
     browser.ensure_no_console_errors().await
 }
+
+#[tokio::test]
+async fn an_action_dismisses_the_notice_that_a_step_found_nothing() -> Result<()> {
+    let (browser, _server) = open_url(PROJECTOR, "?mode=playground").await?;
+    browser
+        .wait_for(
+            "if (document.querySelector('.toast')) return true; \
+             document.querySelector('#next').click(); return false",
+        )
+        .await?;
+    browser.click("[data-action=write]").await?;
+    browser.find(".client[data-outcome=waits]").await?;
+    let count = "return String(document.querySelectorAll('.toast').length)";
+    ensure!(script_text(&browser, count).await? == "0");
+    Ok(())
+}
