@@ -30,7 +30,7 @@ const LISTED_EVENTS: usize = 400;
 const LISTED_ACTIONS: usize = 60;
 const DEFAULT_SEEDS: u64 = 300;
 /// These found false claims about a stale pre-vote, and during membership changes.
-const REGRESSION_SEEDS: [u64; 5] = [406, 1877, 2027, 3031, 5993];
+const REGRESSION_SEEDS: [u64; 6] = [406, 1877, 2027, 3031, 5993, 8653];
 
 #[derive(Debug, PartialEq)]
 enum Said {

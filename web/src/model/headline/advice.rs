@@ -83,16 +83,15 @@ impl<'a> Situation<'a> {
     }
 
     /// Whether a configuration may yet take effect that needs a node that is down. It may be in a log,
-    /// or only in a message from a leader that has since failed.
+    /// or only in a message from a leader that has since failed. A message on a broken link counts
+    /// too, because it arrives if the link is healed in time.
     fn may_change_voters(self) -> bool {
         let nodes = self.view.nodes.iter().filter_map(|card| card.view.as_ref());
         let mut entries = nodes.flat_map(|node| &node.log.entries);
         let mut messages = self.view.flights.iter();
         entries.any(|entry| {
             entry.kind == "members" && entry.term > 0 && entry.index > self.view.committed
-        }) || messages.any(|message| {
-            !message.lost && message.content.entries > 0 && !self.may_run(message.from)
-        })
+        }) || messages.any(|message| message.content.entries > 0 && !self.may_run(message.from))
     }
 
     /// Whether a node that is down can come back. The simulator shows a wiped node as crashed, with
