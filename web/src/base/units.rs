@@ -16,13 +16,6 @@ pub fn grouped(count: u64) -> String {
     }
 }
 
-/// A count with its noun, such as "1 key" or "2 keys".
-#[must_use]
-pub fn counted(count: u64, noun: &str) -> String {
-    let ending = if count == 1 { "" } else { "s" };
-    format!("{} {noun}{ending}", grouped(count))
-}
-
 /// Formats microseconds as milliseconds, with one decimal unless that is 0.
 #[must_use]
 pub fn format_millis(micros: u64) -> String {
@@ -75,7 +68,6 @@ mod tests {
     #[test]
     fn formats_counts_and_sizes() {
         assert_eq!(grouped(1_002_030), "1,002,030");
-        assert_eq!([counted(1, "key"), counted(0, "key")], ["1 key", "0 keys"]);
         let sizes = [0, 1_023, 1_536, 64 << 20, 5 << 40].map(format_size);
         assert_eq!(sizes, ["0 B", "1023 B", "1.5 KiB", "64 MiB", "5.0 TiB"]);
     }
