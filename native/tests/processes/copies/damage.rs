@@ -12,6 +12,7 @@ use faults::{Fault, TARGETS, WHOLE, copy, is_same, remove};
 use raftwerk_disk::inspect::{Inspection, inspect};
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::client::{ListPage, Status};
+use raftwerk_wire::ranges::RangesView;
 use rustix::process::{Pid, Signal};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -54,11 +55,18 @@ impl Fixture {
             nodes,
             acknowledged: BTreeSet::new(),
         };
-        fixture.cluster.leader().await;
+        // `--ranges` does not add a range over existing keys, so write none until it exists.
+        let client = fixture.cluster.client(VICTIM);
+        let has_range = |view: &Option<RangesView>| {
+            view.as_ref()
+                .is_some_and(|view| !view.map.ranges.is_empty())
+        };
+        wait_until(|| client.try_json("/v1/ranges"), has_range).await;
         let is_trimmed = |found: Inspection| {
             found.log.first > 1 && found.shared.is_some_and(|log| log.replicas[0].first > 1)
         };
         while !inspect(&fixture.cluster.data(VICTIM), WITHOUT_ENTRIES).is_ok_and(is_trimmed) {
+            assert!(fixture.acknowledged.len() < 5_000, "no log was trimmed");
             fixture.write(25).await;
         }
         fixture.stop_and_save("older").await;
