@@ -22,7 +22,7 @@ const VIEW_TESTS: &[&str] = &[
     "playground::signs::oversized_key",
     "playground::lessons::lesson_grades_an_answer",
     "playground::rules::acknowledged_write",
-    "playground::ranges::write_is_routed",
+    "playground::ranges::write_drops_onto_the_axis",
     "playground::spacetime::diagram_selects_messages",
     "playground::released::",
     "console::failover_test_loses_no_write",
