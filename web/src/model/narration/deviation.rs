@@ -139,7 +139,7 @@ impl<'a> Narrator<'a> {
         None
     }
 
-    /// Whether a joint configuration may be in force, so that one count says nothing about a quorum.
+    /// Whether a joint configuration may be in effect, so that one count says nothing about a quorum.
     fn may_be_joint(&self) -> bool {
         let mut kinds = self.sources.events.iter().map(|view| &view.event.kind);
         let mut nodes = self
