@@ -9,7 +9,7 @@
 
 use crate::limits::{FILE_CHECK_INTERVAL, RESERVE_PAUSE, SNAPSHOT_REMINDER};
 use crate::monitor::{FileMonitor, SnapshotResult};
-use crate::wal::{Files, Wal, WalError, retry_on_emfile};
+use crate::wal::{Files, Stamp, Wal, WalError, retry_on_emfile};
 use raftwerk_core::{Write, WriteSeq};
 use raftwerk_wire::ids::GroupId;
 use std::collections::BTreeMap;
@@ -81,8 +81,8 @@ impl From<WalError> for FatalError {
 }
 
 /// A hook that runs after a write's fsync and before its acknowledgment, such as to activate a
-/// snapshot.
-type AfterSync = Box<dyn FnMut(&Write) -> io::Result<()> + Send>;
+/// snapshot. If it activates one, it returns that snapshot's verified stamp.
+type AfterSync = Box<dyn FnMut(&Write) -> io::Result<Option<Stamp>> + Send>;
 
 /// The callbacks of a running group.
 struct GroupHooks {
@@ -166,7 +166,7 @@ impl<F: Files> Flusher<F> {
     pub fn queue(
         &self,
         group: GroupId,
-        after_sync: impl FnMut(&Write) -> io::Result<()> + Send + 'static,
+        after_sync: impl FnMut(&Write) -> io::Result<Option<Stamp>> + Send + 'static,
         report: impl Fn(DiskReport) + Send + 'static,
     ) -> GroupQueue<F> {
         let hooks = GroupHooks {
@@ -353,10 +353,10 @@ impl<F: Files> Worker<F> {
                     source,
                 })
             });
-            completed?;
+            let stamp = completed?;
             // The group cannot report this snapshot while the acknowledgment is withheld.
             if let (Some(monitor), Some(meta)) = (&mut self.monitor, &write.install) {
-                monitor.on_snapshot(*group, Ok((meta.last, None)));
+                monitor.on_snapshot(*group, Ok((meta.last, stamp)));
             }
         }
         (self.on_sync)(started.elapsed(), batch.len());

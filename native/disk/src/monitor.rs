@@ -62,8 +62,8 @@ pub struct FileMonitor {
     publish: Box<dyn Fn(FileStatus) + Send>,
 }
 
-/// A new snapshot's last entry and its file's stamp, or why it could not be written. The stamp is
-/// `None` for a file that was just loaded, which is then trusted as the monitor finds it.
+/// A new snapshot's last entry and its file's stamp, or why it could not be written. A file
+/// without a stamp is rewritten.
 pub type SnapshotResult = Result<(LogId, Option<Stamp>), String>;
 
 #[derive(Default)]
@@ -114,12 +114,8 @@ impl FileMonitor {
             // An installed snapshot has overtaken this one.
             Ok((last, _)) if last.index < files.covered() => {}
             Ok((last, written)) => {
-                let dir = self.path.join(snapshot_dir_name(group));
                 *files = GroupFiles {
-                    snapshot: Some((
-                        last,
-                        written.or_else(|| stamp(&dir.join(active_name(last)))),
-                    )),
+                    snapshot: Some((last, written)),
                     ..GroupFiles::default()
                 };
             }
@@ -326,7 +322,9 @@ mod tests {
     use super::*;
     use crate::identity::DataDir;
     use crate::recover::tests::{open_wal, survivor, write_snapshot};
+    use crate::snapshots::directory::staged_name;
     use crate::wal::{LogFile, MAIN};
+    use raftwerk_kv::Store;
 
     #[test]
     fn deleted_lock_file_is_locked_again() {
@@ -362,6 +360,33 @@ mod tests {
     }
 
     #[test]
+    fn snapshot_truncated_after_loading_is_rewritten() {
+        for is_staged in [false, true] {
+            let temp = tempfile::tempdir().unwrap();
+            let path = temp.path();
+            survivor(path, 3);
+            let last = write_snapshot(path, 3);
+            let mut wal = open_wal(path);
+            let mut monitor = FileMonitor::new(path, |_| {}).unwrap();
+            let files = DirFiles::new(&path.join("snapshots")).unwrap();
+            let dir = SnapshotDir::new(files.clone(), monitor.identity.cluster_id().unwrap());
+            let mut name = active_name(last);
+            let mut file = files.open(&name).unwrap();
+            if is_staged {
+                files.rename(&name, &staged_name(last)).unwrap();
+                name = staged_name(last);
+            }
+            dir.preload().unwrap();
+            dir.load(&name, &Store::new()).unwrap().unwrap();
+            monitor.on_snapshot(MAIN, Ok((last, dir.install(last).unwrap())));
+            assert_eq!(monitor.check(&mut wal, 0), []);
+            file.set_len(20).unwrap();
+            monitor.on_snapshot(MAIN, Ok((last, dir.verified_stamp(last))));
+            assert_eq!(monitor.check(&mut wal, 0), [MAIN]);
+        }
+    }
+
+    #[test]
     fn modified_snapshot_is_rewritten_only_if_corrupt() {
         let temp = tempfile::tempdir().unwrap();
         let path = temp.path();
@@ -369,8 +394,8 @@ mod tests {
         let last = write_snapshot(path, 3);
         let mut wal = open_wal(path);
         let mut monitor = FileMonitor::new(path, |_| {}).unwrap();
-        monitor.on_snapshot(MAIN, Ok((last, None)));
         let file = path.join("snapshots").join(active_name(last));
+        monitor.on_snapshot(MAIN, Ok((last, stamp(&file))));
         let mut bytes = std::fs::read(&file).unwrap();
         for (flip, requests) in [(0_u8, vec![]), (1, vec![MAIN])] {
             *bytes.last_mut().unwrap() ^= flip;

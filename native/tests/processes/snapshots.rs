@@ -5,6 +5,7 @@ use crate::common::members::TIMING;
 use crate::common::{Cluster, wait_until};
 use futures_util::future::join_all;
 use raftwerk_disk::wal::RESERVE;
+use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -76,6 +77,32 @@ async fn write_in_session(cluster: &Cluster, id: u64, session: u64) -> u64 {
         sent.as_ref().is_ok_and(|reply| reply.status == 200)
     });
     crate::common::number(&response.await.unwrap(), "raftwerk-revision")
+}
+
+#[tokio::test]
+async fn intact_snapshot_is_not_rewritten_after_an_install_or_a_restart() {
+    let mut cluster = Cluster::start(1, &FLAGS);
+    // Enough for one snapshot, and far too few for a second.
+    fill(&cluster, 1, 0..125).await;
+    wait_for_metric(&cluster, 1, "snapshot_index", |index| index > 0).await;
+    let joined = cluster.join(1);
+    wait_for_metric(&cluster, joined, "snapshots_installed_total", |count| {
+        count > 0
+    })
+    .await;
+    let dir = cluster.data(joined).join("snapshots");
+    let modified = |file: &PathBuf| file.metadata().unwrap().modified().unwrap();
+    let installed = Vec::from_iter(files(&dir).iter().map(modified));
+    for is_restart in [false, true] {
+        if is_restart {
+            cluster.restart(joined);
+        }
+        wait_for_metric(&cluster, joined, "applied_index", |index| index > 125).await;
+        // A graceful shutdown checks the files, and waits for any rewrite.
+        cluster.signal(joined, Signal::TERM);
+        cluster.last_log_line(joined).await;
+        assert_eq!(Vec::from_iter(files(&dir).iter().map(modified)), installed);
+    }
 }
 
 /// One of three nodes misses many snapshots and is repeatedly killed while receiving one. Then a

@@ -54,7 +54,7 @@ impl SnapshotWriter {
                 let (mut file, start) = self.dir.create_incoming(&with_checksum(meta, state))?;
                 file.write_at(start, state)?;
                 file.sync()?;
-                self.dir.stage(meta.last)?;
+                self.dir.stage(meta.last, None)?;
             }
         }
         let is_unwanted =

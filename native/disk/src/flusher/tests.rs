@@ -56,7 +56,7 @@ fn queue(
 ) -> (GroupQueue<MemFiles>, Receiver<DiskReport>) {
     let (reports, received) = channel();
     let report = move |report| drop(reports.send(report));
-    (flusher.queue(group, |_| Ok(()), report), received)
+    (flusher.queue(group, |_| Ok(None), report), received)
 }
 
 fn next(reports: &Receiver<DiskReport>) -> DiskReport {

@@ -19,9 +19,10 @@ use crate::wal::{Files, LogFile, Stamp};
 use raftwerk_core::{ClusterId, LogId, SnapshotMeta};
 use raftwerk_kv::Store;
 use raftwerk_wire::newer::NewerVersionError;
+use std::collections::BTreeMap;
 use std::io;
 use std::panic::resume_unwind;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 
 /// After each chunk, this much of the file before it is dropped from the page cache. The kernel
@@ -35,6 +36,8 @@ pub struct SnapshotDir<F> {
     cluster: ClusterId,
     progress: Progress,
     preload: Arc<Mutex<Option<Preload>>>,
+    /// The stamps that loaded and received snapshots had when they were verified.
+    stamps: Arc<Mutex<BTreeMap<LogId, Option<Stamp>>>>,
 }
 
 /// The outcome of loading a snapshot file. The outer error is an I/O failure.
@@ -96,6 +99,7 @@ impl<F: Files> SnapshotDir<F> {
             cluster,
             progress: Progress::default(),
             preload: Arc::default(),
+            stamps: Arc::default(),
         }
     }
 
@@ -207,22 +211,44 @@ impl<F: Files> SnapshotDir<F> {
         })
     }
 
-    /// Stages a received snapshot, which is complete, synced and verified.
-    pub fn stage(&self, last: LogId) -> io::Result<()> {
+    /// Stages a received snapshot, which is complete, synced and verified. `stamp` is that of its
+    /// last write.
+    pub fn stage(&self, last: LogId, stamp: Option<Stamp>) -> io::Result<()> {
+        self.stamps().insert(last, stamp);
         self.rename(&temp_name(&staged_name(last)), &staged_name(last))
     }
 
     /// Activates a staged snapshot after the WAL has recorded its installation. It succeeds if the
-    /// rename already happened, and fails if the file is missing.
-    pub fn install(&self, last: LogId) -> io::Result<()> {
+    /// rename already happened, and fails if the file is missing. Returns its
+    /// [`verified_stamp`](Self::verified_stamp).
+    pub fn install(&self, last: LogId) -> io::Result<Option<Stamp>> {
         if self.has(&staged_name(last))? {
-            return self.rename(&staged_name(last), &active_name(last));
+            self.rename(&staged_name(last), &active_name(last))?;
+        } else if !self.has(&active_name(last))? {
+            let message =
+                format!("the received snapshot up to {last} is missing from its directory");
+            return Err(io::Error::new(io::ErrorKind::NotFound, message));
         }
-        if self.has(&active_name(last))? {
-            return Ok(());
+        Ok(self.verified_stamp(last))
+    }
+
+    /// The stamp that a loaded or received snapshot had when it was verified. The file may have
+    /// been damaged since.
+    pub fn verified_stamp(&self, last: LogId) -> Option<Stamp> {
+        *self.stamps().get(&last)?
+    }
+
+    fn stamps(&self) -> MutexGuard<'_, BTreeMap<LogId, Option<Stamp>>> {
+        self.stamps.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Opens a file for loading, and records its stamp before any of it is read.
+    fn open_stamped(&self, name: &str) -> io::Result<F::File> {
+        let file = self.files.open(name)?;
+        if let Some(last) = parse(name, ".snap").or(parse(name, ".staged")) {
+            self.stamps().insert(last, file.stamp());
         }
-        let message = format!("the received snapshot up to {last} is missing from its directory");
-        Err(io::Error::new(io::ErrorKind::NotFound, message))
+        Ok(file)
     }
 
     /// Starts loading the newest active snapshot on another thread, so that the caller can read the
@@ -232,7 +258,7 @@ impl<F: Files> SnapshotDir<F> {
             return Ok(());
         };
         let name = active_name(newest);
-        let file = self.files.open(&name)?;
+        let file = self.open_stamped(&name)?;
         let file_name = name.clone();
         let cluster = self.cluster;
         let progress = self.progress.clone();
@@ -264,7 +290,7 @@ impl<F: Files> SnapshotDir<F> {
             return loaded;
         }
         load(
-            self.files.open(name)?,
+            self.open_stamped(name)?,
             name,
             self.cluster,
             current_store,
@@ -279,6 +305,7 @@ impl<F: Files> SnapshotDir<F> {
 
     /// Deletes the active snapshots that end before `newest`.
     pub fn remove_older(&self, newest: LogId) -> io::Result<()> {
+        self.stamps().retain(|last, _| last.index >= newest.index);
         for old in self.active()? {
             if old.index < newest.index {
                 self.files.remove(&active_name(old))?;

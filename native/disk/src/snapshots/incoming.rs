@@ -149,6 +149,7 @@ impl<F: Files> Incoming<F> {
         current_store: impl Fn() -> Store,
     ) -> std::io::Result<Result<Box<Store>, SnapshotError>> {
         self.file.sync()?;
+        let stamp = self.file.stamp();
         let name = temp_name(&staged_name(self.meta.last));
         let loaded = match self.decoder.take().map(Decoder::finish) {
             Some(Ok(loaded)) => loaded,
@@ -165,7 +166,7 @@ impl<F: Files> Incoming<F> {
         });
         match read {
             Ok(store) => {
-                dir.stage(self.meta.last)?;
+                dir.stage(self.meta.last, stamp)?;
                 Ok(Ok(store.into()))
             }
             Err(err) => {

@@ -267,7 +267,7 @@ fn s3_staged_snapshot_is_used_only_if_installed() {
     let (mut file, start) = snapshot_dir(&files).create_incoming(&meta).unwrap();
     crate::wal::LogFile::write_at(&mut file, start, &state).unwrap();
     crate::wal::LogFile::sync(&mut file).unwrap();
-    snapshot_dir(&files).stage(meta.last).unwrap();
+    snapshot_dir(&files).stage(meta.last, None).unwrap();
     for (log, expected) in [
         // The WAL records no installation, that of another snapshot, or that of the received one.
         // Only in the last case does the node start from the received snapshot, at index 50.

@@ -188,7 +188,7 @@ impl GroupDisk {
             }
             // If the write installs a received snapshot, install the snapshot's file too.
             let installed = write.install.as_ref();
-            installed.map_or(Ok(()), |meta| snapshot_dir.install(meta.last))
+            installed.map_or(Ok(None), |meta| snapshot_dir.install(meta.last))
         };
         let report_inbox = Arc::clone(inbox);
         let report = move |report| report_inbox.push_event(PriorityEvent::Disk(report));
@@ -206,7 +206,8 @@ impl GroupDisk {
         }
         let log = writers.log.queue(group, on_write, report);
         if let Some(meta) = raft.view().snapshot() {
-            log.on_snapshot(Ok((meta.last, None)));
+            let stamp = self.snapshots.dir.verified_stamp(meta.last);
+            log.on_snapshot(Ok((meta.last, stamp)));
         }
         Ok(Booted {
             applied: applied

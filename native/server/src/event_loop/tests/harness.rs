@@ -150,7 +150,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
     let harness_snapshot_dir = snapshot_dir.clone();
     let on_write = move |write: &Write| {
         let installed = write.install.as_ref();
-        installed.map_or(Ok(()), |meta| wal_snapshot_dir.install(meta.last))
+        installed.map_or(Ok(None), |meta| wal_snapshot_dir.install(meta.last))
     };
     let applied_recorder = applied::AppliedRecorder::start(&path.join("applied"));
     let mut applied = applied_recorder.tracker(MAIN, |_last_applied| true);
