@@ -26,6 +26,9 @@ jobs:
       - uses: dtolnay/rust-toolchain@stable
       - name: Check that the tag matches the version
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - name: Record the profile for profile-guided optimization
+        if: runner.os == 'Linux'
+        run: cargo xtask pgo >>"$GITHUB_ENV"
       - run: cargo xtask package
       - name: Run the packaged binary outside the checkout
         run: |

@@ -97,7 +97,7 @@ pub fn check(workspace: &Workspace) -> Result<Outcome> {
 }
 
 /// The musl target for the host architecture.
-fn target() -> Result<&'static str> {
+pub fn target() -> Result<&'static str> {
     match std::env::consts::ARCH {
         "x86_64" => Ok("x86_64-unknown-linux-musl"),
         "aarch64" => Ok("aarch64-unknown-linux-musl"),

@@ -17,6 +17,7 @@ mod installed;
 mod mutation;
 mod pack;
 mod package;
+mod pgo;
 mod play;
 mod report;
 mod screenshots;
@@ -83,6 +84,8 @@ Build and test commands for Raftwerk
                                Compose while a client writes; --program names an existing binary
   cargo xtask package          build target/package/raftwerk-VERSION-ARCH-OS.tar.gz for this system
   cargo xtask deb [BINARY]     build a Debian package in target/package
+  cargo xtask pgo              profile the Linux server under load, and print the environment variable
+                               with which `package`, `deb` and `image` optimize for that profile
   cargo xtask figures [--json] repeat the Raft paper's election experiment; writes lab/FIGURES.md
 
 System packages are installed only with --install, or if CI=true. Without them, `test` skips the steps
@@ -158,6 +161,10 @@ fn run(args: &[String]) -> Result<()> {
             reject_unknown(rest, &[])?;
             println!("{}", package::run(&workspace)?.display());
             Ok(())
+        }
+        "pgo" => {
+            reject_unknown(rest, &[])?;
+            pgo::run(&workspace)
         }
         "deb" => {
             let binary = match rest {

@@ -20,6 +20,7 @@ use system::System;
 
 pub use etcd::{command as command_with_etcd, program as etcd_program};
 pub use python::dir as venv_dir;
+pub use rust::llvm_profdata;
 
 /// A prerequisite of a build or test step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +52,8 @@ pub enum Need {
         name: &'static str,
         cargo_subcommand: &'static str,
     },
+    /// The LLVM tools that match the compiler.
+    LlvmTools,
     /// An operating system feature.
     System(System),
 }
@@ -255,6 +258,7 @@ impl Need {
             }
             Need::Target(name) => rust::add(workspace, "target", name)?,
             Need::Component { name, .. } => rust::add(workspace, "component", name)?,
+            Need::LlvmTools => rust::add(workspace, "component", "llvm-tools")?,
             Need::System(system) => bail!(system.remedy()),
         }
         ensure!(
@@ -300,6 +304,7 @@ impl Need {
             Need::Component {
                 cargo_subcommand, ..
             } => try_output(workspace, &["cargo", cargo_subcommand, "--version"]).is_some(),
+            Need::LlvmTools => llvm_profdata(workspace).is_some(),
             Need::System(system) => system.is_available(workspace),
         }
     }
@@ -317,6 +322,7 @@ impl Need {
             }
             Need::Etcd => "etcd 3.5 or newer".into(),
             Need::Python(name) => format!("Python with tests/{name}/requirements.txt"),
+            Need::LlvmTools => "llvm-tools".into(),
             Need::System(system) => system.name().into(),
         }
     }

@@ -1,6 +1,6 @@
 //! Targets and components of the active Rust toolchain.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
@@ -13,6 +13,13 @@ pub fn has_target(workspace: &Workspace, target: &str) -> bool {
     let query = ["rustc", "--print", "target-libdir", "--target", target];
     let files = try_output(workspace, &query).and_then(|dir| Path::new(dir.trim()).read_dir().ok());
     files.is_some_and(|mut files| files.next().is_some())
+}
+
+/// Finds `llvm-profdata`, which the `llvm-tools` component installs outside the PATH.
+pub fn llvm_profdata(workspace: &Workspace) -> Option<PathBuf> {
+    let libraries = try_output(workspace, &["rustc", "--print", "target-libdir"])?;
+    let program = Path::new(libraries.trim()).with_file_name("bin/llvm-profdata");
+    program.exists().then_some(program)
 }
 
 /// Adds a `target` or a `component`.
