@@ -82,6 +82,7 @@ async fn write_in_session(cluster: &Cluster, id: u64, session: u64) -> u64 {
 #[tokio::test]
 async fn intact_snapshot_is_not_rewritten_after_an_install_or_a_restart() {
     let mut cluster = Cluster::start(1, &FLAGS);
+    cluster.leader_of(&[1]).await;
     // Enough for one snapshot, and far too few for a second.
     fill(&cluster, 1, 0..125).await;
     wait_for_metric(&cluster, 1, "snapshot_index", |index| index > 0).await;
