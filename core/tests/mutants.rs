@@ -116,3 +116,25 @@ mod broken {
         assert_eq!(Rule::named("none"), None);
     }
 }
+
+/// Only the slower suites compile every crate with its mutants, so a stale diff would go unnoticed.
+#[test]
+fn every_mutant_applies_to_the_current_source() {
+    let core = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+    let out = tempfile::tempdir().unwrap();
+    assert_eq!(patcher::patch_core(core, out.path()), Ok(()));
+
+    let mut patched = 0;
+    for parent in ["..", "../native"] {
+        for entry in std::fs::read_dir(core.join(parent)).unwrap() {
+            let package = entry.unwrap().path();
+            let manifest = std::fs::read_to_string(package.join("Cargo.toml"));
+            if manifest.is_ok_and(|manifest| manifest.contains("/core/build.rs")) {
+                let result = patcher::patch_crate(&package, out.path());
+                assert_eq!(result, Ok(()), "{}", package.display());
+                patched += 1;
+            }
+        }
+    }
+    assert!(patched > 0, "no other crate uses the core's build script");
+}
