@@ -10,6 +10,7 @@ its processes end with it.
 import argparse
 import sys
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from guides import GUIDES, NOT_RUN_HERE
@@ -18,6 +19,8 @@ from script import ROOT, Guide, blocks
 # The manual's example hosts become loopback addresses.
 NETWORK = 'ip link set lo up && ip address add 10.0.0.0/24 dev lo && exec "$@"'
 UNSHARE = ("unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child")
+# Guides mostly wait for their nodes' timers.
+PARALLEL_GUIDES = 3
 
 
 def check_coverage() -> None:
@@ -47,7 +50,9 @@ def main() -> None:
     if unknown := set(options.pages) - set(guides):
         parser.error(f"there is no guide {min(unknown)}")
     check_coverage()
-    results = [passes(guides[name], options.binary) for name in options.pages or guides]
+    selected = [guides[name] for name in options.pages or guides]
+    with ThreadPoolExecutor(PARALLEL_GUIDES) as pool:
+        results = list(pool.map(lambda guide: passes(guide, options.binary), selected))
     sys.exit(0 if all(results) else 1)
 
 
