@@ -120,7 +120,7 @@ impl LocalSettings {
         let count_down = |due: u64| due.checked_sub(1);
         let _ = self
             .confirmations_due
-            .fetch_update(SeqCst, SeqCst, count_down);
+            .try_update(SeqCst, SeqCst, count_down);
     }
 
     /// Records that a range is installing a snapshot.

@@ -25,7 +25,10 @@ pub fn package(workspace: &Workspace) -> Result<Outcome> {
         ensure!(!is_unwanted, "the core's package must not contain {file}");
     }
     run_checked(&mut cargo("publish --dry-run --allow-dirty --all-features"))?;
-    run_checked(cargo("doc --no-deps --features serde").env("RUSTDOCFLAGS", "-D warnings"))?;
+    run_checked(
+        cargo("doc --no-deps --features serde")
+            .env("RUSTDOCFLAGS", super::rust::lint_level(workspace)?),
+    )?;
     Ok(Outcome::Passed)
 }
 

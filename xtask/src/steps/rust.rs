@@ -1,6 +1,6 @@
 //! The steps that need only a Rust toolchain: Clippy, and the tests that plain `cargo test` can run.
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 
 use super::{Outcome, cargo, run_all};
 use crate::tools;
@@ -50,15 +50,38 @@ pub fn lint_with_suites(workspace: &Workspace, crates: &str) -> Result<Outcome> 
 }
 
 fn lint_targets(workspace: &Workspace, crates: &str, targets: &str) -> Result<Outcome> {
-    let level = lint_level();
+    let level = lint_level(workspace)?;
     cargo(workspace, &format!("clippy {crates} {targets} -- {level}"))
 }
 
-/// Outside CI, lints only warn, because a newer Rust may have lints that this code has never seen.
-pub fn lint_level() -> &'static str {
-    if tools::is_ci() {
-        "--deny=warnings"
+/// Lints fail only in CI on the workspace's `rust-version`, because a newer Rust may have lints that
+/// this code has never seen.
+pub fn lint_level(workspace: &Workspace) -> Result<&'static str> {
+    let rustc = workspace.command("rustc").arg("--version").output();
+    let rustc = rustc.context("cannot start `rustc`")?;
+    ensure!(rustc.status.success(), "`rustc --version` failed");
+    if tools::is_ci() && is_pinned(&String::from_utf8_lossy(&rustc.stdout)) {
+        Ok("--deny=warnings")
     } else {
-        "--cap-lints=warn"
+        Ok("--cap-lints=warn")
+    }
+}
+
+fn is_pinned(rustc_version: &str) -> bool {
+    rustc_version.starts_with(concat!("rustc ", env!("CARGO_PKG_RUST_VERSION"), "."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_patch_releases_of_the_minimum_version_are_pinned() {
+        let minimum = env!("CARGO_PKG_RUST_VERSION");
+        assert!(is_pinned(&format!(
+            "rustc {minimum}.1 (0000000 2026-04-14)"
+        )));
+        assert!(!is_pinned(&format!("rustc {minimum}0.0")));
+        assert!(!is_pinned("rustc 2.0.0"));
     }
 }
