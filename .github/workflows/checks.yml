@@ -14,6 +14,11 @@ on:
 permissions:
   contents: read
 
+env:
+  # Only the weekly run searches with fresh seeds, so a commit that passed can be released.
+  PROPTEST_RNG_SEED: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && github.run_id || 1 }}
+  RAFTWERK_SEED: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && github.run_id || 1 }}
+
 jobs:
   # Tests the minimum supported Rust version.
   linux:

@@ -9,6 +9,7 @@ A seed reproduces the commands and the pauses between them, but not the nodes' t
 from __future__ import annotations
 
 import argparse
+import os
 import random
 import ssl
 import subprocess
@@ -332,7 +333,7 @@ TESTS = {
 def main() -> None:
     parser = argparse.ArgumentParser(description="Tests the Compose files.")
     parser.add_argument("--image", required=True, help="a local image of the server")
-    parser.add_argument("--seed", type=int, default=random.randrange(1_000_000))
+    parser.add_argument("--seed", type=int, default=os.environ.get("RAFTWERK_SEED", "1"))
     parser.add_argument("--rounds", type=int, default=25, help="how often `random` runs `up`")
     parser.add_argument("tests", nargs="*", help=f"any of {', '.join(TESTS)} (default: all)")
     options = parser.parse_args()
