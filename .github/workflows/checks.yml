@@ -26,11 +26,11 @@ jobs:
       fail-fast: false
       matrix:
         # The weekly suites get their own job, because a job may run for at most six hours.
-        suite: >-
+        job: >-
           ${{ fromJSON(
-            (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '["all", "soak"]'
-            || (github.ref == 'refs/heads/main' || github.ref_type == 'tag') && '["all"]'
-            || '["default"]'
+            (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')
+            && '["lint", "unit", "server", "browser", "soak"]'
+            || '["lint", "unit", "server", "browser"]'
           ) }}
     runs-on: ubuntu-latest
     timeout-minutes: 360
@@ -53,22 +53,23 @@ jobs:
           toolchain: ${{ steps.minimum.outputs.version }}
       - uses: Swatinem/rust-cache@v2
         with:
-          key: ${{ matrix.suite }}
+          key: ${{ matrix.job }}
           cache-on-failure: true
-      - if: matrix.suite == 'default'
-        run: .ci/run
-      - if: matrix.suite == 'all'
-        run: .ci/run --all
-      - if: matrix.suite == 'soak'
+      - if: matrix.job != 'soak'
+        run: >-
+          .ci/run --job ${{ matrix.job }}
+          ${{ (github.ref == 'refs/heads/main' || github.ref_type == 'tag'
+          || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--all' || '' }}
+      - if: matrix.job == 'soak'
         uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - if: matrix.suite == 'soak'
+      - if: matrix.job == 'soak'
         run: .ci/run --soak --skip compose --skip compose-sequences
       - if: failure()
         uses: actions/upload-artifact@v7
         with:
-          name: logs-${{ matrix.suite }}
+          name: logs-${{ matrix.job }}
           path: |
             target/checks
             target/browser

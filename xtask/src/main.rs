@@ -44,10 +44,11 @@ Build and test commands for Raftwerk
 
   cargo xtask play [FLAGS]     open the playground, then build and start a local cluster;
                                `cargo xtask play --help` lists the flags
-  cargo xtask test [--fast | --all | --soak | STEP...] [--skip STEP]... [--list]
+  cargo xtask test [--fast | --all | --soak | STEP...] [--skip STEP]... [--job JOB] [--list]
                                run the default checks; --fast runs only lints and the tests that need
                                nothing but Rust, --all adds the slower suites, --soak runs the weekly
-                               ones, and --list describes every step
+                               ones, --job keeps one CI job's steps (lint, unit, server or browser),
+                               and --list describes every step
   cargo xtask sim [--profile NAME] [--seed N | --seeds N] [--duration TIME] [--script FILE]
                                run the deterministic simulator and shrink its failures; --list
                                describes the profiles, and `cargo xtask sim --help` all flags

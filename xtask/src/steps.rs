@@ -93,6 +93,18 @@ impl Step {
         }
     }
 
+    /// The entry of [`JOBS`] that runs this step.
+    pub fn job(&self) -> &'static str {
+        match self.name {
+            "format" | "docs" | "lint" | "lint-mutation" | "python" | "proto" | "cross-check"
+            | "core-package" | "core-semver" => "lint",
+            "browser" | "browser-full" | "ui-release" | "axe" | "firefox" | "web" => "browser",
+            "unit" => "unit",
+            _ if self.is_timing_sensitive => "server",
+            _ => "unit",
+        }
+    }
+
     /// What must be available before the step runs.
     pub fn needs(&self, workspace: &Workspace) -> Result<Vec<Need>> {
         let mut needs = Vec::new();
@@ -152,6 +164,9 @@ pub const ALIASES: &[(&str, &str)] = &[
     ("tidy", "docs"),
 ];
 
+/// The CI jobs, which run side by side. The steps of a job share most of their builds.
+pub const JOBS: [&str; 4] = ["lint", "unit", "server", "browser"];
+
 /// All steps, in the order in which they start.
 pub const STEPS: &[Step] = &[
     step("format", When::Fast, "rustfmt", |workspace| {
@@ -159,6 +174,7 @@ pub const STEPS: &[Step] = &[
     })
     .needing(&[&[setup::RUSTFMT]]),
     step("docs", When::Fast, "source file headers and terminology, and links in the documentation", |workspace| passed(tidy::run(workspace))),
+    step("lint", When::Fast, "Clippy", |workspace| lint_with_suites(workspace, CRATES)).needing(&[&[setup::CLIPPY]]),
     step("unit", When::Fast, "`cargo test`", rust::unit).building(rust::build_unit).timing_sensitive(),
     // The web UI has its own build directory, so it compiles in parallel with the next steps.
     step("browser", When::Default, "each view of the web UI, in Chromium", browser::test_each_view)
@@ -181,7 +197,6 @@ pub const STEPS: &[Step] = &[
         simulate(workspace, "--seeds 20")?;
         simulate(workspace, "--profile mixed --seeds 5")
     }).needing(&[&[setup::UNIX]]),
-    step("lint", When::Fast, "Clippy", |workspace| lint_with_suites(workspace, CRATES)).needing(&[&[setup::CLIPPY]]),
     step("web", When::Fast, "the web UI's unit tests, and its narration against the simulator",
         |workspace| cargo(workspace, "test -p raftwerk-web --features mutants")),
     step("tools", When::Fast, "the tests of xtask and the test harnesses, and the decoders' samples", rust::tools),

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::steps::{ALIASES, Outcome, STEPS, Step, When};
+use crate::steps::{ALIASES, JOBS, Outcome, STEPS, Step, When};
 use crate::workspace::Workspace;
 use crate::{setup, tools};
 
@@ -211,11 +211,16 @@ fn select_steps(args: &[String]) -> Result<Vec<&'static Step>> {
     let mut set_flags = Vec::new();
     let mut names = Vec::new();
     let mut skipped = Vec::new();
+    let mut job = None;
     let mut args = args.iter().map(String::as_str);
     while let Some(arg) = args.next() {
         match arg {
             "--fast" | "--all" | "--soak" => set_flags.push(arg),
             "--skip" => skipped.push(find_step(args.next().context("--skip needs a step")?)?.name),
+            "--job" => {
+                job = args.next().filter(|name| JOBS.contains(name));
+                ensure!(job.is_some(), "--job needs one of: {}", JOBS.join(" "));
+            }
             name => names.push(find_step(name)?.name),
         }
     }
@@ -225,6 +230,7 @@ fn select_steps(args: &[String]) -> Result<Vec<&'static Step>> {
     );
     let is_selected = |step: &&Step| match set_flags[..] {
         _ if skipped.contains(&step.name) => false,
+        _ if job.is_some_and(|job| job != step.job()) => false,
         _ if !names.is_empty() => names.contains(&step.name),
         ["--fast"] => step.when == When::Fast,
         ["--all"] => step.when != When::Soak,
@@ -314,6 +320,20 @@ mod tests {
     }
 
     #[test]
+    fn workflow_jobs_run_every_step_once() {
+        let root = Workspace::find().unwrap().root;
+        let workflow = fs::read_to_string(root.join(".github/workflows/checks.yml")).unwrap();
+        assert!(workflow.contains(&format!("'{JOBS:?}'")));
+        let mut divided = JOBS
+            .map(|job| names(&format!("--all --job {job}")))
+            .concat();
+        let mut all = names("--all");
+        divided.sort_unstable();
+        all.sort_unstable();
+        assert_eq!(divided, all);
+    }
+
+    #[test]
     fn old_names_select_their_steps() {
         for (alias, name) in ALIASES {
             assert_eq!(names(alias), [*name]);
@@ -329,6 +349,8 @@ mod tests {
             "--fsat",
             "--skip",
             "--skip nonsense",
+            "--job",
+            "--job nonsense",
         ] {
             assert!(steps(line).is_err(), "{line}");
         }
