@@ -114,8 +114,9 @@ jobs:
       - if: failure()
         run: docker compose logs
 
-  # Tests the latest stable Rust.
+  # Tests the latest stable Rust. macOS is not a tested platform yet, so a release does not wait for it.
   macos:
+    if: github.ref_type != 'tag'
     runs-on: macos-latest
     timeout-minutes: 60
     steps:

@@ -17,9 +17,12 @@ jobs:
 
   binaries:
     strategy:
+      fail-fast: false
       matrix:
         runner: [ubuntu-latest, ubuntu-24.04-arm, macos-latest]
     runs-on: ${{ matrix.runner }}
+    # If the macOS build fails, the release omits its archive.
+    continue-on-error: ${{ matrix.runner == 'macos-latest' }}
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
