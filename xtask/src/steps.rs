@@ -191,8 +191,8 @@ pub const STEPS: &[Step] = &[
         .needing(&[etcd::NEEDS]).building(build_server).timing_sensitive(),
     step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs",
         |workspace| passed(CHECKER.run(workspace, &[]))).running(&[CHECKER]).timing_sensitive(),
-    step("sweeps", When::Default, "property tests of the core and the store, and the simulator tests that run many seeds",
-        |workspace| run_suites(workspace, &SWEEPS)).running(&SWEEPS),
+    step("sweeps", When::Default, "property tests of the core and the store, the lab's tests, and the simulator tests that run many seeds",
+        |workspace| run_all([cargo(workspace, "test --no-fail-fast -p raftwerk-lab").map(drop), run_suites(workspace, &SWEEPS).map(drop)])).running(&SWEEPS),
     step("sim-smoke", When::Default, "a few simulation runs of the main profiles", |workspace| {
         simulate(workspace, "--seeds 20")?;
         simulate(workspace, "--profile mixed --seeds 5")
@@ -382,15 +382,15 @@ fn passed(result: Result<()>) -> Result<Outcome> {
 }
 
 /// Builds one of the workspace's binaries as the tests do, and returns its path.
-fn binary(workspace: &Workspace, name: &str) -> Result<PathBuf> {
-    // `--test failover` stands for any test target. Building one makes Cargo enable the features
-    // that dev-dependencies ask for, so it can reuse the dependencies from the test build.
-    cargo(workspace, &format!("build --bin {name} --test failover"))?;
+fn binary(workspace: &Workspace, name: &str, test_target: &str) -> Result<PathBuf> {
+    // Building any test target makes Cargo enable the features that dev-dependencies ask for, so it
+    // can reuse the dependencies from the test build.
+    cargo(workspace, &format!("build --bin {name} {test_target}"))?;
     Ok(workspace.target.join("debug").join(name))
 }
 
 fn server(workspace: &Workspace) -> Result<PathBuf> {
-    binary(workspace, "raftwerk")
+    binary(workspace, "raftwerk", "--test failover")
 }
 
 fn build_server(workspace: &Workspace) -> Result<()> {
@@ -399,6 +399,6 @@ fn build_server(workspace: &Workspace) -> Result<()> {
 
 /// Runs the simulator from the test build. A release build would take longer than it saves.
 fn simulate(workspace: &Workspace, flags: &str) -> Result<Outcome> {
-    let mut sim = workspace.command(binary(workspace, "sim")?);
+    let mut sim = workspace.command(binary(workspace, "sim", "-p raftwerk-lab --test sweeps")?);
     passed(run_checked(sim.args(flags.split(' ')).arg("--json")))
 }
