@@ -88,4 +88,14 @@ mod tests {
         }
         assert_eq!(change(r#"{"do":1,"id":4}"#), None);
     }
+
+    #[test]
+    fn large_integers_written_as_floats_are_exact() {
+        let body = br#"{"do":"replace","id":4224442604555838.0,"by":9007199254740991.0}"#;
+        let expected = MemberChange::Replace {
+            id: NodeId(4_224_442_604_555_838),
+            by: NodeId(9_007_199_254_740_991),
+        };
+        assert_eq!(read::<MemberChange>(body).unwrap(), expected);
+    }
 }
