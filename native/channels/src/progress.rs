@@ -83,7 +83,7 @@ impl Progress {
         let _ = self.file_checker.set(checker);
     }
 
-    /// Brings [`Progress::files`] up to date, unless the WAL thread has stopped.
+    /// Brings [`Progress::files`] up to date during a shutdown, unless the WAL thread has stopped.
     pub async fn refresh_files(&self) {
         if let Some(checker) = self.file_checker.get() {
             let (done, checked) = tokio::sync::oneshot::channel();

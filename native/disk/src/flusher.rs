@@ -57,7 +57,7 @@ enum Job<F: Files> {
     Call(Call<F>),
     Monitor(Box<FileMonitor>),
     Snapshot(GroupId, SnapshotResult),
-    /// Checks the files now, and then calls the function.
+    /// Checks the files of a stopping node, and then calls the function.
     CheckFiles(Box<dyn FnOnce() + Send>),
 }
 
@@ -103,7 +103,7 @@ struct Thread<F: Files> {
     handle: Option<JoinHandle<()>>,
 }
 
-/// Requests checks of the files, without keeping the WAL thread alive.
+/// Requests a stopping node's last file checks, without keeping the WAL thread alive.
 #[derive(Debug)]
 pub struct FileChecker<F: Files>(Weak<Thread<F>>);
 
@@ -297,6 +297,9 @@ impl<F: Files> Worker<F> {
                 }
                 Job::CheckFiles(done) => {
                     self.write(&batch)?;
+                    if let Some(monitor) = &mut self.monitor {
+                        monitor.on_shutdown();
+                    }
                     self.check_files();
                     done();
                     return Ok(());

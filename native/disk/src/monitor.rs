@@ -28,8 +28,8 @@ use std::time::Instant;
 const IDENTITY: &str = "identity.json";
 const LOCK: &str = "lock";
 
-/// A snapshot that fails this often in a row has a lasting cause. The first attempt may only have
-/// lacked its directory.
+/// A snapshot that fails this often in a row has a lasting cause. The first attempt may have begun
+/// before a repair.
 const SNAPSHOT_ATTEMPTS: u32 = 2;
 
 /// The result of the latest check.
@@ -58,6 +58,7 @@ pub struct FileMonitor {
     /// Only a rewrite clears this, because a file that is put back lacks the later writes.
     missing_wal_file: Option<String>,
     last_missing: Option<(String, Instant)>,
+    is_stopping: bool,
     status: FileStatus,
     publish: Box<dyn Fn(FileStatus) + Send>,
 }
@@ -93,6 +94,7 @@ impl FileMonitor {
             groups: BTreeMap::new(),
             missing_wal_file: None,
             last_missing: None,
+            is_stopping: false,
             status: FileStatus::default(),
             publish: Box::new(publish),
         })
@@ -122,6 +124,16 @@ impl FileMonitor {
             Err(reason) => {
                 files.failures = files.failures.saturating_add(1);
                 files.last_failure = Some((reason, Instant::now()));
+            }
+        }
+    }
+
+    /// Gives failing snapshots a last round of attempts, without waiting for [`SNAPSHOT_RETRY`].
+    pub(crate) fn on_shutdown(&mut self) {
+        if !std::mem::replace(&mut self.is_stopping, true) {
+            for files in self.groups.values_mut() {
+                files.failures = 0;
+                files.last_failure = None;
             }
         }
     }
@@ -208,6 +220,10 @@ impl FileMonitor {
         for (group, files) in &mut self.groups {
             let dir_name = snapshot_dir_name(*group);
             let dir = self.path.join(&dir_name);
+            // Snapshots that failed without their directory do not show a lasting fault.
+            if !dir.is_dir() && DirFiles::new(&dir).is_ok() {
+                files.failures = 0;
+            }
             if let Some(cluster) = self.identity.cluster_id() {
                 files.adopt_if_intact(&dir, group_cluster_id(cluster, *group));
             }
@@ -223,11 +239,6 @@ impl FileMonitor {
             if let Some((reason, at)) = &files.last_failure {
                 status.snapshot_error = Some(format!("{dir_name}: {reason}"));
                 is_due = !is_failing || at.elapsed() >= SNAPSHOT_RETRY;
-            }
-            // Recreate the directory for the retry, or for a first snapshot from the leader. If
-            // this fails, so does that snapshot.
-            if (files.failures > 0 || files.snapshot.is_none()) && !dir.is_dir() {
-                let _ = DirFiles::new(&dir);
             }
             if let Some(name) = missing {
                 match files.last_failure.as_ref().filter(|_| is_failing) {
@@ -404,5 +415,41 @@ mod tests {
             File::open(&file).unwrap().set_modified(time).unwrap();
             assert_eq!(monitor.check(&mut wal, 0), requests);
         }
+    }
+
+    /// A node whose snapshot is deleted, and whose latest attempts to write one have failed.
+    fn failing_snapshots(path: &Path) -> (FileMonitor, Wal<DirFiles>) {
+        survivor(path, 3);
+        let mut monitor = FileMonitor::new(path, |_| {}).unwrap();
+        monitor.on_snapshot(MAIN, Ok((LogId::new(3, 3), None)));
+        for _ in 0..SNAPSHOT_ATTEMPTS {
+            monitor.on_snapshot(MAIN, Err("failed".to_string()));
+        }
+        (monitor, open_wal(path))
+    }
+
+    #[test]
+    fn failures_without_a_directory_do_not_pause_writes() {
+        let temp = tempfile::tempdir().unwrap();
+        let (mut monitor, mut wal) = failing_snapshots(temp.path());
+        assert_eq!(monitor.check(&mut wal, 0), [MAIN]);
+        assert!(temp.path().join("snapshots").is_dir());
+        assert!(!monitor.blocks_writes());
+    }
+
+    #[test]
+    fn shutdown_retries_a_failing_snapshot_for_one_round() {
+        let temp = tempfile::tempdir().unwrap();
+        let (mut monitor, mut wal) = failing_snapshots(temp.path());
+        std::fs::create_dir(temp.path().join("snapshots")).unwrap();
+        for _ in 0..SNAPSHOT_ATTEMPTS {
+            monitor.on_shutdown();
+            assert_eq!(monitor.check(&mut wal, 0), [MAIN]);
+            assert!(monitor.status.rewriting.is_some());
+            monitor.on_snapshot(MAIN, Err("failed".to_string()));
+        }
+        monitor.on_shutdown();
+        monitor.check(&mut wal, 0);
+        assert!(monitor.status.lost.is_some() && monitor.status.rewriting.is_none());
     }
 }

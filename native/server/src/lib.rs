@@ -3,8 +3,8 @@
 //! The event loop never blocks on a disk or a socket, and handles no client protocol.
 //!
 //! Start: lock the directory, read the log, boot the core, listen, dial. Stop: a leader transfers
-//! leadership, and requests in progress are finished (`start::stop`). A node may also be killed at
-//! any moment, so there is nothing to save at the end.
+//! leadership, and requests in progress are finished (`start::stop`). A node whose files are
+//! complete may also be killed at any moment.
 //!
 //! Reading order: `options`, [`run`], `start`, `event_loop`; for ranges, `helper` and `replicas`.
 //!
@@ -39,8 +39,9 @@ use crate::signals::Signals;
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::client::Client;
 use raftwerk_net::open_files;
+use std::net::TcpListener;
 use tokio::task::spawn_blocking;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 // Mutants deliberately break Raft's rules, so they must never be compiled into a server.
 const _: () = assert!(
@@ -63,26 +64,42 @@ pub enum ExitReason {
 /// Call it inside a multi-threaded tokio runtime with I/O and time enabled.
 ///
 /// # Errors
-/// The node failed to start, or a failure stopped it.
+/// The node failed to start, a failure stopped it, or it stopped with incomplete files.
 pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitReason, NodeError> {
     raftwerk_api::report_panics();
     let file_limit_warning = open_files::raise();
     open_files::check().map_err(|err| NodeError::Options(vec![err.to_string()]))?;
-    let (mut node, client) = tokio::select! {
-        // A node that has started may have served writes, so it needs a graceful shutdown.
-        biased;
-        started = start_node(&mut options) => started?,
+    let (listener, client) = tokio::select! {
+        prepared = prepare(&mut options) => prepared?,
         signal = signals.next() => {
             info!(parent: &logging::node(options.id), "received {signal} during startup; stopping");
             return Ok(ExitReason::Stopped);
         }
     };
     let span = logging::node(options.id);
+    // From here on the node may hold the only copy of some data, so a signal waits for the start
+    // to finish, and is followed by a graceful shutdown.
+    let start_options = options.clone();
+    let mut starting = spawn_blocking(move || RunningNode::start(start_options, listener));
+    let mut is_stopping = false;
+    let started = loop {
+        let signal = tokio::select! {
+            started = &mut starting => break started,
+            signal = signals.next() => signal,
+        };
+        if std::mem::replace(&mut is_stopping, true) {
+            info!(parent: &span, "received {signal}; exiting immediately");
+            return Ok(ExitReason::Stopped);
+        }
+        info!(parent: &span, "received {signal} during startup; stopping once the data is loaded");
+    };
+    let mut node = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
     systemd::notify_ready(&span);
     if let Some(warning) = file_limit_warning {
         warn!(parent: &span, "{warning}");
     }
     let exit = tokio::select! {
+        () = async {}, if is_stopping => Ok(ExitReason::Stopped),
         ended = node.ended() => ended.map(|()| ExitReason::Stopped),
         // A node whose ID the cluster assigned can get a new ID after its removal. It exits, and
         // its next start archives the old data and joins again.
@@ -99,25 +116,35 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
     };
     // With `--leave`, a node that is told to stop first removes itself from the cluster.
     let should_leave = options.placement.leave && matches!(exit, Ok(ExitReason::Stopped));
+    let last_file_check = node.last_file_check();
     let stop = async {
         if should_leave {
             node.leave().await;
         }
-        node.stop().await;
+        node.stop().await
     };
-    tokio::select! {
-        () = stop => exit,
+    let (exit, saved) = tokio::select! {
+        saved = stop => (exit, saved),
         signal = signals.next() => {
             info!(parent: &span, "received {signal}; exiting immediately");
             // A second signal also cancels the restart that would follow a removal.
-            exit.map(|_| ExitReason::Stopped)
+            (exit.map(|_| ExitReason::Stopped), last_file_check())
         }
+    };
+    match (exit, saved) {
+        (Ok(ExitReason::Stopped), Err(loss)) => Err(loss),
+        // An earlier failure remains the cause of the exit, and a removed node still rejoins.
+        (exit, Err(loss)) => {
+            error!(parent: &span, "{loss}");
+            exit
+        }
+        (exit, Ok(())) => exit,
     }
 }
 
-/// Starts a node, and returns it with a client for the `--join` nodes. Log recovery may be slow, so
-/// it runs on a blocking thread and does not delay signals. It is safe to interrupt at any point.
-async fn start_node(options: &mut NodeOptions) -> Result<(RunningNode, Client), NodeError> {
+/// Completes the options. Returns the node's socket, and a client for the `--join` nodes. It loads
+/// no data, so it is safe to interrupt at any point.
+async fn prepare(options: &mut NodeOptions) -> Result<(TcpListener, Client), NodeError> {
     options.check_early()?;
     options.check_data()?;
     let listener = start::listen(options.listen)?;
@@ -141,8 +168,5 @@ async fn start_node(options: &mut NodeOptions) -> Result<(RunningNode, Client), 
         }
     }
     options.names.created_cluster = join::bootstrap::has_created_cluster(options);
-    let options = options.clone();
-    let started = spawn_blocking(move || RunningNode::start(options, listener)).await;
-    let node = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
-    Ok((node, client))
+    Ok((listener, client))
 }

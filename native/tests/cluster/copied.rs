@@ -67,7 +67,7 @@ async fn clone_of_a_running_node_is_rejected() {
         assert!(Instant::now() < deadline, "{status_of_clone:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    copy.stop().await;
+    copy.stop().await.expect("its files are complete");
     assert_eq!(cluster.get(3, "x?read=follower").await.body, "1");
 }
 

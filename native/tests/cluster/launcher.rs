@@ -158,7 +158,7 @@ impl Launcher {
 
     pub async fn stop(&mut self, id: u64) {
         if let Some(node) = self.nodes.remove(&id) {
-            node.stop().await;
+            node.stop().await.expect("its files are complete");
         }
     }
 

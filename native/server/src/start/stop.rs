@@ -15,19 +15,22 @@ use crate::limits::{STOP_TIMEOUT, TRANSFER_TIMEOUT};
 use futures_util::future::{join, join_all};
 use raftwerk_api::limits::REQUEST_TIMEOUT;
 use raftwerk_channels::call::{Completion, Submission};
+use raftwerk_channels::error::NodeError;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_core::{Outcome, Refusal};
 use raftwerk_disk::limits::REWRITE_TIMEOUT;
+use raftwerk_disk::monitor::FileStatus;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_node::forward::{Executor, RequestError, RetryWindow};
 use raftwerk_node::node::{AttemptError, Call, MAIN};
 use raftwerk_node::{AdminOutcome, AdminRequest, AdminResult, ReplicaRequest, Reply};
 use raftwerk_wire::ids::{GroupId, NodeId};
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
 /// The polling interval for conditions that send no notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -50,7 +53,10 @@ impl RunningNode {
 
     /// Stops the node gracefully. It transfers its leaderships, lets client requests finish, closes
     /// the peer connections, and finally waits for the event loop and the disk.
-    pub async fn stop(mut self) {
+    ///
+    /// # Errors
+    /// The node has stopped, but its files are incomplete or could not be checked.
+    pub async fn stop(mut self) -> Result<(), NodeError> {
         self.shutdown_phase.send_replace(ShutdownPhase::Draining);
         self.transfer_all().await;
         self.shutdown_phase.send_replace(ShutdownPhase::Closing);
@@ -69,7 +75,7 @@ impl RunningNode {
             task.abort();
             let _ = task.await;
         }
-        let loss = self.rewrite_missing_files().await;
+        let saved = self.rewrite_missing_files().await;
         self.inbox.push_event(PriorityEvent::Stop);
         let finished = async {
             let _ = join(&mut self.event_loop, &mut self.helper).await;
@@ -86,19 +92,17 @@ impl RunningNode {
                 warn!(parent: &self.span, "stopped without waiting for pending disk I/O")
             }
         }
-        if let Some(loss) = loss {
-            error!(
-                parent: &self.span,
-                "the node has stopped with acknowledged writes missing from its disk: {loss}. Put \
-                 back any files that were moved before you restart it. Otherwise keep what is left, \
-                 and replace the node if its cluster still has a quorum, or else restore a backup. \
-                 A range that has no quorum without this node needs `raftwerk range recover`"
-            );
-        }
+        saved
     }
 
-    /// Checks the files a last time, and waits for any rewrite. Describes what is still missing.
-    async fn rewrite_missing_files(&self) -> Option<String> {
+    /// Returns a function that reports the latest file check, for a shutdown that is cut short.
+    pub(crate) fn last_file_check(&self) -> impl FnOnce() -> Result<(), NodeError> + use<> {
+        let inbox = Arc::clone(&self.inbox);
+        move || ensure_complete(inbox.progress().files())
+    }
+
+    /// Checks the files a last time, and waits for any rewrite.
+    async fn rewrite_missing_files(&self) -> Result<(), NodeError> {
         let deadline = Instant::now() + REWRITE_TIMEOUT;
         loop {
             let mut check = pin!(self.inbox.progress().refresh_files());
@@ -106,15 +110,16 @@ impl RunningNode {
                 // The previous status may be older than the loss of a file.
                 warn!(parent: &self.span, "waiting for the disk to check the node's files");
                 if timeout_at(deadline, check).await.is_err() {
-                    warn!(parent: &self.span, "the disk does not respond, so the files were not checked");
+                    ensure_complete(self.inbox.progress().files())?;
+                    return Err(unchecked("the disk does not respond. Check the disk"));
                 }
             }
             let status = self.inbox.progress().files();
-            let Some(name) = status.rewriting else {
-                return status.lost;
-            };
-            if Instant::now() >= deadline || self.event_loop.is_finished() {
-                return Some(format!("its file {name} is missing or damaged"));
+            if status.rewriting.is_none()
+                || Instant::now() >= deadline
+                || self.event_loop.is_finished()
+            {
+                return ensure_complete(status);
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -189,4 +194,25 @@ impl RunningNode {
             sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// Fails if a node that stops with these files may lose data.
+fn ensure_complete(files: FileStatus) -> Result<(), NodeError> {
+    let loss = match (files.lost, files.rewriting) {
+        (None, None) => return Ok(()),
+        (Some(lost), _) => lost,
+        (None, Some(name)) => format!("its file {name} is missing or damaged"),
+    };
+    Err(NodeError::Disk(format!(
+        "the node has stopped with acknowledged writes missing from its disk: {loss}. Put back any \
+         files that were moved before you restart it. Otherwise keep what is left. If its cluster \
+         still has a quorum, replace the node, with --join and without --bootstrap; or else restore \
+         a backup. A range that has no quorum without this node needs `raftwerk range recover`"
+    )))
+}
+
+fn unchecked(reason: &str) -> NodeError {
+    NodeError::Disk(format!(
+        "the node has stopped without checking its files: {reason}"
+    ))
 }

@@ -8,7 +8,7 @@ mod faults;
 use super::{path_str, run_captured};
 use crate::common::{Cluster, WITHOUT_ENTRIES, wait_for, wait_until};
 use crate::launcher::wait_until_stopped;
-use faults::{Fault, TARGETS, WHOLE, copy, is_same, remove};
+use faults::{Fault, TARGETS, WHOLE, copy, is_same, make_fifo, remove};
 use raftwerk_disk::inspect::{Inspection, inspect};
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::client::{ListPage, Status};
@@ -88,9 +88,10 @@ impl Fixture {
         }
     }
 
-    async fn stop(&mut self, id: u64) -> String {
+    async fn stop(&mut self, id: u64) {
         self.cluster.signal(id, Signal::TERM);
-        self.cluster.last_log_line(id).await
+        let (code, last_line) = self.cluster.wait_for_exit(id).await;
+        assert_eq!(code, Some(0), "{last_line}");
     }
 
     async fn start_all(&mut self) {
@@ -180,7 +181,9 @@ impl Fixture {
             let fallback = format!("backup {} --read stale --range {range}", path_str(&part));
             self.cluster.run(VICTIM, &fallback).unwrap();
         }
-        let last_line = self.stop(VICTIM).await;
+        self.cluster.signal(VICTIM, Signal::TERM);
+        let (code, last_line) = self.cluster.wait_for_exit(VICTIM).await;
+        assert_eq!(code, Some(1), "{last_line}");
         assert!(last_line.contains("writes missing"), "{last_line}");
         if problem.remedy.contains("replace this node") {
             return self.replace().await;
@@ -385,11 +388,10 @@ async fn shutdown_waits_for_a_stalled_file_check() {
     let data = fixture.cluster.data(VICTIM);
     let identity = data.join("identity.json");
     let aside = fixture.cluster.scratch_file();
-    // The check starts by reading this file, and a FIFO blocks it as a stalled disk would.
+    // The check starts by reading this file.
     fixture.while_paused(VICTIM, || {
         std::fs::rename(&identity, &aside).unwrap();
-        let created = std::process::Command::new("mkfifo").arg(&identity).status();
-        assert!(created.unwrap().success());
+        make_fifo(&identity);
         remove(&data.join("snapshots"));
     });
     fixture.cluster.signal(VICTIM, Signal::TERM);
@@ -403,5 +405,45 @@ async fn shutdown_waits_for_a_stalled_file_check() {
     std::fs::rename(&aside, &identity).unwrap();
     drop(fifo);
     fixture.cluster.wait_for_exit(VICTIM).await;
+    fixture.start_all().await;
+}
+
+#[tokio::test]
+async fn shutdown_rewrites_a_snapshot_despite_earlier_failures() {
+    let mut fixture = Fixture::new(1).await;
+    fixture.start_all().await;
+    let snapshots = fixture.cluster.data(VICTIM).join("snapshots");
+    fixture.while_paused(VICTIM, || {
+        remove(&snapshots);
+        std::fs::write(&snapshots, "in the way").unwrap();
+    });
+    fixture.problem(VICTIM, "data_directory_missing").await;
+    fixture.while_paused(VICTIM, || {
+        remove(&snapshots);
+        std::fs::create_dir(&snapshots).unwrap();
+    });
+    fixture.stop(VICTIM).await;
+    fixture.start_all().await;
+}
+
+#[tokio::test]
+async fn signal_during_startup_rewrites_loaded_files() {
+    let mut fixture = Fixture::new(1).await;
+    let data = fixture.cluster.data(VICTIM);
+    // A starting node reads this file once it has loaded its WAL and the snapshot of `main`.
+    let peers = data.join("peers.json");
+    remove(&peers);
+    make_fifo(&peers);
+    fixture.cluster.start_node(VICTIM);
+    let mut fifo = std::fs::File::create(&peers).unwrap();
+    for path in [peers, data.join("log"), data.join("snapshots")] {
+        remove(&path);
+    }
+    fixture.cluster.signal(VICTIM, Signal::TERM);
+    fixture.cluster.expect_log(VICTIM, "during startup");
+    std::io::Write::write_all(&mut fifo, b"{}").unwrap();
+    drop(fifo);
+    let (code, last_line) = fixture.cluster.wait_for_exit(VICTIM).await;
+    assert_eq!(code, Some(0), "{last_line}");
     fixture.start_all().await;
 }

@@ -113,3 +113,8 @@ pub fn is_same(first: &Path, second: &Path) -> bool {
         .unwrap()
         .success()
 }
+
+/// Creates a FIFO, which blocks its reader as a stalled disk would.
+pub fn make_fifo(path: &Path) {
+    assert!(Command::new("mkfifo").arg(path).status().unwrap().success());
+}
