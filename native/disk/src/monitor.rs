@@ -8,6 +8,7 @@
 //! | A WAL file          | The WAL is rewritten, once snapshots cover what is not in memory.   |
 //! | The data directory  | Nothing is created, because its volume may have been unmounted.     |
 //!
+//! A copy of the data directory is accepted in its place only if it has every acknowledged write.
 //! If files cannot be rewritten, no write is acknowledged until they can.
 
 use crate::identity::{
@@ -16,7 +17,9 @@ use crate::identity::{
 use crate::limits::{REWRITE_WARNING, SNAPSHOT_RETRY};
 use crate::snapshots::directory::{SnapshotDir, active_name, parse};
 use crate::wal::inspect::ReadOnly;
-use crate::wal::{DirFiles, Files, Stamp, Wal, WalError, is_out_of_descriptors, is_same_file};
+use crate::wal::{
+    DirFiles, Files, Stamp, Tail, Wal, WalError, is_out_of_descriptors, is_same_file,
+};
 use raftwerk_core::{ClusterId, Index, LogId};
 use raftwerk_wire::ids::GroupId;
 use std::collections::BTreeMap;
@@ -48,7 +51,7 @@ pub struct FileStatus {
 /// Watches the files of a running node.
 pub struct FileMonitor {
     path: PathBuf,
-    /// The data directory and its lock file as they were at startup.
+    /// The data directory in use, and the lock file as it was at startup.
     dir: File,
     lock: File,
     /// The lock on a file that has replaced `lock`.
@@ -58,6 +61,8 @@ pub struct FileMonitor {
     /// Only a rewrite clears this, because a file that is put back lacks the later writes.
     missing_wal_file: Option<String>,
     last_missing: Option<(String, Instant)>,
+    /// The end of the WAL when writes were last acknowledged.
+    acknowledged: Tail,
     is_stopping: bool,
     status: FileStatus,
     publish: Box<dyn Fn(FileStatus) + Send>,
@@ -94,6 +99,7 @@ impl FileMonitor {
             groups: BTreeMap::new(),
             missing_wal_file: None,
             last_missing: None,
+            acknowledged: Tail::default(),
             is_stopping: false,
             status: FileStatus::default(),
             publish: Box::new(publish),
@@ -147,6 +153,12 @@ impl FileMonitor {
     pub(crate) fn check<F: Files>(&mut self, wal: &mut Wal<F>, reserve: u64) -> Vec<GroupId> {
         let mut status = FileStatus::default();
         let mut requests = Vec::new();
+        if !self.blocks_writes() {
+            self.acknowledged = wal.tail();
+        }
+        if !is_same_file(&self.dir, &self.path) {
+            self.adopt_copy(wal);
+        }
         status.lost = self.check_directory().err();
         if status.lost.is_none() {
             self.missing_wal_file = self.missing_wal_file.take().or_else(|| wal.missing_file());
@@ -163,6 +175,26 @@ impl FileMonitor {
         wal.set_detached(self.blocks_writes());
         (self.publish)(status);
         requests
+    }
+
+    /// Switches to a copy that has replaced the data directory, unless it lacks acknowledged writes.
+    /// An older copy may be a backup, or lie beneath an unmounted volume, so it is left alone.
+    fn adopt_copy<F: Files>(&mut self, wal: &Wal<F>) -> Option<()> {
+        let dir = File::open(&self.path).ok()?;
+        read_json::<Identity>(&self.path.join(IDENTITY))
+            .ok()?
+            .filter(|found| *found == self.identity)?;
+        let segment = wal.segment_with(&self.acknowledged)?;
+        self.restore_lock().ok().filter(|()| self.holds_lock())?;
+        // The copy may be neither complete nor durable, so its data is rewritten from memory.
+        write_json(&self.path, IDENTITY, &self.identity).ok()?;
+        File::open(self.path.join("..")).ok()?.sync_all().ok()?;
+        for files in self.groups.values_mut() {
+            files.snapshot = files.snapshot.map(|(last, _)| (last, None));
+        }
+        self.missing_wal_file = Some(segment);
+        self.dir = dir;
+        Some(())
     }
 
     /// Checks that the path still leads to this node's directory, and restores its identity.

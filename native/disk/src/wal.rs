@@ -116,6 +116,7 @@ pub use salvage::Coverage;
 pub use segment::{segment_name, segment_number};
 pub(crate) use state::end_after;
 pub use state::{Groups, MAIN, State};
+pub(crate) use verify::Tail;
 pub use watermark::WATERMARK;
 
 use crate::limits::{
@@ -130,7 +131,6 @@ use raftwerk_wire::newer::NewerVersionError;
 use raftwerk_wire::record::{Change, FileIdentity};
 use std::fmt;
 use std::io;
-use verify::Tail;
 
 /// Size parameters of segment files.
 #[derive(Clone, Copy, Debug)]

@@ -10,7 +10,7 @@ const TAIL_BYTES: usize = 64;
 /// The last bytes of a batch in the active segment. An older copy of the segment has the same
 /// preallocated length, but lacks these bytes.
 #[derive(Clone, Default)]
-pub(super) struct Tail {
+pub(crate) struct Tail {
     offset: u64,
     bytes: Vec<u8>,
 }
@@ -23,6 +23,12 @@ impl Tail {
             offset: offset + skipped as u64,
             bytes: bytes[skipped..].to_vec(),
         }
+    }
+
+    fn is_in(&self, file: &mut impl LogFile) -> io::Result<bool> {
+        let mut found = vec![0; self.bytes.len()];
+        file.read_at(self.offset, &mut found)?;
+        Ok(found == self.bytes)
     }
 }
 
@@ -63,14 +69,21 @@ impl<F: Files> Wal<F> {
             return Ok(file.length()? >= length);
         }
         // A write into an older copy leaves a gap, which only the earlier tail reveals.
-        for tail in [&self.verified_tail, &self.tail] {
-            let mut found = vec![0; tail.bytes.len()];
-            file.read_at(tail.offset, &mut found)?;
-            if found != tail.bytes {
-                return Ok(false);
-            }
+        Ok(self.verified_tail.is_in(&mut file)? && self.tail.is_in(&mut file)?)
+    }
+
+    /// The end of the latest batch.
+    pub(crate) fn tail(&self) -> Tail {
+        self.tail.clone()
+    }
+
+    /// The active segment's name, if the file with that name reaches `tail`.
+    pub(crate) fn segment_with(&self, tail: &Tail) -> Option<String> {
+        if tail.bytes.is_empty() || self.incomplete_segment.is_some() {
+            return None;
         }
-        Ok(true)
+        let mut file = self.files.open(&self.name).ok()?;
+        tail.is_in(&mut file).ok()?.then(|| self.name.clone())
     }
 
     /// While detached, the WAL only appends to its open segment. It creates and deletes no segment,

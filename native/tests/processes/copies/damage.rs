@@ -447,3 +447,17 @@ async fn signal_during_startup_rewrites_loaded_files() {
     assert_eq!(code, Some(0), "{last_line}");
     fixture.start_all().await;
 }
+
+#[tokio::test]
+async fn writes_resume_in_a_complete_copy_of_the_directory() {
+    let mut fixture = Fixture::new(1).await;
+    fixture.start_all().await;
+    let data = fixture.cluster.data(VICTIM);
+    let aside = fixture.cluster.scratch_file();
+    std::fs::rename(&data, &aside).unwrap();
+    fixture.problem(VICTIM, "data_directory_missing").await;
+    fixture.while_paused(VICTIM, || copy(&aside, &data));
+    fixture.write(1).await;
+    fixture.cluster.kill(VICTIM);
+    fixture.start_all().await;
+}

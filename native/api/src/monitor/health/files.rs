@@ -6,9 +6,10 @@ use raftwerk_wire::client::Status;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::health::Severity::{Critical, Degraded, Warning};
 
-const SAVE: &str = "Do not stop it yet. Put the files back or repair the disk, or else save its data \
-                    with `raftwerk backup FILE`. If that fails, run it against this node with \
-                    `--read stale`, and with `--range NAME` for main and each range if there are ranges.";
+const SAVE: &str = "Do not stop it yet. Put the files back (a copy must have the latest writes) or \
+                    repair the disk, or else save its data with `raftwerk backup FILE`. If that \
+                    fails, run it against this node with `--read stale`, and with `--range NAME` \
+                    for main and each range if there are ranges.";
 
 /// The problem of a node that acknowledges no writes, because it cannot rewrite missing files.
 pub fn lost_files(node: &LocalNode) -> Option<HealthProblem> {
