@@ -11,6 +11,7 @@ pub use ranges::{Replica, SharedWal};
 use crate::evidence::{Evidence, group_name};
 use crate::identity::{Addresses, DirLock, Identity, check_layout, read_json};
 use crate::older_versions::{self, suspect_file::SUSPECT_FILE};
+use crate::ownership::{AccessDenied, check_readable};
 use crate::recover::{DIVERGED, GroupState};
 use crate::snapshots::boot;
 use crate::snapshots::directory::SnapshotDir;
@@ -45,6 +46,9 @@ pub enum InspectError {
     /// The directory cannot be listed.
     #[error("{} cannot be read: {}", .0.display(), .1)]
     Unreadable(PathBuf, io::Error),
+    /// This user may not read one of its files.
+    #[error(transparent)]
+    Denied(#[from] AccessDenied),
     /// The directory has no node data.
     #[error(
     "{} is not the data directory of a node: it has neither identity.json nor log",
@@ -168,6 +172,7 @@ pub fn inspect(
         return Err(InspectError::NotADirectory(path.into()));
     }
     std::fs::read_dir(path).map_err(|err| InspectError::Unreadable(path.into(), err))?;
+    check_readable(path)?;
     if !path.join("identity.json").exists() && !path.join("log").is_dir() {
         return Err(InspectError::NotADataDirectory(path.into()));
     }

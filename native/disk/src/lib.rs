@@ -10,6 +10,7 @@
 //! | `snapshots`      | Snapshot files, and the thread that writes them               |
 //! | `boot`           | Loads a group's initial state from its log and snapshots      |
 //! | `evidence`       | Detects lost data in a stopped node's directory               |
+//! | `ownership`      | Tells inaccessible files from damaged ones                    |
 //! | `monitor`        | Notices and rewrites a running node's missing files           |
 //! | `inspect`        | Read-only inspection of a directory                           |
 //! | `recover`        | Creates a new cluster from the last surviving directory       |
@@ -27,6 +28,7 @@ pub mod inspect;
 pub mod limits;
 pub mod monitor;
 pub mod older_versions;
+pub mod ownership;
 mod progress;
 #[cfg(not(feature = "mutants"))]
 pub mod recover;

@@ -42,6 +42,8 @@ pub struct FileStatus {
     pub rewriting: Option<String>,
     /// What is missing and cannot be rewritten. No write is acknowledged meanwhile.
     pub lost: Option<String>,
+    /// Whether `lost` is a permission error, which does not show that anything is missing.
+    pub is_access_denied: bool,
     /// A file that went missing within the last [`REWRITE_WARNING`].
     pub recently_missing: Option<String>,
     /// Why a group's latest snapshot failed.
@@ -159,7 +161,14 @@ impl FileMonitor {
         if !is_same_file(&self.dir, &self.path) {
             self.adopt_copy(wal);
         }
-        status.lost = self.check_directory().err();
+        let lock = self.path.join(LOCK).metadata();
+        status.is_access_denied =
+            lock.is_err_and(|err| err.kind() == io::ErrorKind::PermissionDenied);
+        status.lost = if status.is_access_denied {
+            Some("it has no permission to access its data directory".to_string())
+        } else {
+            self.check_directory().err()
+        };
         if status.lost.is_none() {
             self.missing_wal_file = self.missing_wal_file.take().or_else(|| wal.missing_file());
             requests = self.check_snapshots(wal, &mut status);

@@ -27,6 +27,7 @@ use crate::evidence::{Evidence, LOG_DELETED};
 use crate::identity::{Addresses, DataDir, FORMAT, Identity, generate_id};
 use crate::identity::{DataError, RandomError};
 use crate::older_versions;
+use crate::ownership::{AccessDenied, check_readable};
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, owner_of};
 use crate::wal::{DirFiles, MAIN, Sizes, State, Wal, WalError, saved};
 use raftwerk_core::{ClusterId, Index, LogId, Members, Term};
@@ -57,6 +58,9 @@ pub enum RecoverError {
     /// The directory cannot be locked, or its identity cannot be read.
     #[error(transparent)]
     Directory(#[from] DataError),
+    /// This user may not read one of its files.
+    #[error(transparent)]
+    Denied(#[from] AccessDenied),
     /// The cluster ID in the identity is corrupt.
     #[error("identity.json contains no valid cluster ID")]
     InvalidClusterId,
@@ -154,6 +158,7 @@ impl Survivor {
     /// # Errors
     /// It contains nothing from which a cluster could be made.
     pub fn read(path: &Path) -> Result<Survivor, RecoverError> {
+        check_readable(path)?;
         let owner = owner_of(&ReadOnly(path.join("log")));
         if !path.join("identity.json").exists() && owner.is_none() {
             return Err(RecoverError::NotADataDirectory(path.into()));

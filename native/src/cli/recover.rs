@@ -15,6 +15,7 @@ use serde_json::json;
 use std::fmt::Write as _;
 use std::io::{IsTerminal, stdin};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -140,6 +141,7 @@ fn success_output(
     cluster: ClusterId,
     contents: Option<(usize, u64)>,
 ) -> Output {
+    warn_about_owner(dir);
     let start = start_command(dir);
     let (keys, revision) = contents.unzip();
     let text = format!(
@@ -158,9 +160,27 @@ fn success_output(
     }
 }
 
+/// Warns if the new files belong to another user than the directory does, as under `sudo`.
+fn warn_about_owner(dir: &Path) {
+    let user = rustix::process::geteuid().as_raw();
+    if let Ok(owner) = dir.metadata().map(|metadata| metadata.uid())
+        && owner != user
+    {
+        warn(&format!(
+            "the new files belong to user {user}. If the node runs as user {owner}, who owns the \
+             directory, first run: chown -R {owner} {}",
+            quoted(dir)
+        ));
+    }
+}
+
+fn quoted(dir: &Path) -> String {
+    shell_quote(dir.as_os_str().as_bytes()).unwrap_or_else(|| "DIR".to_string())
+}
+
 /// The command that starts the node, quoted for a shell. Its directory knows the other flags.
 fn start_command(dir: &Path) -> String {
-    let dir = shell_quote(dir.as_os_str().as_bytes()).unwrap_or_else(|| "DIR".to_string());
+    let dir = quoted(dir);
     format!("raftwerk node --data {dir} --listen {DEFAULT_LISTEN}")
 }
 

@@ -3,6 +3,7 @@
 mod backup;
 mod damage;
 mod full_restore;
+mod harmless;
 mod recover;
 
 use crate::common::{Cluster, TIMEOUT};

@@ -21,6 +21,7 @@ use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_core::{Outcome, Refusal};
 use raftwerk_disk::limits::REWRITE_TIMEOUT;
 use raftwerk_disk::monitor::FileStatus;
+use raftwerk_disk::ownership;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_node::forward::{Executor, RequestError, RetryWindow};
 use raftwerk_node::node::{AttemptError, Call, MAIN};
@@ -200,6 +201,9 @@ impl RunningNode {
 fn ensure_complete(files: FileStatus) -> Result<(), NodeError> {
     let loss = match (files.lost, files.rewriting) {
         (None, None) => return Ok(()),
+        (Some(reason), _) if files.is_access_denied => {
+            return Err(unchecked(&format!("{reason}. {}", ownership::advice())));
+        }
         (Some(lost), _) => lost,
         (None, Some(name)) => format!("its file {name} is missing or damaged"),
     };

@@ -2,6 +2,7 @@
 
 use super::DISK_STALLED;
 use crate::service::local_node::LocalNode;
+use raftwerk_disk::ownership;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::health::Severity::{Critical, Degraded, Warning};
@@ -15,9 +16,14 @@ const SAVE: &str = "Do not stop it yet. Put the files back (a copy must have the
 pub fn lost_files(node: &LocalNode) -> Option<HealthProblem> {
     let lost = node.handle.inbox.progress().lost_files()?;
     let message = format!("{lost}, so it acknowledges no writes");
+    let remedy = if node.handle.inbox.progress().files().is_access_denied {
+        &format!("{}.", ownership::advice())
+    } else {
+        SAVE
+    };
     Some(
         Critical
-            .problem("data_directory_missing", &message, SAVE)
+            .problem("data_directory_missing", &message, remedy)
             .on(node.id),
     )
 }
@@ -27,7 +33,9 @@ pub(super) fn report(node: &LocalNode, status: &mut Status, problems: &mut Vec<H
     let files = node.handle.inbox.progress().files();
     if let Some(mut problem) = lost_files(node) {
         let mut others = status.members.iter().filter(|member| member.id != node.id);
-        problem.remedy += if others.any(|member| member.kind == "voter") {
+        problem.remedy += if files.is_access_denied {
+            " Writes resume without a restart."
+        } else if others.any(|member| member.kind == "voter") {
             " Then replace this node if a majority of the voters is healthy, or else restore the \
              backup to a new cluster. If a range has no quorum without this node, as with a single \
              replica, run `raftwerk range recover NAME --from FILE` once the node has stopped."

@@ -1,0 +1,56 @@
+//! States of a data directory that must not be reported as data loss.
+
+use crate::common::Cluster;
+use crate::launcher::PROGRAM;
+use raftwerk_launcher::Process;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+const NODE: &str = "node --data n1 --listen @1 --bootstrap --disk-reserve 0";
+const PUT: &str = "put city Basel --endpoint @1";
+const SUCCESS: &str = "status: 0";
+
+/// A command to which file modes apply, even if the tests run as root.
+fn unprivileged(cluster: &Cluster, line: &str) -> Command {
+    if !rustix::process::geteuid().is_root() {
+        return cluster.command_line(PROGRAM, line);
+    }
+    let mut command = cluster.command_line("setpriv", "--bounding-set=-all --inh-caps=-all");
+    command.arg(PROGRAM).args(cluster.expand(line).split(' '));
+    command
+}
+
+#[test]
+fn permission_errors_advise_chown() {
+    let cluster = Cluster::reserve_addresses(1);
+    let chmod = |name: &str, mode| {
+        let path = cluster.directory().join("n1").join(name);
+        fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
+    };
+    let node = Process::start(unprivileged(&cluster, NODE), &cluster.scratch_file()).unwrap();
+    cluster.expect_cli(PUT, SUCCESS);
+    chmod("", 0);
+    cluster.expect_cli("status --endpoint @1", "chown -R");
+    chmod("", 0o700);
+    cluster.expect_cli(PUT, SUCCESS);
+    drop(node);
+    for name in [
+        "identity.json",
+        "joining.json",
+        "log",
+        "log/synced",
+        "snapshots",
+    ] {
+        chmod(name, 0);
+        for line in [NODE, "inspect n1", "recover n1 --yes"] {
+            let output = unprivileged(&cluster, line).output().unwrap();
+            let error = String::from_utf8_lossy(&output.stderr);
+            assert!(
+                error.contains("chown -R") && !error.contains("aside"),
+                "{name}, {line}: {error}"
+            );
+        }
+        chmod(name, 0o700);
+    }
+}
