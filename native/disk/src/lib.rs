@@ -11,6 +11,7 @@
 //! | `boot`           | Loads a group's initial state from its log and snapshots      |
 //! | `evidence`       | Detects lost data in a stopped node's directory               |
 //! | `ownership`      | Tells inaccessible files from damaged ones                    |
+//! | `volume`         | Subdirectories that are mount points                          |
 //! | `monitor`        | Notices and rewrites a running node's missing files           |
 //! | `inspect`        | Read-only inspection of a directory                           |
 //! | `recover`        | Creates a new cluster from the last surviving directory       |
@@ -33,6 +34,7 @@ mod progress;
 #[cfg(not(feature = "mutants"))]
 pub mod recover;
 pub mod snapshots;
+pub mod volume;
 #[cfg(not(feature = "mutants"))]
 pub mod wal;
 

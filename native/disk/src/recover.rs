@@ -24,10 +24,11 @@ pub(crate) mod tests;
 
 use crate::backup::RevisionClock;
 use crate::evidence::{Evidence, LOG_DELETED};
-use crate::identity::{Addresses, DataDir, FORMAT, Identity, generate_id};
+use crate::identity::{Addresses, DataDir, FORMAT, Identity, RANGES, generate_id};
 use crate::identity::{DataError, RandomError};
 use crate::older_versions;
 use crate::ownership::{AccessDenied, check_readable};
+use crate::volume::is_mount_point;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, owner_of};
 use crate::wal::{DirFiles, MAIN, Sizes, State, Wal, WalError, saved};
 use raftwerk_core::{ClusterId, Index, LogId, Members, Term};
@@ -103,6 +104,13 @@ pub enum RecoverError {
         .0.display()
     )]
     NewerMap(PathBuf),
+    /// This subdirectory cannot be replaced by renaming.
+    #[error(
+        "{} is a mounted volume, which cannot be replaced atomically. Nothing was changed. Copy \
+         the data directory with `cp -a`, and recover the copy",
+        .0.display()
+    )]
+    MountPoint(PathBuf),
     /// The store rejected the updated settings.
     #[error("the new range map exceeds the settings size limit")]
     SettingsTooLarge,
@@ -376,6 +384,10 @@ impl Survivor {
     /// Makes this node the only member of a new cluster, and moves the old files to
     /// `before-recovery`. Returns the new revision of `main`.
     pub fn create_cluster(mut self, cluster: ClusterId) -> Result<u64, RecoverError> {
+        let dirs = ["log", "snapshots", RANGES].map(|name| self.path.join(name));
+        if let Some(volume) = dirs.into_iter().find(|dir| is_mount_point(dir)) {
+            return Err(RecoverError::MountPoint(volume));
+        }
         let node = self.identity.node;
         let mut settings = Settings::of(&self.main.store);
         let has_ranges = settings.ranges.groups().next().is_some();

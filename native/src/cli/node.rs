@@ -10,6 +10,7 @@ use listen::Listen;
 use previous_run::PreviousRun;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{JOINING_FILE, private};
+use raftwerk_disk::volume::has_log;
 use raftwerk_server::logging::{self, LogOptions};
 use raftwerk_server::options::names::NameOptions;
 use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions};
@@ -133,7 +134,7 @@ impl NodeCommand {
         // as a new node. The exception is an interrupted join, which leaves `JOINING_FILE` behind and
         // can be repeated.
         let has_orphaned_log =
-            previous.is_none() && data.join("log").exists() && !data.join(JOINING_FILE).exists();
+            previous.is_none() && has_log(data) && !data.join(JOINING_FILE).exists();
         // Flags override the stored identity.
         let (id, cluster) = match &previous {
             Some(previous) => (

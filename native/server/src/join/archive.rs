@@ -6,6 +6,7 @@
 use super::record;
 use raftwerk_channels::error::NodeError;
 use raftwerk_disk::identity::{DataDir, check_layout, read_json};
+use raftwerk_disk::volume::move_entry;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -81,7 +82,7 @@ fn move_all(data: &Path, files_to_keep: &[&PathBuf]) -> io::Result<()> {
             .canonicalize()
             .is_ok_and(|real| files_to_keep.iter().any(|file| file.starts_with(&real)));
         if !must_stay && !PRESERVED.iter().any(|preserved| name == *preserved) {
-            fs::rename(path, data.join(STAGING_DIR).join(name))?;
+            move_entry(&path, &data.join(STAGING_DIR).join(name))?;
         }
     }
     sync(&data.join(STAGING_DIR))

@@ -8,6 +8,7 @@ use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{Addresses, DataDir, Identity, read_json};
 use raftwerk_disk::ownership::check_writable;
 use raftwerk_disk::recover::switch;
+use raftwerk_disk::volume::has_log;
 use raftwerk_server::options::ClusterInfo;
 use raftwerk_wire::ids::NodeId;
 use std::net::SocketAddr;
@@ -92,7 +93,7 @@ pub fn url_of(listen: SocketAddr) -> Result<String> {
 /// The error for a missing flag that only an existing data directory could supply.
 pub fn missing(data: &Path) -> String {
     let absolute_path = std::path::absolute(data).unwrap_or_else(|_| data.to_path_buf());
-    if data.join("log").is_dir() {
+    if has_log(data) {
         return format!(
             "{} has a log, but identity.json is missing. If the node's first start was \
              interrupted, start it with its original flags. {}",

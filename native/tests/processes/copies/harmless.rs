@@ -54,3 +54,12 @@ fn permission_errors_advise_chown() {
         chmod(name, 0o700);
     }
 }
+
+#[test]
+fn new_node_accepts_an_empty_volume_for_its_wal() {
+    let cluster = Cluster::reserve_addresses(1);
+    fs::create_dir_all(cluster.directory().join("n1/log/lost+found")).unwrap();
+    cluster.expect_cli("node --data n1 --listen @1", "contains no node data");
+    let _node = cluster.launch(1, NODE);
+    cluster.expect_cli(PUT, SUCCESS);
+}
