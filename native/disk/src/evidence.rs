@@ -177,11 +177,22 @@ impl Evidence {
     pub(crate) fn advice(&self, main: &State) -> String {
         let path = self.path.display();
         if self.others.me == ReplicaId(0) {
-            return "Put back any files that were moved. Otherwise move this directory aside. Then \
-                    replace the node if its cluster still has a quorum, or else restore a backup"
+            return "Put back any files that were moved. Otherwise move this directory aside. If \
+                    its cluster still has a quorum, replace the node, with --join and without \
+                    --bootstrap; or else restore a backup"
                 .to_string();
         }
         if self.is_sole_voter(MAIN, main) {
+            let snapshot = self.snapshot(MAIN);
+            let members = self.others.newest_members(&main.entries, snapshot.as_ref());
+            if let Some(learner) = members.and_then(|members| members.learners.first()) {
+                return format!(
+                    "Keep every data directory: this is the only voter, but a learner such as node \
+                     {} may have a complete copy. Put back any files that were moved. Otherwise \
+                     stop the learners, and choose a directory as `raftwerk recover --help` describes",
+                    learner.0
+                );
+            }
             return format!(
                 "Keep this directory: no other voter has a copy. Put back any files that were \
                  moved, or run `raftwerk recover {path}` to see what is lost, and whether the rest \
@@ -191,7 +202,8 @@ impl Evidence {
         format!(
             "Put back any files that were moved. Otherwise, if `raftwerk status` shows that the \
              other nodes have a leader for all keys, move {path} aside and replace this node with \
-             one that has a new ID. If they cannot elect one, keep every data directory and see \
+             one that has a new ID. Start that with --join and without --bootstrap, which would \
+             create a second cluster. If they have no leader, keep every data directory and see \
              `raftwerk recover --help`, or `raftwerk range recover --help` if only a range has no \
              leader"
         )
@@ -213,5 +225,34 @@ pub(crate) fn group_name(group: GroupId) -> String {
     match group {
         MAIN => "main".to_string(),
         _ => format!("range group {group}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::write_json;
+    use crate::recover::tests::survivor;
+    use raftwerk_core::{LogId, Members, Membership};
+
+    #[test]
+    fn advice_depends_on_the_other_members() {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path();
+        assert!(advice(path).contains("without --bootstrap"));
+        survivor(path, 1);
+        assert!(advice(path).contains("without --bootstrap"));
+        for (learners, expected) in [
+            (vec![], "no other voter has a copy"),
+            (vec![ReplicaId(7)], "learner such as node 7"),
+        ] {
+            let members = Members {
+                learners,
+                ..Members::of_voters([ReplicaId(2)])
+            };
+            let id = LogId::new(3, 2);
+            write_json(path, "members.json", &Membership { id, members }).unwrap();
+            assert!(advice(path).contains(expected), "{}", advice(path));
+        }
     }
 }

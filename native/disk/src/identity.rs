@@ -329,12 +329,19 @@ pub fn group_cluster_id(cluster: ClusterId, group: GroupId) -> ClusterId {
 /// What the user can do about a corrupt file.
 #[must_use]
 pub fn advice(dir: &Path, name: &str) -> String {
-    match name {
-        "addresses.json" | "levels.json" | "members.json" | "peers.json" | "used.json" => {
-            "Move this file aside; the node will rebuild it".to_string()
-        }
-        _ => crate::evidence::advice(dir),
+    if is_rebuilt(name) {
+        "Move this file aside; the node will rebuild it".to_string()
+    } else {
+        crate::evidence::advice(dir)
     }
+}
+
+/// Whether a node rebuilds this file if it is missing.
+pub(crate) fn is_rebuilt(name: &str) -> bool {
+    matches!(
+        name,
+        "addresses.json" | "levels.json" | "members.json" | "peers.json" | "used.json"
+    )
 }
 
 /// Checks that this version supports the directory's layout, ignoring the rest of `identity.json`.

@@ -9,7 +9,9 @@ mod ranges;
 pub use ranges::{Replica, SharedWal};
 
 use crate::evidence::{Evidence, group_name};
-use crate::identity::{Addresses, DirLock, Identity, check_layout, read_json};
+use crate::identity::{
+    Addresses, DirLock, Identity, JOINING_FILE, check_layout, is_rebuilt, read_json,
+};
 use crate::older_versions::{self, suspect_file::SUSPECT_FILE};
 use crate::ownership::{AccessDenied, check_readable};
 use crate::recover::{DIVERGED, GroupState};
@@ -18,6 +20,7 @@ use crate::snapshots::directory::SnapshotDir;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly};
 use crate::wal::{Files, MAIN, State, TornTail, WalError};
 use raftwerk_core::{ClusterId, EntryBody, Index, Membership, SnapshotMeta};
+use raftwerk_node::admission::joining::JoinState;
 use raftwerk_wire::entries;
 use raftwerk_wire::explain::suspicion;
 use raftwerk_wire::ids::ReplicaId;
@@ -194,8 +197,16 @@ pub fn inspect(
     let after_snapshot = after_snapshot.filter(|entry| entry.id.index > covered);
     report.newer = entries::first_from_newer_version(after_snapshot).map(|newer| newer.to_string());
     report.members = newest_membership(log.main(), snapshot.as_ref(), recorded.as_ref());
-    if !report.damage.is_empty() || log.groups.values().any(|log| log.suspicion.is_some()) {
+    let is_expendable = |damage: &CorruptionReport| {
+        is_rebuilt(&damage.place) || (damage.place == JOINING_FILE && report.identity.is_some())
+    };
+    if !report.damage.iter().all(is_expendable)
+        || log.groups.values().any(|log| log.suspicion.is_some())
+    {
         report.advice = Some(evidence.advice(log.main()));
+    } else if !report.damage.is_empty() {
+        let advice = "Move the damaged files aside; the node keeps its ID and data without them";
+        report.advice = Some(advice.to_string());
     }
     if let Some(requested) = requested {
         report.show_entries(&log, &requested);
@@ -264,6 +275,7 @@ impl Inspection {
         // data. Their files are read only to detect corruption.
         let _disk_ids: Option<BTreeMap<u64, String>> = self.read_or_report(path, "peers.json");
         let _data_loss_reports: Option<Vec<u64>> = self.read_or_report(path, "forgot.json");
+        let _join_state: Option<JoinState> = self.read_or_report(path, JOINING_FILE);
     }
 
     /// Checks that the identity and the WAL belong together, as a starting node does.

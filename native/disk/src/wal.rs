@@ -246,8 +246,8 @@ impl fmt::Display for WalError {
             WalError::Unconvertible(reason) => write!(
                 f,
                 "cannot convert the range log of an older version: {reason}. If other nodes have the \
-                 data, move this directory aside and replace the node. Otherwise keep \
-                 this directory and restore a backup to a new cluster"
+                 data, move this directory aside and replace the node, without --bootstrap. \
+                 Otherwise keep this directory and restore a backup to a new cluster"
             ),
             WalError::Closed => f.write_str("the log was closed after an earlier error"),
         }

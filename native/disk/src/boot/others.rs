@@ -38,16 +38,27 @@ impl OtherNodes {
 
     /// Whether this node is the only voter in the newest known membership.
     pub fn is_sole_voter(&self, entries: &[Entry], snapshot: Option<&SnapshotMeta>) -> bool {
+        match self.newest_members(entries, snapshot) {
+            Some(members) => is_only_voter(self.me, members),
+            None => !self.has_peer_addresses,
+        }
+    }
+
+    /// The newest known membership.
+    pub(crate) fn newest_members<'a>(
+        &'a self,
+        entries: &'a [Entry],
+        snapshot: Option<&'a SnapshotMeta>,
+    ) -> Option<&'a Members> {
         let from_log = entries.iter().rev().find_map(membership_in);
         let from_snapshot =
             snapshot.map(|meta| (meta.membership.index(), &meta.membership.members));
         let recorded = self.recorded_membership.as_ref();
         let recorded = recorded.map(|recorded| (recorded.index(), &recorded.members));
         let known = [from_snapshot, from_log, recorded].into_iter().flatten();
-        match known.max_by_key(|(index, _)| *index) {
-            Some((_, members)) => is_only_voter(self.me, members),
-            None => !self.has_peer_addresses,
-        }
+        known
+            .max_by_key(|(index, _)| *index)
+            .map(|(_, members)| members)
     }
 }
 

@@ -95,7 +95,7 @@ fn sync(dir: &Path) -> io::Result<()> {
 fn archive_error(data: &Path, err: &io::Error) -> NodeError {
     NodeError::Data(format!(
         "this node was removed from its cluster and cannot archive the data in {}: {err}. Move \
-         the directory aside and restart the node",
+         the directory aside and restart the node, with --join and without --bootstrap",
         data.display()
     ))
 }

@@ -63,3 +63,19 @@ fn new_node_accepts_an_empty_volume_for_its_wal() {
     let _node = cluster.launch(1, NODE);
     cluster.expect_cli(PUT, SUCCESS);
 }
+
+#[test]
+fn inspect_reports_an_empty_join_record() {
+    let cluster = Cluster::reserve_addresses(1);
+    let node = cluster.launch(1, NODE);
+    cluster.expect_cli(PUT, SUCCESS);
+    drop(node);
+    let record = cluster.directory().join("n1/joining.json");
+    fs::write(&record, "").unwrap();
+    for text in ["joining.json", "keeps its ID and data", "status: 1"] {
+        cluster.expect_cli("inspect --check n1", text);
+    }
+    fs::remove_file(record).unwrap();
+    let _node = cluster.launch(1, NODE);
+    cluster.expect_cli("get city --endpoint @1", "Basel");
+}

@@ -36,9 +36,10 @@ pub(super) fn report(node: &LocalNode, status: &mut Status, problems: &mut Vec<H
         problem.remedy += if files.is_access_denied {
             " Writes resume without a restart."
         } else if others.any(|member| member.kind == "voter") {
-            " Then replace this node if a majority of the voters is healthy, or else restore the \
-             backup to a new cluster. If a range has no quorum without this node, as with a single \
-             replica, run `raftwerk range recover NAME --from FILE` once the node has stopped."
+            " Then replace this node, with --join and without --bootstrap, if a majority of the \
+             voters is healthy, or else restore the backup to a new cluster. If a range has no \
+             quorum without this node, as with a single replica, run `raftwerk range recover NAME \
+             --from FILE` once the node has stopped."
         } else {
             " No other voter has a copy, so then move any remaining files aside, and restore the \
              backup to a new cluster."
