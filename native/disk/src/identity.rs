@@ -16,6 +16,7 @@
 //! | `used.json`      | All node IDs ever used, so that none is reused                   |
 //! | `members.json`   | The newest committed membership, in case log and snapshot are lost |
 //! | `joining.json`   | How a node without `--id` obtained its ID                        |
+//! | `port.json`      | The port of the last run, for the command that `recover` prints  |
 //! | `applied`        | Each group's last applied entry (see `applied`)                  |
 //! | `log/`           | The WAL of all groups (see `wal`)                                |
 //! | `snapshots/`     | The snapshots of `main` (see `snapshots`)                        |
@@ -64,6 +65,9 @@ pub const DATA_LOSS_FILE: &str = "forgot.json";
 
 /// The file that records how a node without `--id` obtained its ID.
 pub const JOINING_FILE: &str = "joining.json";
+
+/// The file that records the port on which the node last listened.
+pub const PORT_FILE: &str = "port.json";
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -19,7 +19,7 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_core::Condition;
 use raftwerk_disk::boot::OtherNodes;
 use raftwerk_disk::evidence::{Evidence, LOG_DELETED};
-use raftwerk_disk::identity::{self, DataDir, Identity, snapshot_dir_name};
+use raftwerk_disk::identity::{self, DataDir, Identity, PORT_FILE, read_json, snapshot_dir_name};
 use raftwerk_disk::older_versions;
 use raftwerk_disk::recover::switch;
 use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, TornTail, Wal, WalError, free_reserve};
@@ -128,6 +128,7 @@ impl Disk {
         if start.is_new && dir.data_loss_reports()?.is_empty() {
             configure_bootstrap(options, &identity, &mut start)?;
         }
+        record_port(&dir, options.listen.port());
         Ok(Disk {
             removed: dir.removed()?,
             start,
@@ -212,6 +213,15 @@ fn configure_bootstrap(
         );
     }
     Ok(())
+}
+
+/// The port is only a hint for `raftwerk recover`, so a full disk must not prevent startup.
+fn record_port(dir: &DataDir, port: u16) {
+    if read_json(&dir.path().join(PORT_FILE)).ok() != Some(Some(port))
+        && let Err(err) = dir.write(PORT_FILE, &port)
+    {
+        warn!("{err}");
+    }
 }
 
 fn data_error(path: &Path, error: &dyn Display) -> NodeError {

@@ -6,7 +6,7 @@ use super::output::{Failure, Output, print_stderr, warn};
 use anyhow::{Result, anyhow};
 use clap::Args;
 use raftwerk_core::ClusterId;
-use raftwerk_disk::identity::generate_id;
+use raftwerk_disk::identity::{PORT_FILE, generate_id, read_json};
 use raftwerk_disk::recover::{RecoverError, Survivor, switch};
 use raftwerk_server::options::DEFAULT_LISTEN;
 use raftwerk_wire::ids::NodeId;
@@ -111,9 +111,11 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
     let stores = survivor.replicas.values().chain([&survivor.main]);
     let keys = stores.map(|state| state.store.keys()).sum();
     let node = survivor.identity.node;
+    let port = last_port(&flags.dir);
     let revision = survivor.create_cluster(cluster).map_err(not_recovered)?;
     Ok(success_output(
         &flags.dir,
+        port,
         node,
         cluster,
         Some((keys, revision)),
@@ -127,28 +129,45 @@ fn resume_interrupted(dir: &Path) -> Result<Option<Output>> {
         return Ok(None);
     }
     let locked = raftwerk_disk::identity::DataDir::lock(dir)?;
+    let port = last_port(dir);
     switch::finish(dir).map_err(|error| failed(&error))?;
     let identity = locked.identity()?;
     let identity = identity.ok_or_else(|| failed(&"identity.json is missing"))?;
     print_stderr("An earlier recovery was interrupted; it is complete now.");
     let cluster = cluster_id(&identity.cluster).map_err(anyhow::Error::new)?;
-    Ok(Some(success_output(dir, identity.node, cluster, None)))
+    Ok(Some(success_output(
+        dir,
+        port,
+        identity.node,
+        cluster,
+        None,
+    )))
+}
+
+/// The port of the node's last run. Versions up to 0.6.0 did not record it.
+fn last_port(dir: &Path) -> Option<u16> {
+    read_json(&dir.join(PORT_FILE)).ok().flatten()
 }
 
 fn success_output(
     dir: &Path,
+    port: Option<u16>,
     node: NodeId,
     cluster: ClusterId,
     contents: Option<(usize, u64)>,
 ) -> Output {
     warn_about_owner(dir);
-    let start = start_command(dir);
+    let start = start_command(dir, port);
+    let port_note = match port {
+        Some(_) => "",
+        None => "That is the default port; change it if the node used another. ",
+    };
     let (keys, revision) = contents.unzip();
     let text = format!(
         "Node {node} is the only member of the new cluster {cluster}. Start it with\n\n    \
-         {start}\n\nFor remote access, replace 127.0.0.1 with the host's address. If the cluster \
-         used TLS, add https:// and keep the certificate flags. Then add nodes with new IDs and \
-         empty directories. The old files are in {} (or its highest-numbered sibling). Delete \
+         {start}\n\n{port_note}For remote access, replace 127.0.0.1 with the host's address. If the \
+         cluster used TLS, add https:// and keep the certificate flags. Then add nodes with new IDs \
+         and empty directories. The old files are in {} (or its highest-numbered sibling). Delete \
          them once the new cluster is healthy.\n",
         dir.join("before-recovery").display()
     );
@@ -179,9 +198,11 @@ fn quoted(dir: &Path) -> String {
 }
 
 /// The command that starts the node, quoted for a shell. Its directory knows the other flags.
-fn start_command(dir: &Path) -> String {
+fn start_command(dir: &Path, port: Option<u16>) -> String {
+    let mut listen = DEFAULT_LISTEN;
+    listen.set_port(port.unwrap_or(listen.port()));
     let dir = quoted(dir);
-    format!("raftwerk node --data {dir} --listen {DEFAULT_LISTEN}")
+    format!("raftwerk node --data {dir} --listen {listen}")
 }
 
 /// Describes the directory's contents and what may be missing.

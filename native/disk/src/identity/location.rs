@@ -5,7 +5,7 @@
 //! add before the first start. A directory with an identity is always accepted, wherever an older
 //! version created it.
 
-use super::{DATA_LOSS_FILE, Identity, JOINING_FILE, RANGES, read_json};
+use super::{DATA_LOSS_FILE, Identity, JOINING_FILE, PORT_FILE, RANGES, read_json};
 use crate::older_versions;
 use crate::recover::switch;
 use std::fs::{self, DirEntry};
@@ -70,7 +70,7 @@ const AFTER_IDENTITY: [&str; 11] = [
 
 /// Name prefixes of files that can exist without `identity.json`. `before-re` matches the old files
 /// in `before-recovery` and `before-removal`. The server checks the log separately.
-const BEFORE_IDENTITY: [&str; 3] = ["before-re", "identity.json", JOINING_FILE];
+const BEFORE_IDENTITY: [&str; 4] = ["before-re", "identity.json", JOINING_FILE, PORT_FILE];
 
 /// Name prefixes of other harmless files: hidden files, READMEs, the binary, and node output from
 /// `play`.

@@ -60,8 +60,8 @@ async fn surviving_directory_becomes_a_new_cluster() {
         .lines()
         .find_map(|line| line.trim().strip_prefix("raftwerk "))
         .unwrap();
-    let address = free_address();
-    let command = command.replace("127.0.0.1:7878", &address);
+    let address = cluster.expand("@3");
+    assert!(command.ends_with(&address), "{command}");
     let log = temp_dir.path().join("log");
     let _first = start(&command.split(' ').collect::<Vec<_>>(), &log);
     let url = format!("http://{address}");
