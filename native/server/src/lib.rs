@@ -147,6 +147,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
 async fn prepare(options: &mut NodeOptions) -> Result<(TcpListener, Client), NodeError> {
     options.check_early()?;
     options.check_data()?;
+    options.wait_for_valid_certificates().await;
     let listener = start::listen(options.listen)?;
     let mut client = Client::default();
     if options.bootstrap {

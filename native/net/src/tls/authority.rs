@@ -62,6 +62,8 @@ pub fn issue(
         let mut node = CertificateParams::new(hosts)?;
         node.distinguished_name
             .push(DnType::CommonName, "Raftwerk node");
+        // A host without a battery clock boots in 1970.
+        node.not_before = rcgen::date_time_ymd(1970, 1, 1);
         node.key_usages = vec![DigitalSignature];
         node.extended_key_usages = vec![ServerAuth, ClientAuth];
         node.use_authority_key_identifier_extension = true;

@@ -1,6 +1,6 @@
 //! Builds rustls configurations from the certificate files.
 
-use super::files::{Files, file_error};
+use super::files::{Files, check_start, file_error};
 use super::self_signed::{BothVerifiers, SelfSignedVerifier, is_trusted_ca};
 use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, TlsError, TlsOptions, authority, provider};
 use std::path::{Path, PathBuf};
@@ -176,6 +176,18 @@ impl Configs {
 }
 
 impl TlsOptions {
+    /// The error for a certificate of this node that is unusable until a later time, if any.
+    #[must_use]
+    pub fn not_yet_valid(&self, nodes_use_tls: bool) -> Option<TlsError> {
+        let mut paths = [&self.tls_cert, &self.peer_cert].into_iter().flatten();
+        let error = paths.find_map(|path| {
+            let chain = Files::default().certificates(path).ok()?;
+            chain.iter().find_map(|cert| check_start(path, cert).err())
+        });
+        // A chain may include an intermediate that is not needed.
+        error.filter(|_| self.check_files(nodes_use_tls).is_err())
+    }
+
     /// Validates the files as a node would, but does not create the built-in CA.
     pub fn check_files(&self, nodes_use_tls: bool) -> Result<(), TlsError> {
         if !self.needs_built_in_ca(nodes_use_tls) {

@@ -2,6 +2,7 @@
 //! unnoticed until the next handshake.
 
 use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use yasna::tags::TAG_UTCTIME;
 use yasna::{ASN1Result, BERReader, Tag};
@@ -43,6 +44,20 @@ impl Validity {
             })
         });
         validity.ok()
+    }
+
+    /// Compares the start with the clock, if the period has not begun.
+    pub fn not_yet_valid(self, now: i64) -> Option<String> {
+        let date = |seconds: i64| {
+            httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_secs(seconds.unsigned_abs()))
+        };
+        (now < self.start).then(|| {
+            format!(
+                "it is not valid until {}, and this host's clock shows {}",
+                date(self.start),
+                date(now)
+            )
+        })
     }
 }
 

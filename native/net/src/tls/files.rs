@@ -1,6 +1,6 @@
 //! Reads certificates, keys and revocation lists, and notices when their files change.
 
-use super::expiry::{Expiry, Validity};
+use super::expiry::{self, Expiry, Validity};
 use super::{TlsError, provider};
 use sha2::{Digest, Sha256};
 use std::fmt::Display;
@@ -144,7 +144,7 @@ fn pem<T: PemObject>(bytes: &[u8]) -> Option<Vec<T>> {
 /// Checks a certificate's validity period. rustls does that before it looks for the issuer, so an
 /// empty root store is enough.
 fn check_dates(path: &Path, certificate: &CertificateDer) -> Result<(), TlsError> {
-    use CertificateError::{ExpiredContext, NotValidYetContext};
+    use CertificateError::ExpiredContext;
     let parsed = ParsedCertificate::try_from(certificate);
     let parsed = parsed.map_err(|err| {
         file_error(
@@ -160,9 +160,12 @@ fn check_dates(path: &Path, certificate: &CertificateDer) -> Result<(), TlsError
         Err(Error::InvalidCertificate(ExpiredContext { .. })) => {
             Err(file_error(path, "it has expired"))
         }
-        Err(Error::InvalidCertificate(NotValidYetContext { .. })) => {
-            Err(file_error(path, "it is not valid yet"))
-        }
-        _ => Ok(()),
+        _ => check_start(path, certificate),
     }
+}
+
+/// Fails if the certificate's validity period has not begun.
+pub fn check_start(path: &Path, certificate: &CertificateDer) -> Result<(), TlsError> {
+    let reason = Validity::of(certificate).and_then(|dates| dates.not_yet_valid(expiry::now()));
+    reason.map_or(Ok(()), |reason| Err(file_error(path, reason)))
 }

@@ -1,12 +1,19 @@
 //! Validates the TLS options, loads certificates, and warns about insecure configurations.
 
 use super::{NodeOptions, ValidOptions};
+use crate::logging;
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::tls::{Sources, Tls, TlsOptions};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
+use tracing::warn;
+
+/// While a certificate is not valid yet, it is checked every second, with a warning once a minute.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const CLOCK_CHECKS_PER_WARNING: u64 = 60;
 
 impl NodeOptions {
     /// Whether peers can connect to `--listen` with TLS.
@@ -73,6 +80,21 @@ impl NodeOptions {
 
     fn uses_tls(&self) -> bool {
         self.tls.tls_migration || self.all_urls().any(|url| url.tls)
+    }
+
+    /// Waits while a certificate is not valid yet, as on a host that has not set its clock.
+    pub(crate) async fn wait_for_valid_certificates(&self) {
+        let mut checks = 0;
+        while let Some(err) = self.tls.not_yet_valid(self.accepts_peer_tls()) {
+            if checks % CLOCK_CHECKS_PER_WARNING == 0 {
+                warn!(
+                    parent: &logging::node(self.id),
+                    "{err}. Waiting until it is valid; correct the clock, or replace the file"
+                );
+            }
+            checks += 1;
+            tokio::time::sleep(CLOCK_CHECK_INTERVAL).await;
+        }
     }
 
     /// Loads the certificates, if the node needs any.

@@ -23,6 +23,24 @@ fn node_waiting_for_first_peers_notifies_systemd() {
     assert_eq!(&message, b"READY=1");
 }
 
+#[test]
+fn node_waits_until_its_certificate_is_valid() {
+    let cluster = Cluster::reserve_addresses(1);
+    let dir = cluster.directory();
+    let authority = Authority::new(dir, "ca");
+    authority.sign("valid");
+    authority.sign_with("own", |params| {
+        params.not_before = rcgen::date_time_ymd(3000, 1, 1)
+    });
+    let tls = "--listen https://@1 --peer-cert own.pem --peer-key own.key --peer-ca ca.pem";
+    let _node = cluster.spawn(1, &format!("node --data n1 --bootstrap {tls}"));
+    cluster.expect_log(1, "01 Jan 3000 00:00:00 GMT, and this host's clock shows");
+    for (from, to) in [("valid.key", "own.key"), ("valid.pem", "own.pem")] {
+        std::fs::rename(dir.join(from), dir.join(to)).unwrap();
+    }
+    cluster.expect_cli("put a 1 --cacert ca.pem --endpoint https://@1", SUCCESS);
+}
+
 /// Both nodes are needed for a quorum, so each write shows that they can reach each other.
 #[test]
 fn cluster_migrates_to_tls_one_node_at_a_time() {
