@@ -275,8 +275,9 @@ impl ClientFlags {
     /// The endpoints, with TLS, credentials and the selected range.
     fn connect(&self) -> Result<Endpoints, Failure> {
         let mut endpoints = self.configured_endpoints()?.with_tls(&self.tls)?;
-        endpoints.request_headers =
-            access::credentials(self.login.as_deref(), self.password_file.as_deref())?;
+        let credentials =
+            access::Credentials::read(self.login.as_deref(), self.password_file.as_deref())?;
+        endpoints.credentials = credentials.map(std::sync::Arc::new);
         Ok(endpoints.in_range(self.range.as_ref().and_then(|name| name.parse().ok())))
     }
 

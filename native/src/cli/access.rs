@@ -9,13 +9,14 @@ use super::output::{Failure, Output, print_stderr, warn};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use hyper::body::Bytes;
-use hyper::http::{HeaderMap, HeaderValue, Method, header};
+use hyper::http::{HeaderValue, Method};
 use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission};
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::fs::File;
 use std::io::{BufRead, IsTerminal, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 pub const HELP: &str = "\
@@ -44,7 +45,7 @@ pub enum AccessCommand {
     /// Create the user `root` and enable authentication. Does nothing if it is already enabled.
     Init {
         /// File whose first line is the password for `root`.
-        file: std::path::PathBuf,
+        file: PathBuf,
     },
     #[command(flatten)]
     Change(AccessChange),
@@ -60,20 +61,61 @@ pub struct AccessFlags {
     pub(super) client_flags: ClientFlags,
 }
 
-/// Builds the `Authorization` header from `--user` and `--password-file`, or their variables.
-pub fn credentials(user: Option<&str>, password_file: Option<&Path>) -> Result<HeaderMap, Failure> {
-    let user = user.map_or_else(
-        || std::env::var("RAFTWERK_USER").unwrap_or_default(),
-        String::from,
-    );
-    let default_file = std::env::var_os("RAFTWERK_PASSWORD_FILE").filter(|path| !path.is_empty());
-    let default_file = default_file.as_deref().map(Path::new);
-    let Some(login) = complete_login(&user, password_file, default_file)? else {
-        return Ok(HeaderMap::new());
-    };
+/// The `Authorization` header from `--user` and `--password-file`, or their variables.
+#[derive(Debug)]
+pub struct Credentials {
+    user: String,
+    /// The file that the password came from.
+    file: Option<PathBuf>,
+    header: Mutex<HeaderValue>,
+}
+
+impl Credentials {
+    /// Returns `None` without a user.
+    pub fn read(
+        user: Option<&str>,
+        password_file: Option<&Path>,
+    ) -> Result<Option<Credentials>, Failure> {
+        let user = user.map_or_else(
+            || std::env::var("RAFTWERK_USER").unwrap_or_default(),
+            String::from,
+        );
+        let default_file =
+            std::env::var_os("RAFTWERK_PASSWORD_FILE").filter(|path| !path.is_empty());
+        let default_file = default_file.as_deref().map(Path::new);
+        let login = complete_login(&user, password_file, default_file)?;
+        let file = password_file
+            .or(default_file)
+            .filter(|_| !user.contains(':'));
+        Ok(login.map(|login| Credentials {
+            user,
+            file: file.map(Path::to_path_buf),
+            header: Mutex::new(basic_auth(&login)),
+        }))
+    }
+
+    pub fn header(&self) -> HeaderValue {
+        self.header
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// Reads the password file again. If it is unusable, the previous password stays.
+    pub fn reload(&self) {
+        // A pipe would block, or consume input that is meant for a job.
+        if let Some(file) = self.file.as_ref().filter(|file| file.is_file())
+            && let Ok(password) = read_password_file(file)
+        {
+            let header = basic_auth(&format!("{}:{password}", self.user));
+            *self.header.lock().unwrap_or_else(PoisonError::into_inner) = header;
+        }
+    }
+}
+
+fn basic_auth(login: &str) -> HeaderValue {
     let value = HeaderValue::try_from(format!("Basic {}", BASE64_STANDARD.encode(login)));
-    let value = value.expect("base64 is plain text");
-    Ok(HeaderMap::from_iter([(header::AUTHORIZATION, value)]))
+    value.expect("base64 is plain text")
 }
 
 /// Returns `NAME:PASSWORD`, or `None` without a user. If `user` has no password, it is read from

@@ -11,11 +11,12 @@
 mod failures;
 mod probe;
 
+use super::access::Credentials;
 use super::output::{Failure, print_stderr};
 use failures::Failures;
 use futures_util::future::BoxFuture;
 use hyper::body::Bytes;
-use hyper::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use hyper::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use raftwerk_api::limits::LEADERLESS_TIMEOUT;
 use raftwerk_net::client::stream::{ResponseStream, open_stream};
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
@@ -62,8 +63,10 @@ pub struct Endpoints {
     effect: Effect,
     client: Client,
     limits: Limits,
-    /// The headers sent with every request, such as the credentials and the selected range.
+    /// The headers sent with every request, such as the selected range.
     pub request_headers: HeaderMap,
+    /// The login, unless `request_headers` has a token instead.
+    pub credentials: Option<Arc<Credentials>>,
     /// The first cluster ID seen in a response. Later requests send it, so that no other cluster
     /// serves them.
     cluster: Arc<OnceLock<HeaderValue>>,
@@ -110,6 +113,7 @@ impl Endpoints {
         Ok(Endpoints {
             urls,
             request_headers: HeaderMap::new(),
+            credentials: None,
             cluster: Arc::default(),
             preferred_url: None,
             effect: Effect::Write,
@@ -291,11 +295,12 @@ impl Endpoints {
                         Err(reasons) => return Err(failures.timed_out(Some(reasons.to_string()))),
                     },
                 };
+                let headers = self.headers();
                 // The outer error is a transport failure, and the inner one an HTTP error response.
                 let failure = match open_stream(
                     &self.client,
                     &format!("{url}{path}"),
-                    self.headers(),
+                    headers.clone(),
                     self.limits,
                 )
                 .await
@@ -306,6 +311,7 @@ impl Endpoints {
                     }
                     Ok(Err(response))
                         if had_no_effect(response.status)
+                            || self.has_new_password(&headers, &response)
                             || response.status == StatusCode::GATEWAY_TIMEOUT =>
                     {
                         failure_from_response(&response)
@@ -400,13 +406,36 @@ impl Endpoints {
             total,
             ..self.limits
         };
-        self.client
-            .request(method, url, self.headers(), body, limits)
-            .await
+        let send = |headers| {
+            self.client
+                .request(method.clone(), url, headers, body.clone(), limits)
+        };
+        let headers = self.headers();
+        let response = send(headers.clone()).await?;
+        if self.has_new_password(&headers, &response) {
+            return send(self.headers()).await;
+        }
+        Ok(response)
     }
 
-    fn headers(&self) -> HeaderMap {
+    /// Whether `response` rejects the password that was `sent`, and its file now has another.
+    fn has_new_password(&self, sent: &HeaderMap, response: &Response) -> bool {
+        let (StatusCode::UNAUTHORIZED, Some(credentials)) = (response.status, &self.credentials)
+        else {
+            return false;
+        };
+        credentials.reload();
+        self.headers().get(header::AUTHORIZATION) != sent.get(header::AUTHORIZATION)
+    }
+
+    /// All headers of the next request.
+    pub fn headers(&self) -> HeaderMap {
         let mut headers = self.request_headers.clone();
+        if let Some(credentials) = &self.credentials {
+            headers
+                .entry(header::AUTHORIZATION)
+                .or_insert_with(|| credentials.header());
+        }
         if let Some(cluster) = self.cluster.get() {
             headers.insert(HEADER_CLUSTER, cluster.clone());
         }

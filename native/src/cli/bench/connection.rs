@@ -113,7 +113,7 @@ impl Connection<'_> {
 
     fn with_credentials(&self, request: Builder) -> Builder {
         self.endpoints
-            .request_headers
+            .headers()
             .iter()
             .fold(request, |request, (name, value)| {
                 request.header(name, value)

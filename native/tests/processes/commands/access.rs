@@ -113,6 +113,36 @@ fn a_rejected_keep_alive_reports_the_error_and_exits() {
 }
 
 #[test]
+fn register_and_watch_reread_a_rotated_password_file() {
+    let mut cluster = cluster_with_auth();
+    for change in ["add-user ada old", "grant ada root"] {
+        as_root(&cluster, &format!("access {change}"));
+    }
+    let file = cluster.scratch_file();
+    std::fs::write(&file, "old").unwrap();
+    let start = |line: &str| {
+        let mut command = command(&cluster, &[1], &Vec::from_iter(line.split(' ')));
+        command
+            .args(["--timeout", "60", "--user", "ada", "--password-file"])
+            .arg(&file);
+        Running::start(command)
+    };
+    let service = start("register web --port 80");
+    let key = service.line();
+    let watch = start(&format!("watch {key} --from 1"));
+    assert!(watch.line().contains("put"));
+    std::fs::write(&file, "new").unwrap();
+    as_root(&cluster, "access set-password ada new");
+    cluster.kill(1);
+    cluster.restart(1);
+    let leases = as_root(&cluster, "lease list");
+    let (lease, _) = leases.split_once('\t').unwrap();
+    as_root(&cluster, &format!("lease revoke {lease}"));
+    assert!(watch.line().contains("delete"));
+    assert!(watch.line().contains("put"));
+}
+
+#[test]
 fn an_election_observer_survives_a_password_change() {
     let cluster = cluster_with_auth();
     for change in ["add-user ada old", "grant ada root"] {
