@@ -103,6 +103,8 @@ fn expect_no_wrong_data(cluster: &Cluster, node: u64, value: &str) {
     ] {
         expect(request, "serves no data");
     }
+    // Clients do not retry gRPC's `DataLoss`.
+    expect("/ranges/main/v3/maintenance/snapshot -d {}", r#"code":15"#);
     expect("/v1/kv/apple", value);
     expect("/v3/maintenance/alarm -d {}", "CORRUPT");
     expect("/ranges/zoo/v3/maintenance/status -d {}", "CORRUPT");

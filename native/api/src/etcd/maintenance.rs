@@ -1,7 +1,7 @@
 //! etcd's `Maintenance` service. Except for alarms and `MoveLeader`, each method concerns only the
 //! contacted node.
 
-use super::errors::{COMPACTED, NO_LEADER, TIMED_OUT};
+use super::errors::{COMPACTED, EtcdError, NO_LEADER, TIMED_OUT};
 use super::pb::alarm_request::AlarmAction;
 use super::pb::{self};
 use super::snapshot::{CHECKSUM_BYTES, STORAGE_VERSION, Snapshot};
@@ -18,10 +18,11 @@ use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use prost::Message;
 use raftwerk_kv::{Change, Keys, Store, StoreError};
 use raftwerk_net::background;
-use raftwerk_net::grpc::Code::{FailedPrecondition, InvalidArgument};
+use raftwerk_net::grpc::Code::{DataLoss, FailedPrecondition, InvalidArgument};
 use raftwerk_net::grpc::Status;
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::problem::ErrorKind;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Hashing reads the whole store, so a node computes one hash at a time.
@@ -227,7 +228,14 @@ pub fn snapshot(
         } else {
             RangeCheck::None
         };
-        let copy = call.submit(&backup::Export { range_check }).await?;
+        let copy = call.submit(&backup::Export { range_check }).await;
+        let copy = copy.map_err(|error| match error {
+            // A snapshot client has a single endpoint, and would keep retrying `Unavailable` there.
+            EtcdError::Node(error) if error.kind() == ErrorKind::Diverged => {
+                DataLoss.with_message(&error.problem().detail)
+            }
+            error => error.into(),
+        })?;
         let snapshot =
             background::run(move || Snapshot::from_backup(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();
