@@ -25,6 +25,23 @@ pub fn exist() -> bool {
     process::waitid(WaitId::All, options).is_ok()
 }
 
+/// A child that has exited, stopped or continued. It is not reaped, so it can still be examined.
+#[allow(unsafe_code)]
+pub fn next_changed() -> Option<Pid> {
+    let options = libc::WEXITED | libc::WSTOPPED | libc::WCONTINUED | libc::WNOHANG | libc::WNOWAIT;
+    // SAFETY: Zeros are a valid `siginfo_t`. Its ID stays 0 if there is no such child.
+    unsafe {
+        let mut info: libc::siginfo_t = std::mem::zeroed();
+        libc::waitid(libc::P_ALL, 0, &raw mut info, options);
+        Pid::from_raw(info.si_pid())
+    }
+}
+
+/// Whether this process runs the `setsid` program, or did when it exited.
+pub fn is_setsid(id: Pid) -> bool {
+    fs::read(format!("/proc/{}/comm", id.as_raw_pid())).is_ok_and(|name| name == b"setsid\n")
+}
+
 /// The live descendants of this process, parents first.
 pub fn all() -> Vec<Process> {
     all_except(&[])
@@ -60,9 +77,9 @@ pub fn kill_all_except(unrelated: &[Pid]) -> bool {
     has_killed
 }
 
-/// The session of this process, as [`all`] reports it.
-pub fn own_session() -> Option<Pid> {
-    read(&process::getpid().as_raw_pid().to_string())?.session
+/// The session of a process, as [`all`] reports it.
+pub fn session_of(id: Pid) -> Option<Pid> {
+    read(&id.as_raw_pid().to_string())?.session
 }
 
 /// Reads `/proc/NAME/stat`. Returns `None` if `name` is not the ID of an existing process.

@@ -1,7 +1,8 @@
-//! Starts a command in a new process group that it does not lead.
+//! Starts a command in a new process group.
 //!
-//! A group leader cannot start a session. The `setsid` program would therefore fork and exit at once,
-//! and the lock would be released while the job runs.
+//! The command normally leads it, as at a prompt, so that `kill -- -$$` works. But a leader cannot
+//! start a session, so the `setsid` program would fork and exit at once. A helper therefore leads
+//! the group of a command that uses `setsid`.
 
 #![allow(unsafe_code)]
 
@@ -22,14 +23,27 @@ pub struct GroupLeader {
 }
 
 impl GroupLeader {
-    /// Creates a group, and makes `command` join it when it is spawned.
-    pub fn start(command: &mut Command) -> io::Result<GroupLeader> {
+    /// Creates a group, and makes `command` join it when it is spawned. Returns `None` if the
+    /// command will lead the group itself.
+    pub fn start(command: &mut Command) -> io::Result<Option<GroupLeader>> {
+        if !uses_setsid(command) {
+            command.process_group(0);
+            return Ok(None);
+        }
         let (reader, writer) = io::pipe()?;
         let id = fork_idle(&reader, &writer)?;
         process::setpgid(Some(id), Some(id))?;
         command.process_group(id.as_raw_pid());
-        Ok(GroupLeader { id, _pipe: writer })
+        Ok(Some(GroupLeader { id, _pipe: writer }))
     }
+}
+
+/// Whether the command line has `setsid`, other than in a script that needs to lead its group.
+fn uses_setsid(command: &Command) -> bool {
+    let words = command.get_args().chain([command.get_program()]);
+    words
+        .map(|word| word.to_string_lossy())
+        .any(|word| word.contains("setsid") && !word.contains("-$$"))
 }
 
 /// Forks a process that waits until the pipe is closed, so it cannot outlive this one. It blocks all

@@ -5,6 +5,7 @@
 //!
 //! A job consists of the command and its descendants. Descendants that start their own session are daemons:
 //! the job neither waits for them nor forwards signals to them, but [`Job::kill`] includes them.
+//! If the command itself has to fork to start a session, all descendants belong to the job.
 
 use super::group::GroupLeader;
 use super::signals::{self, Received, Signals, Source};
@@ -31,10 +32,12 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Job {
     child: Pid,
     /// The job's own process groups: the one that it starts in if there is no terminal, and the one
-    /// with the child's ID, which exists only if the child creates it, as `timeout` and `setsid` do.
+    /// with the child's ID, if that differs. The child may create it, as `timeout` and `setsid` do.
     groups: Vec<Pid>,
-    /// Present while a command without a terminal runs.
+    /// Present while a command runs that must not lead its group.
     leader: Option<GroupLeader>,
+    /// Whether the reaped child was a `setsid` that had to fork; see [`Job::has_forked`].
+    was_setsid: bool,
     /// The session that the child started in.
     session: Option<Pid>,
     /// The child's exit status, once it has been reaped.
@@ -72,7 +75,7 @@ impl Job {
         super::tether::tie_process(&mut command);
         descendants::adopt_orphans();
         let sigchld = unix::signal(SignalKind::child())?;
-        let session = descendants::own_session();
+        let session = descendants::session_of(process::getpid());
         let has_terminal = terminal::has_controlling_terminal();
         // This process renews the lease. It must leave the process group of its parent (the
         // wrapper), so that a signal to that group, such as Ctrl-Z, does not stop the renewals.
@@ -93,13 +96,14 @@ impl Job {
             process::setpgid(None, None)?;
             signals::report_holder_signals();
             let leader = GroupLeader::start(&mut command)?;
-            (Pid::from_child(&command.spawn()?), Some(leader))
+            (Pid::from_child(&command.spawn()?), leader)
         };
         let groups = Vec::from_iter(leader.iter().map(|leader| leader.id).chain([child]));
         Ok(Job {
             child,
             session,
             exit_status: None,
+            was_setsid: false,
             sigchld,
             has_terminal,
             is_suspended: false,
@@ -222,12 +226,22 @@ impl Job {
     /// Reaps children. Returns the exit status once all processes of the job have exited.
     fn poll(&mut self) -> Option<u8> {
         let options = WaitOptions::NOHANG | WaitOptions::UNTRACED | WaitOptions::CONTINUED;
-        while let Ok(Some((pid, status))) = process::wait(options) {
+        while let Some(pid) = descendants::next_changed() {
+            self.was_setsid = self.has_forked();
+            let is_fork = self.was_setsid && descendants::session_of(pid) == Some(pid);
+            let Ok(Some((_, status))) = process::waitpid(Some(pid), options) else {
+                break;
+            };
             // A stopped helper would never exit, and the command may be resumed without its group.
             if status.stopped() && self.leader.as_ref().is_some_and(|leader| leader.id == pid) {
                 let _ = process::kill_process(pid, Signal::CONT);
             }
-            if pid != self.child || self.exit_status.is_some() {
+            // `setsid` itself reports success, so the status comes from its fork.
+            let is_command = match self.exit_status {
+                None => pid == self.child,
+                Some(status) => status == 0 && is_fork,
+            };
+            if !is_command {
                 continue;
             }
             self.mirror_suspension(status);
@@ -261,7 +275,21 @@ impl Job {
         self.is_suspended = is_suspended;
     }
 
+    /// Whether the command leads its group and has become `setsid`, as a script does with `exec
+    /// setsid JOB`. The work then continues in a fork, which cannot be told from a daemon.
+    fn has_forked(&self) -> bool {
+        match self.exit_status {
+            Some(_) => self.was_setsid,
+            None => {
+                !self.has_terminal && self.leader.is_none() && descendants::is_setsid(self.child)
+            }
+        }
+    }
+
     fn has_processes(&self) -> bool {
+        if self.has_forked() {
+            return descendants::exist();
+        }
         // A scan can miss a process whose parent exits during the scan. This process then adopts
         // the orphan, so a second scan finds it.
         (0..2).any(|_| !self.processes().is_empty())
@@ -271,7 +299,9 @@ impl Job {
     /// command itself has started.
     fn processes(&self) -> Vec<descendants::Process> {
         let mut processes = descendants::all();
-        processes.retain(|process| [self.session, Some(self.child)].contains(&process.session));
+        if !self.has_forked() {
+            processes.retain(|process| [self.session, Some(self.child)].contains(&process.session));
+        }
         processes
     }
 }

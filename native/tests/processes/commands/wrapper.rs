@@ -374,6 +374,34 @@ fn a_command_that_starts_a_session_is_still_the_job() {
 }
 
 #[test]
+fn a_job_can_signal_its_group_by_its_own_id() {
+    let cluster = started(1);
+    let script = "sleep 600 & trap '' TERM; kill -s TERM -- -$$ && echo signaled";
+    for args in WRAPPERS {
+        let wrapper = in_new_unix_session(with_shell_job(&cluster, args, script), NO_TERMINAL);
+        assert_eq!(wrapper.line(), "signaled");
+        assert_eq!(wrapper.wait_for_exit(), Some(0));
+    }
+}
+
+#[test]
+fn a_script_that_execs_setsid_keeps_its_lock_and_status() {
+    let cluster = started(1);
+    let start = |script: &str| {
+        // As with a script file, the command line does not show `setsid`.
+        let mut command = with_shell_job(&cluster, "lock job", r#"exec $PREFIX sh -c "$JOB""#);
+        command.envs([("PREFIX", "setsid"), ("JOB", script)]);
+        in_new_unix_session(command, NO_TERMINAL)
+    };
+    assert_eq!(start("exit 7").wait_for_exit(), Some(7));
+    let wrapper = start("trap 'exit 7' TERM; sh -c 'echo started; exec sleep 600' & wait");
+    assert_eq!(wrapper.line(), "started");
+    assert_ne!(stdout_of(&cluster, &["lease", "list"]), "");
+    wrapper.signal(Signal::TERM);
+    assert_eq!(wrapper.wait_for_exit(), Some(7));
+}
+
+#[test]
 fn a_job_inherits_ignored_signals_and_descriptors() {
     let cluster = started(1);
     let probes = [
