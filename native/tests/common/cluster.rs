@@ -120,17 +120,23 @@ impl Cluster {
     /// Waits until `nodes` agree that one of them is the leader.
     pub async fn leader_of(&self, nodes: &[u64]) -> u64 {
         let probe = || async {
-            let mut leaders = Vec::new();
+            let mut views = Vec::new();
             for id in nodes {
-                leaders.push(self.try_status(*id).await.and_then(|status| status.leader));
+                let status = self.try_status(*id).await;
+                views.push(status.and_then(|status| Some((status.node, status.leader?))));
             }
-            leaders
+            views
         };
-        let agree = |leaders: &Vec<Option<NodeId>>| {
-            leaders[0].is_some_and(|leader| nodes.contains(&leader.0))
-                && leaders.iter().all(|leader| *leader == leaders[0])
+        // A node that has rejoined reports another ID than the launcher's.
+        let agreed = |views: &[Option<(NodeId, NodeId)>]| {
+            let (_, leader) = views[0]?;
+            let agrees = |view: &Option<_>| view.is_some_and(|(_, other)| other == leader);
+            let index = views
+                .iter()
+                .position(|view| *view == Some((leader, leader)))?;
+            views.iter().all(agrees).then_some(nodes[index])
         };
-        wait_until(probe, agree).await[0].unwrap().0
+        agreed(&wait_until(probe, |views| agreed(views).is_some()).await).unwrap()
     }
 
     /// Reads a node's metric, named without the `raftwerk_` prefix.

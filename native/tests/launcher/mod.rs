@@ -4,6 +4,7 @@
 
 mod command_line;
 
+use crate::common::members::{Learners, Voters, wait_for_members};
 use crate::common::{Cluster, wait_blocking, wait_for};
 pub use raftwerk_launcher::Cluster as Launcher;
 use rustix::process::Pid;
@@ -25,6 +26,15 @@ impl Cluster {
     /// Starts `count` nodes with additional flags, without waiting for a leader.
     pub fn start(count: usize, flags: &[&str]) -> Cluster {
         Launcher::start(PROGRAM, count, flags).into()
+    }
+
+    /// Starts each node once the previous one has its ID, and waits until all of them vote.
+    pub async fn start_in_order(&mut self) {
+        for id in self.ids() {
+            self.start_node(id);
+            self.disk_status(id).await;
+        }
+        wait_for_members(self, 1, Voters(&self.ids()), Learners(&[])).await;
     }
 
     /// An unused path in the cluster's directory, for a file such as a backup.

@@ -2,7 +2,7 @@
 //!
 //! `tests/released/RELEASE` holds what each release's binary wrote, with the preallocated zeros cut off
 //! the WAL. For the first release (698b3da), that is a node with a snapshot, a session, deleted keys
-//! and binary data, and a second node that joined it. `stores` describes the later fixtures.
+//! and binary data, and a second node that joined it. `stores` and `bootstrap` describe the others.
 //!
 //! For a new release, add its version to [`RELEASES`] and run:
 //!
@@ -11,6 +11,7 @@
 //!   cargo test -p raftwerk-native --test processes -- --ignored record_fixtures
 //! ```
 
+mod bootstrap;
 mod stores;
 
 use crate::common::Cluster;
@@ -21,7 +22,7 @@ use serde::Deserialize;
 use std::path::{Path, PathBuf};
 
 /// The releases, oldest first. The first three all report version 0.1.0, so their commits name them.
-pub const RELEASES: [&str; 5] = ["698b3da", "e3c4c09", "d4c2f89d", "0.4.0", "0.5.0"];
+pub const RELEASES: [&str; 6] = ["698b3da", "e3c4c09", "d4c2f89d", "0.4.0", "0.5.0", "0.6.0"];
 
 /// The release whose fixtures are being recorded, and its binary.
 pub fn recording() -> (String, String) {

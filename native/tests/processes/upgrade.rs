@@ -2,8 +2,9 @@
 //!
 //! `cargo xtask test upgrade` builds the release and sets `RAFTWERK_RELEASED`. The `with_` tests are rolling
 //! upgrades from the previous release. The `older_` tests start from earlier ones, and find the previous
-//! release in `RAFTWERK_PREVIOUS`.
+//! release in `RAFTWERK_PREVIOUS`. The `bootstrapped_` tests need 0.6.0 or later.
 
+use crate::common::members::{Learners, Voters, wait_for_members};
 use crate::common::{Cluster, TIMEOUT, Writers, wait_for};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::newer::LEVEL;
@@ -46,13 +47,22 @@ struct Upgrade {
 impl Upgrade {
     /// Starts three nodes of the released binary, with background writers.
     async fn start() -> Upgrade {
+        Upgrade::start_with(Cluster::new(3, &FLAGS)).await
+    }
+
+    async fn start_bootstrapped(count: usize, flags: &[&str]) -> Upgrade {
+        let mut cluster = Cluster::new(count, &[&FLAGS, flags].concat());
+        cluster.use_bootstrap();
+        Upgrade::start_with(cluster).await
+    }
+
+    async fn start_with(mut cluster: Cluster) -> Upgrade {
         let released = std::env::var("RAFTWERK_RELEASED")
             .expect("RAFTWERK_RELEASED names the released binary: run `cargo xtask test upgrade`");
-        let mut cluster = Cluster::new(3, &FLAGS);
         for id in cluster.ids() {
             cluster.programs.insert(id, released.clone());
-            cluster.restart(id);
         }
+        cluster.start_in_order().await;
         cluster.leader().await;
         let writers = Writers::start(&cluster);
         writers.wait_for_writes(WRITES_PER_STEP).await;
@@ -177,6 +187,47 @@ async fn with_a_new_leader_from_the_start() {
         upgrade.restart_as(id, Version::New).await;
         upgrade.transfer_to(first).await;
     }
+    upgrade.writers.finish(&upgrade.cluster).await;
+}
+
+/// Every node keeps its ID, also through a rollback of the first node and of one that joined.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
+async fn bootstrapped_cluster_keeps_its_members() {
+    let mut upgrade = Upgrade::start_bootstrapped(3, &[]).await;
+    for id in [1, 2] {
+        upgrade.restart_as(id, Version::New).await;
+        upgrade.transfer_to(id).await;
+        upgrade.restart_as(id, Version::Released).await;
+        upgrade.restart_as(id, Version::New).await;
+    }
+    upgrade.restart_as(3, Version::New).await;
+    wait_for_members(&upgrade.cluster, 1, Voters(&[1, 2, 3]), Learners(&[])).await;
+    upgrade
+        .cluster
+        .expect_cli("status --check --endpoint @1", "status: 0");
+    upgrade.writers.finish(&upgrade.cluster).await;
+}
+
+/// A node is down for so long that it is removed. Each version rejoins under a leader of the other.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
+async fn bootstrapped_cluster_readmits_nodes_of_either_version() {
+    let mut upgrade = Upgrade::start_bootstrapped(5, &["--autopilot-dead-ms=10s"]).await;
+    upgrade.stop(4).await;
+    upgrade.stop(5).await;
+    let voters = Voters(&[1, 2, 3]);
+    wait_for_members(&upgrade.cluster, 1, voters, Learners(&[])).await;
+    upgrade.cluster.programs.remove(&4);
+    upgrade.cluster.restart(4);
+    wait_for_members(&upgrade.cluster, 4, voters, Learners(&[6])).await;
+    upgrade.cluster.removed = vec![5];
+    for id in [1, 2, 3] {
+        upgrade.restart_as(id, Version::New).await;
+    }
+    upgrade.cluster.removed.clear();
+    upgrade.cluster.restart(5);
+    wait_for_members(&upgrade.cluster, 5, Voters(&[1, 2, 3, 6, 7]), Learners(&[])).await;
     upgrade.writers.finish(&upgrade.cluster).await;
 }
 

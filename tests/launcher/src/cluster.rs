@@ -24,6 +24,7 @@ pub struct Cluster {
     etcd_peer_ports: Vec<Port>,
     temp_dir: tempfile::TempDir,
     program: String,
+    uses_bootstrap: bool,
     /// The number of initial members. Nodes with higher IDs join.
     pub initial_members: usize,
     /// The `--join` URLs of joining nodes.
@@ -65,6 +66,7 @@ impl Cluster {
             processes: BTreeMap::new(),
             temp_dir: tempfile::tempdir().expect("the data directory should be created"),
             program: program.to_string(),
+            uses_bootstrap: false,
             initial_members: count,
             join_urls: String::new(),
             cluster: cluster_id,
@@ -95,6 +97,20 @@ impl Cluster {
         self.temp_dir =
             tempfile::tempdir_in(temp_dir).expect("the data directory should be created");
         self
+    }
+
+    /// Gives the nodes the README's commands: `--bootstrap` for the first, and `--join` for the others.
+    /// The cluster then assigns their IDs, which may differ from the numbers that this type uses.
+    pub fn use_bootstrap(&mut self) {
+        self.uses_bootstrap = true;
+        self.initial_members = 1;
+        self.join_urls = self.url(1);
+    }
+
+    /// Gives the nodes consecutive ports, for data directories that have stored them.
+    pub fn use_ports_from(&mut self, first: u16) {
+        assert!(self.processes.is_empty(), "a node was started");
+        self.ports = Vec::from_iter((first..).take(self.ports.len()).map(Port::fixed));
     }
 
     /// The IDs of all nodes that were not permanently removed.
@@ -169,10 +185,20 @@ impl Cluster {
 
     fn add_raftwerk_flags(&self, id: u64, command: &mut Command) {
         command
-            .args(["node", "--exit-with-parent", "--cluster", &self.cluster])
-            .args(["--id", &id.to_string()])
+            .args(["node", "--exit-with-parent"])
             .args(["--listen", self.url(id).trim_start_matches("http://")]);
-        if id <= self.initial_members as u64 {
+        command.arg("--data").arg(self.data(id));
+        let is_initial_member = id <= self.initial_members as u64;
+        if self.uses_bootstrap {
+            if is_initial_member {
+                command.arg("--bootstrap");
+            } else {
+                command.args(["--join", &self.join_urls]);
+            }
+            return;
+        }
+        command.args(["--cluster", &self.cluster, "--id", &id.to_string()]);
+        if is_initial_member {
             let advertised = |id| self.proxy_urls.get(&id).cloned().unwrap_or(self.url(id));
             let members =
                 (1..=self.initial_members as u64).map(|id| format!("{id}={}", advertised(id)));
@@ -180,7 +206,6 @@ impl Cluster {
         } else {
             command.args(["--advertise", &self.url(id), "--join", &self.join_urls]);
         }
-        command.arg("--data").arg(self.data(id));
     }
 
     fn add_etcd_flags(&self, id: u64, command: &mut Command) {

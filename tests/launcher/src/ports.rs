@@ -3,6 +3,7 @@
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
@@ -24,6 +25,19 @@ impl Port {
         let _claim = UdpSocket::bind((Ipv4Addr::LOCALHOST, number)).ok()?;
         stop_listening(TcpListener::bind((Ipv4Addr::LOCALHOST, number)).ok()?);
         Some(Port { number, _claim })
+    }
+
+    /// Reserves a port above those of [`Port::for_node`], and waits while another test run has it.
+    pub(crate) fn fixed(number: u16) -> Port {
+        assert!(number >= FIRST_NODE_PORT + NODE_PORTS);
+        let deadline = Instant::now() + Duration::from_secs(120);
+        loop {
+            if let Some(port) = Port::claim(number) {
+                return port;
+            }
+            assert!(Instant::now() < deadline, "port {number} is in use");
+            std::thread::sleep(Duration::from_millis(100));
+        }
     }
 
     /// Reserves a port for a node. Ports rotate, so that a late request from one test does not

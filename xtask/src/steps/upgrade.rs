@@ -11,7 +11,16 @@ use std::process::Stdio;
 const INTERMEDIATE: &str = "d4c2f89dd7bca64c62f29473169902489c6e8aa5";
 
 /// The released commits, newest first, and the tests for each.
-const RELEASED: [(&str, &[&str]); 5] = [
+const RELEASED: [(&str, &[&str]); 6] = [
+    // Version 0.6.0.
+    (
+        "741c04430860ba112cccc163efa5b63d4f4b8855",
+        &[
+            "upgrade::with_",
+            "upgrade::bootstrapped_",
+            "ranges::released::",
+        ],
+    ),
     // Version 0.5.0.
     (
         "23563b8ae0085de46fbe6ddb19e5a797d5cdc2c9",

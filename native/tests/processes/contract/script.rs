@@ -98,7 +98,7 @@ pub const COMMANDS: [&str; 22] = [
 
 /// What each release after the first added. Releases before 0.4.0 are named by their commit.
 /// A line is `$ COMMAND` or `METHOD PATH [BODY]`.
-pub const ADDITIONS: [(&str, &str); 4] = [
+pub const ADDITIONS: [(&str, &str); 5] = [
     (
         "e3c4c09",
         r#"
@@ -178,6 +178,7 @@ pub const ADDITIONS: [(&str, &str); 4] = [
         "0.5.0",
         "$ restore main.backup --below public/ --allow-public --json",
     ),
+    ("0.6.0", "$ export public/"),
 ];
 
 /// Runs after the additions, because every later request would need credentials.

@@ -308,7 +308,7 @@ async fn populate(node: &mut Node, is_sharded: bool, can_migrate_keys: bool) -> 
 }
 
 /// Cuts the preallocated zeros off WAL segments, except for a margin in case a record ends in zeros.
-fn trim_preallocation(directory: &Path) {
+pub(super) fn trim_preallocation(directory: &Path) {
     const BLOCK: usize = 4096;
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
