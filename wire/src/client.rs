@@ -285,12 +285,24 @@ pub struct Status {
     /// Health problems known to this node, most severe first. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<health::HealthProblem>,
+    /// The earlier number of voters, if a `--bootstrap` cluster has shrunk by itself and not grown back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shrunk_from: Option<usize>,
     /// All member IDs ever used, as inclusive intervals. These cannot be reused.
     #[serde(default)]
     pub used_ids: Vec<[u64; 2]>,
     /// Whether the cluster was created with `--bootstrap`, and so replaces dead members by itself.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub self_healing: bool,
+}
+
+impl Status {
+    /// The number of members that vote.
+    #[must_use]
+    pub fn voter_count(&self) -> usize {
+        let members = self.members.iter();
+        members.filter(|member| member.kind == "voter").count()
+    }
 }
 
 /// Body of `POST /v1/cluster/members`. All changes are idempotent.

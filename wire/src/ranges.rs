@@ -26,6 +26,7 @@ mod span;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod warnings;
 mod zones;
 
 pub use completeness::subtract;
@@ -83,6 +84,10 @@ pub struct RangeMap {
     #[serde(default, skip_serializing_if = "is_zero")]
     #[cfg_attr(feature = "openapi", schema(value_type = u32))]
     pub last_group: GroupId,
+    /// The number of voters before a `--bootstrap` cluster shrank by itself. Absent once it has grown back.
+    // Needs no feature level: if an older node drops it, only a note in `status` is lost.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub shrunk_from: usize,
     /// Whether the cluster was created with `--bootstrap`, so that every leader manages the voters.
     // Needs no feature level: if an older node drops it, the nodes that have seen it set it again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

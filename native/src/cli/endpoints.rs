@@ -485,7 +485,7 @@ fn failure_from_client_error(err: ClientError) -> Failure {
 }
 
 /// Converts an error response to a failure.
-fn failure_from_response(response: &Response) -> Failure {
+pub fn failure_from_response(response: &Response) -> Failure {
     let status = response.status;
     let problem = problem(response).unwrap_or_else(|| {
         let message = format!("the server returned {status}; is this endpoint a Raftwerk node?");

@@ -6,7 +6,7 @@
 
 mod table;
 
-use super::endpoints::Endpoints;
+use super::endpoints::{Endpoints, failure_from_response};
 use super::older_versions::unreported_problems;
 use super::output::{Failure, Output};
 use raftwerk_wire::client::health::{HealthProblem, Severity};
@@ -82,6 +82,9 @@ pub async fn status(endpoints: &Endpoints) -> Result<(Output, bool), Failure> {
             output.json[field] = json!(list);
         }
     }
+    if let Some(voters) = overview.freshest.shrunk_from {
+        output.json["shrunk_from"] = json!(voters);
+    }
     Ok((output, overview.is_healthy()))
 }
 
@@ -96,7 +99,10 @@ pub async fn health(endpoints: &Endpoints) -> Result<Output, Failure> {
                 .await;
             match result {
                 Ok(response) if response.status.is_success() => Ok(url),
-                Ok(response) => Err(format!("{url}: it returned {}", response.status)),
+                Ok(response) => Err(format!(
+                    "{url}: {}",
+                    failure_from_response(&response).detail
+                )),
                 Err(err) => Err(format!("{url}: {err}")),
             }
         });
@@ -175,7 +181,7 @@ async fn query_status(endpoints: &Endpoints, url: &str, request_timeout: Duratio
         return Err(NoStatus::NeedsUser);
     }
     if !response.status.is_success() {
-        return Err(NoStatus::Other(format!("it returned {}", response.status)));
+        return Err(NoStatus::Other(failure_from_response(&response).detail));
     }
     let status = serde_json::from_slice(&response.body);
     status
@@ -355,7 +361,11 @@ fn non_member_reason(freshest: &Status, report: &Status) -> Option<String> {
         return Some(format!("node {node} belongs to cluster {}", report.cluster));
     }
     if report.removed {
-        return Some(format!("node {node} was removed from the cluster; stop it"));
+        // Only the node knows whether it will rejoin by itself.
+        return Some(match &report.exclusion {
+            Some(advice) => advice.replacen("this node", &format!("node {node}"), 1),
+            None => format!("node {node} was removed from the cluster; stop it"),
+        });
     }
     (!is_member(freshest, node)).then(|| format!("node {node} is not a member of the cluster"))
 }

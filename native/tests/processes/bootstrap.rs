@@ -104,6 +104,7 @@ async fn replaced_first_node_rejoins_with_the_same_command() {
 #[test]
 fn nodes_join_with_tls_and_authentication() {
     let cluster = Cluster::reserve_addresses(3);
+    let join_by_port = format!("--join https://:{}", cluster.port(1));
     let secure = |n, role| {
         node(
             &cluster,
@@ -116,7 +117,7 @@ fn nodes_join_with_tls_and_authentication() {
         let line = format!("access {change} --cacert tls/ca.pem --endpoint https://@1");
         cluster.expect_change(&line, SUCCESS);
     }
-    let _others = [2, 3].map(|n| secure(n, "--join @1"));
+    let _others = [secure(2, "--join @1"), secure(3, &join_by_port)];
     for n in [2, 3] {
         cluster.expect_log(1, &format!("Node {n} becomes a voter"));
     }
@@ -126,6 +127,38 @@ fn nodes_join_with_tls_and_authentication() {
     std::fs::remove_dir_all(cluster.directory().join("n1")).unwrap();
     let _wiped = secure(1, "--bootstrap");
     cluster.expect_log(1, "instead of --bootstrap");
+}
+
+#[tokio::test]
+async fn status_mentions_a_shrunk_cluster_until_it_has_grown_back() {
+    let cluster = Cluster::reserve_addresses(5);
+    let [.., fifth] = &mut [1, 2, 3, 4, 5].map(|n| start(&cluster, n, FAST_REPLACEMENT));
+    wait_for_members(&cluster, 1, Voters(&[1, 2, 3, 4, 5]), Learners(&[])).await;
+    fifth.kill().unwrap();
+    cluster.expect_cli(
+        "status --endpoint @2",
+        "shrunk by itself from 5 voters to 3",
+    );
+    cluster.expect_cli("status --check --endpoint @2", SUCCESS);
+    let _fifth = start(&cluster, 5, FAST_REPLACEMENT);
+    cluster
+        .wait_for_status(2, "no note", |status| status.shrunk_from.is_none())
+        .await;
+}
+
+#[test]
+fn status_explains_a_fragile_quorum() {
+    let cluster = Cluster::reserve_addresses(3);
+    let _first = start(&cluster, 1, "--preemptible");
+    cluster.expect_cli(
+        "status --endpoint @1",
+        "quorum depends on preemptible nodes",
+    );
+    cluster.expect_cli("status --check --endpoint @1", SUCCESS);
+    for n in [2, 3] {
+        cluster.expect_change(&format!("member add {n} @{n} --endpoint @1"), SUCCESS);
+    }
+    cluster.expect_cli("status --endpoint @1", "It promotes learners by itself");
 }
 
 #[tokio::test]

@@ -286,6 +286,7 @@ impl Placement {
             Ok(Some(decision)) => {
                 let mut map = self.view.map.clone();
                 map.apply(&decision);
+                map.shrunk_from = self.view.shrunk_from_after(&decision);
                 let limit = self.options.max_replica_id.unwrap_or(u64::MAX);
                 if let Some(range) = map
                     .ranges

@@ -77,6 +77,8 @@ pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
     status.range_advice = range_advice(&main.node);
     status.used_ids = main.node.peers.roster.used_ids().0;
     status.self_healing = main.node.settings().ranges.self_healing;
+    let map = &main.node.settings().ranges;
+    status.shrunk_from = (map.shrunk_from > status.voter_count()).then_some(map.shrunk_from);
     let levels = status.members.iter().map(|member| member.level);
     // A member's feature level is 0 while it is unknown.
     let known = levels.filter(|level| *level > 0);
@@ -93,7 +95,8 @@ pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
     let mut problems = status.all_problems();
     problems.extend(other_problems(main));
     problems.extend(voter_problems(&main.node, &status));
-    problems.extend(main.node.settings().ranges.zone_problem(&status.members));
+    problems.extend(map.zone_problem(&status.members));
+    problems.extend(map.preemptible_problem(&status.members));
     problems.extend(lifecycle_problem(&main.node));
     files::report(&main.node, &mut status, &mut problems);
     problems.sort();
@@ -134,11 +137,7 @@ fn lifecycle_problem(node: &LocalNode) -> Option<HealthProblem> {
 /// Groups that would not survive one failure, although the cluster is meant to.
 fn voter_problems(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
     const KIND: &str = "too_few_voters";
-    let voters = status
-        .members
-        .iter()
-        .filter(|member| member.kind == "voter")
-        .count();
+    let voters = status.voter_count();
     // IDs are never reused, so the number of used IDs includes the members that were removed.
     // `used_ids` holds them as inclusive intervals.
     let used = status
@@ -157,7 +156,12 @@ fn voter_problems(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
             "two voters"
         };
         let message = format!("The cluster has only {count}, so it would not survive a failure");
-        let remedy = "Promote a learner with `raftwerk member promote`, or add a node first.";
+        let remedy = if node.autoscales() {
+            "It promotes learners by itself once three nodes are reachable. Start or add nodes, \
+             each with a --listen address that the others can reach."
+        } else {
+            "Promote a reachable learner with `raftwerk member promote`, or add a node first."
+        };
         return vec![Degraded.problem(KIND, &message, remedy)];
     }
     // Each range (shard) should have `REPLICAS` voters, if the cluster has enough nodes for that.

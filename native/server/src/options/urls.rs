@@ -3,15 +3,16 @@
 use raftwerk_wire::ids::NodeId;
 use std::convert::Infallible;
 
-/// Completes a URL: `host:port` and `:port` are enough.
+/// Completes a URL: `host:port`, `:port` and `https://:port` are enough.
 #[must_use]
 pub fn complete(text: &str) -> String {
     let is_trailing = |ch: char| ch == '/' || ch.is_whitespace();
     let text = text.trim_start().trim_end_matches(is_trailing);
-    match text {
-        _ if text.is_empty() || text.contains("://") => text.to_string(),
-        _ if text.starts_with(':') => format!("http://127.0.0.1{text}"),
-        _ => format!("http://{text}"),
+    let (scheme, address) = text.split_once("://").unwrap_or(("http", text));
+    match scheme {
+        _ if text.is_empty() => String::new(),
+        "http" | "https" if address.starts_with(':') => format!("{scheme}://127.0.0.1{address}"),
+        _ => format!("{scheme}://{address}"),
     }
 }
 

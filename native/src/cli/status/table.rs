@@ -47,6 +47,7 @@ impl Overview {
                     .map(|reason| format!("WARNING: {reason}\n")),
             );
         }
+        text.extend(self.shrink_notice());
         text.extend(self.upgrade_notice());
         text.extend(self.disk_full_warning());
         text
@@ -69,6 +70,17 @@ impl Overview {
                 full.join(", ")
             )
         })
+    }
+
+    /// This is not a health problem, because stopping nodes is also a way to scale down.
+    fn shrink_notice(&self) -> Option<String> {
+        let before = self.freshest.shrunk_from?;
+        let now = self.freshest.voter_count();
+        Some(format!(
+            "NOTE: the cluster has shrunk by itself from {before} voters to {now}, so it tolerates \
+             fewer failures. To grow it again, start the missing nodes or add others. \
+             --keep-size prevents shrinking\n"
+        ))
     }
 
     /// Lists the nodes that still have to be upgraded during a rolling upgrade.

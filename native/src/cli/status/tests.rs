@@ -241,6 +241,17 @@ async fn most_up_to_date_node_is_trusted() {
     assert!(!overview.is_healthy());
 }
 
+#[test]
+fn rejoining_node_is_not_told_to_stop() {
+    let rejoining = Status {
+        removed: true,
+        exclusion: Some("this node will rejoin".to_string()),
+        ..report(3, TERM, NO_LEADER)
+    };
+    let reason = non_member_reason(&report(1, TERM, LED_BY_1), &rejoining);
+    assert_eq!(reason.as_deref(), Some("node 3 will rejoin"));
+}
+
 /// After `raftwerk recover`, a node keeps its ID and address but belongs to a new cluster.
 #[tokio::test]
 async fn node_of_another_cluster_is_not_a_member() {

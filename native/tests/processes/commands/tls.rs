@@ -92,7 +92,9 @@ fn tls_can_be_enabled_by_restarting() {
         "status --check --cacert ca.pem --endpoint https://@2",
         SUCCESS,
     );
-    cluster.expect_cli("get city --endpoint @2", "use https://");
+    for command in ["get city", "status --timeout 1", "health"] {
+        cluster.expect_cli(&format!("{command} --endpoint @2"), "use https://");
+    }
     cluster.expect_cli("get city --endpoint https://@2", "needs --cacert");
 }
 

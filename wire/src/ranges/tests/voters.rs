@@ -20,13 +20,41 @@ fn zoned_cluster(zones: &str, voters: u64) -> RangesView {
     view
 }
 
-fn warns(view: &RangesView) -> bool {
+fn members_of(view: &RangesView) -> Vec<MemberStatus> {
     let members = view.nodes.iter().map(|node| MemberStatus {
         id: node.id,
         kind: if node.voter { "voter" } else { "learner" }.to_string(),
         ..MemberStatus::default()
     });
-    view.map.zone_problem(&Vec::from_iter(members)).is_some()
+    members.collect()
+}
+
+fn warns(view: &RangesView) -> bool {
+    view.map.zone_problem(&members_of(view)).is_some()
+}
+
+#[test]
+fn quorum_that_needs_preemptible_voters_is_reported() {
+    for (voters, expected) in [(1, false), (3, true), (4, true), (5, false)] {
+        let mut view = zoned_cluster("aaaaa", voters);
+        for label in &mut view.map.labels[1..3] {
+            label.preemptible = true;
+        }
+        let problem = view.map.preemptible_problem(&members_of(&view));
+        assert_eq!(problem.is_some(), expected, "{voters} voters");
+    }
+}
+
+#[test]
+fn swap_or_departure_is_not_recorded_as_shrinking() {
+    for (voters, leaving, expected) in [(5, false, 5), (6, false, 0), (5, true, 0)] {
+        let mut view = zoned_cluster(&"a".repeat(voters), voters as u64);
+        member(&mut view, 2).health = Health::Dead;
+        view.map.self_healing = true;
+        view.map.labels[1].leaving = leaving;
+        let demotion = view.decide(Some(3)).unwrap();
+        assert_eq!(view.shrunk_from_after(&demotion), expected, "{demotion:?}");
+    }
 }
 
 #[test]

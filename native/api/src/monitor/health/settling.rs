@@ -5,9 +5,10 @@ use raftwerk_wire::client::health::HealthProblem;
 use std::time::{Duration, Instant};
 
 /// The problems that a cluster normally resolves by itself.
-const KINDS: [&str; 4] = [
+const KINDS: [&str; 5] = [
     super::NOT_READY,
     "follower_lagging",
+    "preemptible_quorum",
     "too_few_voters",
     "zone_majority",
 ];
