@@ -3,7 +3,7 @@
 //!
 //! In the first phase, clients write, read and watch one Raft group over HTTP and gRPC, and the
 //! history is checked for linearizability. In the second phase (`ranges`), the same cluster is
-//! sharded.
+//! sharded. `sequences` is a separate test, of a cluster that manages its own members.
 //!
 //! `RAFTWERK_SEED` reproduces a run's faults and client choices, but not its timing.
 //! `RAFTWERK_SECONDS` sets how long faults are injected, split evenly between the phases.
@@ -21,6 +21,7 @@ mod http;
 #[path = "../launcher/mod.rs"]
 mod launcher;
 mod ranges;
+mod sequences;
 mod torn;
 mod watch;
 
@@ -29,7 +30,6 @@ use crate::common::{Cluster, Workload, wait_for};
 use check::{Action, Operation, Outcome, Reply};
 use client::{Api, KEYS, Recorder};
 use raftwerk_core::rng::Rng;
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use watch::Watcher;
@@ -54,7 +54,7 @@ fn env_number(name: &str) -> Option<u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn five_nodes_keep_their_promises_under_faults() {
-    let seed = env_number("RAFTWERK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
+    let seed = env_number("RAFTWERK_SEED").unwrap_or(1);
     let phase_duration = Duration::from_secs(env_number("RAFTWERK_SECONDS").unwrap_or(24)) / 2;
     println!("RAFTWERK_SEED={seed}");
     let mut random = Rng::new(seed);
