@@ -56,7 +56,9 @@ GUIDES = [
             "raftwerk restore monday": "new_cluster; raftwerk restore monday",
             "zcat": "new_cluster; zcat",
         },
-        check="test $(raftwerk get city) = Basel; raftwerk inspect --check rescue.backup",
+        check="""
+            for port in 7878 7978; do test $(raftwerk get city --endpoint :$port) = Basel; done
+            raftwerk inspect --check rescue.backup""",
     ),
     Guide(
         "docs/operate/configuration.md",
@@ -84,13 +86,22 @@ GUIDES = [
     Guide(
         "docs/operate/membership.md",
         before={
-            "--initial-cluster": THREE_VOTERS + "stop_nodes",
+            "--data n4": THREE_VOTERS,
+            "member remove": "eventually 'raftwerk member list | grep learner'; stop_node n4",
+            ":7882": "stop_node n2",
+        },
+        replace={"--keep-size": "--keep-size &", "--join :7878": "--join :7878 &"},
+        check="eventually 'raftwerk member list | grep :7882'\n" + THREE_VOTERS,
+    ),
+    Guide(
+        "docs/reference/cluster-modes.md",
+        before={
             "member promote": "eventually 'raftwerk member list | grep learner'",
             "member replace": "raftwerk member demote 4",
             ":7012": "stop_node m2",
         },
         skip={"--join node:7878": "needs DNS; the network suite runs it"},
-        replace={**TERMINALS, "http://127.0.0.1:7012": "http://127.0.0.1:7012 &"},
+        replace={"http://127.0.0.1:7012": "http://127.0.0.1:7012 &"},
         check="eventually 'raftwerk member list | grep :7012'; raftwerk put city Basel",
     ),
     Guide(
