@@ -17,7 +17,6 @@ mod event_hub;
 mod flags;
 mod fleet;
 pub(crate) mod forward;
-mod forwarded_host;
 mod observe;
 mod ports;
 mod process;

@@ -11,6 +11,8 @@
 //!
 //! A request without `Host` is HTTP/1.0 or forwarded by a node, and so not from a browser.
 
+mod forwarded_host;
+
 use crate::problem::ApiError;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, Method, header};

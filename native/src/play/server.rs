@@ -4,7 +4,6 @@
 use super::chaos::{FaultHandler, chaos};
 use super::event_hub::{EventHub, past};
 use super::forward::{Forwarder, forward, watch};
-use super::forwarded_host::restore_host;
 use super::observe::{ObserveState, observe};
 use crate::ui;
 use axum::Router;
@@ -128,7 +127,7 @@ async fn admit(
     next: Next,
 ) -> Response {
     // Behind a local reverse proxy, check the host that the browser asked for.
-    restore_host(request.headers_mut());
+    admission.guard.restore_host(request.headers_mut());
     if let Err(error) = admission.guard.check(request.method(), request.headers()) {
         // Clients of the supervisor expect the same error kind for a bad origin and a bad host.
         return ApiError::new(ErrorKind::Forbidden, &error.problem().detail).into_response();

@@ -67,6 +67,7 @@ pub async fn handle(
         .any(|path| request.uri().path().starts_with(path));
     // Only client requests are timed for the console's charts.
     let started = stats::is_client_request(&state.node, &request).then(Instant::now);
+    state.guard.restore_host(request.headers_mut());
     let cors_origin = cors::take_member_origin(&state.node, &mut request);
     let error_style = ErrorStyle::of(&request);
     let host_check = state.guard.check(request.method(), request.headers());

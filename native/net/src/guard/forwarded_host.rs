@@ -1,25 +1,44 @@
 //! Handles requests from a local reverse proxy, such as `trunk serve`.
 //!
-//! The proxy sets `Host` to the supervisor's address and puts the browser's original host in
+//! The proxy sets `Host` to the server's address and puts the browser's original host in
 //! `X-Forwarded-Host`. The origin check must use the latter. Otherwise it would reject the proxy's
 //! own UI and accept any foreign host name that resolves to the proxy. A cross-origin page cannot
-//! set that header, because the supervisor rejects all preflight requests.
+//! set that header, because no preflight response allows it.
 
+use super::{Guard, from_browser, is_local, same_origin, text};
 use axum::http::{HeaderMap, HeaderValue, header};
-use raftwerk_net::guard::{from_browser, is_local};
 
-/// Replaces `Host` with the host that the browser requested.
-pub fn restore_host(headers: &mut HeaderMap) {
-    let local = |name: &HeaderValue| name.to_str().is_ok_and(is_local);
-    if !from_browser(headers) || !headers.get(header::HOST).is_some_and(local) {
-        return;
+const FORWARDED_HOST: &str = "x-forwarded-host";
+
+impl Guard {
+    /// Replaces a loopback `Host` with the host that the browser requested. Call it before
+    /// [`Guard::check`].
+    pub fn restore_host(&self, headers: &mut HeaderMap) {
+        if !headers.contains_key(FORWARDED_HOST) {
+            return;
+        }
+        if let Some(requested) = self.requested_host(headers).cloned() {
+            headers.insert(header::HOST, requested);
+        }
+        // The request may be proxied to another node, which need not know this name.
+        headers.remove(FORWARDED_HOST);
     }
-    // A page that is served through the proxy can add `X-Forwarded-Host` values of its own. So if
-    // any value is not local, use that value, which the origin check then rejects.
-    let names = || headers.get_all("x-forwarded-host").into_iter();
-    let requested = names().find(|name| !local(name)).or(names().next());
-    if let Some(requested) = requested.cloned() {
-        headers.insert(header::HOST, requested);
+
+    fn requested_host<'a>(&self, headers: &'a HeaderMap) -> Option<&'a HeaderValue> {
+        let host = text(headers, &header::HOST);
+        let is_preserved =
+            text(headers, &header::ORIGIN).is_some_and(|origin| same_origin(origin, host));
+        if is_preserved || !from_browser(headers) || !host.is_some_and(is_local) {
+            return None;
+        }
+        // A page that is served through the proxy can add values of its own. So if any value is not
+        // allowed, use that value, which the check then rejects.
+        let is_allowed = |name: &HeaderValue| {
+            name.to_str()
+                .is_ok_and(|name| self.allows_host(name, headers))
+        };
+        let names = || headers.get_all(FORWARDED_HOST).into_iter();
+        names().find(|name| !is_allowed(name)).or(names().next())
     }
 }
 
@@ -27,7 +46,6 @@ pub fn restore_host(headers: &mut HeaderMap) {
 mod tests {
     use super::*;
     use axum::http::Method;
-    use raftwerk_net::guard::Guard;
 
     /// Whether the origin guard accepts a request with these `Host`, `X-Forwarded-Host` and
     /// `Origin` headers.
@@ -38,8 +56,8 @@ mod tests {
             headers.append("x-forwarded-host", name.parse().unwrap());
         }
         headers.extend(origin.map(|origin| (header::ORIGIN, origin.parse().unwrap())));
-        restore_host(&mut headers);
-        let guard = Guard::new([127, 0, 0, 1].into(), []);
+        let guard = Guard::new([127, 0, 0, 1].into(), ["known".to_string()]);
+        guard.restore_host(&mut headers);
         guard.check(method, &headers).is_ok()
     }
 
@@ -72,6 +90,19 @@ mod tests {
             loopback,
             &[proxy, foreign],
             Some(foreign_origin)
+        ));
+        assert!(!passes(
+            &Method::GET,
+            loopback,
+            &["known", foreign],
+            Some(foreign_origin)
+        ));
+        // A proxy may preserve `Host`, and also report it without its port.
+        assert!(passes(
+            &Method::PUT,
+            proxy,
+            &["localhost"],
+            Some(proxy_origin)
         ));
         // A forwarded host does not excuse a foreign `Host` header.
         assert!(!passes(&Method::GET, foreign, &[proxy], Some(proxy_origin)));
