@@ -12,6 +12,8 @@ x-settings: &settings
   # Clients in other containers use port 7878 of any node. The alias `node` resolves to all of them.
   RAFTWERK_ETCD_LISTEN: 0.0.0.0:7878
   RAFTWERK_ALLOWED_HOSTS: node,node1,node2,node3,node4,node5
+  # node1 is also published here, and its page continues on the others if it fails.
+  RAFTWERK_CONSOLE_URLS: http://127.0.0.1:7878
   # The cluster never shrinks below this size, so a stopped node stays a member.
   RAFTWERK_EXPECT: ${NODES:-3}
   RAFTWERK_AUTOPILOT_STABLE_MS: 2s

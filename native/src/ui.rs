@@ -7,8 +7,8 @@
 //! A meta tag tells the UI who serves it: `/` opens the live cluster on a node, and the tutorial on
 //! `play`.
 //!
-//! The content security policy restricts resources and connections to the same origin, and scripts
-//! to the UI's own files and the inline scripts of `index.html`.
+//! The content security policy restricts resources to the same origin, and scripts to the UI's own
+//! files and the inline scripts of `index.html`. Only a node's page may connect to other origins.
 
 mod files;
 
@@ -142,7 +142,7 @@ fn respond(
         headers.insert(header::ETAG, entity_tag);
     }
     if name.ends_with(".html") {
-        let policy = policy(&String::from_utf8_lossy(&file.data));
+        let policy = policy(&String::from_utf8_lossy(&file.data), mode);
         if let Ok(policy) = HeaderValue::try_from(policy) {
             headers.insert(header::CONTENT_SECURITY_POLICY, policy);
         }
@@ -157,7 +157,13 @@ fn with_mode_tag(html: &str, mode: &str) -> String {
 }
 
 /// Builds the content security policy, which allows the page's inline scripts by hash.
-fn policy(html: &str) -> String {
+fn policy(html: &str, mode: &str) -> String {
+    // The console may continue on any member. A list could name neither the members that join after
+    // the page has loaded, nor IPv6 addresses.
+    let connections = match mode {
+        NODE => "http: https: ws: wss:",
+        _ => "'self'",
+    };
     let mut scripts = String::from("'self' 'wasm-unsafe-eval'");
     for script in inline_scripts(html) {
         let digest = STANDARD.encode(Sha256::digest(script.as_bytes()));
@@ -166,7 +172,7 @@ fn policy(html: &str) -> String {
     }
     format!(
         "default-src 'none'; script-src {scripts}; style-src 'self' 'unsafe-inline'; \
-         img-src 'self' data: blob:; font-src 'self'; connect-src 'self'; \
+         img-src 'self' data: blob:; font-src 'self'; connect-src {connections}; \
          manifest-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
     )
 }
@@ -298,7 +304,7 @@ mod tests {
         let html = "<script src=\"a.js\"></script><script type=\"module\">let a = 1;</script>\
                     <style></style><script>b()</script>";
         assert_eq!(inline_scripts(html), ["let a = 1;", "b()"]);
-        let policy = policy("<script>alert('Hello, world.');</script>");
+        let policy = policy("<script>alert('Hello, world.');</script>", NODE);
         // The example from the Content Security Policy Level 2 specification.
         assert!(policy.contains("'sha256-qznLcsROx4GACP2dm0UCKCzCG+HiZ1guq6ZZDob/Tng='"));
         assert!(policy.contains("'wasm-unsafe-eval'"));

@@ -9,6 +9,7 @@ x-required: ${ROOT_PASSWORD:?set it in the file .env}
 
 x-settings: &settings
   RAFTWERK_ETCD_LISTEN: https://0.0.0.0:7878
+  RAFTWERK_CONSOLE_URLS: https://127.0.0.1:7878
   # The first node to start generates the CA, and all nodes share it.
   RAFTWERK_TLS_DIR: /tls
   RAFTWERK_BACKUP_DIR: /backups

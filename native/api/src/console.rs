@@ -5,6 +5,7 @@ pub(crate) mod chaos;
 pub mod history;
 pub(crate) mod observe;
 pub mod poll;
+pub mod probe;
 pub mod relay;
 pub(crate) mod stats;
 pub mod subscriber;

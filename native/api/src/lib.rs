@@ -29,6 +29,7 @@
 //! | `/v1/tokens`, `/v1/access` | `auth::users` |
 //! | `/poll` | `console::poll` |
 //! | `/v1/observe` | `console::observe` |
+//! | `/v1/cluster/console` | `console::probe` |
 //! | `/v1/past` | `console::history` |
 //! | `/v1/figures` | `console::stats` |
 //! | `/v1/chaos` | `console::chaos` |
@@ -76,7 +77,7 @@ use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any, delete, get, post};
 use console::Console;
 use console::stats::Sampler;
-use console::{browse, chaos, history, observe, poll, stats};
+use console::{browse, chaos, history, observe, poll, probe, stats};
 use etcd::Etcd;
 use forwarding::forwarded;
 use futures_util::future::BoxFuture;
@@ -227,11 +228,12 @@ pub fn paths() -> Vec<&'static str> {
     table().into_iter().map(|(path, _)| path).collect()
 }
 
-/// The routes between nodes and those of etcd, which `openapi` does not describe.
+/// The routes between nodes, the console's probe and the routes of etcd, which `openapi` does not describe.
 fn undocumented() -> Vec<(&'static str, MethodRouter<RouterState>)> {
     vec![
         ("/v1/cluster/ids", post(members::ids::reserve)),
         (stats::PEER_STATS_PATH, get(stats::node_stats_handler)),
+        (probe::PATH, get(probe::probe)),
         ("/v3/{*method}", any(etcd::gateway::serve)),
         ("/v3beta/{*method}", any(etcd::gateway::serve)),
         ("/ranges/{range}/v3/{*method}", any(etcd::gateway::serve)),

@@ -6,6 +6,7 @@ pub mod units;
 pub use bounds::LimitOptions;
 
 use crate::BackupSchedule;
+use crate::http::cors::Origin;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use raftwerk_core::{ClusterId, Span};
@@ -19,6 +20,10 @@ use std::path::PathBuf;
 /// headers. Returns `None` if there is no such file.
 pub type PageFn = fn(path: &str, headers: &HeaderMap) -> Option<Response>;
 
+fn origin(url: &str) -> Result<Origin, &'static str> {
+    Origin::parse(url).ok_or("expected a URL without a path, such as http://127.0.0.1:7878")
+}
+
 /// Client API flags. `None` selects the default.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ApiOptions {
@@ -31,6 +36,10 @@ pub struct ApiOptions {
     /// or live-migrated VM may return stale values after a new leader is elected.
     #[arg(long)]
     pub lease_reads: bool,
+    /// Additional URLs at which members serve the console, such as a published container port. A
+    /// page from such a URL may use this node when its own node fails.
+    #[arg(long, value_name = "URLS", value_delimiter = ',', value_parser = origin)]
+    pub console_urls: Vec<Origin>,
     /// Node name in the etcd member list.
     #[arg(long, value_name = "NAME", overrides_with = "name")]
     pub name: Option<String>,

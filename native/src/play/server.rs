@@ -8,12 +8,12 @@ use super::observe::{ObserveState, observe};
 use crate::ui;
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::Uri;
+use axum::http::{StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get, post};
 use raftwerk_api::auth::supervisor_gate::authenticate;
-use raftwerk_api::console::poll;
+use raftwerk_api::console::{poll, probe};
 use raftwerk_api::http::validation;
 use raftwerk_api::wrong_method;
 use raftwerk_net::client::Client;
@@ -68,6 +68,8 @@ pub fn routes(hub: &Arc<EventHub>, client: &Client) -> Router {
         .merge(faults)
         .merge(stream.route_layer(login.clone()))
         .merge(proxied.with_state(forwarder))
+        // The supervisor outlives every node, so the console has no other address to learn.
+        .route(probe::PATH, get(StatusCode::NO_CONTENT))
         .route("/v1/{*rest}", any(not_found))
         .route("/healthz", get(async || "ok\n"))
         .merge(

@@ -443,3 +443,37 @@ async fn range_stream_survives_stale_login_cache() {
     }
     assert_eq!(keys, batches * batch_size);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn console_token_needs_a_login_and_works_only_from_member_pages() {
+    let (cluster, [leader, follower, _]) = three_nodes().await;
+    enable_auth(&cluster, leader).await;
+    let probe = "GET /v1/cluster/console";
+    for user in [ANONYMOUS, "Bearer wrong"] {
+        let info = send_ok(&cluster, leader, user, probe).await;
+        assert!(
+            info["cluster"].is_string() && info["login"].is_null(),
+            "{info}"
+        );
+    }
+    let info = send_ok(&cluster, leader, ADA, probe).await;
+    let token = info["login"]["token"]["token"].as_str().expect("a token");
+    let member = cluster.url(leader);
+    for (origin, key, status) in [
+        (member, "a/1", 200),
+        (member, "b", 403),
+        ("http://localhost:1", "a/1", 403),
+    ] {
+        let headers = [("authorization", token), ("origin", origin)];
+        let client = cluster.client(follower).with_headers(&headers);
+        let method = "PUT".parse().expect("a method");
+        let response = client
+            .send(method, &format!("/v1/kv/{key}"), b"1".as_slice())
+            .await;
+        assert_eq!(response.status, status, "{origin} {key}");
+        assert_eq!(
+            response.headers.contains_key("access-control-allow-origin"),
+            origin == member
+        );
+    }
+}

@@ -54,6 +54,8 @@ fn required_access(path: &str, remote: Option<&Remote>) -> RequiredAccess {
     match route.split_once('/').unwrap_or((route, "")) {
         // The listener already restricts `/v1/peer` to other nodes.
         ("tokens" | "openapi.json" | "peer", "") => RequiredAccess::Public,
+        // The handler tells an unknown caller no more than etcd's public status does.
+        ("cluster", "console") => RequiredAccess::Public,
         // Nodes use these to find each other, to exchange statistics (`figures`) and to obtain IDs.
         // The handler of `figures` itself hides key names from anyone but root.
         ("cluster", "" | "figures" | "ids")

@@ -17,8 +17,9 @@ use crate::http::websocket::{self, GOING_AWAY, TOO_SLOW, TRY_AGAIN, Upgrade, clo
 use crate::limits::OBSERVE_INCOMING_BYTES;
 use crate::service::group::GroupHandle;
 use crate::service::groups::GroupRouter;
+use axum::body::Body;
 use axum::extract::{Extension, RawQuery, State};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, HeaderValue, Request, header};
 use raftwerk_channels::clock;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::observe::{ItemsAfter, Observer};
@@ -36,6 +37,21 @@ const PROTOCOL: u32 = 3;
 /// Ends a stream without giving the subscriber a reason.
 const NO_CLOSE_REASON: CloseReason = None;
 
+/// A browser cannot set a WebSocket's headers, so it offers this subprotocol and then its token.
+const BEARER_SUBPROTOCOL: &str = "bearer";
+
+/// Copies a token from the stream's subprotocols to the `Authorization` header.
+pub fn restore_token(request: &mut Request<Body>) {
+    if request.uri().path() == "/v1/observe"
+        && let Some(offered) = request.headers().get(header::SEC_WEBSOCKET_PROTOCOL)
+        && let Ok(offered) = offered.to_str()
+        && let Some((BEARER_SUBPROTOCOL, token)) = offered.split_once(',')
+        && let Ok(value) = HeaderValue::try_from(format!("Bearer {}", token.trim()))
+    {
+        request.headers_mut().insert(header::AUTHORIZATION, value);
+    }
+}
+
 /// Opens the stream.
 pub async fn observe(
     State(groups): State<Arc<GroupRouter>>,
@@ -47,6 +63,7 @@ pub async fn observe(
 ) -> HttpResult {
     let Extension(caller) = caller.unwrap_or_default();
     let upgrade = websocket::open(upgrade)?
+        .protocols([BEARER_SUBPROTOCOL])
         .read_buffer_size(OBSERVE_INCOMING_BYTES)
         .max_message_size(OBSERVE_INCOMING_BYTES)
         .max_frame_size(OBSERVE_INCOMING_BYTES);

@@ -1,71 +1,105 @@
-//! CORS between nodes, so that a page keeps working after the node that served it fails. The page
-//! must send a token, because the browser does not send a saved password across origins.
+//! CORS between nodes, so that the console and the poll app keep working after the node that served
+//! them fails.
 
+use crate::console::{poll, probe};
 use crate::service::local_node::LocalNode;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Request, header};
+use axum::http::{HeaderMap, HeaderValue, Request, Uri, header};
 
-/// Removes the `Origin` header if it names a cluster node and the route is one that the `/poll`
-/// demo app uses. The cross-origin check then accepts the request. Returns the removed value.
+/// The routes that the console uses besides those of the poll app. A final slash marks a prefix.
+const CONSOLE_API: [&str; 14] = [
+    "/v1/browse",
+    "/v1/chaos",
+    probe::PATH,
+    "/v1/cluster/transfer",
+    "/v1/figures",
+    "/v1/kv/",
+    "/v1/leases",
+    "/v1/leases/",
+    "/v1/observe",
+    "/v1/past",
+    "/v1/ranges",
+    "/v1/ranges/plan",
+    "/v1/sessions/",
+    "/v1/versions",
+];
+
+/// The origin of a web page, in a form that can be compared.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Origin {
+    is_tls: bool,
+    host: String,
+    port: u16,
+}
+
+impl Origin {
+    /// Parses an HTTP or HTTPS URL that has only a host and an optional port.
+    pub(crate) fn parse(url: &str) -> Option<Origin> {
+        let url: Uri = url.parse().ok()?;
+        let (is_tls, default_port) = match url.scheme_str()? {
+            "http" => (false, 80),
+            "https" => (true, 443),
+            _ => return None,
+        };
+        let port = match url.authority()?.as_str().strip_prefix(url.host()?)? {
+            "" => default_port,
+            port => port.strip_prefix(':')?.parse().ok()?,
+        };
+        let mut host = url.host()?.to_ascii_lowercase();
+        if host.is_empty() || host.contains('*') || url.path() != "/" || url.query().is_some() {
+            return None;
+        }
+        // Browsers resolve these names to loopback without DNS (RFC 6761, section 6.3).
+        if host == "localhost" || host.ends_with(".localhost") {
+            host = "127.0.0.1".to_string();
+        }
+        Some(Origin { is_tls, host, port })
+    }
+}
+
+/// Removes the `Origin` header if a member served the page, and such pages use the route. The
+/// cross-origin check then accepts the request. Returns the removed value.
 pub(crate) fn take_member_origin(
     node: &LocalNode,
+    console_urls: &[Origin],
     request: &mut Request<Body>,
 ) -> Option<HeaderValue> {
-    let origin = request.headers().get(header::ORIGIN)?;
-    let is_node = node.known_nodes().iter().any(|(_, url)| origin == url);
-    if !is_node || !crate::console::poll::API.contains(&request.uri().path()) {
+    let origin = Origin::parse(request.headers().get(header::ORIGIN)?.to_str().ok()?)?;
+    let nodes = node.known_nodes();
+    let mut members = nodes.iter().filter_map(|(_, url)| Origin::parse(url));
+    let is_member = console_urls.contains(&origin) || members.any(|member| member == origin);
+    if !is_member || !is_used_by_pages(request.uri().path()) {
         return None;
     }
     request.headers_mut().remove(header::ORIGIN)
 }
 
+fn is_used_by_pages(path: &str) -> bool {
+    let mut routes = poll::API.into_iter().chain(CONSOLE_API);
+    routes.any(|route| path == route || route.ends_with('/') && path.starts_with(route))
+}
+
 /// Lets a page that was loaded from `origin`, another node, read the response.
 pub fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
-    let names = "authorization, raftwerk-range, raftwerk-session, raftwerk-sequence";
-    let names = HeaderValue::from_static(names);
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, names);
-    let exposed = HeaderValue::from_static("raftwerk-cluster, raftwerk-node");
-    headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
-    headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(600));
-}
-
-/// Extends a page's content security policy, so that the console may request `/livez` from the
-/// other nodes. If this node dies, the console then switches to a node that responds.
-///
-/// With authentication, the policy stays as it is: the console never switches nodes then, and their
-/// addresses must not be revealed.
-pub fn allow_member_probes(node: &LocalNode, headers: &mut HeaderMap) {
-    let Some(policy) = headers.get_mut(header::CONTENT_SECURITY_POLICY) else {
-        return;
-    };
-    if node.settings().access.enabled {
-        return;
+    for (name, value) in [
+        (header::ACCESS_CONTROL_ALLOW_METHODS, "PUT, DELETE"),
+        // `X-Forwarded-Host` must never be listed, because the origin check trusts it.
+        (
+            header::ACCESS_CONTROL_ALLOW_HEADERS,
+            "authorization, content-type, raftwerk-cluster, raftwerk-range, raftwerk-session, \
+             raftwerk-sequence, x-requested-with",
+        ),
+        (
+            header::ACCESS_CONTROL_EXPOSE_HEADERS,
+            "raftwerk-age-ms, raftwerk-cluster, raftwerk-node, raftwerk-range, raftwerk-revision",
+        ),
+        // A client certificate counts as credentials.
+        (header::ACCESS_CONTROL_ALLOW_CREDENTIALS, "true"),
+        (header::ACCESS_CONTROL_MAX_AGE, "600"),
+    ] {
+        headers.insert(name, HeaderValue::from_static(value));
     }
-    let nodes = node.known_nodes();
-    let others = nodes.iter().filter(|(id, _)| *id != node.id);
-    let urls = others.map(|(_, url)| url.as_str());
-    if let Ok(text) = policy.to_str()
-        && let Ok(extended) = HeaderValue::try_from(with_probes(text, urls))
-    {
-        *policy = extended;
-    }
-}
-
-/// Adds each node's `/livez` to the `connect-src` of a content security policy.
-fn with_probes<'a>(policy: &str, urls: impl Iterator<Item = &'a str>) -> String {
-    const SAME_ORIGIN: &str = "connect-src 'self'";
-    // Other characters could add a wildcard or a directive. A policy cannot name an IPv6 address.
-    let is_plain = |url: &&str| {
-        let authority = url.strip_prefix("http://").or(url.strip_prefix("https://"));
-        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-:".contains(&byte);
-        authority.is_some_and(|authority| authority.bytes().all(is_allowed))
-    };
-    let mut directive = SAME_ORIGIN.to_string();
-    for url in urls.map(|url| url.trim_end_matches('/')).filter(is_plain) {
-        directive.extend([" ", url, "/livez"]);
-    }
-    policy.replacen(SAME_ORIGIN, &directive, 1)
 }
 
 #[cfg(test)]
@@ -73,16 +107,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn policy_gains_only_the_liveness_routes() {
-        let urls = [
-            "https://node2:7001",
-            "http://*",
-            "http://a; script-src *",
-            "http://[::1]:7001",
-        ];
-        assert_eq!(
-            with_probes("connect-src 'self'; base-uri 'none'", urls.into_iter()),
-            "connect-src 'self' https://node2:7001/livez; base-uri 'none'"
-        );
+    fn origins_match_by_scheme_host_and_port() {
+        for (member, page, matches) in [
+            ("https://Node1:443", "https://node1", true),
+            ("http://[::1]:7878/", "http://[::1]:7878", true),
+            ("http://127.0.0.1:7878", "http://localhost:7878", true),
+            ("http://node1.localhost:7901", "http://127.0.0.1:7901", true),
+            ("http://127.0.0.1:7878", "http://127.0.0.1:8080", false),
+            ("http://127.0.0.1:7878", "http://127.0.0.2:7878", false),
+            ("http://localhost:7878", "http://notlocalhost:7878", false),
+            ("https://node1:7878", "http://node1:7878", false),
+        ] {
+            let [member, page] = [member, page].map(|url| Origin::parse(url).unwrap());
+            assert_eq!(member == page, matches, "{member:?} {page:?}");
+        }
+    }
+
+    #[test]
+    fn only_plain_web_urls_are_origins() {
+        for url in
+            "null * a:1 ftp://a http://* http://:1 http://a:99999 http://a@a http://a/b".split(' ')
+        {
+            assert_eq!(Origin::parse(url), None, "{url}");
+        }
+    }
+
+    #[test]
+    fn pages_cannot_use_node_or_etcd_routes() {
+        assert!(is_used_by_pages("/v1/kv/a/b"));
+        for path in ["/v1/peer", "/v1/cluster/ids", "/v1/restore", "/v3/kv/put"] {
+            assert!(!is_used_by_pages(path), "{path}");
+        }
     }
 }

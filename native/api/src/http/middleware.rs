@@ -6,7 +6,7 @@ use crate::auth::checks;
 use crate::auth::checks::Users;
 use crate::auth::login::supervisor;
 use crate::auth::sign_in::{self, ErrorStyle, Visit};
-use crate::console::stats;
+use crate::console::{observe, stats};
 use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_PER_CONNECTION};
 use crate::service::group::GroupHandle;
 use crate::service::local_node::LocalNode;
@@ -46,6 +46,8 @@ pub(crate) struct HttpState {
     users: Arc<Users>,
     metrics: Arc<Metrics>,
     guard: Guard,
+    /// `--console-urls`.
+    console_urls: Vec<cors::Origin>,
     /// Limits concurrent client requests.
     requests: Semaphore,
     /// A separate limit for requests from peers, probes and operators.
@@ -66,18 +68,19 @@ pub async fn handle(
         .iter()
         .any(|path| request.uri().path().starts_with(path));
     // Only client requests are timed for the console's charts.
-    let started = stats::is_client_request(&state.node, &request).then(Instant::now);
+    let is_preflight = request.method() == Method::OPTIONS;
+    let is_timed = !is_preflight && stats::is_client_request(&state.node, &request);
+    let started = is_timed.then(Instant::now);
     state.guard.restore_host(request.headers_mut());
-    let cors_origin = cors::take_member_origin(&state.node, &mut request);
+    let cors_origin = cors::take_member_origin(&state.node, &state.console_urls, &mut request);
+    observe::restore_token(&mut request);
     let error_style = ErrorStyle::of(&request);
     let host_check = state.guard.check(request.method(), request.headers());
     let wants_challenge = host_check.is_ok() && sign_in::wants_challenge(&request);
     let result = match host_check.and_then(|()| check_cluster(&state.node, &request)) {
         Err(error) => Err(error),
         // A CORS preflight needs only the headers that are added below.
-        Ok(()) if cors_origin.is_some() && request.method() == Method::OPTIONS => {
-            Ok(Response::default())
-        }
+        Ok(()) if cors_origin.is_some() && is_preflight => Ok(Response::default()),
         Ok(()) if Visit::of(&request) == Some(Visit::SignOut) => Ok(sign_in::sign_out_page()),
         Ok(()) => route(&state, request, next).await,
     };
@@ -91,7 +94,6 @@ pub async fn handle(
     if let Some(origin) = cors_origin {
         cors::allow(origin, headers);
     }
-    cors::allow_member_probes(&state.node, headers);
     // Name the node that served the request. The handler may already have named another node, such
     // as the leader to which it forwarded the request.
     headers
@@ -222,6 +224,7 @@ impl HttpState {
             users,
             metrics: Arc::clone(&main.local().metrics),
             guard: info.guard,
+            console_urls: options.console_urls.clone(),
             requests: Semaphore::new(HTTP_REQUESTS),
             reserved_requests: Semaphore::new(FORWARDED_REQUESTS as usize),
             page: info.page,

@@ -74,6 +74,7 @@ pub const ROUTES: &[(&str, &str, &[&str], Needs)] = &[
     ("POST /v1/cluster/transfer", "/v1/cluster/transfer", NO_READ_MODES, Permission),
     ("POST /v1/cluster/ids", NO_SAMPLE, NO_READ_MODES, Nothing),
     ("GET /v1/cluster/figures", NO_SAMPLE, NO_READ_MODES, Nothing),
+    ("GET /v1/cluster/console", NO_SAMPLE, NO_READ_MODES, Nothing),
     ("GET /v1/ranges", "/v1/ranges", NO_READ_MODES, PermissionByLocalState),
     ("POST /v1/ranges", r#"/v1/ranges {"do":"add","name":"z","from":"z","to":""}"#, NO_READ_MODES, Permission),
     ("POST /v1/ranges/plan", r#"/v1/ranges/plan {"do":"remove","name":"r"}"#, NO_READ_MODES, Permission),

@@ -51,9 +51,11 @@ fields.
   the parameter for `/v1/chaos` and `/v1/past`.
 - **Host names.** Browsers must use an IP address, `localhost`, a member's host name or a name in
   `--allowed-hosts`. On loopback listeners this applies to all clients. Cross-origin writes are
-  rejected, except that a page served by another member may call the routes that the poll app needs.
+  rejected, except that a page served by another member may call the routes of the console and the
+  poll app.
 - **Proxies.** A proxy must preserve `Host` (nginx: `proxy_set_header Host $http_host`). Watch
-  responses disable nginx buffering. `raftwerk play` honors `X-Forwarded-Host` from a local proxy.
+  responses disable nginx buffering. A proxy that connects to loopback may send `X-Forwarded-Host`
+  instead.
 - **Event stream.** `GET /v1/observe` is a WebSocket that streams Raft events. `node` and `range`
   select the source; `boot` and `after` resume it. See docs/internals/protocols.md.
 - **Internal use.** `/v1/peer`, `/v1/propose`, `/v1/cluster/ids`, `/v1/cluster/figures` and the
