@@ -34,12 +34,12 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
     browser.ensure_no_console_errors().await?;
     browser.click("#mode-live").await?;
     browser
-        .wait_for_text("#live-notice", "No cluster at")
+        .wait_for_text("#live-notice", "reaches no node")
         .await?;
 
     // Once a cluster runs on the proxied port, the open page connects to it.
     let args = ["play", "--no-open", "--nodes", "3", "--port", &cluster];
-    let _play = Raftwerk::start(&[&args[..], &["--data", "{dir}/data"]].concat())?;
+    let mut play = Raftwerk::start(&[&args[..], &["--data", "{dir}/data"]].concat())?;
     let put =
         "return fetch('v1/kv/city', {method: 'PUT', body: 'Basel'}).then(answer => answer.ok)";
     browser.wait_for_text("#live-status", "3 of 3").await?;
@@ -49,6 +49,22 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
         .goto(&format!("http://localhost:{page}/?mode=live"))
         .await?;
     browser.wait_for_text("#live-status", "3 of 3").await?;
+    browser.wait_for(put).await?;
+
+    // A node of one's own then takes the port.
+    play.process().kill()?;
+    let listen = format!(":{cluster}");
+    let _node = Raftwerk::start(&[
+        "node",
+        "--data",
+        "{dir}/data",
+        "--bootstrap",
+        "--listen",
+        &listen,
+    ])?;
+    browser
+        .wait_for("return document.querySelector('#live-status')?.textContent.includes('1 of 1')")
+        .await?;
     browser.wait_for(put).await?;
     Ok(())
 }

@@ -149,6 +149,7 @@ impl Component for App {
         app.overlays.host_notice = host.is_play_without_cluster();
         app.subscribe(ctx);
         app.open_url_state(ctx, UrlState::read(), url_state::was_playing());
+        app.announce_replaced_cluster(ctx);
         app
     }
 

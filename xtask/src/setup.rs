@@ -111,6 +111,7 @@ pub const CHROMEDRIVER: Need = Need::Debian(
     &["chromium-driver"],
 );
 pub const FIREFOX: Need = program("firefox-esr", &["firefox-esr"]);
+const NGINX: Need = Need::Debian(Probe::Path("/usr/sbin/nginx"), &["nginx-light"]);
 pub const CURL: Need = program("curl", &["curl"]);
 pub const DIG: Need = program("dig", &["bind9-dnsutils"]);
 pub const DPKG: Need = program("dpkg-deb", &["dpkg"]);
@@ -225,6 +226,7 @@ impl Need {
             "etcdctl" => ETCDCTL,
             "go" => GO,
             "iproute2" => IPROUTE,
+            "nginx" => NGINX,
             "node" => NODEJS,
             "python3" => PYTHON3,
             "schemathesis" => Need::Python("schemathesis"),

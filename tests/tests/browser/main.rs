@@ -4,6 +4,7 @@
 mod check;
 mod console;
 mod data;
+mod failover;
 mod faults;
 mod first_visit;
 mod harness;
@@ -15,6 +16,7 @@ mod own_nodes;
 mod page;
 mod playground;
 mod poll;
+mod proxy;
 mod replay;
 mod sign_in;
 mod site;

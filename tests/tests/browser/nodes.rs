@@ -83,26 +83,6 @@ async fn one_node_shows_and_injects_faults_into_all() -> Result<()> {
     Ok(())
 }
 
-/// Without authentication, the console moves to a node that responds, and keeps its tab.
-#[tokio::test]
-async fn console_continues_on_another_node() -> Result<()> {
-    let (mut nodes, ports) = cluster()?;
-    let browser = Browser::open(Viewport::DESKTOP).await?;
-    browser
-        .goto(&format!("http://127.0.0.1:{}/", ports[0]))
-        .await?;
-    browser.wait_for_text("#identity", "Healthy").await?;
-    browser.click("#tab-data").await?;
-    browser
-        .wait_for("return location.search.includes('data')")
-        .await?;
-    nodes.kill(2);
-    nodes.kill(1);
-    let is_on_node_3 = format!("return location.port === '{}'", ports[2]);
-    browser.wait_for(&is_on_node_3).await?;
-    browser.find("#tab-data[aria-current]").await.map(drop)
-}
-
 #[tokio::test]
 async fn range_can_be_added_inspected_and_drained() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
@@ -129,6 +109,7 @@ async fn range_can_be_added_inspected_and_drained() -> Result<()> {
     browser
         .wait_for_text("#live-notice", "replicas of range users")
         .await?;
+    browser.find("#arm.unlocked").await?;
     browser.wait_for_text("#live-status", "3 of 3").await?;
     browser.find("[data-role='leader']").await?;
     browser.click("#tab-ranges").await?;

@@ -66,9 +66,7 @@ async fn writes_and_a_failover_are_replayed_after_the_serving_leader_dies() -> R
     expect_replay(&browser, "The write committed").await?;
 
     nodes[0].process().kill()?;
-    browser
-        .wait_for(&format!("return location.origin !== '{url}'"))
-        .await?;
+    browser.wait_for_text(".feed", "This page now uses").await?;
     browser
         .wait_for_text(".feed", "S1 (alpha) stopped responding")
         .await?;

@@ -78,11 +78,16 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
     browser
         .wait_for("return /^Signed in · [0-9a-f]+ · ada · /.test(document.title)")
         .await?;
+    // A user without the event stream changes nodes too.
     nodes.kill(1);
-    browser
-        .find(&format!("#other-consoles a[href$=':{}']", ports[1]))
-        .await?;
+    let root = format!("root:{PASSWORD}");
+    cli(
+        &nodes.url(2),
+        &["put", "city", "Basel-Stadt", "--user", &root],
+    )?;
+    browser.wait_for_text("#data-keys", "Basel-Stadt").await?;
     nodes.restart(1);
+    cli(&url, &["get", "city", "--user", &root])?;
     browser.wait_for_text("#identity", "Signed in").await?;
     browser.click("#sign-out").await?;
     browser

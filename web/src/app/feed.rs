@@ -8,6 +8,7 @@ use crate::model::cluster::{Cluster, EventPosition};
 use crate::model::narration::{self, Line, Sources};
 use crate::model::periods;
 use crate::model::replicas::Replicas;
+use crate::source::live::endpoint;
 use crate::source::live::timeline_data::LiveTimeline;
 use crate::widgets::timeline::Axis;
 use raftwerk_sim::{BranchInfo, Timeline, TimelineMarker};
@@ -178,6 +179,9 @@ impl Feed {
             faults: Rc::new(cluster.recent_faults(MAX_LISTED_ACTIONS, replicas)),
         };
         let mut actions = self.snapshot.faults.to_vec();
+        if shared.live.is_some() && shared.replay.is_none() && !cluster.is_recording() {
+            actions.extend(endpoint::moves(self.snapshot.view.now));
+        }
         let mut simulation = None;
         // Only the simulator also knows the client requests and what no node traces.
         if let Some(driver) = shared.simulation() {

@@ -1,6 +1,7 @@
 //! The lock that guards changes to a real cluster, and the dialog that confirms them.
 
 use super::App;
+use crate::base::browser::{store, stored};
 use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::model::action::Action;
@@ -8,9 +9,13 @@ use crate::pages::console::failover_test;
 use crate::pages::console::failover_test::load::LoadRun;
 use crate::pages::data::Bulk;
 use crate::pages::ranges::consequences;
+use crate::source::live::endpoint;
 use crate::source::live::requests::executor_description;
 use raftwerk_sim::ranges::Event;
 use yew::prelude::*;
+
+/// The local storage key that tells the next page why it was loaded.
+const REPLACED_KEY: &str = "raftwerk-cluster-replaced";
 
 /// Guards a real cluster against accidental changes.
 #[derive(Default)]
@@ -22,6 +27,8 @@ pub struct Lock {
     pub load: Handle<LoadRun>,
     /// The Data tab's bulk operation, to which the same applies.
     pub bulk: Bulk,
+    /// Whether the page has tried to load the console of a cluster that replaced its own.
+    is_leaving: bool,
 }
 
 impl Lock {
@@ -34,7 +41,43 @@ impl Lock {
     }
 }
 
+/// Loads the console anew: that of a cluster that has replaced this one, or else from the node in use.
+pub fn load_console() {
+    let Some(location) = web_sys::window().map(|window| window.location()) else {
+        return;
+    };
+    let base = endpoint::base();
+    let _ = match endpoint::replaced_at() {
+        // The URL's range, key and time belong to the old cluster.
+        Some(base) => location.replace(&format!("{base}?mode=live")),
+        None if base.is_empty() => location.reload(),
+        None => location.assign(&(base + &location.search().unwrap_or_default())),
+    };
+}
+
 impl App {
+    /// Starts again if another cluster has replaced this one. Loading a new page ensures that no
+    /// unlock, draft, undo or request in progress carries over.
+    pub(super) fn leave_replaced_cluster(&mut self) {
+        let Some(base) = endpoint::replaced_at() else {
+            return;
+        };
+        self.lock.relock();
+        if !std::mem::replace(&mut self.lock.is_leaving, true) {
+            // A page of another origin could not read the note.
+            store(REPLACED_KEY, base.is_empty().then_some("true"));
+            load_console();
+        }
+    }
+
+    /// Tells the user if this page was loaded because the cluster was replaced.
+    pub(super) fn announce_replaced_cluster(&mut self, ctx: &Context<Self>) {
+        if stored(REPLACED_KEY).is_some() {
+            store(REPLACED_KEY, None);
+            self.show_toast(ctx, t!("connection.replaced").to_string(), None);
+        }
+    }
+
     /// Performs an action, or holds it back until the user has unlocked or confirmed it.
     pub fn perform(&mut self, ctx: &Context<Self>, action: Action) {
         // A change applies to the present, so close any slow-motion replay first.

@@ -263,7 +263,8 @@ impl App {
         self.shared.borrow_mut().live =
             Some(main_connection.unwrap_or_else(|| connect(ctx, range)));
         self.stage.selection = Selection::Nothing;
-        self.lock.relock();
+        // The cluster is the same, so it stays unlocked. Unconfirmed changes were for another group.
+        self.lock.pending.clear();
         self.refresh_all_views();
     }
 }

@@ -5,6 +5,8 @@ use crate::base::browser::can_copy;
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::cluster::Capabilities;
+use crate::pages::export::save;
+use crate::source::live::http;
 use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::MAX_ANNOTATION_CHARS;
 use wasm_bindgen_futures::JsFuture;
@@ -121,14 +123,33 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
             if props.caps.is_simulated() {
                 <button id="save-run" onclick={save}>{ t!("share.save") }</button>
             } else if !props.recorded {
-                <a id="save-past" href="v1/past" download="raftwerk-recording.json">
-                    { t!("recording.save") }</a>
+                <button id="save-past" onclick={save_recording(props.dispatch.clone())}>{ t!("recording.save") }</button>
             }
             <button onclick={choose}>{ t!("share.open") }</button>
             <input id="open-run" type="file" hidden=true ref={input} {onchange} />
         </div>
         <p class="soft">{ t!("share.drop") }</p>
     </> }
+}
+
+/// Downloads the nodes' history. A plain link could not send the token to another node.
+fn save_recording(dispatch: Callback<Action>) -> Callback<MouseEvent> {
+    Callback::from(move |_| {
+        let dispatch = dispatch.clone();
+        wasm_bindgen_futures::spawn_local(async move {
+            let saved = match http::fetch_history_json(None).await {
+                Some(json) => save::bytes(
+                    "raftwerk-recording.json",
+                    "application/json",
+                    json.as_bytes(),
+                ),
+                None => Err(t!("connection.no_recording").to_string()),
+            };
+            if let Err(err) = saved {
+                dispatch.emit(Action::Toast(err));
+            }
+        });
+    })
 }
 
 /// Copies a link to the clipboard and reports the result in a toast.

@@ -1,6 +1,6 @@
 //! The live data source: a real cluster, observed through its nodes' reports (`wire::observe`).
 //!
-//! [`Live`] keeps a WebSocket to the server that serves the UI, aggregates the reports into the
+//! [`Live`] keeps a WebSocket to one node or supervisor, aggregates the reports into the
 //! same [`ClusterView`] that the playground produces, and turns user actions into HTTP requests. If
 //! the connection is lost, the last view stays on screen while it reconnects with exponential
 //! backoff.
@@ -8,7 +8,8 @@
 //! | Module | Role |
 //! |---|---|
 //! | `socket`, `http` | Transports |
-//! | `connection`, `status` | Connects and reconnects, and reports the connection's state |
+//! | `endpoint` | Chooses the node that the transports use, and leaves one that fails |
+//! | `connection`, `status`, `obstacle` | Connects and reconnects, and reports the connection's state |
 //! | `clock` | The timeline clock, and its conversion to the Unix time of a link |
 //! | `reader` | Timestamps stream items, compensating for delivery delays |
 //! | `peer_streams` | Streams from the other nodes, when a single node serves the UI |
@@ -29,11 +30,13 @@ mod clock;
 mod cluster;
 mod connection;
 mod cursor;
+pub mod endpoint;
 mod flights;
 pub mod health_log;
 mod history;
 pub mod http;
 mod node;
+mod obstacle;
 pub mod overview;
 mod peer_streams;
 mod reader;
@@ -95,7 +98,11 @@ struct Inner {
     /// is being sent.
     pending_faults: RefCell<VecDeque<Vec<Chaos>>>,
     socket: RefCell<Option<Socket>>,
-    /// The node that serves the UI. `None` if the UI is served by a supervisor, the process that
+    /// The base URL at which `socket` was last opened.
+    base: RefCell<String>,
+    /// The node that served the stream before the page last changed nodes.
+    abandoned_node: Cell<Option<u64>>,
+    /// The node that serves the stream. `None` for a supervisor, the process that
     /// runs all nodes of a local cluster.
     serving_node: Cell<Option<u64>>,
     peers: PeerStreams,
@@ -273,6 +280,8 @@ impl Inner {
             request_replays: RefCell::default(),
             pending_faults: RefCell::default(),
             socket: RefCell::default(),
+            base: RefCell::default(),
+            abandoned_node: Cell::default(),
             serving_node: Cell::default(),
             peers: PeerStreams::default(),
             retry: RefCell::default(),

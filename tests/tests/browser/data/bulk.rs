@@ -6,7 +6,7 @@ use super::{
 };
 use crate::history::leader;
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, Viewport, artifact, cli, cluster, until};
+use raftwerk_tests::{Browser, Signal, Viewport, artifact, cli, cluster, until};
 use serde_json::{Map, Value, json};
 
 async fn press(browser: &Browser, id: &str) -> Result<()> {
@@ -185,6 +185,35 @@ async fn import_survives_a_killed_leader_and_resumes_after_an_outage() -> Result
     press(&browser, "undo").await?;
     apply(&browser, &["500 to delete"]).await?;
     ensure_stored(&url, "b/", &json!({}))
+}
+
+#[tokio::test]
+async fn import_leaves_a_frozen_node_whose_copy_cannot_revert_the_undo() -> Result<()> {
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let (nodes, _) = cluster()?;
+    until("a leader", async || Ok(leader(&nodes.url(1)).ok())).await?;
+    browser
+        .goto(&format!("{}/?mode=live&data", nodes.url(1)))
+        .await?;
+    import(&browser, "a/", &many_keys()).await?;
+    press(&browser, "unlock").await?;
+    apply_and_hold(&browser).await?;
+    nodes.signal(1, Signal::STOP);
+    let keep_next = "const real = fetch; window.fetch = (path, init) => { \
+        if (path.endsWith('v1/txn')) window.late ??= () => real(path, {...init, signal: null}); \
+        return real(path, init) }; deliver()";
+    browser.script(keep_next).await?;
+    browser.wait_for_text("#bulk-last", "Done").await?;
+    ensure_stored(&nodes.url(2), "a/", &many_keys())?;
+    press(&browser, "undo").await?;
+    apply(&browser, &["500 to delete"]).await?;
+
+    // Whether the node executes its own copy depends on timing, so deliver one more.
+    nodes.signal(1, Signal::CONT);
+    browser
+        .wait_for("return late().then(response => response.status < 500)")
+        .await?;
+    ensure_stored(&nodes.url(2), "a/", &json!({}))
 }
 
 #[tokio::test]

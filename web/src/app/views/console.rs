@@ -74,6 +74,7 @@ impl App {
     /// Applies the changes to the live console that need no user action.
     pub(in crate::app) fn refresh_console(&mut self) {
         if let Some(live) = self.live().filter(|live| live.recorded_at().is_none()) {
+            self.leave_replaced_cluster();
             stats::poll(&self.console.poller, &live);
             live.set_health(self.cached_metrics().health_log.clone());
         }
@@ -168,7 +169,7 @@ impl App {
                 <h1 class="visually-hidden">{ t!("console.metrics") }</h1>
                 { health::summary(&cached, undoable, dispatch) }
                 if allows_faults && status.total > 0 {
-                    <FailoverTest can_kill={self.faults() == FaultSupport::All} serving_node={status.serving_node} {past} {has_spare} run={self.lock.load.clone()} {dispatch} />
+                    <FailoverTest can_kill={self.faults() == FaultSupport::All} {past} {has_spare} run={self.lock.load.clone()} {dispatch} />
                 }
                 <Console view={self.feed.view.clone()} live_timeline={self.feed.live_timeline.clone()} stats={cached} {dispatch} />
             </main>

@@ -2,14 +2,14 @@
 //! footer.
 
 use crate::app::App;
+use crate::app::lock::load_console;
 use crate::base::text::{self, t};
 use crate::base::units::{format_coarse, format_duration};
 use crate::model::action::{Action, LivePage, Mode};
 use crate::pages::console::identity::Identity;
-use crate::pages::console::other_nodes::{automatic_switch, other_consoles};
-use crate::source::host::Host;
-use crate::source::live::Live;
+use crate::pages::console::other_nodes::other_consoles;
 use crate::source::live::stats::Access;
+use crate::source::live::{Live, endpoint};
 use crate::widgets::playback_controls::{self, Labels};
 use crate::widgets::shortcuts::{self, Shortcut};
 use crate::widgets::timeline::TimelineBar;
@@ -63,22 +63,17 @@ impl App {
     pub(in crate::app) fn live_notice(&self, live: &Live) -> Html {
         let metrics = self.cached_metrics();
         let status = live.status();
-        // The node that served this page, if the connection to it is lost.
-        let lost_node = if metrics.access == Access::KeysOnly || live.range().is_some() {
-            // There is no stream, or it may come from another node's replica.
-            metrics
-                .info
-                .node
-                .filter(|_| metrics.is_unreachable && Host::is_node())
-        } else {
-            status
-                .serving_node
-                .filter(|_| live.disconnected_for().is_some())
-        };
+        let is_cluster = live.recorded_at().is_none();
+        let lost_node = endpoint::lost_node().filter(|_| is_cluster);
+        let reload = |_| load_console();
         let content = match (metrics.access, lost_node) {
+            // The user has declined to leave the page, which has unsaved edits.
+            _ if is_cluster && endpoint::replaced_at().is_some() => html! { <>
+                { t!("connection.replaced") }
+                <button class="primary" onclick={reload}>{ t!("connection.open_new_cluster") }</button>
+            </> },
             (Access::Expired, _) => {
-                // The server responds to a reload with its sign-in form.
-                let reload = |_| _ = web_sys::window().map(|window| window.location().reload());
+                // The server responds with its sign-in form.
                 html! { <>
                     { t!("console.login_expired") }{ " " }
                     <button id="sign-in-again" class="primary" onclick={reload}>{ t!("console.sign_in_again") }</button>
@@ -89,10 +84,8 @@ impl App {
             }
             (Access::KeysOnly, None) => t!("console.keys_only").into(),
             (_, Some(node)) => html! { <>
-                { t!("console.server_lost", node = metrics.health_log.names.label(node)) }
-                // Link to the other nodes' consoles, and go to one of them after a countdown.
+                { t!("connection.lost", node = metrics.health_log.names.label(node)) }
                 { other_consoles(&metrics, node) }
-                if !self.has_work_in_progress() { { automatic_switch(&metrics, node) } }
             </> },
             _ if live.is_saved_replay() && self.replays.shows_bundled_recording => {
                 t!("replay.on_site").into()
@@ -109,13 +102,6 @@ impl App {
         // Without any nodes to draw, the notice is the only content of the Cluster tab.
         let is_alone = self.feed.view.nodes.is_empty() && self.shows_cluster();
         html! { <p id="live-notice" class={classes!("notice", is_alone.then_some("alone"))} role="status">{ content }</p> }
-    }
-
-    /// Whether leaving the page could lose the user's place in the history, or a change in progress.
-    fn has_work_in_progress(&self) -> bool {
-        // Key edits and failover tests need changes unlocked, and happen outside the Cluster tab.
-        let may_be_making_changes = self.lock.unlocked && !self.shows_cluster();
-        self.is_past() || may_be_making_changes || self.lock.bulk.borrow().is_open()
     }
 
     /// A caption that replaces the diagram's headline during a replay or a lost connection, because

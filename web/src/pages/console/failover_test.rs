@@ -9,6 +9,7 @@ use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::base::units::{format_duration, grouped};
 use crate::model::action::Action;
+use crate::source::live::endpoint;
 use crate::source::live::stats::CachedStats;
 use gloo_timers::callback::Interval;
 use load::{LEASE_MINUTES, LoadRun, PREFIX, Phase};
@@ -29,8 +30,6 @@ const MAX_LISTED_MISSING: usize = 10;
 pub struct FailoverTestProps {
     /// Whether the server can kill node processes.
     pub can_kill: bool,
-    /// The node that serves the UI, or `None` for a supervisor.
-    pub serving_node: Option<u64>,
     /// Whether an earlier time is being viewed, which disables the controls.
     pub past: bool,
     /// Whether the cluster still has a quorum without its leader.
@@ -121,7 +120,7 @@ impl Component for FailoverTest {
                             <button id="kill" disabled={!may_kill} onclick={ctx.link().callback(|_| Msg::Kill)}>
                                 { t!("drill.kill") }</button>
                         }
-                        <a id="to-poll" href="poll" target="_blank" rel="noopener" title={t!("drill.poll_about")}>{ t!("drill.poll") }</a>
+                        <a id="to-poll" href={endpoint::base() + "poll"} target="_blank" rel="noopener" title={t!("drill.poll_about")}>{ t!("drill.poll") }</a>
                     </div>
                     <p id="drill-result" role="status"><strong>{ result }</strong>{ " " }<span>{ hint }</span></p>
                 </div>
@@ -204,7 +203,6 @@ fn status_text(run: &LoadRun, props: &FailoverTestProps) -> (String, String) {
         _ => match run.leader {
             None => t!("drill.starting").to_string(),
             Some(_) if !props.has_spare => t!("drill.no_spare").to_string(),
-            Some(id) if props.serving_node == Some(id) => t!("drill.own_leader", id),
             Some(id) if !props.can_kill => t!("drill.kill_by_hand", id),
             Some(id) => t!("drill.kill_now", id),
         },

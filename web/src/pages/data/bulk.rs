@@ -14,6 +14,7 @@ mod history;
 pub mod panel;
 mod task;
 mod toolbar;
+mod writer;
 
 pub use history::undo_bar;
 pub use toolbar::{Row, key_buttons, toolbar};

@@ -1,11 +1,11 @@
-//! The connection to the server that serves the UI: opening it, reconnecting with exponential backoff,
+//! The event stream from the address in use: opening it, reconnecting with exponential backoff,
 //! and fetching the history that was missed meanwhile.
 
 use super::aggregator::Aggregator;
 use super::clock::PAGE_LOAD_TIME;
 use super::reader::{Batch, Item};
 use super::socket::{Socket, SocketEvent};
-use super::{Inner, Live, TICK_MS, backfill, browser_now, http, peer_streams};
+use super::{Inner, Live, TICK_MS, backfill, browser_now, endpoint, http, obstacle, peer_streams};
 use crate::base::text::t;
 use crate::model::cluster::SeekOutcome;
 use gloo_timers::callback::{Interval, Timeout};
@@ -35,8 +35,14 @@ impl Live {
         });
         let weak = Rc::downgrade(&inner);
         let idle_ticks = Cell::new(0);
+        let mut epoch = endpoint::epoch();
         *inner.ticker.borrow_mut() = Some(Interval::new(TICK_MS, move || {
             let Some(inner) = weak.upgrade() else { return };
+            endpoint::tick();
+            if epoch != endpoint::epoch() {
+                epoch = endpoint::epoch();
+                on_endpoint_change(&inner);
+            }
             idle_ticks.set(idle_ticks.get() + 1);
             // The cursor is set while the user views an earlier time. New reports do not change
             // that view, so it is only redrawn occasionally, to update the label with its age.
@@ -54,14 +60,43 @@ impl Live {
     }
 }
 
+/// Reconnects at once, after the page has changed nodes or its node has come back.
+fn on_endpoint_change(inner: &Rc<Inner>) {
+    if *inner.base.borrow() != endpoint::base() || inner.socket.borrow().is_none() {
+        close(inner);
+        inner.retry_delay.set(MIN_RETRY_DELAY_MS);
+        open(inner);
+    }
+}
+
+/// Closes all streams, and remembers where the gap starts, so that it can be backfilled.
+fn close(inner: &Inner) {
+    inner.socket.take();
+    inner.retry.take();
+    inner.peers.clear();
+    if inner.gap_start.get().is_none() {
+        inner
+            .gap_start
+            .set(inner.aggregator.borrow().latest_report_time());
+    }
+}
+
 /// Opens the WebSocket, resuming after the last report received if possible.
 fn open(inner: &Rc<Inner>) {
+    if endpoint::is_searching() {
+        return schedule_reconnect(inner, TICK_MS);
+    }
     let weak = Rc::downgrade(inner);
-    // When a key range is observed, a different replica may serve the stream this time. Forget the
-    // previous one, and do not resume its stream.
-    let serving_node = inner.serving_node.get().filter(|_| inner.range.is_none());
-    inner.serving_node.set(serving_node);
-    let resume = serving_node.and_then(|node| inner.aggregator.borrow().resume_position(node));
+    let previous_node = inner.serving_node.get();
+    if inner.base.replace(endpoint::base()) != endpoint::base() {
+        inner.abandoned_node.set(previous_node);
+    }
+    // When a key range is observed, a different replica may serve the stream this time, so do not
+    // resume.
+    let node = endpoint::node()
+        .or(previous_node)
+        .filter(|_| inner.range.is_none());
+    let resume = node.and_then(|node| inner.aggregator.borrow().resume_position(node));
     let relayed_node = None;
     let socket = Socket::open(inner.range.as_deref(), relayed_node, resume, move |event| {
         if let Some(inner) = weak.upgrade() {
@@ -70,17 +105,17 @@ fn open(inner: &Rc<Inner>) {
     });
     match socket {
         Ok(socket) => *inner.socket.borrow_mut() = Some(socket),
-        Err(err) => *inner.message.borrow_mut() = err,
+        Err(err) => on_failure(inner, err),
     }
 }
 
 /// Aggregates incoming reports, and reconnects if the stream ends.
 fn on_socket_event(inner: &Rc<Inner>, event: SocketEvent) {
-    // Remember where the gap starts, so that it can be backfilled after reconnecting.
-    if !matches!(event, SocketEvent::Message(_)) && inner.gap_start.get().is_none() {
-        inner
-            .gap_start
-            .set(inner.aggregator.borrow().latest_report_time());
+    if !matches!(event, SocketEvent::Message(_)) {
+        close(inner);
+        if inner.open.get() {
+            endpoint::on_failure(&inner.base.borrow());
+        }
     }
     match event {
         SocketEvent::Message(batch) => {
@@ -99,32 +134,49 @@ fn on_socket_event(inner: &Rc<Inner>, event: SocketEvent) {
         }
         // The stream was working, so reconnect at once, without showing an error.
         SocketEvent::Interrupted => {
-            inner.peers.clear();
             let delay_ms = 0;
             schedule_reconnect(inner, delay_ms);
         }
         SocketEvent::Failed => {
-            inner.open.set(false);
-            inner.peers.clear();
-            inner
-                .lost_at
-                .set(inner.aggregator.borrow().latest_report_time());
-            inner.aggregator.borrow_mut().on_disconnect(browser_now());
-            *inner.message.borrow_mut() = if inner.ever_open.get() {
+            let message = if inner.ever_open.get() {
                 t!("live.reconnecting").to_string()
             } else if let Some(name) = &inner.range {
                 t!("live.range_unreachable", name)
             } else {
-                t!("live.no_cluster").to_string()
+                show_obstacle(inner);
+                inner.message.borrow().clone()
             };
-            let delay_ms = inner.retry_delay.get();
-            inner
-                .retry_delay
-                .set((delay_ms * 2).min(MAX_RETRY_DELAY_MS));
-            schedule_reconnect(inner, delay_ms);
+            on_failure(inner, message);
         }
     }
     inner.dirty.set(true);
+}
+
+/// Shows the last known state with a message, and reconnects after a delay.
+fn on_failure(inner: &Rc<Inner>, message: String) {
+    inner.open.set(false);
+    inner
+        .lost_at
+        .set(inner.aggregator.borrow().latest_report_time());
+    inner.aggregator.borrow_mut().on_disconnect(browser_now());
+    inner.message.replace(message);
+    let delay_ms = inner.retry_delay.get();
+    inner
+        .retry_delay
+        .set((delay_ms * 2).min(MAX_RETRY_DELAY_MS));
+    schedule_reconnect(inner, delay_ms);
+}
+
+/// Replaces the message with the reason why the stream does not open, once that is known.
+fn show_obstacle(inner: &Rc<Inner>) {
+    let weak = Rc::downgrade(inner);
+    wasm_bindgen_futures::spawn_local(async move {
+        let message = obstacle::diagnose().await;
+        if let Some(inner) = weak.upgrade().filter(|inner| !inner.ever_open.get()) {
+            inner.message.replace(message);
+            inner.dirty.set(true);
+        }
+    });
 }
 
 /// Fetches the nodes' history and fills the gap that starts at `since`. 0 means before page load.

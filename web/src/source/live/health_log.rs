@@ -18,6 +18,9 @@ const COVERED: [&str; 5] = [
     "range_unavailable",
 ];
 
+/// How far apart two responses may date the same outage (microseconds).
+const OUTAGE_TOLERANCE: u64 = 2_000_000;
+
 /// Times are microseconds on the timeline clock.
 #[derive(Clone, Debug, Default)]
 pub struct HealthLog {
@@ -58,10 +61,31 @@ impl HealthLog {
             outages: metrics
                 .outages
                 .as_ref()
-                .map(|all| all.iter().map(convert).collect()),
+                .map(|all| self.updated_outages(all.iter().map(convert).collect())),
             problems: self.updated_problems(&metrics.problems, local(metrics.taken)),
             names: MemberNames::new(names),
         }
+    }
+
+    /// Adds the past outages that the cluster no longer reports, because their witnesses have restarted.
+    fn updated_outages(&self, reported: Vec<Outage>) -> Vec<Outage> {
+        let is_revised = |old: &Outage| {
+            let involves = |node| node == old.node || Some(node) == old.peer;
+            reported.iter().any(|new| {
+                (involves(new.node) || new.peer.is_some_and(involves))
+                    && old
+                        .end
+                        .is_none_or(|end| new.start <= end + OUTAGE_TOLERANCE)
+                    && new
+                        .end
+                        .is_none_or(|end| old.start <= end + OUTAGE_TOLERANCE)
+            })
+        };
+        let known = self.outages.iter().flatten().copied();
+        let mut outages = Vec::from_iter(known.filter(|old| old.end.is_some() && !is_revised(old)));
+        outages.extend(reported);
+        outages.sort_by_key(|outage| outage.start);
+        outages.split_off(outages.len().saturating_sub(MAX_LISTED))
     }
 
     fn updated_problems(&self, current: &[HealthProblem], now: u64) -> Vec<ProblemPeriod> {
@@ -111,6 +135,24 @@ pub fn sentence(problem: &HealthProblem) -> String {
 mod tests {
     use super::*;
     use raftwerk_wire::ids::NodeId;
+
+    #[test]
+    fn past_outage_outlives_its_witnesses_and_is_listed_once() {
+        let outage = |node, start| Outage {
+            node,
+            peer: None,
+            start,
+            end: Some(start + 10),
+        };
+        let log = HealthLog {
+            outages: Some(vec![outage(1, 0), outage(2, 50)]),
+            ..HealthLog::default()
+        };
+        assert_eq!(
+            log.updated_outages(vec![outage(2, 70)]),
+            [outage(1, 0), outage(2, 70)]
+        );
+    }
 
     #[test]
     fn a_problem_lasts_until_its_node_reports_otherwise() {

@@ -1,20 +1,25 @@
 //! An HTTP client on top of `fetch`, with a timeout.
 
+use super::endpoint::{self, Target};
 use super::requests::{
     Outcome, Reply, Request, check_expected_value, conditional_write, describe_problem,
     first_request, no_response_outcome, parse_outcome,
 };
 use crate::base::text::t;
 use crate::source::host::Host;
+use gloo_events::EventListener;
 use raftwerk_sim::Op;
-use raftwerk_wire::client::{HEADER_AGE, HEADER_NODE, HEADER_REVISION, ReadMode};
+use raftwerk_wire::client::{
+    HEADER_AGE, HEADER_CLUSTER, HEADER_NODE, HEADER_REVISION, Problem, ReadMode,
+};
 use raftwerk_wire::observe::Chaos;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use raftwerk_wire::recording::{ClusterRecording, Window};
 use std::fmt;
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
-use web_sys::{AbortController, Headers, RequestInit, Response};
+use web_sys::{AbortController, AbortSignal, Headers, RequestInit, Response};
 
 /// The request timeout. It is slightly longer than the supervisor's, whose error is more specific.
 pub const TIMEOUT_MS: u32 = 7_000;
@@ -90,6 +95,11 @@ pub async fn value(key: String, node: u64) -> String {
 /// Fetches the nodes' recent history. Returns `None` if the request fails or the server lacks the
 /// route.
 pub async fn fetch_history(window: Option<Window>) -> Option<ClusterRecording> {
+    serde_json::from_str(&fetch_history_json(window).await?).ok()
+}
+
+/// Like [`fetch_history`], but returns the server's text.
+pub async fn fetch_history_json(window: Option<Window>) -> Option<String> {
     // The ages in `Window` are microseconds.
     let query = window.map_or(String::new(), |Window { max_age, min_age }| {
         format!(
@@ -103,8 +113,8 @@ pub async fn fetch_history(window: Option<Window>) -> Option<ClusterRecording> {
         path: format!("v1/past{query}"),
         body: None,
     };
-    let reply = send_large(&request, None).await.ok()?;
-    serde_json::from_str(&reply.body).ok()
+    let reply = send_large(&request, &[]).await.ok()?;
+    (reply.status == 200).then_some(reply.body)
 }
 
 /// Injects a fault.
@@ -145,26 +155,6 @@ pub async fn transfer(range: Option<&str>, to: Option<u64>) -> Result<(), String
     }
 }
 
-/// Whether a URL of another origin responds at all within [`TIMEOUT_MS`]. The response cannot be read.
-pub async fn responds(url: &str) -> bool {
-    let (Some(window), Ok(abort)) = (web_sys::window(), AbortController::new()) else {
-        return false;
-    };
-    let init = RequestInit::new();
-    init.set_signal(Some(&abort.signal()));
-    for (option, value) in [
-        ("mode", "no-cors"),
-        ("cache", "no-store"),
-        ("credentials", "omit"),
-    ] {
-        let _ = js_sys::Reflect::set(&init, &option.into(), &value.into());
-    }
-    let _timer = gloo_timers::callback::Timeout::new(TIMEOUT_MS, move || abort.abort());
-    JsFuture::from(window.fetch_with_str_and_init(url, &init))
-        .await
-        .is_ok()
-}
-
 /// Sends a request. An HTTP error status is returned as `Ok`.
 pub async fn send(request: &Request) -> Result<Reply, HttpError> {
     send_to_range(request, None).await
@@ -194,11 +184,10 @@ pub async fn send_with(
     send_within(TIMEOUT_MS, request, headers, body).await
 }
 
-/// Like [`send_to_range`], but with more time for a large request or response.
-pub async fn send_large(request: &Request, range: Option<&str>) -> Result<Reply, HttpError> {
-    let range = range.map(|range| (HEADER_RANGE, range));
+/// Like [`send`], but with headers, and more time for a large request or response.
+pub async fn send_large(request: &Request, headers: &[(&str, &str)]) -> Result<Reply, HttpError> {
     let body = request.body.as_deref().map(str::as_bytes);
-    send_within(LARGE_TIMEOUT_MS, request, range.as_slice(), body).await
+    send_within(LARGE_TIMEOUT_MS, request, headers, body).await
 }
 
 async fn send_within(
@@ -210,14 +199,66 @@ async fn send_within(
     if let Some(rejection) = request.local_rejection() {
         return Ok(rejection);
     }
-    let abort = AbortController::new().ok();
-    let timer = abort
-        .clone()
-        .map(|abort| gloo_timers::callback::Timeout::new(timeout_ms, move || abort.abort()));
-    let result = fetch(request, headers, body, abort.as_ref()).await;
-    drop(timer);
+    let send = async |target: &Target| attempt(target, timeout_ms, request, headers, body).await;
+    // The UI's own files come from the page's server.
+    if !request.path.starts_with("v1/") {
+        return send(&Target::default()).await;
+    }
+    let is_read = request.method == "GET";
+    let target = match endpoint::settled_target().await {
+        Some(target) => target,
+        None if is_read => return Err(HttpError::ConnectionFailed),
+        None => return Ok(not_sent()),
+    };
+    let result = send(&target).await;
+    if result == Err(HttpError::ConnectionFailed) {
+        endpoint::on_failure(&target.base);
+        // Any other request may have taken effect, so only its caller can decide to repeat it.
+        if is_read
+            && let Some(next) = endpoint::settled_target().await
+            && next.base != target.base
+        {
+            return send(&next).await;
+        }
+    }
+    result
+}
+
+/// The response to a write that certainly had no effect, because no node is available.
+#[must_use]
+pub fn not_sent() -> Reply {
+    let problem = Problem::new(ErrorKind::NoNode, t!("connection.not_sent"));
+    Reply {
+        status: problem.status,
+        body: serde_json::to_string(&problem).unwrap_or_default(),
+        ..Reply::default()
+    }
+}
+
+/// Sends a request without a body to `target`, instead of the address in use.
+pub async fn send_to(target: &Target, request: &Request) -> Result<Reply, HttpError> {
+    attempt(target, TIMEOUT_MS, request, &[], None).await
+}
+
+/// Sends a request once. It ends early if the page leaves the target, which may be frozen.
+async fn attempt(
+    target: &Target,
+    timeout_ms: u32,
+    request: &Request,
+    headers: &[(&str, &str)],
+    body: Option<&[u8]>,
+) -> Result<Reply, HttpError> {
+    let controller = AbortController::new().map_err(|_| HttpError::Failed)?;
+    let signal = controller.signal();
+    let abort = move || controller.abort();
+    let _timer = gloo_timers::callback::Timeout::new(timeout_ms, abort.clone());
+    let abandoned = target.abandoned.as_ref();
+    let _listener = abandoned.map(|signal| EventListener::new(signal, "abort", move |_| abort()));
+    let result = fetch(target, request, headers, body, &signal).await;
     result.map_err(|error| {
-        if abort.is_some_and(|abort| abort.signal().aborted()) {
+        if abandoned.is_some_and(AbortSignal::aborted) {
+            HttpError::ConnectionFailed
+        } else if signal.aborted() {
             HttpError::Timeout
         } else if error.is_instance_of::<js_sys::TypeError>() {
             HttpError::ConnectionFailed
@@ -228,17 +269,24 @@ async fn send_within(
 }
 
 async fn fetch(
+    target: &Target,
     request: &Request,
     extra_headers: &[(&str, &str)],
     body: Option<&[u8]>,
-    abort: Option<&AbortController>,
+    abort: &AbortSignal,
 ) -> Result<Reply, JsValue> {
     let init = RequestInit::new();
     init.set_method(request.method);
-    if let Some(abort) = abort {
-        init.set_signal(Some(&abort.signal()));
-    }
+    init.set_signal(Some(abort));
+    // Without this, the browser presents no client certificate to another member.
+    js_sys::Reflect::set(&init, &"credentials".into(), &"include".into())?;
     let headers = Headers::new()?;
+    if let Some(cluster) = &target.cluster {
+        headers.set(HEADER_CLUSTER, cluster)?;
+    }
+    if let Some(token) = &target.token {
+        headers.set("authorization", &format!("Bearer {token}"))?;
+    }
     // A cluster has a sign-in form. This keeps the browser's own dialog from blocking the request.
     if Host::current() == Host::Cluster {
         headers.set("x-requested-with", "XMLHttpRequest")?;
@@ -257,7 +305,8 @@ async fn fetch(
     }
     init.set_headers(&headers);
     let window = web_sys::window().ok_or(JsValue::NULL)?;
-    let response = JsFuture::from(window.fetch_with_str_and_init(&request.path, &init)).await?;
+    let url = format!("{}{}", target.base, request.path);
+    let response = JsFuture::from(window.fetch_with_str_and_init(&url, &init)).await?;
     let response: Response = response.dyn_into()?;
     let header = |name: &str| response.headers().get(name).ok().flatten();
     let mut reply = Reply {

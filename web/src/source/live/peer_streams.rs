@@ -6,12 +6,16 @@
 use super::connection::{MAX_RETRY_DELAY_MS, MIN_RETRY_DELAY_MS};
 use super::reader::Item;
 use super::socket::{Socket, SocketEvent};
-use super::{Inner, browser_now};
+use super::{Inner, browser_now, endpoint};
 use crate::base::text::t;
 use gloo_timers::callback::Timeout;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
+
+/// How often a node is tried while the relaying node has no connection to it (microseconds). After many
+/// failed WebSockets, Chromium delays new ones by seconds, which would slow down the next failover.
+const DISCONNECTED_RETRY_INTERVAL: u64 = 60_000_000;
 
 /// The relayed streams, by node ID.
 #[derive(Default)]
@@ -23,6 +27,7 @@ struct PeerStream {
     _retry: Option<Timeout>,
     /// The delay before the next reconnection attempt.
     retry_delay_ms: u32,
+    attempted_at: u64,
 }
 
 impl PeerStreams {
@@ -40,7 +45,10 @@ pub fn follow(inner: &Rc<Inner>) {
     };
     inner.aggregator.borrow_mut().discover_members(serving_node);
     let members = inner.aggregator.borrow().members();
-    for node in members.into_iter().filter(|node| *node != serving_node) {
+    let mut peers = Vec::from_iter(members.into_iter().filter(|node| *node != serving_node));
+    // Browsers open one WebSocket to a server at a time, so a frozen node would hold up the rest.
+    peers.sort_by_key(|node| inner.abandoned_node.get() == Some(*node));
+    for node in peers {
         if !inner.peers.0.borrow().contains_key(&node) {
             open(inner, node, MIN_RETRY_DELAY_MS);
         }
@@ -60,6 +68,7 @@ fn open(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
         _socket: socket.ok(),
         _retry: None,
         retry_delay_ms,
+        attempted_at: browser_now(),
     };
     inner.peers.0.borrow_mut().insert(node, stream);
     if failed {
@@ -109,8 +118,14 @@ fn schedule_retry(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
     };
     let next_delay_ms = (retry_delay_ms * 2).clamp(MIN_RETRY_DELAY_MS, MAX_RETRY_DELAY_MS);
     let weak: Weak<Inner> = Rc::downgrade(inner);
+    let overdue_at = stream.attempted_at + DISCONNECTED_RETRY_INTERVAL;
     stream._retry = Some(Timeout::new(retry_delay_ms, move || {
-        if let Some(inner) = weak.upgrade() {
+        let Some(inner) = weak.upgrade() else { return };
+        // Only a failed attempt marks the node as down. In a range, `node` is a replica ID.
+        let may_wait = retry_delay_ms > 0 && inner.range.is_none() && browser_now() < overdue_at;
+        if may_wait && endpoint::is_disconnected_from(node) {
+            schedule_retry(&inner, node, MIN_RETRY_DELAY_MS);
+        } else {
             open(&inner, node, next_delay_ms);
         }
     }));

@@ -5,7 +5,7 @@
 //! reports instead of batches, and their delay is estimated from the node's own clock.
 
 use super::node::{shifted, signed};
-use raftwerk_wire::observe::{Report, SupervisorEvent};
+use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 
 /// The number of node incarnations whose clock offsets are remembered.
 const MAX_CLOCKS: usize = 64;
@@ -91,6 +91,23 @@ impl Reader {
 }
 
 impl Batch {
+    /// The cluster IDs with which the nodes open their streams.
+    pub fn cluster_ids(&self) -> impl Iterator<Item = &str> {
+        self.items.iter().filter_map(|(_, item)| {
+            let report: &Report = match item {
+                Item::Node(report) => report,
+                Item::Supervisor(
+                    SupervisorEvent::Node(report) | SupervisorEvent::Cached { report, .. },
+                ) => report,
+                Item::Supervisor(_) => return None,
+            };
+            match &report.kind {
+                ReportKind::Hello { cluster, .. } => Some(cluster.as_str()),
+                _ => None,
+            }
+        })
+    }
+
     fn add(&mut self, item: Option<(u64, Item)>) {
         self.has_unknown_items |= item.is_none();
         self.items.extend(item);

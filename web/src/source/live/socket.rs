@@ -1,17 +1,17 @@
-//! The WebSocket to `v1/observe`, relative to the UI's URL.
+//! The WebSocket to `v1/observe`, at the address in use.
 //!
 //! The UI requests each batch after it has read the previous one, which provides backpressure.
 //! Older servers ignore the requests and stream every report.
 
-use super::browser_now;
 use super::reader::{Batch, Reader};
 use super::requests::encode;
+use super::{browser_now, endpoint};
 use crate::base::text::t;
 use gloo_events::EventListener;
 use std::cell::RefCell;
 use std::rc::Rc;
 use wasm_bindgen::JsCast;
-use web_sys::{MessageEvent, WebSocket};
+use web_sys::{MessageEvent, Url, WebSocket};
 
 /// A socket that delivered data for this many microseconds counts as having worked.
 const MIN_WORKING_TIME: u64 = 2_000_000;
@@ -36,19 +36,20 @@ pub struct Socket {
 }
 
 impl Socket {
-    /// Opens the report stream of the server that hosts the UI, or of `node` through that server.
+    /// Opens the report stream of the server in use, or of `node` through that server.
     /// `resume` is the boot ID and number of the last report received. With `range`, node IDs are
     /// replica IDs.
     ///
     /// # Errors
-    /// The browser refused to open the socket.
+    /// No node is available, or the browser refused to open the socket.
     pub fn open(
         range: Option<&str>,
         node: Option<u64>,
         resume: Option<(u64, u64)>,
         on_event: impl Fn(SocketEvent) + Clone + 'static,
     ) -> Result<Socket, String> {
-        let mut url = observe_url().ok_or(t!("live.no_address"))?;
+        let target = endpoint::target().ok_or(t!("live.reconnecting"))?;
+        let mut url = observe_url(&target.base).ok_or(t!("live.no_address"))?;
         let range = range.map(|name| format!("range={}", encode(name)));
         let node = node.map(|node| format!("node={node}"));
         let resume_query = resume.map(|(boot, number)| format!("boot={boot}&after={number}"));
@@ -60,7 +61,15 @@ impl Socket {
             url.push(if index == 0 { '?' } else { '&' });
             url.push_str(&text);
         }
-        let socket = WebSocket::new(&url).map_err(|_| t!("live.socket_blocked"))?;
+        let socket = match target.token {
+            // A WebSocket has no custom headers, and a token in the URL would end up in logs.
+            Some(token) => {
+                let protocols = js_sys::Array::of2(&"bearer".into(), &token.into());
+                WebSocket::new_with_str_sequence(&url, &protocols)
+            }
+            None => WebSocket::new(&url),
+        };
+        let socket = socket.map_err(|_| t!("live.socket_blocked"))?;
         let reader = Rc::new(RefCell::new(Reader::default()));
         // For flow control, the server sends a batch of reports only when the browser requests it.
         let request_batch = {
@@ -76,11 +85,17 @@ impl Socket {
         let open = EventListener::new(&socket, "open", move |_| request_first());
         let on_message = on_event.clone();
         let message_reader = reader.clone();
+        let receiver = socket.clone();
         let text = EventListener::new(&socket, "message", move |event| {
             let Some(text) = event.unchecked_ref::<MessageEvent>().data().as_string() else {
                 return;
             };
             let batch = message_reader.borrow_mut().read(&text, browser_now());
+            // Another cluster's reports must not enter this timeline.
+            if !batch.cluster_ids().all(endpoint::accept_cluster) {
+                let _ = receiver.close();
+                return;
+            }
             if batch.is_batch {
                 request_batch();
             }
@@ -112,11 +127,9 @@ impl Drop for Socket {
     }
 }
 
-/// The stream's URL. It uses `wss` if the UI was loaded over HTTPS.
-fn observe_url() -> Option<String> {
-    let base = web_sys::window()?.location().href().ok()?;
-    let end = base.find(['?', '#']).unwrap_or(base.len());
-    let directory = &base[..=base[..end].rfind('/')?];
-    let rest = directory.strip_prefix("http")?;
-    Some(format!("ws{rest}v1/observe"))
+/// The stream's URL under a base URL. It uses `wss` in place of HTTPS.
+fn observe_url(base: &str) -> Option<String> {
+    let page = web_sys::window()?.location().href().ok()?;
+    let url = Url::new_with_base(&format!("{base}v1/observe"), &page).ok()?;
+    Some(format!("ws{}", url.href().strip_prefix("http")?))
 }

@@ -7,9 +7,10 @@ use crate::base::units::format_coarse;
 use crate::source::host::Host;
 use crate::source::live::health_log::HealthLog;
 use crate::source::live::http::send;
-use crate::source::live::requests::{Request, describe_problem};
-use crate::source::live::{Live, browser_now};
+use crate::source::live::requests::{Request, describe_problem, problem};
+use crate::source::live::{Live, browser_now, endpoint};
 use raftwerk_wire::metrics::{ClusterMetrics, HISTORY_SECONDS, MetricsSample};
+use raftwerk_wire::problem::ErrorKind;
 use serde::Deserialize;
 use std::rc::Rc;
 
@@ -30,6 +31,8 @@ pub struct Poller {
     pub cached: Rc<CachedStats>,
     /// When the next request is due.
     next_poll: f64,
+    /// The [`endpoint::epoch`] of the last request, or `None` while it is in flight.
+    epoch: Option<u64>,
 }
 
 /// What the user's credentials allow.
@@ -49,8 +52,6 @@ pub enum Access {
 pub struct ClusterInfo {
     pub cluster: Option<String>,
     pub user: Option<String>,
-    /// The node that responded.
-    pub node: Option<u64>,
     pub members: Vec<MemberAddress>,
 }
 
@@ -100,13 +101,8 @@ impl CachedStats {
         (age > MAX_AGE).then(|| format_coarse(age))
     }
 
-    /// Returns the cache updated with a new response from `node`.
-    fn with_response(
-        &self,
-        mut new: ClusterMetrics,
-        node: Option<u64>,
-        arrived: u64,
-    ) -> CachedStats {
+    /// Returns the cache updated with a new response.
+    fn with_response(&self, mut new: ClusterMetrics, arrived: u64) -> CachedStats {
         // The browser's clock minus the cluster's, in microseconds. `taken` is in milliseconds.
         let mut offset = (arrived as i64).wrapping_sub(new.taken.wrapping_mul(1_000) as i64);
         if let Some(old) = &self.stats {
@@ -132,7 +128,6 @@ impl CachedStats {
             info: ClusterInfo {
                 cluster: new.cluster.clone(),
                 user: new.user.clone(),
-                node,
                 members: members.collect(),
             },
             health_log: Rc::new(self.health_log.with_response(&new, offset)),
@@ -167,13 +162,18 @@ pub fn poll(poller: &Handle<Poller>, live: &Live) {
     // Poll even if the event stream is down. The server may have rejected the stream for lack
     // of permission, which only this request reveals.
     let status = live.status();
-    let may_be_rejected = Host::current() == Host::Cluster
-        && (status.total == 0 || live.disconnected_for().is_some());
-    if poller.borrow().next_poll <= real_now()
+    let has_cluster = Host::current() == Host::Cluster || endpoint::node().is_some();
+    let may_be_rejected = has_cluster && status.total == 0 || live.disconnected_for().is_some();
+    let has_moved = poller
+        .borrow()
+        .epoch
+        .is_some_and(|epoch| epoch != endpoint::epoch());
+    if (has_moved || poller.borrow().next_poll <= real_now())
         && (Host::is_node() || may_be_rejected || status.connected_nodes > 0)
     {
         // Send no other request until `fetch` has finished and scheduled the next one.
         poller.borrow_mut().next_poll = NEVER;
+        poller.borrow_mut().epoch = None;
         wasm_bindgen_futures::spawn_local(fetch(poller.clone()));
     }
 }
@@ -191,12 +191,9 @@ async fn fetch(poller: Handle<Poller>) {
     };
     let mut access = cached.access;
     let mut next_poll = real_now() + POLL_INTERVAL;
+    let epoch = Some(endpoint::epoch());
     let response = send(&request).await;
     let is_unreachable = response.is_err();
-    let node = response
-        .as_ref()
-        .ok()
-        .and_then(|reply| reply.node.as_ref()?.parse().ok());
     let mut info = cached.info.clone();
     let result = match response {
         Ok(reply) if reply.status == 200 => {
@@ -217,6 +214,9 @@ async fn fetch(poller: Handle<Poller>) {
                 }
                 // The server is too old to have this route.
                 404 => next_poll = NEVER,
+                _ if problem(&reply).error_kind() == ErrorKind::OtherCluster => {
+                    endpoint::on_other_cluster()
+                }
                 _ => {}
             }
             Err(t!("console.metrics_failed", why = describe_problem(&reply)))
@@ -224,7 +224,7 @@ async fn fetch(poller: Handle<Poller>) {
         Err(err) => Err(t!("console.metrics_failed", why = err)),
     };
     let cached = Rc::new(match result {
-        Ok(metrics) => cached.with_response(metrics, node, browser_now()),
+        Ok(metrics) => cached.with_response(metrics, browser_now()),
         Err(problem) => CachedStats {
             info,
             error: Some(problem),
@@ -233,7 +233,20 @@ async fn fetch(poller: Handle<Poller>) {
             ..CachedStats::clone(&cached)
         },
     });
-    poller.replace(Poller { cached, next_poll });
+    // Under a supervisor, a user without the event stream learns the cluster ID only here.
+    if !cached
+        .info
+        .cluster
+        .as_deref()
+        .is_none_or(endpoint::accept_cluster)
+    {
+        endpoint::on_other_cluster();
+    }
+    poller.replace(Poller {
+        cached,
+        next_poll,
+        epoch,
+    });
 }
 
 async fn fetch_info() -> Option<ClusterInfo> {

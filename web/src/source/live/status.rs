@@ -22,8 +22,6 @@ pub struct LiveStatus {
     pub chaos_allowed: bool,
     /// Whether the stream comes from a supervisor and not from a single node.
     pub supervisor: bool,
-    /// The node that serves the UI, or `None` for a supervisor.
-    pub serving_node: Option<u64>,
     /// An error or notice. Empty if there is none.
     pub message: String,
 }
@@ -73,7 +71,6 @@ impl Live {
             total,
             chaos_allowed: aggregator.allows_faults(),
             supervisor: aggregator.has_supervisor(),
-            serving_node: self.0.serving_node.get(),
             message,
         }
     }

@@ -1,6 +1,7 @@
 //! Runs a bulk operation's requests in the browser, and shows its progress.
 
 use super::format_count;
+use super::writer::Writer;
 use crate::base::browser::{document, real_now};
 use crate::base::text::t;
 use crate::source::live::http::send_large;
@@ -9,6 +10,7 @@ use gloo_timers::callback::Interval;
 use raftwerk_bulk::{Phase, Progress, Request, Response, Transport};
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::HEADER_RANGE;
 use std::cell::Cell;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -28,6 +30,7 @@ pub struct Client(Rc<State>);
 
 #[derive(Default)]
 struct State {
+    writer: Writer,
     progress: Cell<Option<Progress>>,
     is_stopped: Cell<bool>,
     slice_start: Cell<f64>,
@@ -69,7 +72,12 @@ impl Transport for Client {
             path: request.path.clone(),
             body: request.body.clone(),
         };
-        let reply = send_large(&http, request.range.as_deref()).await;
+        let reply = if request.is_write {
+            self.0.writer.send(&http).await
+        } else {
+            let range = request.range.as_deref().map(|range| (HEADER_RANGE, range));
+            send_large(&http, range.as_slice()).await
+        };
         self.0.slice_start.set(real_now());
         let reply =
             reply.map_err(|_| Problem::new(ErrorKind::OutcomeUnknown, t!("bulk.no_response")))?;

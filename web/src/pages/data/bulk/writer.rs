@@ -1,0 +1,116 @@
+//! Sends a bulk operation's writes in a client session, so that none is applied twice.
+//!
+//! Their conditions are not enough. A frozen node may hold a transaction that the page has since
+//! repeated at another node. If the user then undoes it, "the key does not exist" is true again by the
+//! time that node wakes up.
+
+use crate::source::live::http::{HttpError, not_sent, send_large, send_to_range};
+use crate::source::live::requests::{Reply, Request, problem};
+use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::HEADER_RANGE;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+/// A write tries `main` and then the range that `main` names, and both again if its keys have just moved.
+const MAX_ATTEMPTS: usize = 4;
+
+/// The open sessions by range. `None` stands for `main`.
+#[derive(Default)]
+pub struct Writer(RefCell<BTreeMap<Option<String>, ClientSession>>);
+
+impl Writer {
+    /// Sends a write. Until it succeeds, further calls must repeat the same write.
+    pub async fn send(&self, request: &Request) -> Result<Reply, HttpError> {
+        use ErrorKind::{NoSpace, NoSuchRange, StaleSequence, UnknownSession, WrongRange};
+        let mut rejection = Reply::default();
+        for _ in 0..MAX_ATTEMPTS {
+            // A range that is named accepts keys outside its bounds, so name only the one that the
+            // cluster has chosen for this write.
+            let range = problem(&rejection).range;
+            let known = self.0.borrow_mut().remove(&range);
+            let session = match known {
+                Some(session) => Ok(session),
+                None => ClientSession::open(range.clone()).await,
+            };
+            let mut session = match session {
+                Ok(session) => session,
+                // A full cluster must still accept the deletions that free space.
+                Err(reply) if problem(&reply).error_kind() == NoSpace => {
+                    return send_large(request, &[]).await;
+                }
+                Err(reply) => return Ok(reply),
+            };
+            let result = session.send(request).await;
+            let kind = result.as_ref().map(|reply| problem(reply).error_kind());
+            let is_usable = !matches!(kind, Ok(NoSuchRange | UnknownSession | StaleSequence));
+            if is_usable {
+                self.0.borrow_mut().insert(range, session);
+            }
+            if is_usable && !matches!(kind, Ok(WrongRange)) {
+                return result;
+            }
+            rejection = result?;
+        }
+        Ok(rejection)
+    }
+}
+
+/// A session in one range, or in `main`. It closes when dropped.
+struct ClientSession {
+    id: String,
+    range: Option<String>,
+    /// The first number that neither a success nor `wrong_range` has used up.
+    sequence: u64,
+}
+
+impl ClientSession {
+    /// An error is the response for the write, which was not sent and so has no unknown outcome.
+    async fn open(range: Option<String>) -> Result<ClientSession, Reply> {
+        let request = Request {
+            method: "POST",
+            path: "v1/sessions".to_string(),
+            body: None,
+        };
+        let reply = send_to_range(&request, range.as_deref()).await;
+        let reply = reply.map_err(|_| not_sent())?;
+        match serde_json::from_str::<SessionOpened>(&reply.body) {
+            Ok(opened) => Ok(ClientSession {
+                id: opened.session.to_string(),
+                range,
+                sequence: 1,
+            }),
+            Err(_) if matches!(reply.status, 500 | 502 | 504) => Err(not_sent()),
+            Err(_) => Err(reply),
+        }
+    }
+
+    async fn send(&mut self, request: &Request) -> Result<Reply, HttpError> {
+        let sequence = self.sequence.to_string();
+        let mut headers = vec![
+            (HEADER_SESSION, self.id.as_str()),
+            (HEADER_SEQUENCE, &sequence),
+        ];
+        headers.extend(self.range.as_deref().map(|range| (HEADER_RANGE, range)));
+        let reply = send_large(request, &headers).await?;
+        if reply.status == 200 || problem(&reply).error_kind() == ErrorKind::WrongRange {
+            self.sequence += 1;
+        }
+        Ok(reply)
+    }
+}
+
+impl Drop for ClientSession {
+    fn drop(&mut self) {
+        let request = Request {
+            method: "DELETE",
+            path: format!("v1/sessions/{}", self.id),
+            body: None,
+        };
+        let range = self.range.take();
+        wasm_bindgen_futures::spawn_local(async move {
+            // If this fails, newer sessions evict this one eventually.
+            let _ = send_to_range(&request, range.as_deref()).await;
+        });
+    }
+}

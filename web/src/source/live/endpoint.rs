@@ -1,0 +1,216 @@
+//! The address to which all of the page's API requests and streams go.
+//!
+//! At first this is the server that served the page. The page probes it continually, and so learns the
+//! members' URLs and a token. If it dies, freezes or loses its leader, the page probes the other members
+//! and moves to one of them (`selection`).
+//!
+//! A page belongs to one cluster until it is reloaded. A member gets the token only after it has shown
+//! that cluster's ID, and every request names the ID, so that any other cluster rejects it.
+
+mod selection;
+
+use super::requests::{Request, problem};
+use super::{browser_now, http};
+use crate::base::browser::real_now;
+use crate::base::text::t;
+use raftwerk_sim::{TimelineMarker, TimelineMarkerKind};
+use raftwerk_wire::problem::ErrorKind;
+use selection::{HOME, Probe, Selection};
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::time::Duration;
+use web_sys::{AbortController, AbortSignal};
+use yew::platform::time::sleep;
+
+/// How often a waiting request checks whether the search for a node has ended.
+const SEARCH_POLL: Duration = Duration::from_millis(20);
+/// The feed lists this many moves.
+const MAX_MOVES: usize = 20;
+
+thread_local! {
+    static SELECTION: RefCell<Selection> = {
+        let origin = web_sys::window().and_then(|window| window.location().origin().ok());
+        RefCell::new(Selection::new(origin.unwrap_or_default()))
+    };
+    /// Aborts the requests to the address in use.
+    static REQUESTS: RefCell<Option<AbortController>> = RefCell::new(AbortController::new().ok());
+    /// The time and the new node of each move, oldest first.
+    static MOVES: RefCell<VecDeque<(u64, u64)>> = RefCell::default();
+}
+
+/// Where and how to send a request. The default is the page's own server, for any cluster.
+#[derive(Default)]
+pub struct Target {
+    /// The prefix that turns a relative path into its URL.
+    pub base: String,
+    pub cluster: Option<String>,
+    pub token: Option<String>,
+    /// Fires when the page leaves this address.
+    pub abandoned: Option<AbortSignal>,
+}
+
+/// The address in use, unless it is not known to belong to the page's cluster.
+#[must_use]
+pub fn target() -> Option<Target> {
+    SELECTION.with_borrow(|selection| {
+        selection.may_send().then(|| Target {
+            base: selection.base.clone(),
+            cluster: selection.cluster.clone(),
+            // The browser itself sends the password to the page's own server.
+            token: selection.token.clone().filter(|_| selection.base != HOME),
+            abandoned: REQUESTS
+                .with_borrow(|requests| requests.as_ref().map(AbortController::signal)),
+        })
+    })
+}
+
+/// Like [`target`], but waits briefly if the page is looking for another node.
+pub async fn settled_target() -> Option<Target> {
+    while is_searching() {
+        sleep(SEARCH_POLL).await;
+    }
+    target()
+}
+
+/// Whether the address has just failed, and another may soon take its place.
+#[must_use]
+pub fn is_searching() -> bool {
+    SELECTION.with_borrow(|selection| selection.is_searching(real_now()))
+}
+
+/// The prefix of URLs at the address in use. It is empty for the page's own server.
+#[must_use]
+pub fn base() -> String {
+    SELECTION.with_borrow(|selection| selection.base.clone())
+}
+
+/// Increases whenever the page changes nodes, or its node comes back.
+#[must_use]
+pub fn epoch() -> u64 {
+    SELECTION.with_borrow(|selection| selection.epoch)
+}
+
+/// The node in use, or `None` for a supervisor.
+#[must_use]
+pub fn node() -> Option<u64> {
+    SELECTION.with_borrow(|selection| selection.node)
+}
+
+/// Whether the node in use has no connection to `peer`.
+#[must_use]
+pub fn is_disconnected_from(peer: u64) -> bool {
+    SELECTION.with_borrow(|selection| selection.disconnected.contains(&peer))
+}
+
+/// The node in use, if the page reaches neither it nor another member.
+#[must_use]
+pub fn lost_node() -> Option<u64> {
+    node().filter(|_| SELECTION.with_borrow(|selection| selection.is_lost(real_now())))
+}
+
+/// Whether `id` is the page's cluster. The first ID always is.
+pub fn accept_cluster(id: &str) -> bool {
+    SELECTION.with_borrow_mut(|selection| selection.accept_cluster(id))
+}
+
+/// The base URL at which another cluster has replaced the page's. Nothing is sent from then on.
+#[must_use]
+pub fn replaced_at() -> Option<String> {
+    SELECTION.with_borrow(|selection| selection.replaced_at.clone())
+}
+
+/// Reports that the address in use belongs to another cluster.
+pub fn on_other_cluster() {
+    SELECTION.with_borrow_mut(|selection| selection.replaced_at = Some(selection.base.clone()));
+}
+
+/// Reports a broken connection to the base URL `failed`.
+pub fn on_failure(failed: &str) {
+    if failed == base() {
+        SELECTION.with_borrow_mut(|selection| selection.on_failure(real_now()));
+        tick();
+    }
+}
+
+/// The feed's rows for the moves up to `moment`.
+#[must_use]
+pub fn moves(moment: u64) -> Vec<TimelineMarker> {
+    let marker = |&(at, node): &(u64, u64)| TimelineMarker {
+        time: at,
+        position: at,
+        kind: TimelineMarkerKind::Fault,
+        text: t!("connection.moved", node),
+        action: None,
+    };
+    MOVES.with_borrow(|moves| {
+        moves
+            .iter()
+            .filter(|(at, _)| *at <= moment)
+            .map(marker)
+            .collect()
+    })
+}
+
+/// Starts the probes that are due.
+pub fn tick() {
+    for probed in SELECTION.with_borrow_mut(|selection| selection.poll_probes(real_now())) {
+        wasm_bindgen_futures::spawn_local(async move {
+            let result = probe(&probed).await;
+            let previous = base();
+            SELECTION.with_borrow_mut(|selection| selection.on_probe(real_now(), &probed, result));
+            if base() != previous {
+                on_move();
+            }
+            tick();
+        });
+    }
+}
+
+fn on_move() {
+    MOVES.with_borrow_mut(|moves| {
+        moves.extend(node().map(|node| (browser_now(), node)));
+        if moves.len() > MAX_MOVES {
+            moves.pop_front();
+        }
+    });
+    if let Some(requests) = REQUESTS.replace(AbortController::new().ok()) {
+        requests.abort();
+    }
+}
+
+/// Probes an address without the token, and then with it if the cluster ID is right.
+async fn probe(base: &str) -> Probe {
+    let mut target = Target {
+        base: base.to_string(),
+        ..Target::default()
+    };
+    let first = probe_once(&target).await;
+    target.token = SELECTION.with_borrow(|selection| selection.token.clone());
+    match first {
+        Probe::Node(info)
+            if base != HOME && target.token.is_some() && accept_cluster(&info.cluster) =>
+        {
+            probe_once(&target).await
+        }
+        Probe::Standalone if base != HOME => Probe::Failed,
+        first => first,
+    }
+}
+
+async fn probe_once(target: &Target) -> Probe {
+    let request = Request {
+        method: "GET",
+        path: "v1/cluster/console".to_string(),
+        body: None,
+    };
+    match http::send_to(target, &request).await {
+        // Releases up to 0.6.0 lack the route.
+        Ok(reply)
+            if reply.status == 204 || problem(&reply).error_kind() == ErrorKind::NoSuchPath =>
+        {
+            Probe::Standalone
+        }
+        Ok(reply) => serde_json::from_str(&reply.body).map_or(Probe::Failed, Probe::Node),
+        Err(_) => Probe::Failed,
+    }
+}

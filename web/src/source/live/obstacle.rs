@@ -1,0 +1,40 @@
+//! Finds out why the event stream does not open. Browsers hide the response to a failed WebSocket
+//! handshake, so this takes an ordinary request.
+
+use super::http;
+use super::requests::{Reply, Request, problem};
+use crate::base::text::t;
+use crate::source::host::Host;
+use raftwerk_wire::problem::ErrorKind;
+
+/// A message that names the obstacle.
+pub async fn diagnose() -> String {
+    // A POST passes the same origin and permission checks as the handshake, and then has no effect.
+    let request = Request {
+        method: "POST",
+        path: "v1/observe".to_string(),
+        body: None,
+    };
+    match http::send(&request).await {
+        Ok(reply) => describe(&reply, Host::current()),
+        Err(_) => t!("live.reconnecting").to_string(),
+    }
+}
+
+fn describe(reply: &Reply, host: Host) -> String {
+    let problem = problem(reply);
+    let status = reply.status;
+    match problem.error_kind() {
+        ErrorKind::WrongMethod => t!("connection.no_websocket").to_string(),
+        // `raftwerk play` has no error kind for this.
+        _ if problem.detail.starts_with("cross-origin") => {
+            t!("connection.host_changed").to_string()
+        }
+        _ if !problem.kind.is_empty() => t!("connection.rejected", reason = problem.detail),
+        _ if matches!(status, 500 | 502..=504) => t!("connection.no_backend", status),
+        _ if host == Host::Cluster || matches!(status, 401 | 403) => {
+            t!("connection.not_forwarded", status)
+        }
+        _ => t!("live.no_cluster").to_string(),
+    }
+}
