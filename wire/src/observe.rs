@@ -137,12 +137,12 @@ pub struct ProcessView {
 
 /// Body of `POST /v1/chaos`.
 ///
-/// Nodes inject network faults and election timeouts. Process faults require `raftwerk play`.
+/// Nodes inject crashes, network faults and election timeouts. Other faults require `raftwerk play`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "fault", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Chaos {
-    /// Kill the process (SIGKILL).
+    /// Kill the process. Outside `raftwerk play`, it restarts after ten seconds.
     Crash {
         /// Node ID.
         node: u64,

@@ -75,7 +75,7 @@ kinds! {
     WrongNode = 400 "wrong_node":
         "The request is for another node. Send it there, or add `everywhere` for a fault.",
     UnknownNode = 400 "unknown_node": "The fault refers to a node that does not exist.",
-    NotHere = 400 "not_here": "Only `raftwerk play` can inject process faults such as `crash`.",
+    NotHere = 400 "not_here": "Only `raftwerk play` can freeze, thaw or restart a process, or crash one of its own nodes.",
     Inapplicable = 400 "not_possible":
         "The node or mode is not available, for example `read=lease` without `--lease-reads`.",
     NotVoter = 400 "not_voter": "A learner cannot become the leader. Promote it first.",

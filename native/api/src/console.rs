@@ -29,6 +29,8 @@ use tokio::sync::Semaphore;
 pub(crate) struct Console {
     /// `--enable-chaos`.
     pub chaos: bool,
+    /// See [`ApiOptions::crash`].
+    pub crash: Option<fn() -> !>,
     /// Limits the observe streams relayed from other nodes.
     pub relays: Arc<Semaphore>,
 }
@@ -37,6 +39,7 @@ impl Console {
     pub(crate) fn new(options: &ApiOptions) -> Console {
         Console {
             chaos: options.enable_chaos,
+            crash: options.crash,
             relays: Arc::new(Semaphore::new(SocketLimits::current().relays)),
         }
     }

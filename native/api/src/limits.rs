@@ -44,6 +44,8 @@ pub(crate) const OBSERVE_INCOMING_BYTES: usize = 4_096;
 
 /// The timeout for asking another node to inject a fault.
 pub(crate) const CHAOS_FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time that a node has to send its response before an injected crash.
+pub(crate) const CRASH_DELAY: Duration = Duration::from_millis(100);
 
 /// The maximum size of an item relayed from another node's observe stream.
 pub const OBSERVE_ITEM_BYTES: usize = 4 << 20;

@@ -27,10 +27,13 @@ fn origin(url: &str) -> Result<Origin, &'static str> {
 /// Client API flags. `None` selects the default.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ApiOptions {
-    /// Enable fault injection at /v1/chaos, which lets HTTP clients cut links and trigger
-    /// elections.
+    /// Enable fault injection at /v1/chaos, which lets HTTP clients crash the node, cut links and
+    /// trigger elections.
     #[arg(long)]
     pub enable_chaos: bool,
+    /// Crashes and later restarts the process. `None` if the node does not control its process.
+    #[arg(skip)]
+    pub crash: Option<fn() -> !>,
     /// Let the leader serve ?read=lease without contacting a quorum. Set it on all nodes or none,
     /// with the same --election-ms-min. Unsafe if clocks can stop: a leader in a paused, suspended
     /// or live-migrated VM may return stale values after a new leader is elected.

@@ -2,12 +2,14 @@
 
 mod listen;
 mod previous_run;
+pub(super) mod restart;
 
 use crate::ui;
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use listen::Listen;
 use previous_run::PreviousRun;
+use raftwerk_api::auth::login::supervisor;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{JOINING_FILE, private};
 use raftwerk_disk::volume::has_log;
@@ -18,7 +20,6 @@ use raftwerk_server::signals::{Signals, ignore_hangup};
 use raftwerk_server::{ExitReason, archive_if_removed};
 use raftwerk_wire::ids::NodeId;
 use std::io;
-use std::os::unix::process::CommandExt;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
@@ -62,7 +63,11 @@ pub struct NodeCommand {
 
 impl NodeCommand {
     /// Converts the flags to options, without consulting the data directory.
-    fn flag_options(self) -> Result<NodeOptions> {
+    fn flag_options(mut self) -> Result<NodeOptions> {
+        // A supervisor crashes its nodes itself, so that it knows their state.
+        if std::env::var_os(supervisor::VARIABLE).is_none() {
+            self.options.api.crash = Some(restart::crash);
+        }
         let listen = self.listen.resolve("--listen")?;
         let resolve = |urls: &[Listen], flag| -> Result<Vec<_>, _> {
             urls.iter().map(|url| url.resolve(flag)).collect()
@@ -203,8 +208,12 @@ pub async fn run(flags: NodeCommand) -> Result<()> {
     }
     private::restrict_umask();
     logging::start(flags.log);
+    let resolving = async {
+        restart::wait_if_crashed().await;
+        spawn_blocking(|| flags.options()).await
+    };
     let options_or_error = tokio::select! {
-        joined = spawn_blocking(|| flags.options()) => joined?,
+        joined = resolving => joined?,
         signal = signals.next() => {
             info!("received {signal} during startup; stopping");
             logging::flush();
@@ -221,23 +230,12 @@ pub async fn run(flags: NodeCommand) -> Result<()> {
     logging::flush();
     match result? {
         ExitReason::Stopped => Ok(()),
-        // The node was removed and rejoins under a new ID. `reexec` returns only if it fails.
-        ExitReason::Removed => Err(anyhow!("cannot rejoin: {}. Restart the node", reexec())),
+        // The node was removed and rejoins under a new ID. `rejoin` returns only if it fails.
+        ExitReason::Removed => Err(anyhow!(
+            "cannot rejoin: {}. Restart the node",
+            restart::rejoin()
+        )),
     }
-}
-
-/// Re-executes this process, so that no thread of the removed node can write to the new node's data
-/// directory.
-fn reexec() -> io::Error {
-    let mut argv = std::env::args_os();
-    let name = argv.next().unwrap_or_default();
-    // An upgrade may have replaced the file.
-    let program = std::env::current_exe().ok().filter(|path| path.exists());
-    let program = program.unwrap_or_else(|| name.clone().into());
-    std::process::Command::new(program)
-        .arg0(name)
-        .args(argv)
-        .exec()
 }
 
 /// Makes this process exit when its parent does, however the parent terminates.

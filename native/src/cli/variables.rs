@@ -2,6 +2,7 @@
 //!
 //! They are not errors, because the environment is shared with other programs.
 
+use super::node::restart::CRASHED_VARIABLE;
 use super::{config, output};
 use raftwerk_api::auth::login::supervisor;
 
@@ -49,5 +50,6 @@ fn is_known(name: &str, name_without_prefix: &str) -> bool {
     CLIENT_VARIABLES.contains(&name_without_prefix)
         || BUILD_VARIABLES.contains(&name_without_prefix)
         || name == supervisor::VARIABLE
+        || name == CRASHED_VARIABLE
         || config::flags().iter().any(is_variable_of)
 }

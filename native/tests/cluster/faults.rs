@@ -388,7 +388,7 @@ async fn fault_is_forwarded_to_the_affected_nodes() {
     assert!(problem(&response).detail.contains("node 3"), "{response:?}");
     for (json, kind) in [
         ("{\"fault\":\"cut\",\"from\":2,\"to\":9}", "unknown_node"),
-        ("{\"fault\":\"crash\",\"node\":2}", "not_here"),
+        ("{\"fault\":\"freeze\",\"node\":2}", "not_here"),
     ] {
         let response = everywhere(&cluster, json).await;
         assert_eq!(

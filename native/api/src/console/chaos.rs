@@ -1,13 +1,13 @@
 //! `POST /v1/chaos`: injects faults into this node, if it was started with `--enable-chaos`.
 //!
-//! A node can stop sending to peers, and fire its election timer. Only the supervisor of `raftwerk
-//! play` can crash or freeze processes. With `?everywhere=true` the node forwards a fault to the
+//! A node can crash, stop sending to peers, and fire its election timer. Only the supervisor of
+//! `raftwerk play` can freeze processes. With `?everywhere=true` the node forwards a fault to the
 //! affected nodes, so that any node's web UI can inject faults into the whole cluster.
 
 use crate::auth::checks::proxy_headers;
 use crate::console::Console;
 use crate::http::body;
-use crate::limits::{CHAOS_FORWARD_TIMEOUT, JSON_BODY_BYTES};
+use crate::limits::{CHAOS_FORWARD_TIMEOUT, CRASH_DELAY, JSON_BODY_BYTES};
 use crate::service::group::GroupHandle;
 use crate::{HttpCall, HttpResult};
 use axum::body::Body;
@@ -17,6 +17,7 @@ use hyper::body::Bytes;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::observe::Chaos;
@@ -38,16 +39,16 @@ pub async fn chaos(
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let fault: Chaos = body::read(&call.body).map_err(|error| ApiError::bad_fault(&error))?;
     if call.parameters()?.strict_flag("everywhere")? {
-        inject_everywhere(&main, &fault, &call).await?;
+        inject_everywhere(&main, &console, &fault, &call).await?;
     } else {
-        inject_locally(&main, &fault)?;
+        inject_locally(&main, &console, &fault)?;
     }
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::NO_CONTENT;
     Ok(response)
 }
 
-fn inject_locally(main: &GroupHandle, fault: &Chaos) -> Result<(), ApiError> {
+fn inject_locally(main: &GroupHandle, console: &Console, fault: &Chaos) -> Result<(), ApiError> {
     let me = main.node.id;
     // `links.cut` edits the set of peers to which this node drops all messages.
     let links = &main.node.peers.links;
@@ -85,8 +86,24 @@ fn inject_locally(main: &GroupHandle, fault: &Chaos) -> Result<(), ApiError> {
             check_is_this_node(main, NodeId(*node))?;
             main.local().inbox.push_event(PriorityEvent::TimeOut);
         }
-        Chaos::Crash { .. } | Chaos::Restart { .. } | Chaos::Freeze { .. } | Chaos::Thaw { .. } => {
-            let message = "only `raftwerk play` can inject process faults";
+        Chaos::Crash { node } => {
+            check_is_this_node(main, NodeId(*node))?;
+            let message =
+                "this node does not control its process; send the fault to `raftwerk play`";
+            let crash = console
+                .crash
+                .ok_or_else(|| ApiError::new(ErrorKind::NotHere, message))?;
+            let phases = main.node.phases.clone();
+            tokio::spawn(async move {
+                tokio::time::sleep(CRASH_DELAY).await;
+                // A restart would forget that the node was told to stop.
+                if *phases.borrow() == ShutdownPhase::Serving {
+                    crash();
+                }
+            });
+        }
+        Chaos::Restart { .. } | Chaos::Freeze { .. } | Chaos::Thaw { .. } => {
+            let message = "only `raftwerk play` can freeze, thaw or restart a process";
             return Err(ApiError::new(ErrorKind::NotHere, message));
         }
     }
@@ -96,6 +113,7 @@ fn inject_locally(main: &GroupHandle, fault: &Chaos) -> Result<(), ApiError> {
 /// Injects a fault into all nodes that it concerns.
 async fn inject_everywhere(
     main: &GroupHandle,
+    console: &Console,
     fault: &Chaos,
     call: &HttpCall,
 ) -> Result<(), ApiError> {
@@ -105,7 +123,7 @@ async fn inject_everywhere(
             check_nodes_exist(main, &[NodeId(*from), NodeId(*to)])?;
             Some(*from)
         }
-        Chaos::TimeOut { node } => {
+        Chaos::TimeOut { node } | Chaos::Crash { node } => {
             check_nodes_exist(main, &[NodeId(*node)])?;
             Some(*node)
         }
@@ -114,7 +132,7 @@ async fn inject_everywhere(
     let concerns = |id: NodeId| only_node.is_none_or(|node| node == id.0);
     if concerns(main.node.id) {
         // Inject locally first, so that an invalid fault is never forwarded.
-        inject_locally(main, fault)?;
+        inject_locally(main, console, fault)?;
     }
     let mut requests = JoinSet::new();
     for (id, url) in main.node.known_nodes() {
