@@ -147,11 +147,11 @@ async fn live_range_can_be_split_merged_and_removed() -> Result<()> {
     browser.script(add).await?;
     browser.click("#confirm").await?;
     // Each row names the key migration to wait for, and then the range and the button that start
-    // the next change. The split creates the range `users-3`.
+    // the next change. The split creates the range `users-2`.
     for (migration, row, change) in [
         ("from main to users", "users", "Split"),
-        ("from users to users-3", "users-3", "Merge"),
-        ("from users-3 to users", "users", "Remove"),
+        ("from users to users-2", "users-2", "Merge"),
+        ("from users-2 to users", "users", "Remove"),
     ] {
         browser
             .wait_for_text("#decisions", &format!("{migration} has ended"))

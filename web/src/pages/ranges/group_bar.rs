@@ -107,11 +107,10 @@ impl RangesProps {
             |first: &KeyRange, next: &KeyRange| !first.to.is_empty() && first.to == next.from;
         let mut others = map.ranges.iter();
         let neighbor = others.find(|other| is_adjacent(other, range) || is_adjacent(range, other));
-        // A split names its new range after this one, plus a unique number. Splitting "carts"
-        // gives "carts-2" at first, and every key migration in the cluster raises the number.
-        const FIRST_SUFFIX: u64 = 2;
+        // Splitting "carts" gives "carts-2", or the next number that is free.
         let stem = name.split('-').next()?;
-        let new_name = format!("{stem}-{}", FIRST_SUFFIX + map.migration_count);
+        let mut names = (2..=map.ranges.len() + 2).map(|number| format!("{stem}-{number}"));
+        let new_name = names.find(|name| map.named(name).is_none())?;
         let remove = Event::Change(RangeChange::Remove { name: name.clone() });
         let mut buttons =
             vec![self.change_button("Split", t!("ranges.split"), split(name, None, &new_name))];
