@@ -95,6 +95,9 @@ pub struct StageProps {
     /// The default key of Write and Read, if a live range is shown.
     #[prop_or_default]
     pub range_key: Option<String>,
+    /// Whether the default key may hold the user's data, so that Write must avoid it.
+    #[prop_or_default]
+    pub is_key_taken: bool,
     /// Whether tapping a node crashes or restarts it, instead of opening its menu.
     #[prop_or_default]
     pub tap_crashes: bool,
@@ -230,6 +233,7 @@ impl Component for Stage {
             is_layer_stale: false,
             size_watch: None,
         };
+        stage.draft.is_default_taken = ctx.props().is_key_taken;
         let force = true;
         stage.lay_out(ctx, force);
         stage
@@ -259,6 +263,7 @@ impl Component for Stage {
         if props.caps.demo_key != old.caps.demo_key || props.range_key != old.range_key {
             self.draft = Draft::with_key(props.range_key.clone());
         }
+        self.draft.is_default_taken = props.is_key_taken;
         // Close a menu that no longer matches the selection, the cluster or the input mode.
         if let Some((target, _)) = self.menu {
             let selection_moved =
@@ -356,8 +361,13 @@ impl Component for Stage {
         let suggestion = headline
             .as_ref()
             .and_then(|headline| headline.advice.as_ref()?.suggestion());
-        let is_feasible =
-            props.faults != FaultSupport::None || suggestion == Some(Suggestion::Write);
+        let is_feasible = match props.faults {
+            FaultSupport::None => suggestion == Some(Suggestion::Write),
+            FaultSupport::Unsupervised => headline
+                .as_ref()
+                .is_none_or(|headline| headline.advice != Some(Advice::Restart)),
+            FaultSupport::All => true,
+        };
         let shows_advice =
             display.suggestions && props.has_action_bar() && !props.past && is_feasible;
         let suggestion = suggestion.filter(|_| shows_advice);

@@ -226,7 +226,7 @@ async fn excess_metrics_requests_are_rejected_and_the_console_recovers() -> Resu
 }
 
 #[tokio::test]
-async fn node_console_lists_nodes_ranges_and_alarms_without_a_kill_button() -> Result<()> {
+async fn node_console_lists_nodes_ranges_and_alarms() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let url = format!("http://127.0.0.1:{}", ports[0]);
     let add = ["range", "add", "users", "u..v"];
@@ -345,7 +345,7 @@ async fn a_production_console_has_no_fault_controls() -> Result<()> {
         .click("#curves .segments button:nth-child(2)")
         .await?;
     browser.wait_for_text("#curve-store .axis", "2:00").await?;
-    // There is no failover test (`#drill`), and there are no controls for faults.
+    // There is no failover test (`#drill`), and no button injects a fault.
     ensure!(
         browser
             .script("return !document.querySelector('#drill')")
@@ -356,7 +356,7 @@ async fn a_production_console_has_no_fault_controls() -> Result<()> {
     browser.find(".logs-card .log-row").await?;
     browser.click(".node .body").await?;
     browser.find("#inspector").await?;
-    let buttons = "return [...document.querySelectorAll('.action-bar button, #inspector .actions button')]\
+    let buttons = "return [...document.querySelectorAll('.action-bar button:not(.unavailable), #inspector .actions button')]\
         .map(one => one.textContent)";
     let buttons = browser.script(buttons).await?;
     ensure!(

@@ -3,7 +3,7 @@
 use crate::history::leader;
 use anyhow::{Result, ensure};
 use raftwerk_launcher::{Cluster, Signal};
-use raftwerk_tests::{Browser, Viewport, binary, until};
+use raftwerk_tests::{Browser, Viewport, binary, cli, until};
 use serde_json::{Value, json};
 
 /// With these timeouts, a busy host causes no faults of its own.
@@ -114,4 +114,39 @@ async fn cut_off_leader_is_reported() -> Result<()> {
 #[tokio::test]
 async fn cut_off_follower_is_reported() -> Result<()> {
     check(Fault::CutOff, Victim::Follower).await
+}
+
+#[tokio::test]
+async fn the_crash_button_restarts_a_node_from_its_disk() -> Result<()> {
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let mut nodes = Cluster::start(&binary()?.to_string_lossy(), 3, &FLAGS);
+    let node = until("a leader", async || Ok(leader(&nodes.url(1)).ok())).await?;
+    cli(&nodes.url(node), &["put", "city", "Basel"])?;
+    browser.goto(&nodes.url(node % 3 + 1)).await?;
+    browser.wait_for_text("#live-status", "3 of 3").await?;
+    browser
+        .click("[data-action=crash]:not([aria-disabled])")
+        .await?;
+    browser.click("#confirm").await?;
+    browser
+        .wait_for_text(&format!("[data-label='{node}']"), "restarts in")
+        .await?;
+    let expected = [
+        format!("You crashed S{node}, the leader."),
+        "election".to_string(),
+        format!("S{node} is responding again."),
+    ];
+    wait_for_feed(&browser, &expected).await?;
+    browser.wait_for_text("#live-status", "3 of 3").await?;
+    ensure!(cli(&nodes.url(node), &["get", "city"])? == "Basel");
+    // The crash has erased the recording of the first election.
+    browser
+        .wait_for("return document.querySelectorAll('.feed .replay-election').length === 1")
+        .await?;
+    let log = nodes.process(node).output();
+    ensure!(
+        nodes.is_running(node) && !log.contains("transferred leadership"),
+        "{log}"
+    );
+    Ok(())
 }

@@ -118,20 +118,22 @@ async fn arrive_live(viewport: Viewport) -> Result<(Raftwerk, String, Visitor)> 
 
 async fn live(viewport: Viewport) -> Result<()> {
     let (_play, url, mut visitor) = arrive_live(viewport).await?;
+    crate::own_nodes::wait_for_key(&visitor.browser, "demo/x").await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
-    // `_rw` is the key that the Write and Read buttons use in a live cluster.
-    visitor.inject_faults_and_read("read _rw: 1").await?;
-    ensure!(cli(&url, &["get", "_rw"])? == "1");
+    // `demo/x` is the key that the Write and Read buttons use in a live cluster.
+    visitor.inject_faults_and_read("read demo/x: 1").await?;
+    ensure!(cli(&url, &["get", "demo/x"])? == "1");
     // The next visitor writes a different value, or reading it back would prove nothing.
     visitor.browser.goto(&format!("{url}/?mode=live")).await?;
     visitor
         .browser
         .wait_for_text("#identity", "Healthy")
         .await?;
+    crate::own_nodes::wait_for_key(&visitor.browser, "demo/x").await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
-    visitor.wait_for_stage_text("_rw=2").await
+    visitor.wait_for_stage_text("demo/x=2").await
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! The stage of a cluster that was started as in the README, without fault injection.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, cli, free_port, until};
 
 const REQUEST_REPLAY: &str = ".feed li.newest .replay-election";
@@ -29,6 +29,13 @@ async fn open() -> Result<(Vec<Raftwerk>, String, Browser)> {
     browser.goto(&url).await?;
     browser.wait_for_text("#live-status", "3 of 3").await?;
     Ok((nodes, url, browser))
+}
+
+/// The page suggests a key only once it has checked that the key is free.
+pub async fn wait_for_key(browser: &Browser, key: &str) -> Result<()> {
+    let script =
+        format!("return document.querySelector('.action-bar [name=key]')?.value === '{key}'");
+    browser.wait_for(&script).await.map(drop)
 }
 
 async fn replay_cell(browser: &Browser, text: &str) -> Result<()> {
@@ -96,9 +103,12 @@ async fn a_ranges_stage_writes_its_own_keys_and_transfers_its_leadership() -> Re
         .await?;
     let leader = "document.querySelector('[data-node][data-role=leader]')?.dataset.node";
     browser.wait_for(&format!("return !!{leader}")).await?;
+    wait_for_key(&browser, "users/demo/x").await?;
     browser.click("[data-action=write]").await?;
     browser.click("#confirm").await?;
-    browser.find(".cell.committed[title*='users/_rw']").await?;
+    browser
+        .find(".cell.committed[title*='users/demo/x']")
+        .await?;
     browser.find(".client[data-outcome=ok]").await?;
     let first = browser.script(&format!("return {leader}")).await?;
     browser.click("[data-action=transfer]").await?;
@@ -111,8 +121,60 @@ async fn a_ranges_stage_writes_its_own_keys_and_transfers_its_leadership() -> Re
     browser.wait_for(has_no_banner).await?;
     browser.click("#tab-cluster").await?;
     browser.click("#show-main").await?;
+    wait_for_key(&browser, "demo/x").await
+}
+
+#[tokio::test]
+async fn the_feed_has_one_sentence_for_each_change() -> Result<()> {
+    let (mut nodes, url, browser) = open().await?;
     browser
-        .wait_for("return document.querySelector('.action-bar [name=key]')?.value === '_rw'")
+        .wait_for_text(".feed", "A majority is now 2 of 3")
+        .await?;
+    for text in [
+        "S1 (alpha) creates the cluster",
+        "(beta) joins from 127.0.0.1:",
+    ] {
+        browser.wait_for_text(".feed", text).await?;
+    }
+    browser
+        .wait_for("return document.querySelectorAll('.feed li').length <= 6")
+        .await?;
+    browser.wait_for_text(".logs", "3 voters").await?;
+
+    let line = format!(
+        "node --data {{dir}}/data --listen :{} --join {url}",
+        free_port()?
+    );
+    nodes.push(Raftwerk::start(&Vec::from_iter(line.split(' ')))?);
+    browser.wait_for_text(".feed", "S4 joins").await?;
+    nodes[3].process().kill()?;
+    until("the removal", async || {
+        Ok(cli(&url, &["member", "remove", "4"]).ok())
+    })
+    .await?;
+    browser.wait_for_text(".feed", "S4 is removed").await?;
+    browser
+        .wait_for("return !document.querySelector('[data-node=\"4\"]')")
+        .await?;
+    browser.click(".feed .ask-why").await?;
+    browser
+        .wait_for_text(".feed .reason.open", "committed")
         .await
-        .map(drop)
+}
+
+#[tokio::test]
+async fn the_buttons_protect_a_production_cluster() -> Result<()> {
+    let (_nodes, url, browser) = open().await?;
+    browser.click("[data-action=crash]").await?;
+    browser.wait_for_text(".toast", "--enable-chaos").await?;
+
+    wait_for_key(&browser, "demo/x").await?;
+    cli(&url, &["put", "demo/x", "mine"])?;
+    browser.goto(&url).await?;
+    browser.wait_for("return performance.getEntriesByType('resource').some(entry => entry.name.includes('prefix=demo'))").await?;
+    browser.click("[data-action=write]").await?;
+    browser.click("#confirm").await?;
+    browser.find(".client[data-outcome=ok]").await?;
+    ensure!(cli(&url, &["get", "demo/x"])? == "mine");
+    Ok(())
 }

@@ -94,6 +94,7 @@ async fn a_write_and_a_read_are_replayed_and_the_present_returns() -> Result<()>
     browser.goto(&format!("{url}/?mode=live")).await?;
     browser.find("[data-role=leader]").await?;
     browser.click("#arm").await?;
+    crate::own_nodes::wait_for_key(&browser, "demo/x").await?;
     browser.click("[data-action=write]").await?;
     browser
         .wait_for_text("#replay-title", "The write committed in")
@@ -103,8 +104,8 @@ async fn a_write_and_a_read_are_replayed_and_the_present_returns() -> Result<()>
     browser
         .wait_for_text("#replay-title", "confirmed a read")
         .await?;
-    // `_rw` is the key that the Write and Read buttons use in a live cluster.
-    browser.wait_for_text(".stage", "read _rw: 1").await?;
+    // `demo/x` is the key that the Write and Read buttons use in a live cluster.
+    browser.wait_for_text(".stage", "read demo/x: 1").await?;
     browser.find("#live-moment[data-live='true']").await?;
     browser.ensure_no_console_errors().await
 }

@@ -55,6 +55,8 @@ pub struct Feed {
     pub logs: Rc<ClusterView>,
     /// The narration as of `snapshot`, newest first.
     pub lines: Rc<Vec<Line>>,
+    /// The positions of the elections in `lines` that have no replay.
+    pub lost_elections: Vec<u64>,
     pub timeline: Rc<Timeline>,
     /// The phases of the replay that is shown.
     pub phases: Option<Rc<periods::ReplayPhases>>,
@@ -194,7 +196,7 @@ impl Feed {
             simulation = driver.narration_source(!is_challenge);
             hide_scripted_messages(shared, &mut actions);
         }
-        let lines = narration::narrate(&Sources {
+        let mut lines = narration::narrate(&Sources {
             is_sampled: shared.live.is_some() && shared.replay.is_none(),
             view: &self.snapshot.view,
             events: &self.snapshot.events,
@@ -203,6 +205,10 @@ impl Feed {
             is_notable: &|event| cluster.is_notable(event),
             position_at: &|time| Cluster::position_at(cluster, time),
         });
+        if let Some(live) = shared.live.as_ref().filter(|_| shared.replay.is_none()) {
+            lines = narration::with_summaries(lines, live.change_lines(replicas));
+            self.lost_elections = live.lost_elections();
+        }
         let lines = shared.with_range_lines(lines);
         // Announce the newest sentence to screen readers, at a limited rate.
         if let Some(newest) = lines

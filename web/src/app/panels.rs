@@ -202,7 +202,7 @@ impl App {
                     .into_iter()
                     .flat_map(|live| live.request_replays());
                 let recorded_requests = Vec::from_iter(replays.map(|(ended, _)| ended));
-                html! { <NarrationFeed lines={self.feed.lines.clone()} {recorded_requests} panel={props} /> }
+                html! { <NarrationFeed lost_elections={self.feed.lost_elections.clone()} lines={self.feed.lines.clone()} {recorded_requests} panel={props} /> }
             }
             Tab::Figure2 => html! { <Figure2Panel ..props /> },
             Tab::Inspect => html! { <Inspector ..props /> },

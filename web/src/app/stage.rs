@@ -2,7 +2,8 @@
 
 use super::views::View;
 use super::{App, Tab};
-use crate::model::action::Selection;
+use crate::model::action::{LivePage, Selection};
+use crate::model::cluster::Capabilities;
 use crate::model::decisions::YOU;
 use crate::model::display::DisplayOptions;
 use crate::model::foresight::Foresight;
@@ -50,6 +51,23 @@ impl App {
         Some(Rc::clone(player.replay()))
     }
 
+    /// The default key of Write and Read on a live cluster's stage, if one is shown.
+    pub(super) fn live_demo_key(&self) -> Option<String> {
+        self.live().filter(|live| live.recorded_at().is_none())?;
+        let default = Capabilities::LIVE.demo_key;
+        let in_range = match self.live_page() {
+            LivePage::Cluster => self.feed.replicas.demo_key(default),
+            LivePage::Ranges => self.stage.range_key.clone(),
+            LivePage::Data | LivePage::Metrics => return None,
+        };
+        Some(in_range.unwrap_or_else(|| default.to_string()))
+    }
+
+    pub(super) fn is_demo_key_taken(&self) -> bool {
+        self.live_demo_key()
+            .is_some_and(|key| !self.console.demo_key.is_free(&key))
+    }
+
     /// Renders the diagram of nodes, clients and messages.
     pub(super) fn stage(&self) -> Html {
         self.stage_of(self.feed.view.clone())
@@ -74,7 +92,7 @@ impl App {
                 caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu={self.stage.menu_requests}
                 layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} nudge={self.stage.nudge}
                 layer={self.shared.borrow().layer.clone()} large={view == View::Check || self.router.display_mode != DisplayMode::Normal}
-                range_key={self.feed.replicas.demo_key(self.caps().demo_key)}
+                range_key={self.feed.replicas.demo_key(self.caps().demo_key)} is_key_taken={self.is_demo_key_taken()}
                 actions={(is_free_play || presents_free_play) && !self.shows_recording() && self.phone_replay().is_none()} present={self.feed.present.clone().map(ViewProp)}
                 faults={self.faults()} picked={self.stage.partition_side.clone()} dispatch={&self.callbacks.dispatch} />
         }

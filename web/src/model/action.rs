@@ -13,8 +13,9 @@ use raftwerk_sim::{Action as SimAction, Op};
 pub enum FaultSupport {
     /// A production cluster, a recording or a single range.
     None,
-    /// Nodes started with `--enable-chaos`. Without a supervisor, nothing controls their processes.
-    Network,
+    /// Nodes started with `--enable-chaos`. Without a supervisor, they cannot be frozen, and restart
+    /// by themselves after a crash.
+    Unsupervised,
     /// The simulator, or `raftwerk play`.
     #[default]
     All,
@@ -24,16 +25,15 @@ impl FaultSupport {
     /// Why the action cannot work on this cluster, if it cannot.
     #[must_use]
     pub fn rejects(self, action: &Action) -> Option<&'static str> {
-        use SimAction::{Crash, Freeze, Request, Restart, Thaw, Transfer};
+        use SimAction::{Freeze, Request, Restart, Thaw, Transfer};
         match (self, action) {
             (_, Action::Intervene(Request { .. } | Transfer { .. })) => None,
             (FaultSupport::None, Action::Intervene(_) | Action::PickPartitionSide(Some(_))) => {
                 Some(t!("effect.needs_chaos"))
             }
-            (
-                FaultSupport::Network,
-                Action::Intervene(Crash(_) | Restart(_) | Freeze(_) | Thaw(_)),
-            ) => Some(t!("effect.needs_play")),
+            (FaultSupport::Unsupervised, Action::Intervene(Restart(_) | Freeze(_) | Thaw(_))) => {
+                Some(t!("effect.needs_play"))
+            }
             _ => None,
         }
     }

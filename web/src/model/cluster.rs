@@ -110,8 +110,7 @@ impl Capabilities {
         slow_motion: false,
         requires_unlock: true,
         is_range: false,
-        // Short enough for a log cell, but unlike `x`, unlikely to exist in a real cluster.
-        demo_key: "_rw",
+        demo_key: "demo/x",
     };
 
     pub const SLOW_MOTION: Capabilities = Capabilities {

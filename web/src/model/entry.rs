@@ -27,6 +27,33 @@ pub fn label(entry: &EntryView) -> &str {
     }
 }
 
+/// What a configuration entry changes, such as `S3 joins` or `3 voters`. `log` contains the entry.
+#[must_use]
+pub fn membership_label(entry: &EntryView, log: &[EntryView]) -> Option<String> {
+    let Some(CommandView::Configuration(new)) = &entry.command else {
+        return None;
+    };
+    let count = new.voters.len();
+    if new.is_joint() {
+        return Some(t!("change.joint", old = new.outgoing.len(), new = count));
+    }
+    let old = log.iter().rev().find_map(|other| match &other.command {
+        Some(CommandView::Configuration(old)) if other.index < entry.index => Some(old),
+        _ => None,
+    });
+    // Nodes report only the end of their log, so the previous configuration may be unknown.
+    let Some(old) = old else {
+        return Some(t!("change.members", count = new.len()));
+    };
+    let joined = Vec::from_iter(new.all().into_iter().filter(|node| !old.contains(*node)));
+    let left = Vec::from_iter(old.all().into_iter().filter(|node| !new.contains(*node)));
+    Some(match (&joined[..], &left[..]) {
+        ([node], []) => t!("change.joins", node),
+        ([], [node]) => t!("change.leaves", node),
+        _ => t!("change.voters", count),
+    })
+}
+
 /// Another node's copy of a command that has no label, or else the entry itself. Nodes up to 0.4.0
 /// send no labels, and two names for one entry would look like diverged logs.
 #[must_use]

@@ -26,7 +26,8 @@ pub fn authoritative_view(view: &ClusterView) -> Option<&NodeView> {
 }
 
 /// Whether `node`'s configuration lists `id` as a voter or learner.
-fn lists_member(node: &NodeView, id: u64) -> bool {
+#[must_use]
+pub fn lists_member(node: &NodeView, id: u64) -> bool {
     let lists = [&node.voters, &node.outgoing, &node.learners];
     lists.iter().any(|list| list.contains(&id))
 }

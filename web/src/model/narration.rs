@@ -35,6 +35,8 @@ pub struct Line {
     pub text: String,
     /// The trace event behind it, for "Why?".
     pub event: Option<EventView>,
+    /// The events that it summarizes, if it describes a change of a live cluster.
+    pub steps: Vec<EventView>,
     /// The rule of Figure 2 that fired.
     pub rule: Option<RuleHighlight>,
     pub is_fault: bool,
@@ -113,12 +115,30 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
         time: statement.time,
         text: statement.claim.text(has_one_client),
         event: statement.event_index.map(|index| events[index].clone()),
+        steps: Vec::new(),
         rule: statement
             .event_index
             .and_then(|index| fired_rules::rule_of(&events[index], &events[..index])),
         is_fault: statement.claim.is_fault(),
     };
     statements(sources).into_iter().map(line).collect()
+}
+
+/// Adds lines that summarize several events, oldest first, to the result of [`narrate`]. They replace
+/// the lines of those events.
+#[must_use]
+pub fn with_summaries(mut lines: Vec<Line>, summaries: Vec<Line>) -> Vec<Line> {
+    let steps = summaries.iter().flat_map(|line| &line.steps);
+    let covered = BTreeSet::from_iter(steps.map(|step| step.id));
+    lines.retain(|line| {
+        line.event
+            .as_ref()
+            .is_none_or(|event| !covered.contains(&event.id))
+    });
+    lines.extend(summaries.into_iter().rev());
+    lines.sort_by_key(|line| std::cmp::Reverse(line.position));
+    lines.truncate(MAX_LINES);
+    lines
 }
 
 /// The claims behind [`narrate`], newest first.

@@ -10,6 +10,8 @@ use raftwerk_wire::view::ClusterView;
 /// The longest key and value in characters. Every request becomes part of the run's link.
 const MAX_KEY_CHARS: usize = 256;
 const MAX_VALUE_CHARS: usize = 1_024;
+/// Makes a key that no application is likely to use.
+const UNLIKELY_SUFFIX: &str = "_rw";
 
 /// Rejects an operation that is too long for the UI, or that the store would not accept.
 ///
@@ -40,6 +42,10 @@ pub struct Draft {
     pub key: Option<String>,
     /// `None` while the value increments automatically.
     pub value: Option<String>,
+    /// Replaces the cluster's default key, for example with a key of the selected range.
+    default_key: Option<String>,
+    /// Whether the default key may hold the user's data.
+    pub is_default_taken: bool,
     /// The last number that was written.
     last_number: u64,
 }
@@ -48,16 +54,21 @@ impl Draft {
     #[must_use]
     pub fn with_key(key: Option<String>) -> Draft {
         Draft {
-            key,
+            default_key: key,
             ..Draft::default()
         }
     }
 
     #[must_use]
     pub fn key(&self, caps: Capabilities) -> String {
-        self.key
-            .clone()
-            .unwrap_or_else(|| caps.demo_key.to_string())
+        let default = self.default_key.as_deref().unwrap_or(caps.demo_key);
+        match &self.key {
+            Some(key) => key.clone(),
+            None if self.is_default_taken && !default.is_empty() => {
+                format!("{default}{UNLIKELY_SUFFIX}")
+            }
+            None => default.to_string(),
+        }
     }
 
     /// The user's value, or else a number that has not been written yet.

@@ -19,6 +19,8 @@ pub struct FeedProps {
     pub lines: Rc<Vec<Line>>,
     /// The positions of the results that have a replay.
     pub recorded_requests: Vec<u64>,
+    /// The positions of the elections that have none.
+    pub lost_elections: Vec<u64>,
     pub panel: PanelProps,
 }
 
@@ -59,8 +61,9 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
                 }
                 if let Some(event) = line.event.as_ref().filter(|_| is_open || is_newest && line.rule.is_some()) {
                     <div class={classes!("reason", is_open.then_some("open"))}>
-                        { rule(line, event, is_open) }
-                        if is_open { <div class="panel"><Causes event={event.clone()} panel={panel.clone()} /></div> }
+                        if line.steps.is_empty() { { rule(line, event, is_open) } }
+                        { for line.steps.iter().map(|step| html! { <p>{ emphasize_nodes(&explain(&step.event).what) }</p> }) }
+                        if is_open && line.steps.is_empty() { <div class="panel"><Causes event={event.clone()} panel={panel.clone()} /></div> }
                     </div>
                 }
             </li>
@@ -78,6 +81,7 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
 fn replay_of(line: &Line, props: &FeedProps) -> Option<ReplayAction> {
     match &line.event {
         _ if props.panel.caps != Capabilities::LIVE => None,
+        Some(_) if !line.steps.is_empty() || props.lost_elections.contains(&line.position) => None,
         Some(view) => matches!(view.event.kind, Kind::BecameLeader { .. })
             .then_some(ReplayAction::Election(line.position)),
         None => props

@@ -44,7 +44,7 @@ pub fn Logs(props: &PanelProps) -> Html {
     let ghosts = use_mut_ref(Ghosts::default)
         .borrow_mut()
         .update(&props.view, real_now());
-    let grid = Grid::new(&props.view, &props.display, size);
+    let grid = Grid::new(&props.view, &props.display, props.caps, size);
     let end = grid.end_offset();
     // The panel scrolls itself to follow new entries, and that fires a scroll event too. `onscroll`
     // recognizes the event by this offset. It cannot use `end`, which may have moved by then.

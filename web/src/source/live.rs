@@ -15,6 +15,8 @@
 //! | `peer_streams` | Streams from the other nodes, when a single node serves the UI |
 //! | `aggregator` | Builds the view of any time from reports, with `node`, `shared_view` and `flights` |
 //! | `history` | The reports of the last few minutes |
+//! | `changes`, `crashes` | Membership changes and transfers in that history, and the user's crashes |
+//! | `demo_key` | Checks that the suggested key holds none of the user's data |
 //! | `backfill` | The history that the nodes recorded before the UI connected |
 //! | `recorded` | History loaded from a file, without a cluster |
 //! | `cursor`, `overview`, `timeline_data` | The time being viewed, and the timeline's data |
@@ -25,11 +27,14 @@
 mod actions;
 mod aggregator;
 mod backfill;
+pub mod changes;
 mod clients;
 mod clock;
 mod cluster;
 mod connection;
+mod crashes;
 mod cursor;
+pub mod demo_key;
 pub mod endpoint;
 mod flights;
 pub mod health_log;
@@ -50,6 +55,7 @@ mod status;
 pub mod timeline_data;
 
 pub use clock::browser_now;
+pub use crashes::CRASH_DOWNTIME;
 pub use history::is_routine;
 pub use status::STALE_AFTER;
 
@@ -214,11 +220,15 @@ impl Live {
     fn build_view(&self, with_logs_and_keys: bool) -> ClusterView {
         let now = self.now();
         let clients = self.0.clients.borrow();
-        ClusterView {
+        let mut view = ClusterView {
             clients: clients.view(now),
             client_flights: clients.flights(now),
             ..self.0.aggregator.borrow().view(now, with_logs_and_keys)
+        };
+        if self.0.recorded.is_none() {
+            flights::hide_background_reads(&mut view);
         }
+        view
     }
 
     /// Like [`Live::last_events`], with the limit that the panels use.
@@ -257,9 +267,15 @@ impl Live {
     pub fn timeline_data(&self, replicas: &Replicas) -> LiveTimeline {
         let aggregator = self.0.aggregator.borrow();
         let cursor = self.0.cursor.get().paused_at;
+        let mut overview = overview::overview(aggregator.history(), replicas, self.latest_time());
+        // An election's mark is a replay button.
+        let lost = self.lost_elections();
+        overview
+            .marks
+            .retain(|mark| mark.kind != overview::MarkKind::Election || !lost.contains(&mark.at));
         LiveTimeline {
             age: self.age(),
-            overview: overview::overview(aggregator.history(), replicas, self.latest_time()),
+            overview,
             cursor: cursor.map(|_| self.now()),
             recorded_at: self.recorded_at(),
             events_from: aggregator.history().events_from(),

@@ -1,6 +1,6 @@
-//! The controls below the cluster: a key and value, Write, Read, and either the faults or a leadership transfer.
+//! The controls below the cluster: a key and value, Write, Read, and the faults or a leadership transfer.
 
-use super::{Msg, Stage, StageProps, menus};
+use super::{Msg, NARROW, Stage, StageProps, menus};
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::headline::Suggestion;
@@ -13,7 +13,7 @@ use yew::prelude::*;
 
 /// The widest that a field grows, in characters.
 const MAX_FIELD_WIDTH: usize = 7;
-/// The same without the fault buttons.
+/// The same for a live cluster, whose keys are longer.
 const MAX_WIDE_FIELD_WIDTH: usize = 14;
 
 impl Stage {
@@ -29,7 +29,12 @@ impl Stage {
                 } else {
                     if !props.target_view().clients.is_empty() { { self.request_controls(ctx, suggestion) } }
                     if props.present.is_some() { <small id="acts-on-present">{ t!("replay.acts_on_present") }</small> }
-                    if props.faults == FaultSupport::None { { transfer_button(ctx) } } else { { fault_buttons(ctx, suggestion) } }
+                    if props.faults == FaultSupport::None {
+                        { transfer_button(ctx, self.size.0) }
+                        if !props.caps.is_range { { disabled_fault_buttons(ctx) } }
+                    } else {
+                        { fault_buttons(ctx, suggestion) }
+                    }
                 }
             </div>
         }
@@ -42,9 +47,10 @@ impl Stage {
         let Some(node) = nodes::likely_leader(props.target_view()) else {
             return html! {};
         };
-        let max_width = match props.faults {
-            FaultSupport::None => MAX_WIDE_FIELD_WIDTH,
-            _ => MAX_FIELD_WIDTH,
+        let max_width = if props.caps.is_live() {
+            MAX_WIDE_FIELD_WIDTH
+        } else {
+            MAX_FIELD_WIDTH
         };
         let field = |name: &'static str,
                      label: &'static str,
@@ -97,7 +103,7 @@ fn button(
 }
 
 /// Causes an election without a fault. The leader chooses its successor.
-fn transfer_button(ctx: &Context<Stage>) -> Html {
+fn transfer_button(ctx: &Context<Stage>, stage_width: f64) -> Html {
     let view = ctx.props().target_view();
     let has_successor = view
         .nodes
@@ -113,10 +119,27 @@ fn transfer_button(ctx: &Context<Stage>) -> Html {
     button(
         ctx,
         "transfer",
-        t!("stage.transfer_leadership"),
+        if stage_width < NARROW {
+            t!("stage.transfer_short")
+        } else {
+            t!("stage.transfer_leadership")
+        },
         false,
         Vec::from_iter(transfer),
     )
+}
+
+/// Crash and Partition on a cluster without fault injection. They explain how to enable it.
+fn disabled_fault_buttons(ctx: &Context<Stage>) -> Html {
+    let hint = t!("effect.chaos_disabled");
+    let onclick = ctx
+        .props()
+        .dispatch
+        .reform(move |_| Action::Toast(hint.to_string()));
+    html! { <>
+        <button data-action="crash" class="unavailable" title={hint} onclick={&onclick}>{ t!("stage.crash_short") }</button>
+        <button data-action="partition" class="unavailable" title={hint} {onclick}>{ t!("stage.partition") }</button>
+    </> }
 }
 
 /// The Crash, Partition and Heal buttons. The suggested button is highlighted.
@@ -166,7 +189,7 @@ fn picking_buttons(ctx: &Context<Stage>, picked: &[u64]) -> Html {
 
 /// Whether the cluster and the current challenge allow crashes. The node ID is arbitrary.
 pub(super) fn can_crash(props: &StageProps) -> bool {
-    props.faults == FaultSupport::All
+    props.faults != FaultSupport::None
         && props
             .display
             .allows(&Action::Intervene(SimAction::Crash(1)))

@@ -10,7 +10,9 @@ use super::{Msg, Stage, StageProps, gesture};
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::{membership, nodes};
+use crate::source::live::CRASH_DOWNTIME;
 use raftwerk_sim::Action as SimAction;
+use raftwerk_wire::view::NodeCondition;
 use yew::prelude::*;
 
 impl Stage {
@@ -109,6 +111,12 @@ impl Stage {
             && props
                 .display
                 .allows(&Action::Intervene(SimAction::Restart(id)));
+        if props.faults == FaultSupport::Unsupervised && card.condition == NodeCondition::Crashed {
+            model.note = Some(match CRASH_DOWNTIME.saturating_sub(card.age) / 1_000_000 {
+                0 => t!("change.restarting").to_string(),
+                seconds => t!("change.restarts_in", seconds),
+            });
+        }
         // Historical states are sampled seconds apart, so their age does not indicate a problem.
         if props.past {
             model.age = None;

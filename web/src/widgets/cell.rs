@@ -2,14 +2,15 @@
 
 use crate::base::palette::term_class;
 use crate::base::text::t;
+use crate::model::display::SHORT_KEY_CHARS;
 use crate::model::entry::{Status, is_write, label};
 use raftwerk_wire::view::EntryView;
 use yew::prelude::*;
 
 /// A longer label is set in smaller type.
 const SHORT_LABEL_CHARS: usize = 5;
-/// A key of this length is never shortened.
-const SHORT_KEY_CHARS: usize = 3;
+/// Nodes shorten the keys in their log entries from the same length.
+const MAX_PATH_BYTES: usize = 12;
 
 /// The classes of an entry's cell.
 #[must_use]
@@ -23,20 +24,35 @@ pub fn class(entry: &EntryView, status: Status) -> Classes {
     )
 }
 
-/// A label's text. The style sheet shortens a long key from its start, so that the value stays visible.
+/// A label's text. If it does not fit, the style sheet hides the value, and then the start of the key.
 pub fn text(label: &str) -> Html {
     match label.split_once('=') {
         Some((key, value)) if key.chars().count() > SHORT_KEY_CHARS => html! {
-            <span class="key-value"><span><bdi>{ key }</bdi></span><span>{ format!("={value}") }</span></span>
+            <span class="key-value"><span><bdi>{ short_key(key) }</bdi></span><span>{ format!("={value}") }</span></span>
         },
         _ => label.into(),
     }
 }
 
+/// Cuts a long path at a slash, which reads better than a cut within a word.
+fn short_key(key: &str) -> String {
+    match key.rsplit_once('/') {
+        Some((_, last)) if key.len() > MAX_PATH_BYTES && !last.is_empty() => {
+            format!("\u{2026}/{last}")
+        }
+        _ => key.to_string(),
+    }
+}
+
 /// The contents of an entry's cell. The style sheet shortens the term in narrow cells.
 pub fn contents(entry: &EntryView, shows_term: bool) -> Html {
+    labeled_contents(entry, label(entry), shows_term)
+}
+
+/// Like [`contents`], with another label.
+pub fn labeled_contents(entry: &EntryView, label: &str, shows_term: bool) -> Html {
     html! { <>
-        <span translate="no">{ text(label(entry)) }</span>
+        <span translate="no">{ text(label) }</span>
         if shows_term { <small><span>{ t!("common.term") }{ " " }</span>{ entry.term }</small> }
     </> }
 }

@@ -264,19 +264,19 @@ async fn messages_are_drawn_when_events_arrive_faster_than_renders() -> Result<(
 }
 
 #[tokio::test]
-async fn values_of_long_keys_are_readable() -> Result<()> {
+async fn keys_are_readable_beside_long_values() -> Result<()> {
     let (mut browser, _server) = open_stage(Viewport::DESKTOP, "?mode=playground&seed=7").await?;
     speed_up(&browser).await?;
     let leader = leader(&browser).await?;
-    for (key, value) in [("user:name", "Alice"), ("city", "Basel")] {
+    for (key, value) in [("user:name", "Maximiliane"), ("city", "Basel")] {
         put(&browser, 1, leader, key, value).await?;
         wait_for_outcome(&browser, value, "ok").await?;
     }
     browser.wait_for_text(".log-states", "=Basel").await?;
-    // Only the long key may be cut off.
+    // Keys are complete, and a value is either complete or hidden.
     let is_readable = "const parts = [...document.querySelectorAll('.key-value > span')]; \
         return parts.length > 0 && parts.every(part => \
-            part.textContent === 'user:name' || part.scrollWidth <= part.clientWidth)";
+            part.offsetTop > part.parentNode.firstChild.offsetTop || part.scrollWidth <= part.clientWidth)";
     for window in WINDOWS {
         overlaps_at(&browser, "long-keys", window).await?;
         browser.wait_for(is_readable).await?;

@@ -10,6 +10,7 @@ use crate::pages::console::failover_test::FailoverTest;
 use crate::pages::console::{Console, health};
 use crate::pages::data::{Data, Drafts};
 use crate::source::live::Live;
+use crate::source::live::demo_key::DemoKeyCheck;
 use crate::source::live::replay::Player;
 use crate::source::live::stats::{self, Access, CachedStats, Poller};
 use std::rc::Rc;
@@ -27,6 +28,7 @@ pub struct ConsoleState {
     /// The key prefix and key that the Data tab shows, or showed last.
     pub data_location: DataLocation,
     drafts: Drafts,
+    pub demo_key: DemoKeyCheck,
     pub poller: Handle<Poller>,
 }
 
@@ -78,6 +80,10 @@ impl App {
             stats::poll(&self.console.poller, &live);
             live.set_health(self.cached_metrics().health_log.clone());
         }
+        let demo_key = self
+            .live_demo_key()
+            .filter(|_| !self.feed.view.nodes.is_empty());
+        self.console.demo_key.poll(demo_key);
         // A user without the root role may only see keys, and so stays on the Data tab.
         self.console.shows_data |= self.cached_metrics().access == Access::KeysOnly;
         // Close an automatic slow-motion replay once it has ended.
@@ -163,7 +169,10 @@ impl App {
         let spare_voters = cached.current().and_then(|stats| stats.spare_voters);
         let has_spare = spare_voters.is_some_and(|count| count > 0);
         // The health summary offers to undo injected faults only if it is given the cluster view.
-        let undoable = (allows_faults && !past).then_some(&*self.feed.view);
+        // Without a supervisor, only a partition can be undone.
+        let can_undo =
+            self.faults() == FaultSupport::All || allows_faults && !self.feed.view.cuts.is_empty();
+        let undoable = (can_undo && !past).then_some(&*self.feed.view);
         html! { <>
             <main class="console">
                 <h1 class="visually-hidden">{ t!("console.metrics") }</h1>

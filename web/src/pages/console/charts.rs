@@ -381,7 +381,9 @@ impl<'a> Plot<'a> {
             let (class, action) = match mark.kind {
                 MarkKind::Election => ("leads", Action::Replay(ReplayAction::Election(mark.at))),
                 MarkKind::Fault => ("fault", Action::SeekTime(mark.at)),
-                MarkKind::Recovery => ("recovery", Action::SeekTime(mark.at)),
+                MarkKind::Recovery | MarkKind::Membership => {
+                    ("recovery", Action::SeekTime(mark.at))
+                }
             };
             // Skip a mark only if it would overlap the previous mark of the same class.
             let yields_to_other_classes = false;

@@ -1,5 +1,6 @@
 //! The columns and rows of the logs, and how large they are.
 
+use crate::model::cluster::Capabilities;
 use crate::model::display::DisplayOptions;
 use raftwerk_wire::view::{ClusterView, CommandView, EntryView, NodeView};
 use std::ops::RangeInclusive;
@@ -46,7 +47,12 @@ pub struct Grid {
 impl Grid {
     /// Fits a whole number of columns, and all rows, into a width and height.
     #[must_use]
-    pub fn new(view: &ClusterView, display: &DisplayOptions, (width, height): (f64, f64)) -> Grid {
+    pub fn new(
+        view: &ClusterView,
+        display: &DisplayOptions,
+        caps: Capabilities,
+        (width, height): (f64, f64),
+    ) -> Grid {
         let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
         let last = nodes().map(|node| node.log.last).max().unwrap_or(0).max(1);
         // The first column is the earliest entry or snapshot boundary that any node shows.
@@ -64,7 +70,11 @@ impl Grid {
             .clamp(1.0, 2.0);
         // Reserve 4 pixels for a commitIndex marker to the right of the last column.
         let width = (width - 4.0).max(NARROW_PITCH);
-        let is_long = |entry: &EntryView| matches!(&entry.command, Some(CommandView::Write(label)) if label.chars().count() > SHORT_LABEL_CHARS);
+        let is_long = |entry: &EntryView| match &entry.command {
+            Some(CommandView::Write(label)) => label.chars().count() > SHORT_LABEL_CHARS,
+            Some(CommandView::Configuration(_)) => caps.is_live() && entry.term > 0,
+            _ => false,
+        };
         let is_wide = !display.is_lesson && nodes().flat_map(|node| &node.log.entries).any(is_long);
         // The pitch is the distance between columns.
         let preferred_pitch = if is_wide {
@@ -156,7 +166,7 @@ mod tests {
             is_lesson,
             ..DisplayOptions::default()
         };
-        Grid::new(&view, &display, (400.0, 280.0))
+        Grid::new(&view, &display, Capabilities::SIMULATED, (400.0, 280.0))
     }
 
     #[test]

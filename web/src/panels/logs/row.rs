@@ -188,11 +188,15 @@ impl Rows<'_> {
             Some(CommandView::Session) => entry::label(entry),
             _ => &entry.text,
         };
+        // Lessons refer to these entries by the paper's terms.
+        let change =
+            entry::membership_label(entry, &node.log.entries).filter(|_| props.caps.is_live());
+        let label = change.as_deref().unwrap_or(entry::label(entry));
         let title = format!("{}: {}, {state}", t!("logs.index_term", index, term), text);
         html! {
             <span key={format!("{index}-{term}")} {class} {title} style={self.grid.column_style(index)} data-entry={index.to_string()}
                 data-log={node.id.to_string()} data-term={term.to_string()}>
-                { cell::contents(entry, props.display.terms) }
+                { cell::labeled_contents(entry, label, props.display.terms) }
             </span>
         }
     }

@@ -1,8 +1,9 @@
 //! Sends the user's client operations and faults to a real cluster.
 
-use super::{Inner, Live, browser_now, http, requests};
+use super::{Inner, Live, browser_now, demo_key, http, requests};
 use crate::base::text::t;
 use raftwerk_sim::{Action as SimAction, Op};
+use raftwerk_wire::observe::Chaos;
 use std::rc::Rc;
 
 /// Maximum faults in one action, and maximum queued actions.
@@ -32,7 +33,8 @@ impl Live {
         if !self.0.open.get() {
             return Err(t!("live.not_connected").to_string());
         }
-        let faults = requests::faults_for_action(action, &self.0.aggregator.borrow().members())?;
+        let members = self.0.aggregator.borrow().members_at(browser_now());
+        let faults = requests::faults_for_action(action, &members)?;
         let mut pending = self.0.pending_faults.borrow_mut();
         if faults.len() > MAX_FAULTS || pending.len() >= MAX_FAULTS {
             return Err(t!("live.too_many_faults").to_string());
@@ -48,6 +50,7 @@ impl Live {
     /// Sends a client operation in the background and records its outcome in the client table.
     fn start_operation(&self, client: u64, node: u64, op: &Op) -> Result<(), String> {
         op.validate()?;
+        demo_key::remember_write(op);
         let request_id = self
             .0
             .clients
@@ -84,10 +87,14 @@ async fn send_faults(inner: Rc<Inner>) {
     };
     while let Some(faults) = next() {
         for fault in &faults {
+            let sent_at = browser_now();
             if let Err(err) = http::fault(fault).await {
                 inner.notice.emit(err.clone());
                 *inner.last_rejection.borrow_mut() = Some((browser_now(), err));
                 break;
+            }
+            if let Chaos::Crash { node } = fault {
+                inner.aggregator.borrow_mut().on_crash(sent_at, *node);
             }
         }
         inner.pending_faults.borrow_mut().pop_front();

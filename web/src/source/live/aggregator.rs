@@ -12,7 +12,8 @@ use super::health_log::HealthLog;
 use super::history::{Gap, LiveHistory, RETENTION};
 use super::node::{CardOptions, Node, card, shifted, signed, violation};
 use super::shared_view::SharedView;
-use raftwerk_core::trace::{Event, Kind};
+use crate::model::membership::lists_member;
+use raftwerk_core::trace::{Event, Kind, Role};
 use raftwerk_wire::observe::{ProcessView, Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::partitions::find_partitions;
 use raftwerk_wire::recording::{EventPriority, priority};
@@ -410,11 +411,12 @@ impl Aggregator {
         }
     }
 
-    /// The number of nodes with recent reports, and of all known nodes. An open stream alone does not count.
+    /// The number of nodes with recent reports, and of all members. An open stream alone does not count.
     #[must_use]
     pub fn connected(&self, now: u64) -> (usize, usize) {
-        let is_up = |node: &&Node| node.condition(now) == NodeCondition::Up;
-        (self.nodes.values().filter(is_up).count(), self.nodes.len())
+        let members = self.members_at(now);
+        let is_up = |id: &&u64| self.nodes[id].condition(now) == NodeCondition::Up;
+        (members.iter().filter(is_up).count(), members.len())
     }
 
     /// Whether fault injection is enabled.
@@ -444,6 +446,39 @@ impl Aggregator {
     #[must_use]
     pub fn members(&self) -> Vec<u64> {
         self.nodes.keys().copied().collect()
+    }
+
+    /// The known nodes, without those that had been removed at a time, or had not joined yet.
+    #[must_use]
+    pub fn members_at(&self, moment: u64) -> Vec<u64> {
+        let mut members = self.members();
+        // A supervisor can start and stop a process that is not a member.
+        if !self.has_supervisor
+            && let Some(config) = self.history.most_current_state(moment)
+        {
+            // A leader may be removing itself, and a node without a configuration is joining.
+            let is_in_transition = |node: &Node| {
+                node.condition(moment) == NodeCondition::Up
+                    && node
+                        .reported_state()
+                        .is_some_and(|view| view.role == Role::Leader || view.voters.is_empty())
+            };
+            members.retain(|id| {
+                lists_member(config, *id)
+                    || self
+                        .history
+                        .state_at(*id, moment)
+                        .is_some_and(is_in_transition)
+            });
+        }
+        members
+    }
+
+    /// Records a crash that the user requested at `at`. A supervisor reports crashes itself.
+    pub fn on_crash(&mut self, at: u64, id: u64) {
+        if !self.has_supervisor {
+            self.history.record_crash(at, id);
+        }
     }
 
     /// The latest events up to `moment`, newest last, with times on the browser's clock.
@@ -479,9 +514,10 @@ impl Aggregator {
     /// The cluster view at a time on the browser's clock, without clients. `with_details` adds logs and keys.
     #[must_use]
     pub fn view(&self, now: u64, with_details: bool) -> ClusterView {
+        let members = self.members_at(now);
         let known = || {
-            self.nodes
-                .keys()
+            members
+                .iter()
                 .map(|id| (*id, self.history.state_at(*id, now)))
         };
         let options = CardOptions {
@@ -493,12 +529,22 @@ impl Aggregator {
             last_event: self.history.last_event(id, now).cloned(),
             ..card(id, node, options, self.history.in_gap(id, now))
         };
-        let nodes: Vec<NodeCard> = known().map(card).collect();
+        let mut nodes: Vec<NodeCard> = known().map(card).collect();
+        for card in &mut nodes {
+            if let Some(crash) = self.history.crash_at(card.id, now) {
+                card.condition = NodeCondition::Crashed;
+                card.age = now - crash.at;
+            }
+        }
+        let is_hidden = |id: u64| self.nodes.contains_key(&id) && !members.contains(&id);
+        let mut flights = self.flights.list(now);
+        flights.retain(|flight| !is_hidden(flight.from) && !is_hidden(flight.to));
         let cuts: Vec<(u64, u64)> = known()
             .filter_map(|(from, node)| Some((from, node?)))
             // Injected link cuts exist only in a node's memory, so a crashed node has none.
             .filter(|(_, node)| node.process != Some(NodeCondition::Crashed))
             .flat_map(|(from, node)| node.cuts.iter().map(move |to| (from, *to)))
+            .filter(|(_, to)| !is_hidden(*to))
             .collect();
         let running: Vec<u64> = nodes
             .iter()
@@ -511,8 +557,8 @@ impl Aggregator {
         ClusterView {
             lost: None,
             now,
-            groups: find_partitions(&self.members(), &cuts, &voters, &running),
-            flights: self.flights.list(now),
+            groups: find_partitions(&members, &cuts, &voters, &running),
+            flights,
             client_flights: Vec::new(),
             clogs: Vec::new(),
             cuts,
@@ -549,9 +595,11 @@ impl Aggregator {
         if !self.has_supervisor {
             self.allows_faults = chaos;
         }
-        for (id, _) in members {
+        for (id, url) in members {
             // Create the member's entry, so that it is shown even if it never reports.
-            let _ = self.node_or_insert(*id);
+            if self.node_or_insert(*id).is_some() {
+                self.history.urls.insert(*id, url.clone());
+            }
         }
     }
 

@@ -47,10 +47,10 @@ pub fn rebuild(recording: ClusterRecording, captured_at: u64) -> Aggregator {
     aggregator
 }
 
-/// Records a gap for each node whose history starts later than the cluster's.
+/// Records a gap for each member whose history starts later than the cluster's, unless it joined later.
 fn mark_missing_starts(aggregator: &mut Aggregator, captured_at: u64) {
     let from = aggregator.history().complete_from();
-    for id in aggregator.members() {
+    for id in aggregator.members_at(from + START_TOLERANCE) {
         let nodes = aggregator.history().nodes();
         let first = nodes.filter(|(other, _)| *other == id);
         let first = first

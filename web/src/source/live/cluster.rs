@@ -1,5 +1,6 @@
 //! Real nodes, or a recording of them, as a [`Cluster`].
 
+use super::changes::is_step;
 use super::overview::last_faults;
 use crate::model::action::{Action, FaultSupport};
 use crate::model::cluster::{Capabilities, Cluster, SeekOutcome, Undo};
@@ -22,14 +23,14 @@ impl Cluster for Live {
 
     fn supported_faults(&self) -> FaultSupport {
         let status = self.status();
-        // Faults need `--enable-chaos` and only apply to the main Raft group. Stopping a process
+        // Faults need `--enable-chaos` and only apply to the main Raft group. Freezing a process
         // also needs the supervisor of `raftwerk play`.
         if !status.chaos_allowed || self.range().is_some() || self.is_recording() {
             FaultSupport::None
         } else if status.supervisor {
             FaultSupport::All
         } else {
-            FaultSupport::Network
+            FaultSupport::Unsupervised
         }
     }
 
@@ -102,7 +103,7 @@ impl Cluster for Live {
             kind => is_election(kind),
         };
         let is_left_to_replay = is_election_step && self.range().is_none();
-        is_narrated(kind) && !is_routine(kind) && !is_left_to_replay
+        is_narrated(kind) && !is_routine(kind) && !is_left_to_replay && !is_step(kind)
     }
 
     fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String> {

@@ -10,7 +10,7 @@
 //! disappears after [`UNCONFIRMED_TIMEOUT`]. The history is bounded by count and by bytes, and evicts the
 //! oldest.
 
-use raftwerk_wire::view::{InFlightMessage, MessageView};
+use raftwerk_wire::view::{ClusterView, InFlightMessage, MessageView};
 use std::collections::VecDeque;
 
 /// The minimum time for which a message is shown, in microseconds.
@@ -184,6 +184,18 @@ impl Flights {
     }
 }
 
+/// Hides ReadIndex messages, except during the user's own read. Nodes also read for their own
+/// purposes, which would make an idle cluster look busy.
+pub fn hide_background_reads(view: &mut ClusterView) {
+    let clients = view.clients.iter();
+    let mut operations = clients.flat_map(|client| client.done.iter().chain(&client.current));
+    let is_reading = operations.any(|op| {
+        op.mode.is_some() && op.ended.is_none_or(|ended| view.now <= ended + MAX_VISIBLE)
+    });
+    view.flights
+        .retain(|flight| is_reading || !flight.content.kind.starts_with("ReadIndex"));
+}
+
 /// Whether `shown` makes `new` redundant. An append with entries can represent a heartbeat, but a
 /// heartbeat must not hide a write.
 fn supersedes(shown: &MessageView, new: &MessageView) -> bool {
@@ -268,6 +280,34 @@ mod tests {
         let entries: Vec<usize> = shown.iter().map(|record| record.content.entries).collect();
         // One heartbeat and the first write represent all of these messages.
         assert_eq!(entries, [0, 1]);
+    }
+
+    #[test]
+    fn an_idle_cluster_shows_only_heartbeats() {
+        let mut flights = Flights::default();
+        for (serial, kind) in (0..).zip(["ReadIndex", "Append", "ReadIndexReply"]) {
+            let kind = kind.to_string();
+            flights.sent(
+                0,
+                LINK,
+                serial,
+                MessageView {
+                    kind,
+                    ..append(1, 0)
+                },
+            );
+        }
+        let mut view = ClusterView {
+            flights: flights.list(1),
+            ..ClusterView::default()
+        };
+        hide_background_reads(&mut view);
+        assert!(
+            view.flights
+                .iter()
+                .map(|flight| &flight.content.kind)
+                .eq(["Append"])
+        );
     }
 
     #[test]

@@ -9,6 +9,8 @@ use raftwerk_wire::metrics::{ClusterMetrics, MAX_LISTED, Outage};
 
 /// The kind of health problem that a server reports for a member that does not respond.
 pub const NODE_UNREACHABLE: &str = "node_unreachable";
+/// For this long after an outage, a lagging follower is part of the recovery.
+const CATCH_UP_MS: u64 = 5_000;
 /// The problems that outages, elections and restarts already describe.
 const COVERED: [&str; 5] = [
     NODE_UNREACHABLE,
@@ -62,7 +64,7 @@ impl HealthLog {
                 .outages
                 .as_ref()
                 .map(|all| self.updated_outages(all.iter().map(convert).collect())),
-            problems: self.updated_problems(&metrics.problems, local(metrics.taken)),
+            problems: self.updated_problems(metrics, local(metrics.taken)),
             names: MemberNames::new(names),
         }
     }
@@ -88,7 +90,14 @@ impl HealthLog {
         outages.split_off(outages.len().saturating_sub(MAX_LISTED))
     }
 
-    fn updated_problems(&self, current: &[HealthProblem], now: u64) -> Vec<ProblemPeriod> {
+    fn updated_problems(&self, metrics: &ClusterMetrics, now: u64) -> Vec<ProblemPeriod> {
+        let current = &metrics.problems;
+        let mut recoveries = metrics
+            .outages
+            .iter()
+            .flatten()
+            .filter_map(|outage| outage.end);
+        let is_catching_up = recoveries.any(|end| metrics.taken.saturating_sub(end) < CATCH_UP_MS);
         let is_same = |a: &HealthProblem, b: &HealthProblem| a.kind == b.kind && a.node == b.node;
         let mut periods = self.problems.clone();
         for period in periods.iter_mut().filter(|period| period.end.is_none()) {
@@ -100,7 +109,9 @@ impl HealthLog {
             period.end = (!may_persist).then_some(now);
         }
         let is_fault = |problem: &&HealthProblem| {
-            problem.severity != Severity::Warning && !COVERED.contains(&problem.kind.as_str())
+            problem.severity != Severity::Warning
+                && !COVERED.contains(&problem.kind.as_str())
+                && !(is_catching_up && problem.kind == "follower_lagging")
         };
         for problem in current.iter().filter(is_fault).take(MAX_LISTED) {
             if !periods
@@ -135,6 +146,25 @@ pub fn sentence(problem: &HealthProblem) -> String {
 mod tests {
     use super::*;
     use raftwerk_wire::ids::NodeId;
+
+    #[test]
+    fn lag_is_a_fault_only_if_it_outlasts_the_recovery() {
+        for (taken, count) in [(1_000, 0), (1_000 + CATCH_UP_MS, 1)] {
+            let metrics = ClusterMetrics {
+                taken,
+                problems: vec![Severity::Degraded.problem("follower_lagging", "", "")],
+                outages: Some(vec![Outage {
+                    node: 2,
+                    peer: None,
+                    start: 0,
+                    end: Some(1_000),
+                }]),
+                ..ClusterMetrics::default()
+            };
+            let log = HealthLog::default().with_response(&metrics, 0);
+            assert_eq!(log.problems.len(), count);
+        }
+    }
 
     #[test]
     fn past_outage_outlives_its_witnesses_and_is_listed_once() {

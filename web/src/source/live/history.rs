@@ -7,11 +7,12 @@
 
 mod events;
 
+use super::crashes::Crash;
 use super::health_log::HealthLog;
 use super::node::Node;
 pub use events::is_routine;
 use events::{EventLog, EventRecord, LEVELS, closest};
-use raftwerk_wire::view::{EventView, NodeCondition};
+use raftwerk_wire::view::{EventView, NodeCondition, NodeView};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
@@ -76,6 +77,10 @@ pub struct NodeHistory {
 pub struct LiveHistory {
     /// The faults that the server reports. They name nodes, even if a range is observed.
     pub health: Rc<HealthLog>,
+    /// Newest first.
+    pub crashes: VecDeque<Crash>,
+    /// The URLs of current and former members.
+    pub urls: BTreeMap<u64, String>,
     nodes: BTreeMap<u64, NodeHistory>,
     /// When the first state of any node was recorded.
     first_state_at: Option<u64>,
@@ -206,6 +211,15 @@ impl LiveHistory {
         let states = &self.nodes.get(&id)?.states;
         let after = states.partition_point(|state| state.at <= moment);
         Some(&states.get(after.checked_sub(1)?)?.node)
+    }
+
+    /// The state of the node that had committed the most at a time, and so knew the members best.
+    #[must_use]
+    pub fn most_current_state(&self, moment: u64) -> Option<&NodeView> {
+        let ids = self.nodes.keys();
+        ids.filter_map(|id| self.state_at(*id, moment)?.reported_state())
+            .filter(|view| !view.voters.is_empty())
+            .max_by_key(|view| (view.commit, view.log.last))
     }
 
     /// Whether a moment lies in a gap of a node.

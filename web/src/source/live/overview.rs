@@ -3,6 +3,7 @@
 
 mod faults;
 
+use super::changes;
 use super::history::{LiveHistory, NodeHistory, RETENTION, State};
 use super::node::{Node, SILENCE_TIMEOUT};
 use crate::base::text::t;
@@ -20,6 +21,8 @@ const MIN_SPAN: u64 = 30_000_000;
 const RESOLUTION: u64 = 1_500;
 /// The maximum number of marks. The newest are kept.
 const MAX_MARKS: usize = 300;
+/// Further former leaders get no lane.
+const MAX_LANES: usize = 64;
 /// Links are cut one by one. Changes that are closer than this belong to one partition (microseconds).
 pub const PARTITION_MERGE_WINDOW: u64 = 300_000;
 
@@ -88,6 +91,8 @@ pub enum MarkKind {
     Fault,
     /// A fault ended.
     Recovery,
+    /// A node joined, left or shut down.
+    Membership,
 }
 
 /// An election, fault or recovery that the timeline marks.
@@ -98,6 +103,8 @@ pub struct Mark {
     pub kind: MarkKind,
     /// A short description for the user.
     pub text: String,
+    /// Replaces `text` in the feed, which has more space than the timeline.
+    long_text: Option<String>,
     /// Whether links were cut or restored.
     is_link_change: bool,
 }
@@ -121,11 +128,20 @@ pub fn overview(history: &LiveHistory, replicas: &Replicas, now: u64) -> Overvie
     let marks = marks(history, replicas).filter(|mark| mark.at >= from);
     let mut marks = merge_link_changes(marks.collect());
     marks.drain(..marks.len().saturating_sub(MAX_MARKS));
+    // A leader that was removed before the page was opened has no history of its own.
+    let no_history = NodeHistory::default();
+    let mut nodes = BTreeMap::from_iter(history.nodes());
+    let states = history.nodes().flat_map(|(_, node)| node.states());
+    for leader in states.filter_map(|state| state.node.reported_state()?.leader) {
+        if nodes.len() < MAX_LANES {
+            nodes.entry(leader).or_insert(&no_history);
+        }
+    }
     Overview {
         from,
         to: now,
         oldest,
-        lanes: history.nodes().map(lane).collect(),
+        lanes: nodes.into_iter().map(lane).collect(),
         marks,
     }
 }
@@ -153,9 +169,20 @@ fn marks(history: &LiveHistory, replicas: &Replicas) -> impl Iterator<Item = Mar
     let elections = history
         .nodes()
         .flat_map(|(node, node_history)| election_marks(node, node_history, replicas));
-    faults::marks(history, replicas)
-        .into_iter()
-        .chain(elections)
+    // Captions and outages name nodes, so only the changes of `main` apply.
+    let changes = match replicas.range() {
+        None => changes::find(history, u64::MAX),
+        Some(_) => Vec::new(),
+    };
+    let mut marks = faults::marks(history, replicas, &changes);
+    marks.extend(changes.iter().filter_map(|change| {
+        Some(faults::mark(
+            change.at,
+            MarkKind::Membership,
+            change.caption(history)?,
+        ))
+    }));
+    marks.into_iter().chain(elections)
 }
 
 /// The last `limit` faults and recoveries up to `moment`, newest last, in the panels' format.
@@ -166,15 +193,16 @@ pub fn last_faults(
     moment: u64,
     limit: usize,
 ) -> Vec<raftwerk_sim::TimelineMarker> {
-    let faults = marks(history, replicas)
-        .filter(|mark| mark.kind != MarkKind::Election && mark.at <= moment);
+    let faults = marks(history, replicas).filter(|mark| {
+        matches!(mark.kind, MarkKind::Fault | MarkKind::Recovery) && mark.at <= moment
+    });
     let faults = merge_link_changes(faults.collect());
     let older = faults.len().saturating_sub(limit);
     let to_marker = |mark: Mark| raftwerk_sim::TimelineMarker {
         time: mark.at,
         position: mark.at,
         kind: TimelineMarkerKind::Fault,
-        text: mark.text,
+        text: mark.long_text.unwrap_or(mark.text),
         action: None,
     };
     faults.into_iter().skip(older).map(to_marker).collect()
@@ -327,6 +355,7 @@ fn injected_marks(
                 at: after.at,
                 kind,
                 text,
+                long_text: None,
                 is_link_change: before.node.cuts != after.node.cuts,
             })
         })
@@ -374,6 +403,7 @@ fn election_marks(
         matches!(event.kind, Kind::BecameLeader { .. }).then(|| Mark {
             at: record.at,
             kind: MarkKind::Election,
+            long_text: None,
             is_link_change: false,
             text: t!("live.elected", node, term = event.term),
         })

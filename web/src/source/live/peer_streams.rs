@@ -44,7 +44,7 @@ pub fn follow(inner: &Rc<Inner>) {
         _ => return,
     };
     inner.aggregator.borrow_mut().discover_members(serving_node);
-    let members = inner.aggregator.borrow().members();
+    let members = inner.aggregator.borrow().members_at(browser_now());
     let mut peers = Vec::from_iter(members.into_iter().filter(|node| *node != serving_node));
     // Browsers open one WebSocket to a server at a time, so a frozen node would hold up the rest.
     peers.sort_by_key(|node| inner.abandoned_node.get() == Some(*node));
@@ -123,7 +123,8 @@ fn schedule_retry(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
         let Some(inner) = weak.upgrade() else { return };
         // Only a failed attempt marks the node as down. In a range, `node` is a replica ID.
         let may_wait = retry_delay_ms > 0 && inner.range.is_none() && browser_now() < overdue_at;
-        if may_wait && endpoint::is_disconnected_from(node) {
+        let members = inner.aggregator.borrow().members_at(browser_now());
+        if !members.contains(&node) || may_wait && endpoint::is_disconnected_from(node) {
             schedule_retry(&inner, node, MIN_RETRY_DELAY_MS);
         } else {
             open(&inner, node, next_delay_ms);

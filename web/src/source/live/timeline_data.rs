@@ -70,7 +70,9 @@ impl LiveTimeline {
         for overview_mark in &overview.marks {
             let kind = match overview_mark.kind {
                 MarkKind::Election => TimelineMarkerKind::Leader,
-                MarkKind::Fault | MarkKind::Recovery => TimelineMarkerKind::Fault,
+                MarkKind::Fault | MarkKind::Recovery | MarkKind::Membership => {
+                    TimelineMarkerKind::Fault
+                }
             };
             marks.push(mark(overview_mark.at, kind, overview_mark.text.clone()));
         }

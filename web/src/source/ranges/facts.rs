@@ -84,6 +84,7 @@ impl Fact {
             time,
             text: self.text(),
             event: None,
+            steps: Vec::new(),
             rule: None,
             is_fault: matches!(
                 self,

@@ -6,6 +6,8 @@
 use super::{Mark, MarkKind, injected_marks};
 use crate::base::text::t;
 use crate::model::replicas::Replicas;
+use crate::source::live::changes::Change;
+use crate::source::live::crashes::Crash;
 use crate::source::live::health_log::{ProblemPeriod, sentence};
 use crate::source::live::history::{LiveHistory, NodeHistory};
 use raftwerk_core::NodeId;
@@ -26,7 +28,7 @@ struct LeaderLoss {
 }
 
 /// All faults and recoveries, unsorted.
-pub(super) fn marks(history: &LiveHistory, replicas: &Replicas) -> Vec<Mark> {
+pub(super) fn marks(history: &LiveHistory, replicas: &Replicas, changes: &[Change]) -> Vec<Mark> {
     let health = &history.health;
     let is_supervised = history.nodes().any(|(_, node)| {
         node.states()
@@ -50,6 +52,7 @@ pub(super) fn marks(history: &LiveHistory, replicas: &Replicas) -> Vec<Mark> {
         {
             marks.extend(outage_marks(
                 history,
+                changes,
                 before_election(*outage, &losses, replicas),
             ));
         }
@@ -65,15 +68,22 @@ pub(super) fn marks(history: &LiveHistory, replicas: &Replicas) -> Vec<Mark> {
             )
         }));
     }
+    marks.extend(
+        history
+            .crashes
+            .iter()
+            .map(|crash| crash_mark(history, crash)),
+    );
     marks.extend(health.problems.iter().flat_map(problem_marks));
     marks
 }
 
-fn mark(at: u64, kind: MarkKind, text: String) -> Mark {
+pub(super) fn mark(at: u64, kind: MarkKind, text: String) -> Mark {
     Mark {
         at,
         kind,
         text,
+        long_text: None,
         is_link_change: false,
     }
 }
@@ -91,7 +101,24 @@ fn before_election(outage: Outage, losses: &[LeaderLoss], replicas: &Replicas) -
     Outage { start, ..outage }
 }
 
-fn outage_marks(history: &LiveHistory, outage: Outage) -> Vec<Mark> {
+fn crash_mark(history: &LiveHistory, crash: &Crash) -> Mark {
+    let node = history.health.names.label(crash.node);
+    let text = if crash.was_leader {
+        t!("change.crashed_leader", node)
+    } else {
+        t!("change.crashed", node)
+    };
+    Mark {
+        long_text: Some(text),
+        ..mark(
+            crash.at,
+            MarkKind::Fault,
+            t!("live.crashed", node = crash.node),
+        )
+    }
+}
+
+fn outage_marks(history: &LiveHistory, changes: &[Change], outage: Outage) -> Vec<Mark> {
     let names = &history.health.names;
     let node = names.label(outage.node);
     let (began, ended) = match outage.peer.map(|peer| names.label(peer)) {
@@ -101,8 +128,24 @@ fn outage_marks(history: &LiveHistory, outage: Outage) -> Vec<Mark> {
         ),
         None => (t!("live.unresponsive", node), t!("live.responsive", node)),
     };
-    let mut marks = vec![mark(outage.start, MarkKind::Fault, began)];
+    let is_explained = outage.peer.is_none()
+        && history
+            .crash_at(outage.node, outage.start.saturating_add(TOLERANCE))
+            .is_some()
+        || changes
+            .iter()
+            .any(|change| change.explains(&outage, history));
+    let mut marks =
+        Vec::from_iter((!is_explained).then(|| mark(outage.start, MarkKind::Fault, began)));
     marks.extend(outage.end.map(|end| mark(end, MarkKind::Recovery, ended)));
+    // A removed node stops, or connects once more to learn of its removal. Neither is news.
+    for node in outage.peer.into_iter().chain([outage.node]) {
+        marks.retain(|mark| {
+            !changes
+                .iter()
+                .any(|change| change.has_removed(node, mark.at))
+        });
+    }
     for mark in &mut marks {
         mark.is_link_change = outage.peer.is_some();
     }

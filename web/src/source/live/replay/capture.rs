@@ -8,7 +8,7 @@ use raftwerk_wire::observe::{ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::{
     ClusterRecording, MAX_STATE_INTERVAL, ReplaySubject, ReplayTarget, Window,
 };
-use raftwerk_wire::view::{CommandView, EventView};
+use raftwerk_wire::view::{CommandView, EventView, NodeCondition};
 use std::rc::Rc;
 use std::time::Duration;
 use yew::platform::time::sleep;
@@ -83,6 +83,30 @@ impl Live {
         excerpt.replay(ReplaySubject::Election { term: win.term.0 })
     }
 
+    /// The positions of the elections that have no replay, because their winner has stopped or restarted
+    /// since. Only a supervisor or a file keeps the recording of a dead process.
+    #[must_use]
+    pub fn lost_elections(&self) -> Vec<u64> {
+        let aggregator = self.0.aggregator.borrow();
+        if aggregator.has_supervisor() || self.0.recorded.is_some() {
+            return Vec::new();
+        }
+        let now = browser_now();
+        let members = aggregator.members_at(now);
+        let is_lost = |win: &EventView| {
+            let winner = win.event.node.0;
+            let [then, current] =
+                [win.step, now].map(|at| aggregator.history().state_at(winner, at));
+            !members.contains(&winner)
+                || current.is_none_or(|node| {
+                    node.condition(now) != NodeCondition::Up
+                        || then.is_some_and(|then| then.boot != node.boot)
+                })
+        };
+        let lost = self.notable_events(is_win).into_iter().filter(is_lost);
+        lost.flat_map(|win| [win.step, win.event.at.0]).collect()
+    }
+
     /// Replays the committed write at a log index, whichever client sent it.
     pub async fn replay_write(&self, index: u64) -> Result<Rc<Replay>, ReplayError> {
         let subject = ReplaySubject::Write { index };
@@ -137,6 +161,14 @@ impl Live {
         let SimAction::Request { client, node, op } = action else {
             self.wait_for_election(started).await;
             sleep(SETTLE_TIME).await;
+            // Only a supervisor records the crash itself.
+            if matches!(action, SimAction::Crash(_)) && !self.status().supervisor {
+                let win = self
+                    .notable_events(is_win)
+                    .into_iter()
+                    .find(|win| win.event.at.0 >= started)?;
+                return Some(self.replay_election(win.step).await);
+            }
             let excerpt = self.excerpt(started, browser_now()).await;
             return Some(excerpt.and_then(|excerpt| excerpt.replay(ReplaySubject::Fault)));
         };
