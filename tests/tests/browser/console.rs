@@ -252,7 +252,7 @@ async fn node_console_lists_nodes_ranges_and_alarms() -> Result<()> {
     browser
         .wait_for(&(rows("#range-figures") + shows_range_load))
         .await?;
-    browser.find("#drill:not(:has(#kill)) #load").await?;
+    browser.find("#drill:has(#kill) #load").await?;
 
     // A NOSPACE alarm is critical, and the console shows the command that clears it.
     let raise = "return fetch('v3/maintenance/alarm', {method: 'POST', body: JSON.stringify( \
@@ -271,7 +271,7 @@ async fn node_console_lists_nodes_ranges_and_alarms() -> Result<()> {
 }
 
 #[tokio::test]
-async fn node_console_explains_a_manual_kill_and_reports_the_outage() -> Result<()> {
+async fn node_console_reports_the_outage_of_a_manual_kill() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let url = |node: usize| format!("http://127.0.0.1:{}", ports[node - 1]);
     let old_leader = until("a leader", async || Ok(leader(&url(1)).ok())).await?;
@@ -284,10 +284,12 @@ async fn node_console_explains_a_manual_kill_and_reports_the_outage() -> Result<
         "expected exactly one Ranges button"
     );
     browser
-        .wait_for_text("#drill-result", "process yourself")
+        .wait_for_text("#drill-result", "start the load first")
         .await?;
     start_load(&browser, &url(old_leader)).await?;
-    browser.wait_for_text("#drill-result", "kill -9").await?;
+    browser
+        .wait_for_text("#drill-result", "Now crash it")
+        .await?;
     browser.screenshot(&artifact("console-by-hand.png")).await?;
     nodes.kill(old_leader as u64);
     browser

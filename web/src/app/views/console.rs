@@ -178,7 +178,7 @@ impl App {
                 <h1 class="visually-hidden">{ t!("console.metrics") }</h1>
                 { health::summary(&cached, undoable, dispatch) }
                 if allows_faults && status.total > 0 {
-                    <FailoverTest can_kill={self.faults() == FaultSupport::All} {past} {has_spare} run={self.lock.load.clone()} {dispatch} />
+                    <FailoverTest {past} {has_spare} run={self.lock.load.clone()} {dispatch} />
                 }
                 <Console view={self.feed.view.clone()} live_timeline={self.feed.live_timeline.clone()} stats={cached} {dispatch} />
             </main>

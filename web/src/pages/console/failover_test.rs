@@ -28,8 +28,6 @@ const MAX_LISTED_MISSING: usize = 10;
 /// Props of [`FailoverTest`].
 #[derive(Properties, PartialEq)]
 pub struct FailoverTestProps {
-    /// Whether the server can kill node processes.
-    pub can_kill: bool,
     /// Whether an earlier time is being viewed, which disables the controls.
     pub past: bool,
     /// Whether the cluster still has a quorum without its leader.
@@ -116,10 +114,8 @@ impl Component for FailoverTest {
                         <button id="load" disabled={!may_load}
                             onclick={ctx.link().callback(|_| Msg::ToggleLoad)}>
                             { if is_writing { t!("drill.stop") } else { t!("drill.start") } }</button>
-                        if props.can_kill {
-                            <button id="kill" disabled={!may_kill} onclick={ctx.link().callback(|_| Msg::Kill)}>
-                                { t!("drill.kill") }</button>
-                        }
+                        <button id="kill" disabled={!may_kill} onclick={ctx.link().callback(|_| Msg::Kill)}>
+                            { t!("drill.kill") }</button>
                         <a id="to-poll" href={endpoint::base() + "poll"} target="_blank" rel="noopener" title={t!("drill.poll_about")}>{ t!("drill.poll") }</a>
                     </div>
                     <p id="drill-result" role="status"><strong>{ result }</strong>{ " " }<span>{ hint }</span></p>
@@ -192,8 +188,7 @@ fn status_text(run: &LoadRun, props: &FailoverTestProps) -> (String, String) {
         }
         (Phase::Checking, _) => t!("drill.verifying").to_string(),
         _ if props.past => t!("live.read_only").to_string(),
-        (Phase::Idle, _) if props.can_kill => t!("drill.about", prefix = PREFIX),
-        (Phase::Idle, _) => t!("drill.about", prefix = PREFIX) + " " + t!("drill.kill_yourself"),
+        (Phase::Idle, _) => t!("drill.about", prefix = PREFIX),
         _ if run.outage.is_some() => t!("drill.verify_soon").to_string(),
         _ if run.last_error.is_some() => t!(
             "drill.blocked",
@@ -203,7 +198,6 @@ fn status_text(run: &LoadRun, props: &FailoverTestProps) -> (String, String) {
         _ => match run.leader {
             None => t!("drill.starting").to_string(),
             Some(_) if !props.has_spare => t!("drill.no_spare").to_string(),
-            Some(id) if !props.can_kill => t!("drill.kill_by_hand", id),
             Some(id) => t!("drill.kill_now", id),
         },
     };
