@@ -190,7 +190,11 @@ impl<C> Replica<C> {
                 self.snapshot_if_it_frees_space()
             }
             // The core stops voting and leading for good.
-            ReplicaInput::DataLost => self.raft.forgot(now),
+            ReplicaInput::DataLost => {
+                // The store will never catch up, and a backup must not wait for that.
+                self.starting = false;
+                self.raft.forgot(now);
+            }
             ReplicaInput::SnapshotTaken(meta) => {
                 self.snapshots.in_progress = false;
                 self.raft.snapshotted(now, meta);

@@ -446,10 +446,8 @@ async fn peer(
         .max_frame_size(MAX_FRAME_BYTES);
     let peers = Arc::clone(&main.node.peers);
     let mut response = upgrade.on_upgrade(async move |socket| {
-        tokio::select! {
-            () = raftwerk_peers::accept::serve(&main.node.peers, headers, socket) => {}
-            () = reached(main.node.phases.clone(), ShutdownPhase::Stopped) => {}
-        }
+        let stopped = reached(main.node.phases.clone(), ShutdownPhase::Stopped);
+        raftwerk_peers::accept::serve(&main.node.peers, headers, socket, stopped).await;
     });
     // Tell the peer this node's feature level, and whether authentication is enabled.
     peers.levels.add_to(response.headers_mut());

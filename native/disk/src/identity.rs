@@ -17,6 +17,7 @@
 //! | `members.json`   | The newest committed membership, in case log and snapshot are lost |
 //! | `joining.json`   | How a node without `--id` obtained its ID                        |
 //! | `port.json`      | The port of the last run, for the command that `recover` prints  |
+//! | `locations.json` | Where this directory, its peers and former members have run      |
 //! | `applied`        | Each group's last applied entry (see `applied`)                  |
 //! | `log/`           | The WAL of all groups (see `wal`)                                |
 //! | `snapshots/`     | The snapshots of `main` (see `snapshots`)                        |
@@ -68,6 +69,9 @@ pub const JOINING_FILE: &str = "joining.json";
 
 /// The file that records the port on which the node last listened.
 pub const PORT_FILE: &str = "port.json";
+
+/// The file that tells a moved directory from a copy, and lists the addresses of former members.
+pub const LOCATIONS_FILE: &str = "locations.json";
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -344,7 +348,12 @@ pub fn advice(dir: &Path, name: &str) -> String {
 pub(crate) fn is_rebuilt(name: &str) -> bool {
     matches!(
         name,
-        "addresses.json" | "levels.json" | "members.json" | "peers.json" | "used.json"
+        "addresses.json"
+            | "levels.json"
+            | LOCATIONS_FILE
+            | "members.json"
+            | "peers.json"
+            | "used.json"
     )
 }
 

@@ -5,12 +5,12 @@
 //! intact. Silence also closes the connection, since the dialer pings regularly (see `keepalive`).
 
 use crate::handshake::{
-    CLOSE_REJECTED, ProtocolError, close_code, decode_handshake, handle_close,
-    handle_other_cluster, handshake_for, truncate_reason, validate_sender,
+    CLOSE_GOING_AWAY, CLOSE_REJECTED, ProtocolError, close_code, decode_handshake, handle_close,
+    handshake_for, truncate_reason, validate_sender,
 };
 use crate::keepalive::silence_timeout;
 use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS};
-use crate::{Peers, lock};
+use crate::{Peers, introduction, lock};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
 use axum::http::HeaderMap;
 use raftwerk_core::Body;
@@ -20,7 +20,9 @@ use raftwerk_wire::entries::first_corrupt;
 use raftwerk_wire::frame::{self, Chunk, ChunkAck, Frame, Incoming, PeerHello};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use tracing::{error, warn};
@@ -28,20 +30,34 @@ use tracing::{error, warn};
 /// The WebSocket close code for a protocol error (RFC 6455, section 7.4.1).
 const PROTOCOL_ERROR: u16 = 1_002;
 
+/// How long a peer has to acknowledge that a connection is closed on purpose.
+const GOODBYE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// The number of distinct rejections that are not logged again. Several peers may take turns.
+const RECENT_REJECTIONS: usize = 16;
+
 /// What all incoming connections share.
 pub(crate) struct Acceptor {
     /// Limits the number of incoming connections.
     permits: Semaphore,
-    /// The last rejection that was logged, to suppress repeats.
-    last_rejection: Mutex<String>,
+    /// The last rejections that were logged, to suppress repeats.
+    recent_rejections: Mutex<VecDeque<String>>,
 }
 
 impl Default for Acceptor {
     fn default() -> Acceptor {
         Acceptor {
             permits: Semaphore::new(PEER_CONNECTIONS),
-            last_rejection: Mutex::default(),
+            recent_rejections: Mutex::default(),
         }
+    }
+}
+
+impl Acceptor {
+    /// Waits briefly for all connections to close.
+    pub async fn wait_until_closed(&self) {
+        let all = self.permits.acquire_many(PEER_CONNECTIONS as u32);
+        let _ = timeout(GOODBYE_TIMEOUT, all).await;
     }
 }
 
@@ -64,20 +80,43 @@ impl Drop for Registration<'_> {
     }
 }
 
-/// Serves one incoming connection until it closes. `headers` are from its upgrade request.
-pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket) {
+/// Serves one incoming connection until it closes or the node has `stopped`. `headers` are from its
+/// upgrade request.
+pub async fn serve(
+    peers: &Arc<Peers>,
+    headers: HeaderMap,
+    mut socket: WebSocket,
+    stopped: impl Future<Output = ()>,
+) {
     let Ok(_permit) = peers.acceptor.permits.try_acquire() else {
         return close(&mut socket, CLOSE_REJECTED, "too many connections").await;
     };
-    let peer_hello = match timeout(PEER_CONNECT, read_handshake(&mut socket)).await {
+    tokio::select! {
+        () = accept(peers, &headers, &mut socket) => {}
+        () = stopped => close_on_purpose(&mut socket, "it has stopped").await,
+    }
+}
+
+async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket) {
+    let theirs = introduction::read(headers);
+    if let Some(theirs) = &theirs {
+        introduction::handle(peers, theirs);
+        if theirs.is_probe {
+            return;
+        }
+    }
+    let peer_hello = match timeout(PEER_CONNECT, read_handshake(socket)).await {
         Ok(Some(Ok(peer_hello))) => peer_hello,
         Ok(Some(Err(err))) => {
             warn!(parent: &peers.span, "rejected a connection to /v1/peer: {err}");
-            return close(&mut socket, CLOSE_REJECTED, &err.to_string()).await;
+            return close(socket, CLOSE_REJECTED, &err.to_string()).await;
         }
         Ok(None) | Err(_) => return,
     };
     let node = peer_hello.node;
+    if theirs.is_none() {
+        introduction::handle(peers, &introduction::of_older_version(&peer_hello, headers));
+    }
     let (closer, closed) = oneshot::channel();
     let registration = Registration {
         peers,
@@ -85,35 +124,35 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
         connection_number: peers.contacts.register(node, closer),
         closed,
     };
-    let accepted = validate_sender(peers, &peer_hello).await;
-    let accepted = accepted.and_then(|()| peers.levels.on_handshake(node, &headers));
+    let accepted = validate_sender(peers, &peer_hello, theirs.as_ref()).await;
+    let accepted = accepted.and_then(|()| peers.levels.on_handshake(node, headers));
     if let Err(reason) = accepted {
         // Each former peer retries forever, which would bury the advice for a node that lost its data.
         if !peers.records.has_lost_data() || peer_hello.cluster == peers.hello.cluster {
             log_rejection(peers, node, &reason);
         }
-        if peer_hello.cluster != peers.hello.cluster {
-            handle_other_cluster(peers, node, &headers);
-        }
         if peer_hello.initial_members_checksum != peers.hello.initial_members_checksum {
             // This node may be the one at fault: it may have been wiped, and restarted with other
             // initial members. The peer would notice the new data directory in this node's
             // handshake, so let the peer see that handshake and reject it.
-            await_rejection(peers, &peer_hello, &headers, &mut socket).await;
+            await_rejection(peers, &peer_hello, headers, socket).await;
         }
-        return close(&mut socket, close_code(&reason), &reason.to_string()).await;
+        return close(socket, close_code(&reason), &reason.to_string()).await;
     }
     peers
         .contacts
-        .mark_accepted(&peer_hello, registration.connection_number);
+        .mark_alive(&peer_hello, registration.connection_number);
+    if let Some(theirs) = &theirs {
+        peers.update_locations(|locations| locations.on_accepted(theirs));
+    }
     if let Some(link) = peers.links.find(node) {
-        link.set_flag_mismatch(peers.flags.difference(&headers));
+        link.set_flag_mismatch(peers.flags.difference(headers));
     }
     let hello = handshake_for(peers, peer_hello.node).encode();
     if socket.send(Ws::Binary(hello.into())).await.is_err() {
         return;
     }
-    receive_frames(peers, &peer_hello, &headers, registration, &mut socket).await;
+    receive_frames(peers, &peer_hello, headers, registration, socket).await;
 }
 
 /// Logs why an incoming connection from `node` was rejected, without repeating the same message.
@@ -121,6 +160,10 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
 /// The reason normally also becomes the error of the link to that node. But if that link is up, the
 /// node is fine, and the rejected connection came from another process that uses its ID.
 fn log_rejection(peers: &Peers, node: NodeId, reason: &HandshakeError) {
+    // The dialer reports this. It is normal while a replaced member's address is reused.
+    if matches!(reason, HandshakeError::WrongAddress { .. }) {
+        return;
+    }
     let link = peers.links.find(node).filter(|link| !link.is_up());
     if let Some(link) = link {
         return link.set_error(&reason.to_string());
@@ -136,10 +179,11 @@ fn log_rejection(peers: &Peers, node: NodeId, reason: &HandshakeError) {
     } else {
         format!("rejected a connection from node {node}: {reason}")
     };
-    let mut last = lock(&peers.acceptor.last_rejection);
-    if *last != line {
+    let mut recent = lock(&peers.acceptor.recent_rejections);
+    if !recent.contains(&line) {
         warn!(parent: &peers.span, "{line}");
-        *last = line;
+        recent.push_front(line);
+        recent.truncate(RECENT_REJECTIONS);
     }
 }
 
@@ -185,7 +229,7 @@ async fn receive_frames(
     let reason = loop {
         let received = tokio::select! {
             received = timeout(idle_timeout, socket.recv()) => received,
-            _ = &mut registration.closed => break "it is not a member".to_string(),
+            _ = &mut registration.closed => return close_on_purpose(socket, "the members have changed").await,
         };
         if let Ok(Some(Ok(Ws::Binary(bytes)))) = &received {
             peers.metrics.peer_received_bytes.inc_by(bytes.len() as u64);
@@ -205,7 +249,9 @@ async fn receive_frames(
                 Err(err) => break err.to_string(),
             },
             // The WebSocket library replies to pings.
-            Ok(Some(Ok(Ws::Ping(_) | Ws::Pong(_)))) => {}
+            Ok(Some(Ok(Ws::Ping(_) | Ws::Pong(_)))) => peers
+                .contacts
+                .mark_alive(peer_hello, registration.connection_number),
             Ok(Some(Ok(Ws::Close(Some(close))))) => {
                 return handle_close(peers, node, close.code, headers);
             }
@@ -288,6 +334,16 @@ impl Receiver {
             peers.metrics.dropped.count_name(kind);
         }
     }
+}
+
+/// Tells the peer that nothing has failed. Closing with unread data would reset the connection
+/// instead, so this reads on until the peer has closed too.
+async fn close_on_purpose(socket: &mut WebSocket, reason: &str) {
+    let closed = async {
+        close(socket, CLOSE_GOING_AWAY, reason).await;
+        while let Some(Ok(_)) = socket.recv().await {}
+    };
+    let _ = timeout(GOODBYE_TIMEOUT, closed).await;
 }
 
 async fn close(socket: &mut WebSocket, code: u16, reason: &str) {

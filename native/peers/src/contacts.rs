@@ -8,6 +8,7 @@
 //! responses. It may be about to join, or may have missed its removal and be requesting votes.
 
 use crate::lock;
+use raftwerk_node::admission::OtherProcess;
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,9 @@ use tokio::time::{Instant, sleep};
 
 /// How long the connection of an exited process may still appear open.
 const STALE_CONNECTION_GRACE: Duration = Duration::from_millis(200);
+
+/// A process that has sent a ping within this time is running.
+const PING_LIFETIME: Duration = Duration::from_secs(1);
 
 /// The nodes that this node stays connected to, and the incoming connections that are open.
 #[derive(Default)]
@@ -37,9 +41,9 @@ struct State {
 /// An incoming connection that is open.
 struct Incoming {
     number: u64,
-    /// The random ID of the peer's process, which is new on every start. Set once the handshake is
-    /// accepted.
-    accepted_boot_id: Option<u64>,
+    /// The peer's handshake, once it is accepted.
+    accepted: Option<PeerHello>,
+    last_ping: Instant,
     _close: oneshot::Sender<()>,
 }
 
@@ -77,18 +81,22 @@ impl Contacts {
         let number = state.connection_count;
         state.open.entry(node).or_default().push(Incoming {
             number,
-            accepted_boot_id: None,
+            accepted: None,
+            last_ping: Instant::now(),
             _close: close,
         });
         number
     }
 
-    /// Records that a connection's handshake was accepted.
-    pub fn mark_accepted(&self, peer_hello: &PeerHello, number: u64) {
+    /// Records that a connection's handshake was accepted, or that it has carried a ping since.
+    pub fn mark_alive(&self, peer_hello: &PeerHello, number: u64) {
         let mut state = lock(&self.0);
         let connections = state.open.get_mut(&peer_hello.node).into_iter().flatten();
         for connection in connections.filter(|connection| connection.number == number) {
-            connection.accepted_boot_id = Some(peer_hello.boot);
+            connection
+                .accepted
+                .get_or_insert_with(|| peer_hello.clone());
+            connection.last_ping = Instant::now();
         }
     }
 
@@ -96,7 +104,7 @@ impl Contacts {
     pub fn is_connected(&self, node: NodeId) -> bool {
         let state = lock(&self.0);
         let mut connections = state.open.get(&node).into_iter().flatten();
-        connections.any(|connection| connection.accepted_boot_id.is_some())
+        connections.any(|connection| connection.accepted.is_some())
     }
 
     /// Unregisters a closed connection. Returns whether its node should now be forgotten, because
@@ -112,23 +120,30 @@ impl Contacts {
         !state.counts_as_member(node) && !state.open.contains_key(&node)
     }
 
-    /// Whether no other process is connected with this node ID. Waits briefly, because a restarted
+    /// Finds another process that is connected with this node ID. Waits briefly, because a restarted
     /// node may reconnect before its old connection is seen to close.
-    pub async fn is_sole_process(&self, peer_hello: &PeerHello) -> bool {
+    pub async fn other_process(&self, peer_hello: &PeerHello) -> Option<OtherProcess> {
         let deadline = Instant::now() + STALE_CONNECTION_GRACE;
-        // Each process has its own random boot ID.
-        let has_other_process = || {
-            let state = lock(&self.0);
-            let connections = state.open.get(&peer_hello.node).into_iter().flatten();
-            let mut boot_ids = connections.filter_map(|connection| connection.accepted_boot_id);
-            boot_ids.any(|boot_id| boot_id != peer_hello.boot)
+        let classify = |connection: &Incoming| {
+            // Each process has its own random boot ID.
+            let accepted = connection.accepted.as_ref();
+            let other = accepted.filter(|other| other.boot != peer_hello.boot)?;
+            if other.disk == peer_hello.disk && connection.last_ping.elapsed() < PING_LIFETIME {
+                Some(OtherProcess::RunningCopy)
+            } else {
+                Some(OtherProcess::Unconfirmed)
+            }
         };
-        while has_other_process() {
+        loop {
+            let other = lock(&self.0)
+                .open
+                .get(&peer_hello.node)?
+                .iter()
+                .find_map(classify)?;
             if Instant::now() >= deadline {
-                return false;
+                return Some(other);
             }
             sleep(STALE_CONNECTION_GRACE / 10).await;
         }
-        true
     }
 }

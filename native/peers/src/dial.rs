@@ -10,25 +10,29 @@
 //! refused connection, because a proxy in front of a stopped process accepts and then closes it.
 
 use crate::handshake::{
-    self, CLOSE_OTHER_DISK, CLOSE_REJECTED, close_code, decode_handshake, truncate_reason,
+    self, CLOSE_GOING_AWAY, close_code, decode_handshake, rejection_of, truncate_reason,
 };
 use crate::keepalive::ping_interval;
 use crate::limits::{PEER_CONNECT, PEER_REJECTED_BACKOFF, PEER_UNSENT_BYTES, PEER_WRITE_BATCH};
-use crate::link::Link;
+use crate::link::{Link, MAX_REASONS};
 use crate::queue::Outgoing;
-use crate::{Peers, lock};
+use crate::{Peers, introduction, lock};
 use futures_util::{SinkExt, StreamExt};
 use hyper::http::HeaderMap;
+use raftwerk_channels::clock;
 use raftwerk_core::{Span, Timing};
 use raftwerk_net::client::connect::{self, ConnectTimeouts};
 use raftwerk_net::client::{self, Stream};
+use raftwerk_node::admission::{DuplicateCheck, WRONG_ADDRESS};
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PeerHello};
 use raftwerk_wire::peer_url::PeerUrl;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::error::{Error as WsError, ProtocolError};
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Bytes, Message as Ws};
 use tracing::info;
@@ -94,6 +98,8 @@ impl Backoff {
 enum Disconnect {
     /// The network failed, or the peer is down. Retry soon.
     Lost(String),
+    /// The peer is stopping, or one of the two nodes was removed.
+    Closed(String),
     /// The peer rejected this node, with this close code and reason.
     RejectedByPeer(u16, String),
     /// The peer is the wrong node, or its version is too old.
@@ -108,6 +114,7 @@ impl Disconnect {
         match self {
             Disconnect::RejectedByPeer(_, reason) => format!("connection rejected: {reason}"),
             Disconnect::Lost(reason)
+            | Disconnect::Closed(reason)
             | Disconnect::Incompatible(reason)
             | Disconnect::RejectedByThisNode(reason) => reason.clone(),
         }
@@ -125,8 +132,8 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     let connect_timeout = duration(peers.timing.election_min).clamp(PEER_CONNECT / 4, PEER_CONNECT);
     let mut backoff = Backoff::new(&peers.timing);
     let mut url = link.url();
-    // The last error that was logged for a candidate address.
-    let mut last_candidate_error = String::new();
+    // The errors that were logged for candidate addresses since the last connection.
+    let mut candidate_errors = BTreeSet::new();
     // If a reconnect fails right after a connection has ended, the peer has probably stopped.
     // Reporting that lets the peer's followers elect a new leader before their election timeout.
     //
@@ -134,6 +141,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     // until this deadline. An attempt that times out ends after the deadline, so a slow network is
     // not mistaken for a stopped peer.
     let mut report_stop_until = Instant::now();
+    let mut duplicate_check = DuplicateCheck::default();
     let first_attempt = Instant::now().into_std();
     loop {
         let disconnect = match open(peers, link, &url, connect_timeout).await {
@@ -156,6 +164,8 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                     peers.persist_addresses();
                 }
                 peers.links.on_connected(link);
+                candidate_errors.clear();
+                duplicate_check = DuplicateCheck::default();
                 backoff = Backoff::new(&peers.timing);
                 let mut last_response = Instant::now();
                 let disconnect = run_connection(peers, link, socket, &mut last_response).await;
@@ -181,6 +191,14 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
             // an upgrade request, so no header tells whether the peer is the leader.
             let no_request_headers = HeaderMap::new();
             handshake::handle_close(peers, link.id, *code, &no_request_headers);
+            if rejection_of(*code)
+                .is_some_and(|kind| duplicate_check.on_rejected(clock::now(), kind))
+            {
+                link.set_error(&reason);
+                // The shutdown waits for this write.
+                peers.update_locations(|locations| locations.is_copy = true);
+                return peers.copy_detected.notify_one();
+            }
         }
         if is_known_address {
             match &disconnect {
@@ -190,13 +208,17 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                     link.set_unreachable(&format!("never connected: {reason}"));
                 }
                 Disconnect::Lost(reason) => link.set_unreachable(reason),
+                Disconnect::Closed(_) => link.expect_absence(),
+                // Another member has the address now, so this one is absent or has moved.
+                Disconnect::RejectedByPeer(_, text) if text.starts_with(WRONG_ADDRESS) => {
+                    link.set_unreachable(&reason)
+                }
                 _ => link.set_error(&reason),
             }
-        } else if last_candidate_error != reason {
+        } else if candidate_errors.len() < MAX_REASONS && candidate_errors.insert(reason.clone()) {
             // `url` is only a candidate address, to which the peer may have moved. Its error must
             // not replace that of the known address, so it is merely logged, without repeats.
             info!(parent: &peers.span, "node {} at {url}: {reason}", link.id);
-            last_candidate_error = reason;
         }
         tokio::time::sleep(backoff.delay_after(&disconnect, is_known_address)).await;
         url = link.address().next_to_try_after(&url);
@@ -291,8 +313,7 @@ async fn exchange_handshakes(
     let mut request = url.into_client_request().map_err(|error| lost(&error))?;
     peers.flags.add_to(request.headers_mut());
     peers.levels.add_to(request.headers_mut());
-    handshake::add_leader_header(peers, request.headers_mut());
-    handshake::add_known_member_header(peers, link, peer_url, request.headers_mut());
+    introduction::add_to(peers, link.id, peer_url, request.headers_mut());
     let opened = tokio_tungstenite::client_async_with_config(request, stream, Some(config)).await;
     let (mut socket, response) = opened.map_err(|error| lost(&error))?;
     let hello = handshake::handshake_for(peers, link.id).encode();
@@ -425,14 +446,18 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
 }
 
 /// Classifies a closed connection by the last read from it.
-fn classify_close(last: Option<Result<Ws, tokio_tungstenite::tungstenite::Error>>) -> Disconnect {
+fn classify_close(last: Option<Result<Ws, WsError>>) -> Disconnect {
     match last {
-        Some(Ok(Ws::Close(Some(close))))
-            if matches!(u16::from(close.code), CLOSE_REJECTED | CLOSE_OTHER_DISK) =>
-        {
+        Some(Ok(Ws::Close(Some(close)))) if rejection_of(close.code.into()).is_some() => {
             Disconnect::RejectedByPeer(close.code.into(), close.reason.to_string())
         }
-        Some(Ok(Ws::Close(_))) | None => Disconnect::Lost("it closed the connection".to_string()),
+        Some(Ok(Ws::Close(Some(close)))) if u16::from(close.code) == CLOSE_GOING_AWAY => {
+            Disconnect::Closed(close.reason.to_string())
+        }
+        Some(
+            Ok(Ws::Close(_)) | Err(WsError::Protocol(ProtocolError::ResetWithoutClosingHandshake)),
+        )
+        | None => Disconnect::Lost("it closed the connection".to_string()),
         Some(Ok(_)) => Disconnect::Incompatible("it sent an unexpected frame".to_string()),
         Some(Err(error)) => Disconnect::Lost(error.to_string()),
     }

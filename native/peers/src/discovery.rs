@@ -2,7 +2,7 @@
 //!
 //! Two nodes that joined concurrently do not know each other's addresses, and after all nodes have
 //! moved, each knows only old ones. So while a member is disconnected, this node sends `GET
-//! /v1/cluster` to its connected peers and to the `--join` nodes. It is enough for one side to find
+//! /v1/cluster` to every address that it knows. It is enough for one side to find
 //! the other, which then learns the address from the handshake. Rounds are bounded, and back off
 //! while they find nothing.
 //!
@@ -12,9 +12,9 @@
 use super::Peers;
 use crate::seeds::{self, Seed};
 use futures_util::future::join_all;
+use raftwerk_node::admission::candidate_addresses;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,10 +27,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 /// The maximum number of URLs to query per round.
-const URLS_PER_ROUND: usize = 8;
+const URLS_PER_ROUND: usize = 16;
 
-/// Runs discovery until the task is aborted. `join` lists additional nodes to query.
-pub(super) async fn run(peers: Arc<Peers>, join: Vec<String>) {
+/// Runs discovery until the task is aborted.
+pub(super) async fn run(peers: Arc<Peers>) {
     let mut unreachable = BTreeSet::new();
     let mut rotation_offset = 0;
     let mut backoff = POLL_INTERVAL;
@@ -46,9 +46,7 @@ pub(super) async fn run(peers: Arc<Peers>, join: Vec<String>) {
         // The responses also list the node IDs that were ever used, which must not be reused.
         let should_query = !unreachable.is_empty() || peers.roster.awaits_id_reports();
         if should_query && Instant::now() >= next_round {
-            let connected = peers.links.connected().map(|link| link.url().to_string());
-            let urls = connected.chain(join.iter().cloned());
-            let urls: Vec<String> = urls.filter(|url| *url != peers.hello.url).collect();
+            let urls = peers.known_addresses();
             // Rotate through the URLs, so that successive rounds cover all of them.
             let first = rotation_offset % urls.len().max(1);
             let count = urls.len().min(URLS_PER_ROUND);
@@ -110,18 +108,8 @@ fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTree
     }
     peers
         .roster
-        .merge_reported_ids(status.node, status.used_ids);
-    let members = status.members.into_iter();
-    let members = members.map(|member| (member.id, member.url));
-    // Try the addresses that the status lists, and also the one at which the node has just
-    // responded.
-    for (id, url) in members.chain([(status.node, url.to_string())]) {
-        let Some(mut url) = PeerUrl::parse(&url)
-            .ok()
-            .filter(|_| unreachable.contains(&id))
-        else {
-            continue;
-        };
+        .merge_reported_ids(status.node, status.used_ids.clone());
+    for (id, mut url) in candidate_addresses(url, &status, unreachable) {
         // A member that is still migrating to TLS advertises `http://`, which will stop working.
         url.tls |= peers.requires_tls();
         match peers.links.find(id) {

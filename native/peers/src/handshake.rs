@@ -4,14 +4,15 @@
 //! it in `/v1/cluster`.
 
 use super::Peers;
-use crate::link::Link;
-use hyper::http::{HeaderMap, HeaderValue};
+use crate::introduction::LEADER_HEADER;
+use hyper::http::HeaderMap;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
-use raftwerk_node::admission::{HandshakeError, check_handshake};
+use raftwerk_node::admission::{
+    HandshakeError, Introduction, Rejection, check_handshake, check_process,
+};
 use raftwerk_wire::frame::{self, Incoming, PeerHello};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
-use raftwerk_wire::peer_url::PeerUrl;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
@@ -19,22 +20,19 @@ use tokio::task::spawn_blocking;
 /// The WebSocket close code for a rejected peer.
 pub const CLOSE_REJECTED: u16 = 4_001;
 
-/// The close code for [`HandshakeError::DiskChanged`], which tells the rejected node that it has lost its
-/// data.
-pub const CLOSE_OTHER_DISK: u16 = 4_002;
+/// The close code of each kind of rejection. Releases up to 0.6.0 know only the first two.
+const REJECTION_CODES: [(Rejection, u16); 4] = [
+    (Rejection::Other, CLOSE_REJECTED),
+    (Rejection::DataLost, 4_002),
+    (Rejection::Duplicate, 4_003),
+    (Rejection::Superseded, 4_004),
+];
+
+/// The close code for a shutdown or a removal (RFC 6455, section 7.4.1).
+pub const CLOSE_GOING_AWAY: u16 = 1_001;
 
 /// The maximum length of a close reason. RFC 6455 allows 123 bytes.
 const MAX_REASON_BYTES: usize = 120;
-
-/// Marks a connection request from the leader. When a peer reports that this node has lost its
-/// data, the report is trusted only if that peer leads, or this node has just started with an empty
-/// log.
-const LEADER_HEADER: &str = "raftwerk-leads";
-
-/// Marks a connection request to the address of a member that the sender has connected to before,
-/// as opposed to a guessed address or one that was only given to `member add`. Only clusters that
-/// were created with `--bootstrap` send it.
-const KNOWN_MEMBER_HEADER: &str = "raftwerk-known-member";
 
 /// A peer sent a frame that the protocol does not allow.
 #[derive(Debug, thiserror::Error)]
@@ -64,7 +62,7 @@ pub async fn validate_response(
     peers: &Arc<Peers>,
     peer_hello: &PeerHello,
 ) -> Result<(), HandshakeError> {
-    validate_sender(peers, peer_hello).await?;
+    validate_sender(peers, peer_hello, None).await?;
     // The peer rejects a node whose data directory has changed since their last connection. It has
     // responded instead, so as far as the peer knows, this node has lost no data.
     notify_node(peers, NodeInput::HandshakeAccepted(peer_hello.node));
@@ -75,15 +73,15 @@ pub async fn validate_response(
 pub async fn validate_sender(
     peers: &Arc<Peers>,
     peer_hello: &PeerHello,
+    introduction: Option<&Introduction>,
 ) -> Result<(), HandshakeError> {
     let node = peer_hello.node;
     let mut url = check_handshake(&peers.hello, peer_hello)?;
     // While a peer migrates to TLS (`--tls-migration`), it still advertises `http://`, which will
     // stop working afterward. So a node that uses TLS itself records the address as `https://`.
     url.tls |= peers.requires_tls();
-    if !peers.contacts.is_sole_process(peer_hello).await {
-        return Err(HandshakeError::AlreadyConnected(node));
-    }
+    let other = peers.contacts.other_process(peer_hello).await;
+    check_process(node, introduction, &peers.records.locations(), other)?;
     // Check the peer limit first, so that unknown nodes cannot fill this node's memory with disk
     // IDs.
     peers
@@ -137,67 +135,31 @@ async fn record_disk_id(peers: Arc<Peers>, peer_hello: PeerHello) -> Result<(), 
         .map_err(|_| HandshakeError::Failed("this node is stopping".to_string()))
 }
 
-fn notify_node(peers: &Peers, input: NodeInput) {
+pub fn notify_node(peers: &Peers, input: NodeInput) {
     peers.groups.main.push_event(PriorityEvent::Node(input));
-}
-
-/// Adds the leader header to a request if this node is the leader.
-pub fn add_leader_header(peers: &Peers, headers: &mut HeaderMap) {
-    if peers.groups.main.progress().is_leader() {
-        headers.insert(LEADER_HEADER, HeaderValue::from(1));
-    }
-}
-
-/// Adds the header for a known member to a request to `url`, if it applies.
-pub fn add_known_member_header(peers: &Peers, link: &Link, url: &PeerUrl, headers: &mut HeaderMap) {
-    let has_connected = peers
-        .records
-        .admission()
-        .known_peers()
-        .any(|id| id == link.id);
-    if has_connected
-        && may_be_bootstrapped(peers)
-        && *url == link.published_url()
-        && !peers.records.has_lost_data()
-    {
-        headers.insert(KNOWN_MEMBER_HEADER, HeaderValue::from(1));
-    }
-}
-
-/// Whether this node's cluster may have been created with `--bootstrap`. A node that restarts without
-/// a quorum may have applied no settings, and then knows only its initial members.
-fn may_be_bootstrapped(peers: &Peers) -> bool {
-    let settings = peers.settings.get();
-    let only_first_node = frame::initial_members_checksum([NodeId(1)]);
-    settings.ranges.self_healing
-        || (settings.revision == 0 && peers.hello.initial_members_checksum == only_first_node)
-}
-
-/// Handles a connection from a node of another cluster. If that node knew a member at this address,
-/// then `--bootstrap` ran on that member's wiped disk, or with a wrong `--data`.
-pub fn handle_other_cluster(peers: &Peers, peer: NodeId, headers: &HeaderMap) {
-    let may_be_wiped = peers.records.admission().may_be_wiped_member;
-    if may_be_wiped && headers.contains_key(KNOWN_MEMBER_HEADER) && !peers.records.has_lost_data() {
-        let peer_is_leader = headers.contains_key(LEADER_HEADER);
-        notify_node(peers, NodeInput::DataLossReported(peer, peer_is_leader));
-    }
 }
 
 /// Handles a peer's close code. `headers` are from the peer's request. If the peer remembers this
 /// node with another disk ID, this node may have to stop participating.
 pub fn handle_close(peers: &Peers, peer: NodeId, code: u16, headers: &HeaderMap) {
-    if code == CLOSE_OTHER_DISK {
+    if rejection_of(code) == Some(Rejection::DataLost) {
         let peer_is_leader = headers.contains_key(LEADER_HEADER);
         notify_node(peers, NodeInput::DataLossReported(peer, peer_is_leader));
     }
 }
 
 /// The close code for a rejection.
-pub fn close_code(rejection: &HandshakeError) -> u16 {
-    match rejection {
-        HandshakeError::DiskChanged(_) => CLOSE_OTHER_DISK,
-        _ => CLOSE_REJECTED,
-    }
+pub fn close_code(error: &HandshakeError) -> u16 {
+    let found = REJECTION_CODES
+        .iter()
+        .find(|(kind, _)| *kind == error.rejection());
+    found.map_or(CLOSE_REJECTED, |(_, code)| *code)
+}
+
+/// The rejection that a close code stands for, if any.
+pub fn rejection_of(code: u16) -> Option<Rejection> {
+    let found = REJECTION_CODES.iter().find(|(_, known)| *known == code);
+    found.map(|(kind, _)| *kind)
 }
 
 /// Decodes a connection's first frame, which must be a handshake.
@@ -230,7 +192,7 @@ mod tests {
     async fn close_code_reports_data_loss() {
         let harness = harness();
         let mut headers = HeaderMap::new();
-        headers.insert(LEADER_HEADER, HeaderValue::from(1));
+        headers.insert(LEADER_HEADER, 1.into());
         // Node 2, the leader, rejects this node (node 1) for a reason other than data loss.
         handle_close(
             &harness.peers,
@@ -253,33 +215,6 @@ mod tests {
             panic!("the event loop should get node 2's report");
         };
         assert!(peer_is_leader);
-    }
-
-    #[tokio::test]
-    async fn other_cluster_stops_only_a_node_that_may_be_wiped() {
-        let harness = harness();
-        let mut headers = HeaderMap::new();
-        headers.insert(LEADER_HEADER, HeaderValue::from(1));
-        headers.insert(KNOWN_MEMBER_HEADER, HeaderValue::from(1));
-        let mut admission = harness.peers.records.admission().clone();
-        admission.created_cluster = true;
-        for (may_be_wiped, reports) in [(false, 0), (true, 1)] {
-            admission.may_be_wiped_member = may_be_wiped;
-            harness.peers.records.publish(&admission);
-            handle_other_cluster(&harness.peers, NodeId(2), &headers);
-            assert_eq!(harness.inbox.take().events.len(), reports);
-        }
-    }
-
-    #[tokio::test]
-    async fn only_a_self_healing_cluster_counts_as_bootstrapped() {
-        let harness = harness();
-        assert!(!may_be_bootstrapped(&harness.peers));
-        let mut settings = (*harness.peers.settings.get()).clone();
-        settings.revision = 1;
-        settings.ranges.self_healing = true;
-        harness.peers.settings.publish(&Arc::new(settings));
-        assert!(may_be_bootstrapped(&harness.peers));
     }
 
     /// A disk that hangs while a new peer is recorded must not block other tasks.

@@ -173,6 +173,10 @@ impl PeerLevels {
             return Ok(());
         }
         lock(&self.known).require(level);
+        // A new directory has no earlier version to return to.
+        if self.records.admission().has_started_empty() {
+            return Ok(());
+        }
         info!(parent: &self.span, "the log now contains entries of feature level {level}: \
                                    raftwerk versions below that level can no longer join the \
                                    cluster or open this data directory");

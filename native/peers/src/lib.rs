@@ -12,7 +12,7 @@
 //! reported.
 //!
 //! A node learns a peer's address from its flags, from the request that adds the peer, or from the
-//! peer's handshake, and the address may change (`address`). It dials every known peer that is a
+//! peer's handshake, and the address may change. It dials every known peer that is a
 //! member or has an incoming connection (`contacts`). Learned addresses are persisted (`records`).
 //!
 //! [`Peers`] consists of these components. Each has its own lock, and uses only those above it:
@@ -25,7 +25,7 @@
 //! | `contacts`          | Which nodes are kept, and which are forgotten            |
 //! | `cluster_flags`     | Flags that must match on all nodes                       |
 //! | `groups`            | Routes messages to the groups on this node               |
-//! | `link`              | The connection to one peer, with `address` and `queue`   |
+//! | `link`              | The connection to one peer, with its address and `queue` |
 //! | `links`             | All links: sending, and injected partitions              |
 //! | `link_history`      | When each link went up and down                          |
 //! | `level`             | The feature levels of peers and of the log               |
@@ -39,18 +39,19 @@
 //! | `accept`         | Incoming connections                                        |
 //! | `keepalive`      | The ping interval, and the timeout for silent connections   |
 //! | `handshake`      | Validates a peer with `raftwerk_node::admission`            |
+//! | `introduction`   | Claims the addresses of current and former members          |
 //! | `discovery`      | Asks other nodes for the addresses of unreachable members   |
 //! | `seeds`          | Resolves the values of `--join`                             |
 //! | `older_versions` | Reconstructs metadata that old data directories lack        |
 
 pub mod accept;
-mod address;
 mod cluster_flags;
 mod contacts;
 mod dial;
 mod discovery;
 pub mod groups;
 mod handshake;
+pub mod introduction;
 mod keepalive;
 mod level;
 pub mod limits;
@@ -72,11 +73,12 @@ pub use links::{Links, TooManyPeers};
 pub use roster::Roster;
 pub use snapshot_transfer::SnapshotTransfers;
 
-use address::PeerAddress;
 use groups::Groups;
 use link::Link;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_node::admission::{KnownAddresses, Locations, PeerAddress};
+use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::ids::NodeId;
 
 use raftwerk_channels::observe::Observer;
@@ -90,6 +92,7 @@ use records::PeerRecords;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tasks::Tasks;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tracing::{Span, info};
 
@@ -110,6 +113,12 @@ pub struct Peers {
     pub levels: Arc<PeerLevels>,
     /// Sends snapshots.
     pub transfers: Arc<SnapshotTransfers>,
+    /// Notified once the data directory has been marked as a copy. The node must then exit.
+    pub copy_detected: Notify,
+    /// What keeps this node from the cluster that its operator intended, for its status.
+    pub problem: watch::Sender<Option<HealthProblem>>,
+    /// The addresses that this node knows besides those of its links and of former members.
+    other_addresses: Mutex<KnownAddresses>,
     settings: Arc<LocalSettings>,
     tasks: Arc<Tasks>,
     contacts: contacts::Contacts,
@@ -205,6 +214,9 @@ impl Peers {
             links,
             levels: Arc::new(levels),
             transfers: Arc::new(transfers),
+            copy_detected: Notify::new(),
+            problem: watch::Sender::default(),
+            other_addresses: Mutex::default(),
             tasks,
             contacts: contacts::Contacts::default(),
             flags: cluster_flags::ClusterFlags { me, flags },
@@ -219,13 +231,39 @@ impl Peers {
     /// Starts dialing every peer on the current runtime, and starts address discovery. `join` lists
     /// additional nodes to ask for addresses.
     pub fn dial_all(self: &Arc<Self>, join: Vec<String>) {
-        self.tasks.start(discovery::run(Arc::clone(self), join));
+        lock(&self.other_addresses).seeds = join;
+        let peers = Arc::clone(self);
+        self.tasks.start(async move {
+            let discovery = discovery::run(Arc::clone(&peers));
+            tokio::join!(discovery, introduction::probe_former_members(&peers));
+        });
         let links = self.links.all();
         if !links.is_empty() {
             self.persist_addresses();
         }
         for link in links {
             self.dial(link);
+        }
+    }
+
+    /// Every address at which this node may find its cluster.
+    #[must_use]
+    pub fn known_addresses(&self) -> Vec<String> {
+        let mut known = lock(&self.other_addresses).clone();
+        known
+            .peers
+            .extend(self.links.all().iter().map(|link| link.url().to_string()));
+        known.former = self
+            .records
+            .locations()
+            .former_urls(introduction::unix_seconds());
+        known.all(&self.hello.url)
+    }
+
+    /// Changes the known locations, and persists them in the background.
+    fn update_locations(&self, change: impl FnOnce(&mut Locations)) {
+        if self.records.update_locations(change) {
+            self.tasks.save_in_background(PeerRecords::save_locations);
         }
     }
 
@@ -244,9 +282,11 @@ impl Peers {
         self.tasks.stop()
     }
 
-    /// Waits for the writes to the data directory that began before [`Peers::shut_down`].
+    /// Waits for the writes to the data directory that began before [`Peers::shut_down`], and
+    /// briefly for the peers to acknowledge the shutdown.
     pub async fn wait_for_saves(&self) {
         self.tasks.wait_for_saves().await;
+        self.acceptor.wait_until_closed().await;
     }
 
     /// Adds a peer and starts dialing it. Does nothing if the peer is already known.
@@ -281,9 +321,22 @@ impl Peers {
     /// From now on, stays connected to only these nodes, and forgets all others.
     pub fn serve_only(self: &Arc<Self>, nodes: BTreeSet<NodeId>) {
         let forgotten: Vec<NodeId> = self.links.ids().filter(|id| !nodes.contains(id)).collect();
+        let is_removed = nodes.is_empty();
         let have_members_changed = self.contacts.restrict_to(nodes);
-        for removed in self.drop_links(&forgotten) {
-            info!(parent: &self.span, "forgetting node {}, which is not a member", removed.id);
+        let dropped = self.drop_links(&forgotten);
+        if is_removed {
+            // The node needs these addresses to rejoin, so they also stay on disk.
+            let urls = dropped.iter().map(|link| link.published_url().to_string());
+            lock(&self.other_addresses).peers = urls.collect();
+            return;
+        }
+        for link in dropped {
+            info!(parent: &self.span, "forgetting node {}, which is not a member", link.id);
+            let url = link.published_url().to_string();
+            let admission = self.records.admission().clone();
+            self.update_locations(|locations| {
+                locations.on_peer_dropped(&admission, link.id, url, introduction::unix_seconds());
+            });
         }
         if have_members_changed {
             self.persist_addresses();
@@ -353,4 +406,24 @@ impl Peers {
 /// Locks a mutex, ignoring poisoning.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nodes 1 (this node) and 2 are the members. The removed node 4 reconnects, and gets a link
+    /// for its responses. Its address must not be among those that are written to disk.
+    #[tokio::test]
+    async fn address_of_removed_node_is_not_persisted() {
+        let peers = &crate::snapshot_transfer::tests::harness().peers;
+        let url = PeerUrl::parse("http://127.0.0.1:1").unwrap();
+        peers.serve_only([1, 2].map(NodeId).into());
+        peers.add_peer(NodeId(4), &url).unwrap();
+        assert_eq!(peers.links.url(NodeId(4)), Some(url));
+        assert_eq!(
+            peers.addresses().into_keys().collect::<Vec<_>>(),
+            [NodeId(2)]
+        );
+    }
 }

@@ -1,9 +1,9 @@
 //! The state of the outgoing connection to one peer: its address, send queues and last error.
 
-use crate::address::PeerAddress;
 use crate::limits::PEER_BULK_FRAMES;
 use crate::lock;
 use crate::queue::Queue;
+use raftwerk_node::admission::PeerAddress;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::{BTreeSet, VecDeque};
@@ -14,10 +14,13 @@ use tokio::sync::Notify;
 use tracing::{Span, info, warn};
 
 /// The maximum number of distinct errors that are logged for a peer until it reconnects.
-const MAX_REASONS: usize = 16;
+pub(crate) const MAX_REASONS: usize = 16;
 
 /// How long a peer may take to start before its absence is a warning.
 const STARTUP_GRACE: Duration = Duration::from_secs(30);
+
+/// The same after an orderly stop. By default, a self-healing cluster removes the peer sooner.
+const RESTART_GRACE: Duration = Duration::from_secs(60);
 
 /// The outgoing connection to one peer.
 pub(crate) struct Link {
@@ -38,7 +41,7 @@ pub(crate) struct Link {
     /// The errors logged since the last connection. A set is needed because two errors may
     /// alternate.
     logged_errors: Mutex<BTreeSet<String>>,
-    /// The end of [`STARTUP_GRACE`], or `None` once it has passed or the peer has connected.
+    /// The end of the grace period, or `None` once it has passed or the peer has connected.
     expected_by: Mutex<Option<Instant>>,
     /// How its flags differ from this node's, if they do.
     flag_mismatch: Mutex<Option<String>>,
@@ -142,6 +145,11 @@ impl Link {
         if self.record_error(reason) {
             warn!(parent: &self.span, "node {} at {}: {reason}", self.id, self.url());
         }
+    }
+
+    /// Records that the peer has closed the connection on purpose, so its absence is no warning yet.
+    pub fn expect_absence(&self) {
+        *lock(&self.expected_by) = Some(Instant::now() + RESTART_GRACE);
     }
 
     /// Like [`Self::set_error`], for a peer that may not have been started yet.

@@ -1,7 +1,6 @@
 //! The links to all peers. Sending never waits: a message is queued or dropped immediately. Links
 //! can be cut to simulate a partition.
 
-use crate::address::PeerAddress;
 use crate::groups::Groups;
 use crate::link::Link;
 use crate::link_history::{LinkChange, LinkHistory};
@@ -11,6 +10,7 @@ use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::Message;
+use raftwerk_node::admission::PeerAddress;
 use raftwerk_wire::frame;
 use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::observe::ReportKind;

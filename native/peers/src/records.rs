@@ -7,9 +7,10 @@ use crate::lock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::Membership;
 use raftwerk_disk::identity::{
-    Addresses, DATA_LOSS_FILE, DataDir, DataError, FORMAT, Identity, Levels,
+    Addresses, DATA_LOSS_FILE, DataDir, DataError, FORMAT, Identity, LOCATIONS_FILE, Levels,
 };
-use raftwerk_node::admission::{Admission, Exclusion, PeerDiskIds, UsedIds};
+use raftwerk_node::admission::{Admission, Exclusion, Locations, PeerDiskIds, UsedIds};
+use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
 use std::io;
 use std::ops::Deref;
@@ -33,6 +34,7 @@ pub struct PeerRecords {
     /// A copy of [`Admission::is_participating`], so that messages and requests usually need no lock.
     is_participating: AtomicBool,
     identity: Mutex<Option<Identity>>,
+    locations: Mutex<Locations>,
 }
 
 impl PeerRecords {
@@ -45,6 +47,7 @@ impl PeerRecords {
         let admission = Admission::new(disk_ids, dir.data_loss_reports()?, dir.removed()?);
         let identity = dir.identity()?;
         Ok(PeerRecords {
+            locations: Mutex::new(dir.read(LOCATIONS_FILE)?.unwrap_or_default()),
             dir,
             writing: Mutex::default(),
             admission_lock: tokio::sync::Mutex::default(),
@@ -113,6 +116,34 @@ impl PeerRecords {
     ) -> Result<(), DataError> {
         let _guard = self.writing.lock();
         write(&self.dir)
+    }
+
+    /// Where this node, its peers and former members have run.
+    pub(crate) fn locations(&self) -> Locations {
+        lock(&self.locations).clone()
+    }
+
+    /// Returns whether the locations have changed.
+    pub(crate) fn update_locations(&self, change: impl FnOnce(&mut Locations)) -> bool {
+        let mut locations = lock(&self.locations);
+        let before = locations.clone();
+        change(&mut locations);
+        *locations != before
+    }
+
+    pub(crate) fn save_locations(&self) -> Result<(), DataError> {
+        self.write_locked(|dir| dir.write(LOCATIONS_FILE, &self.locations()))
+    }
+
+    /// Durably counts this start.
+    ///
+    /// # Errors
+    /// The file cannot be written. The node may run anyway, for example with a full disk.
+    pub fn record_start(&self, hello: &PeerHello) -> Result<(), DataError> {
+        self.update_locations(|locations| locations.on_start(hello));
+        let saved = self.save_locations();
+        lock(&self.locations).is_unsaved = saved.is_err();
+        saved
     }
 
     /// Writes the addresses of the peers.

@@ -103,7 +103,11 @@ pub async fn resolve(values: &[String], tls: bool) -> (Vec<Seed>, Vec<String>) {
 async fn resolve_one(text: &str, tls: bool) -> Vec<Result<Vec<Seed>, SeedError>> {
     let hosts = match text.strip_prefix(srv::SCHEME) {
         Some(name) => srv::targets(name, tls).await,
-        None => parse_url(text).map(|url| vec![(url, Vec::new())]),
+        None => parse_url(text).map(|mut url| {
+            // The URL may have been stored before the cluster switched to TLS.
+            url.tls |= tls;
+            vec![(url, Vec::new())]
+        }),
     };
     match hosts {
         Ok(hosts) => join_all(hosts.into_iter().map(seeds_of)).await,

@@ -5,16 +5,17 @@
 //! restarted node reads this information from its data directory instead, and `raftwerk_peers`
 //! rediscovers the URLs if no peer is reachable.
 //!
-//! A node without `--id` first obtains one (`assign`). If it is later removed (`removal`), it
-//! archives its data and joins as a new node. `raftwerk_node::admission::joining` has the rules.
+//! A node without `--id` first obtains one (`assign`). If it is later removed (`monitor`), it
+//! archives its data and joins as a new node. `raftwerk_node::admission` has the rules.
 
 pub mod address;
 pub mod archive;
 pub mod assign;
 pub mod bootstrap;
 mod discovery;
+pub mod monitor;
+pub mod moved;
 pub mod record;
-pub mod removal;
 
 use crate::limits::{JOIN_RETRY_DELAY, JOIN_TIMEOUT};
 use crate::logging;
@@ -24,8 +25,8 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_channels::progress::Progress;
 use raftwerk_core::ClusterId;
 use raftwerk_net::client::Client;
-use raftwerk_node::admission::JoinRequest;
-use raftwerk_node::admission::joining::{UrlTaken, check_id, check_url};
+use raftwerk_node::admission::joining::{UrlTaken, check_id};
+use raftwerk_node::admission::{AfterRejection, Applicant, JoinRequest};
 use raftwerk_peers::Peers;
 use raftwerk_peers::seeds::{self, Seed};
 use raftwerk_wire::client::{MemberChange, Problem, Status};
@@ -152,15 +153,16 @@ async fn trustworthy_status(
     Err(UnconfirmedOwner(taken))
 }
 
-/// Checks that no other member has this node's URL. The check is skipped in a self-healing cluster:
-/// such a member must be dead, since this node now has its address, and the leader removes dead
-/// members automatically.
-fn check_own_url(options: &NodeOptions, status: &Status) -> Result<(), UrlTaken> {
-    if options.placement.expect.is_some() || status.self_healing {
-        return Ok(());
+fn applicant(options: &NodeOptions) -> Applicant {
+    Applicant {
+        id: options.id,
+        has_assigned_id: options.names.cluster_assigns_id,
+        has_expect: options.placement.expect.is_some(),
     }
-    let own_url = options.advertise.as_deref().unwrap_or_default();
-    check_url(Some(options.id), own_url, &status.members)
+}
+
+fn check_own_url(options: &NodeOptions, status: &Status) -> Result<(), UrlTaken> {
+    applicant(options).check_url(options.advertise.as_deref().unwrap_or_default(), status)
 }
 
 /// Extracts the members from the status of the node at `url`, after checking the cluster ID and
@@ -220,7 +222,7 @@ pub async fn join_cluster(
         // Send concurrently, so that a hung node delays nothing. The request is idempotent.
         let mut requests = JoinSet::new();
         let (mut seeds, failures) =
-            seeds::resolve(&other_join_urls(&options), options.listen_tls).await;
+            seeds::resolve(&peers.known_addresses(), options.listen_tls).await;
         // A host name may also resolve to this node's own address.
         seeds.retain(|seed| Some(seed.to_string()) != options.advertise);
         for reason in failures {
@@ -234,17 +236,14 @@ pub async fn join_cluster(
             let own_url = options.advertise.clone().unwrap_or_default();
             requests.spawn(async move {
                 let added = async {
-                    // A new node has just verified the cluster ID. A restarted node must verify it
-                    // again, because `raftwerk recover` may have created a new cluster at this
-                    // address meanwhile.
-                    if may_be_member {
-                        check_cluster(&client, &seed, options.cluster).await?;
-                    }
+                    // Another cluster may have taken over the address.
+                    check_cluster(&client, &seed, options.cluster).await?;
                     add(&client, &seed, options.id, &own_url, body).await
                 };
                 (added.await, seed.to_string())
             });
         }
+        let mut errors = Vec::new();
         while let Some(task_result) = requests.join_next().await {
             let Ok((added, url)) = task_result else {
                 continue;
@@ -254,25 +253,23 @@ pub async fn join_cluster(
                     info!("joined the cluster");
                     return wait_for_leader(&options, peers, progress).await;
                 }
-                // The cluster knows this ID, so the request from before the restart did succeed.
-                // The node has since changed its URL or was removed, and asking again cannot help.
-                Err(AddError::IdTaken(_)) if may_be_member => return Ok(()),
-                // The cluster assigned this ID, so only this node can have taken it. Either the
-                // cluster has not learned this node's new address yet, or it has removed this node,
-                // which `removal::wait` detects.
-                Err(AddError::IdTaken(reason)) if options.names.cluster_assigns_id => reason,
-                // The operator has chosen an `--id` that another node has, or once had.
-                Err(AddError::IdTaken(reason)) => {
-                    return Err(NodeError::Data(format!("cannot join: {reason}")));
-                }
-                // A dead member has this node's URL. With --expect, the leader removes dead members
-                // automatically, so a retry eventually succeeds.
-                Err(AddError::UrlInUse(reason)) if options.placement.expect.is_some() => reason,
-                Err(AddError::UrlInUse(reason)) => {
-                    return Err(NodeError::Options(vec![format!("cannot join: {reason}")]));
+                Err(AddError::Rejected(kind, reason)) => {
+                    match applicant(&options).on_rejected(joining, kind) {
+                        AfterRejection::Retry => reason,
+                        AfterRejection::Done => return Ok(()),
+                        AfterRejection::Fail if kind == ErrorKind::UrlInUse => {
+                            return Err(NodeError::Options(vec![format!("cannot join: {reason}")]));
+                        }
+                        AfterRejection::Fail => {
+                            return Err(NodeError::Data(format!("cannot join: {reason}")));
+                        }
+                    }
                 }
                 Err(AddError::Temporary(reason)) => reason,
             };
+            errors.push((url, retry_reason));
+        }
+        for (url, retry_reason) in errors {
             if last_error_by_url.get(&url) != Some(&retry_reason) {
                 info!("asked {url} to add this node: {retry_reason}");
                 last_error_by_url.insert(url, retry_reason);
@@ -286,13 +283,11 @@ pub async fn join_cluster(
 enum AddError {
     /// A retry may succeed, possibly at another node.
     Temporary(String),
-    /// A current or former member has this node's ID.
-    IdTaken(String),
-    /// The URL belongs to another member.
-    UrlInUse(String),
+    /// A member has responded with this error.
+    Rejected(ErrorKind, String),
 }
 
-/// Fails unless the node at `seed`, one of the `--join` addresses, belongs to `own_cluster`.
+/// Fails unless the node at `seed` belongs to `own_cluster`.
 async fn check_cluster(
     client: &Client,
     seed: &Seed,
@@ -311,7 +306,7 @@ async fn check_cluster(
     )))
 }
 
-/// Sends the request to add this node to one `--join` address.
+/// Sends the request to add this node to one address.
 async fn add(
     client: &Client,
     seed: &Seed,
@@ -327,12 +322,6 @@ async fn add(
         return Ok(());
     }
     Err(match serde_json::from_slice::<Problem>(&response.body) {
-        Ok(problem) if matches!(problem.error_kind(), ErrorKind::IdUsed | ErrorKind::IdInUse) => {
-            AddError::IdTaken(problem.detail)
-        }
-        Ok(problem) if problem.error_kind() == ErrorKind::UrlInUse => {
-            AddError::UrlInUse(problem.detail)
-        }
         // Without TLS, a node cannot authenticate as a peer, and so cannot add itself once
         // authentication is enabled. An operator has to add it, and may have done so already.
         Ok(problem) if problem.error_kind() == ErrorKind::Unauthenticated => {
@@ -347,7 +336,7 @@ async fn add(
                 "authentication is enabled, so root must run `raftwerk member add {id} {url}`"
             ))
         }
-        Ok(problem) => AddError::Temporary(problem.detail),
+        Ok(problem) => AddError::Rejected(problem.error_kind(), problem.detail),
         Err(_) => AddError::Temporary(format!("it returned {}", response.status)),
     })
 }
@@ -371,7 +360,8 @@ async fn wait_for_leader(
             } else {
                 let url = options.advertise.as_deref().unwrap_or_default();
                 warn!(
-                    "no leader has reached this node yet. Peers connect to {url}; check --advertise"
+                    "no leader has reached this node yet. Peers connect to {url}; check --advertise \
+                     and --listen"
                 );
             }
             warned = true;

@@ -32,6 +32,7 @@ pub mod start;
 mod systemd;
 
 pub use join::archive::archive_if_removed;
+pub use join::record::read as read_join_state;
 pub use start::RunningNode;
 
 use crate::options::NodeOptions;
@@ -69,7 +70,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
     raftwerk_api::report_panics();
     let file_limit_warning = open_files::raise();
     open_files::check().map_err(|err| NodeError::Options(vec![err.to_string()]))?;
-    let (listener, client) = tokio::select! {
+    let listener = tokio::select! {
         prepared = prepare(&mut options) => prepared?,
         signal = signals.next() => {
             info!(parent: &logging::node(options.id), "received {signal} during startup; stopping");
@@ -95,6 +96,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
     };
     let mut node = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
     systemd::notify_ready(&span);
+    let monitor = node.monitor(options.clone());
     if let Some(warning) = file_limit_warning {
         warn!(parent: &span, "{warning}");
     }
@@ -103,12 +105,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
         ended = node.ended() => ended.map(|()| ExitReason::Stopped),
         // A node whose ID the cluster assigned can get a new ID after its removal. It exits, and
         // its next start archives the old data and joins again.
-        former_peers = join::removal::wait(&options, &client), if options.names.cluster_assigns_id => {
-            info!(parent: &span, "no longer a member; rejoining as a new node");
-            join::record::set_former_peers(&options.data, former_peers)
-                .and_then(|()| join::archive::schedule(&options.data))
-                .map(|()| ExitReason::Removed)
-        }
+        removed = monitor => removed.map(|()| ExitReason::Removed),
         signal = signals.next() => {
             info!(parent: &span, "received {signal}; stopping");
             Ok(ExitReason::Stopped)
@@ -142,18 +139,17 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
     }
 }
 
-/// Completes the options. Returns the node's socket, and a client for the `--join` nodes. It loads
-/// no data, so it is safe to interrupt at any point.
-async fn prepare(options: &mut NodeOptions) -> Result<(TcpListener, Client), NodeError> {
+/// Completes the options, and returns the node's socket. It loads no data, so it is safe to interrupt
+/// at any point.
+async fn prepare(options: &mut NodeOptions) -> Result<TcpListener, NodeError> {
     options.check_early()?;
     options.check_data()?;
     options.wait_for_valid_certificates().await;
     let listener = start::listen(options.listen)?;
-    let mut client = Client::default();
     if options.bootstrap {
         join::bootstrap::prepare(options)?;
     }
-    if options.bootstrap || !options.join.is_empty() {
+    if options.names.cluster_assigns_id || !options.join.is_empty() {
         if options.advertise.is_none() {
             options.advertise = Some(join::address::advertised_url(options, &listener).await?);
         }
@@ -162,12 +158,14 @@ async fn prepare(options: &mut NodeOptions) -> Result<(TcpListener, Client), Nod
             join::assign::complete(options, &listener).await?;
         }
         let checked = options.check().map_err(NodeError::Options)?;
-        client = Client::for_node(options.certificates(&checked)?);
+        let client = Client::for_node(options.certificates(&checked)?);
         // With `--id`, only the member list is missing.
         if !options.names.cluster_assigns_id {
             options.cluster_info = join::fetch_cluster_info(options, &client, &listener).await?;
         }
     }
-    options.names.created_cluster = join::bootstrap::has_created_cluster(options);
-    Ok((listener, client))
+    let state = read_join_state(&options.data).ok().flatten();
+    options.names.created_cluster = state.is_some_and(|state| state.has_created(options.cluster));
+    join::moved::check(options, &listener).await?;
+    Ok(listener)
 }

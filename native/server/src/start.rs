@@ -32,7 +32,7 @@ use raftwerk_net::client::Client;
 use raftwerk_net::listener::Listener;
 use raftwerk_net::shutdown::{ShutdownPhase, ShutdownPhases};
 use raftwerk_node::Retention;
-use raftwerk_node::admission::{REMOVED, join_request};
+use raftwerk_node::admission::{Origin, REMOVED, join_request};
 use raftwerk_peers::Peers;
 use raftwerk_peers::records::PeerRecords;
 use raftwerk_wire::client::Status;
@@ -116,10 +116,18 @@ impl RunningNode {
         // A removed node accepts connections but opens none.
         let urls = if removed { BTreeMap::new() } else { disk.urls };
         let records = PeerRecords::new(disk.dir)?;
+        if let Err(err) = records.record_start(&hello) {
+            warn!("{err}");
+        }
         // `admission` decides whether this node may take part in Raft. For example, an initial
         // member with a new disk must first be accepted by the other initial members.
         let mut admission = records.admission().clone();
-        admission.created_cluster = options.names.created_cluster;
+        admission.origin = Origin {
+            flags: options.names.flags,
+            cluster: options.cluster.to_string(),
+            created_cluster: options.names.created_cluster,
+            join: options.names.join_flag.clone(),
+        };
         admission.start(clock::now(), &disk.start);
         records.publish(&admission);
         let peers = state.peers(&checked, hello, urls, disk.moved, records);
@@ -141,11 +149,6 @@ impl RunningNode {
         let main = disk
             .main
             .boot(config, &writers, &state.inbox, &peers, &state.settings)?;
-        let membership = main.raft.view().membership();
-        admission.may_be_wiped_member = options.bootstrap
-            && admission.created_cluster
-            && membership.is_none_or(|membership| membership.members.voters.len() == 1);
-        peers.records.publish(&admission);
         // With `--join`, the node asks to be added, unless it is a committed member or was removed.
         let pending_join = join_request(&main.raft, removed).filter(|_| !options.join.is_empty());
         // Booting a range replica blocks on the disk, so a helper task does it. The event loop
@@ -222,6 +225,15 @@ impl RunningNode {
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.listen_urls[0].address
+    }
+
+    /// See [`join::monitor::run`].
+    pub(crate) fn monitor(
+        &self,
+        options: NodeOptions,
+    ) -> impl Future<Output = Result<(), NodeError>> + use<> {
+        join::monitor::run(options, Arc::clone(&self.peers), Arc::clone(&self.inbox))
+            .instrument(self.span.clone())
     }
 
     /// Waits until the node stops on its own.

@@ -13,11 +13,12 @@ use raftwerk_api::auth::login::supervisor;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{JOINING_FILE, private};
 use raftwerk_disk::volume::has_log;
+use raftwerk_node::admission::{StartError, StartFlags, StartMode, StartPlan};
 use raftwerk_server::logging::{self, LogOptions};
 use raftwerk_server::options::names::NameOptions;
 use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions};
 use raftwerk_server::signals::{Signals, ignore_hangup};
-use raftwerk_server::{ExitReason, archive_if_removed};
+use raftwerk_server::{ExitReason, archive_if_removed, read_join_state};
 use raftwerk_wire::ids::NodeId;
 use std::io;
 use tokio::task::spawn_blocking;
@@ -62,6 +63,23 @@ pub struct NodeCommand {
 }
 
 impl NodeCommand {
+    fn start_flags(&self) -> StartFlags {
+        let mode = if self.options.bootstrap {
+            StartMode::Bootstrap
+        } else if !self.options.join.is_empty() {
+            StartMode::Join
+        } else if !self.options.initial_cluster.is_empty() {
+            StartMode::InitialCluster
+        } else {
+            StartMode::Restart
+        };
+        StartFlags {
+            mode,
+            id: self.id,
+            cluster: self.cluster,
+        }
+    }
+
     /// Converts the flags to options, without consulting the data directory.
     fn flag_options(mut self) -> Result<NodeOptions> {
         // A supervisor crashes its nodes itself, so that it knows their state.
@@ -82,10 +100,10 @@ impl NodeCommand {
         if dns.is_some_and(|dns| dns.tls) {
             bail!("--dns does not support TLS: omit https://");
         }
+        let flags = self.start_flags();
         let names = NameOptions {
-            // With --join but no --id, the cluster assigns the node ID.
-            cluster_assigns_id: self.options.bootstrap
-                || (self.id.is_none() && !self.options.join.is_empty()),
+            cluster_assigns_id: flags.rejoins(),
+            flags,
             dns: dns.map(|dns| dns.address),
             ..NameOptions::default()
         };
@@ -123,46 +141,47 @@ impl NodeCommand {
     /// # Errors
     /// A required flag is missing and cannot be recovered from the data directory.
     pub fn options(self) -> Result<NodeOptions> {
-        let id_flag = self.id;
-        let cluster_flag = self.cluster;
         let mut options = self.flag_options()?;
         let data = &options.data;
-        let cluster_assigns_id = options.names.cluster_assigns_id;
+        let flags = options.names.flags;
         // A removed node that may get a new ID starts over with an empty directory.
-        if cluster_assigns_id {
+        if flags.rejoins() {
             archive_removed_data(&options)?;
         }
         let previous = PreviousRun::read(data)?;
-        // If nothing names a cluster, a joining node accepts whichever cluster responds.
-        options.names.accepts_any_cluster = previous.is_none() && cluster_flag.is_none();
         // A log without an identity file is orphaned: a member has lost that file, and must not join
         // as a new node. The exception is an interrupted join, which leaves `JOINING_FILE` behind and
         // can be repeated.
         let has_orphaned_log =
             previous.is_none() && has_log(data) && !data.join(JOINING_FILE).exists();
-        // Flags override the stored identity.
-        let (id, cluster) = match &previous {
-            Some(previous) => (
-                id_flag.or(Some(previous.node)),
-                cluster_flag.or(Some(previous.cluster)),
-            ),
-            // A new node joins. Its node ID, and its cluster ID unless `--cluster` is set, remain the
-            // placeholder 0 until the cluster supplies them.
-            None if cluster_assigns_id && !has_orphaned_log => {
-                (Some(NodeId(0)), Some(options.cluster))
+        let identity = previous.as_ref().map(|run| (run.node, run.cluster));
+        let state = match read_join_state(data) {
+            // Such a node does not depend on the file.
+            Err(_) if identity.is_some() && !flags.rejoins() => None,
+            state => state?,
+        };
+        let state = state.unwrap_or_default();
+        match flags.plan(identity, &state) {
+            Ok(StartPlan::Run(id, cluster)) => {
+                options.id = id;
+                options.cluster = cluster;
             }
-            None => (id_flag, cluster_flag),
-        };
-        // Without a flag that creates or joins a cluster, the directory must describe an existing node.
-        let is_restart = options.initial_cluster.is_empty() && options.join.is_empty();
-        if is_restart && previous.is_none() && !options.bootstrap {
-            bail!(previous_run::missing(data));
+            // The IDs remain placeholders until the node has an assignment.
+            Ok(_) if !has_orphaned_log => options.names.cluster_assigns_id = true,
+            Ok(_) | Err(StartError::NoIdentity) => bail!(previous_run::missing(data)),
+            Err(StartError::OtherCluster) => bail!(
+                "{} belongs to an existing cluster, and cannot be used for another. To rejoin, \
+                 start the node with only --join and a member's address. Otherwise choose another \
+                 directory with --data",
+                data.display()
+            ),
         }
-        let (Some(id), Some(cluster)) = (id, cluster) else {
-            bail!(previous_run::missing(data));
-        };
-        options.id = id;
-        options.cluster = cluster;
+        options.names.join_flag.clone_from(&options.join);
+        options.names.stored_seeds = state.addresses();
+        if options.names.cluster_assigns_id && options.join.is_empty() {
+            options.join = state.addresses();
+        }
+        let is_restart = matches!(flags.mode, StartMode::Restart | StartMode::Bootstrap);
         // Only a plain restart takes the rest of its settings from the previous run.
         let resumed_run = previous.filter(|_| is_restart);
         if resumed_run.is_some() && options.advertise.is_none() && !options.bootstrap {
@@ -171,7 +190,7 @@ impl NodeCommand {
         // An unfinished join is repeated, through the nodes that the previous run knew.
         if let Some(run) = resumed_run.as_ref().filter(|run| run.is_joining) {
             let others = run.cluster_info.urls.iter();
-            options.join = others.map(|(_, url)| url.clone()).collect();
+            options.join.extend(others.map(|(_, url)| url.clone()));
         }
         if options.listen_tls {
             // `host:port` was expanded to a URL before the scheme was known.

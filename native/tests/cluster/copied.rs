@@ -35,6 +35,16 @@ fn last_error(status: &Status, id: u64) -> &str {
 /// Peers reject a clone, because two nodes with one ID would acknowledge different writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clone_of_a_running_node_is_rejected() {
+    assert_clone_is_rejected(Advertises::OwnUrl, "another copy").await;
+    assert_clone_is_rejected(Advertises::OriginalUrl, "is already connected").await;
+}
+
+enum Advertises {
+    OwnUrl,
+    OriginalUrl,
+}
+
+async fn assert_clone_is_rejected(advertises: Advertises, reason: &str) {
     let mut cluster = Cluster::started(3).await;
     assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
     cluster.stop(3).await;
@@ -49,7 +59,10 @@ async fn clone_of_a_running_node_is_rejected() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     options.listen = listener.local_addr().expect("bound");
     let url = format!("http://{}/v1/cluster", options.listen);
-    options.advertise = Some(format!("http://{}", options.listen));
+    options.advertise = Some(match advertises {
+        Advertises::OwnUrl => format!("http://{}", options.listen),
+        Advertises::OriginalUrl => cluster.url(3).to_string(),
+    });
     let copy = RunningNode::start(options, listener).expect("it starts");
     let client = Client::default();
     let deadline = Instant::now() + Duration::from_secs(60);
@@ -59,7 +72,7 @@ async fn clone_of_a_running_node_is_rejected() {
         let response = client.request(get, &url, Default::default(), "", limits);
         let response = response.await.expect("a response");
         let status_of_clone: Status = serde_json::from_slice(&response.body).expect("a status");
-        let rejected = |id| last_error(&status_of_clone, id).contains("is already connected");
+        let rejected = |id| last_error(&status_of_clone, id).contains(reason);
         if rejected(1) && rejected(2) {
             assert_eq!(status_of_clone.leader, None);
             break;

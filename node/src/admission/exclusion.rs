@@ -14,6 +14,8 @@ pub const REMOVED: &str = "this node was removed from the cluster; stop it. To r
 pub enum Exclusion {
     /// It was removed.
     Removed,
+    /// It was removed, and will join again by itself.
+    Rejoining,
     /// It has lost its data.
     EmptyDisk {
         /// The peers that know it with a different disk ID.
@@ -21,7 +23,7 @@ pub enum Exclusion {
         /// The marker file that keeps it excluded.
         marker_file: String,
     },
-    /// It created a cluster with `--bootstrap` at the address of an existing cluster's member.
+    /// Its cluster was created with `--bootstrap` at the address of an older cluster's member.
     BootstrappedAgain {
         /// The marker file that keeps it excluded.
         marker_file: String,
@@ -35,7 +37,7 @@ impl Exclusion {
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Exclusion::Removed => ErrorKind::Removed,
+            Exclusion::Removed | Exclusion::Rejoining => ErrorKind::Removed,
             Exclusion::EmptyDisk { .. } | Exclusion::BootstrappedAgain { .. } => {
                 ErrorKind::EmptyDisk
             }
@@ -54,6 +56,9 @@ impl fmt::Display for Exclusion {
         };
         match self {
             Exclusion::Removed => f.write_str(REMOVED),
+            Exclusion::Rejoining => f.write_str(
+                "this node was removed from the cluster, and will rejoin under a new id",
+            ),
             Exclusion::EmptyDisk {
                 reporters,
                 marker_file,
@@ -69,14 +74,14 @@ impl fmt::Display for Exclusion {
             ),
             Exclusion::BootstrappedAgain { marker_file } => write!(
                 f,
-                "this node has stopped serving: --bootstrap created a new cluster in an empty data \
-                 directory, but an existing cluster has a member at this address. If --data was \
-                 wrong, restart with the correct directory. If the data is lost, stop this node, \
-                 move its data directory aside, and start it with --join and another member's \
-                 address instead of --bootstrap. If it was the only voter, first run `raftwerk \
-                 recover` on a stopped learner. Writes since the bootstrap exist only in the new \
-                 cluster. To keep that one instead, stop the old cluster's nodes, delete \
-                 {marker_file} and restart this node"
+                "this node has stopped serving: its cluster was created with --bootstrap, but an \
+                 older cluster has or recently had a member at this address. If --data was wrong, \
+                 restart with the correct directory. If the data is lost, stop this node, move its \
+                 data directory aside, and start it with --join and the address of an older member \
+                 instead of --bootstrap. If it was the only voter, first run `raftwerk recover` on \
+                 a stopped learner. Writes since the bootstrap exist only in the new cluster; \
+                 `raftwerk backup FILE --read stale --uncommitted` saves them. To keep the new \
+                 cluster, delete {marker_file} and restart this node without --bootstrap and --join"
             ),
             Exclusion::Waiting(pending) => write!(
                 f,

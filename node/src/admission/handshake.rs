@@ -1,14 +1,17 @@
 //! Peer handshake validation.
 //!
-//! Both sides send a hello, and each checks the other's with [`check_handshake`],
+//! Both sides send a hello, and each checks the other's with [`check_handshake`], [`check_process`],
 //! [`Admission::check_peer`](super::Admission::check_peer) and [`Levels::record_peer`](super::Levels::record_peer).
 
-use super::MIN_PEER_LEVEL;
+use super::{Introduction, Locations, MIN_PEER_LEVEL};
 use raftwerk_core::ClusterId;
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::fmt;
+
+/// How every version begins the text of [`HandshakeError::WrongAddress`].
+pub const WRONG_ADDRESS: &str = "wrong address";
 
 /// Why a peer's handshake was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,8 +25,6 @@ pub enum HandshakeError {
     },
     /// The peer meant to connect to a different node.
     WrongAddress {
-        /// The peer.
-        node: NodeId,
         /// The node that it dialed.
         wanted: NodeId,
         /// This node.
@@ -34,7 +35,11 @@ pub enum HandshakeError {
     /// The peer's own URL is invalid, for this reason.
     BadUrl(NodeId, String),
     /// Another process is connected with the ID of the peer.
-    AlreadyConnected(NodeId),
+    AlreadyConnected(NodeId, OtherProcess),
+    /// Another copy of the peer's directory has run as that node.
+    Superseded(NodeId),
+    /// The two nodes belong to different copies of one cluster.
+    CopiedCluster,
     /// The peer's disk ID has changed, so it has lost its data.
     DiskChanged(NodeId),
     /// The peer and this node were started with different initial members.
@@ -54,6 +59,58 @@ pub enum HandshakeError {
     Failed(String),
 }
 
+/// The state of another process that is connected with a peer's ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OtherProcess {
+    /// It has the peer's disk ID, and has sent a ping within the last second.
+    RunningCopy,
+    /// It has another disk ID, or may have died without closing its connection.
+    Unconfirmed,
+}
+
+/// What a rejected node learns about itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rejection {
+    /// It has lost its data.
+    DataLost,
+    /// Another copy of its directory is running.
+    Duplicate,
+    /// Another copy of its directory has taken its place.
+    Superseded,
+    /// Nothing.
+    Other,
+}
+
+impl HandshakeError {
+    /// What to tell the rejected node.
+    #[must_use]
+    pub fn rejection(&self) -> Rejection {
+        match self {
+            HandshakeError::DiskChanged(_) => Rejection::DataLost,
+            HandshakeError::AlreadyConnected(_, OtherProcess::RunningCopy) => Rejection::Duplicate,
+            HandshakeError::Superseded(_) => Rejection::Superseded,
+            _ => Rejection::Other,
+        }
+    }
+}
+
+/// Checks that `peer` is the only process with its ID. Only a dialer sends an `introduction`.
+///
+/// # Errors
+///
+/// The reason for rejecting the peer.
+pub fn check_process(
+    peer: NodeId,
+    introduction: Option<&Introduction>,
+    locations: &Locations,
+    other: Option<OtherProcess>,
+) -> Result<(), HandshakeError> {
+    introduction.map_or(Ok(()), |theirs| locations.check(theirs))?;
+    other.map_or(Ok(()), |other| {
+        Err(HandshakeError::AlreadyConnected(peer, other))
+    })
+}
+
 /// Runs the checks that need no stored state, and returns the peer's URL.
 ///
 /// # Errors
@@ -70,7 +127,6 @@ pub fn check_handshake(ours: &PeerHello, theirs: &PeerHello) -> Result<PeerUrl, 
     }
     if theirs.to != ours.node {
         return Err(HandshakeError::WrongAddress {
-            node,
             wanted: theirs.to,
             found: me,
         });
@@ -91,19 +147,23 @@ impl fmt::Display for HandshakeError {
                 f,
                 "wrong cluster: node {node} belongs to {theirs}, but node {me} belongs to {ours}"
             ),
-            HandshakeError::WrongAddress {
-                node,
-                wanted,
-                found,
-            } => write!(
+            HandshakeError::WrongAddress { wanted, found } => write!(
                 f,
-                "wrong address: node {node} looked for node {wanted} and found node {found}"
+                "{WRONG_ADDRESS}: it belongs to node {found}, not to node {wanted}"
             ),
             HandshakeError::SameId(node) => write!(f, "two nodes have the id {node}"),
             HandshakeError::BadUrl(node, reason) => {
                 write!(f, "node {node} advertised an invalid address: {reason}")
             }
-            HandshakeError::AlreadyConnected(node) => write!(
+            HandshakeError::Superseded(node) => write!(
+                f,
+                "node {node} has run at another address, with another copy of its data directory"
+            ),
+            HandshakeError::CopiedCluster => f.write_str(
+                "data directories were copied, and these nodes know different copies. Stop the \
+                 copies that you do not need",
+            ),
+            HandshakeError::AlreadyConnected(node, _) => write!(
                 f,
                 "node {node} is already connected: another process runs with its id. Stop one of \
                  them"

@@ -1,17 +1,20 @@
 //! How a new node obtains its ID and cluster, and how it learns that it was removed.
 //!
-//! A node without `--id` polls the `--join` addresses in rounds. It requests an ID from a cluster
+//! A node without `--id` polls all addresses that it knows in rounds. It requests an ID from a cluster
 //! that it discovers, or else takes part in a bootstrap. Each step is persisted before it is
 //! published, so the node may crash at any time.
 
 use super::bootstrap::{self, BootstrapStep};
-use super::{BootstrapPlan, UnassignedNode, UsedIds};
+use super::{BootstrapPlan, Introduction, UnassignedNode, UsedIds, is_same_address};
 use raftwerk_core::ClusterId;
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::peer_url::PeerUrl;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
+
+/// The limit on the addresses that a removed node keeps, and on the referrals in one round.
+const MAX_ADDRESSES: usize = 64;
 
 /// The persistent join state of a node without `--id`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -27,9 +30,79 @@ pub struct JoinState {
     /// The node created the cluster in `assignment` by itself, with `--bootstrap`.
     #[serde(default)]
     pub created_cluster: bool,
-    /// Where a removed node rejoins if it has `--bootstrap` instead of `--join`.
+    /// Where a removed node looks for its cluster, in addition to `--join`.
     #[serde(default)]
     pub former_peers: Vec<String>,
+    /// The cluster that removed the node, in hexadecimal. It joins no other.
+    #[serde(default)]
+    pub cluster: Option<String>,
+}
+
+impl JoinState {
+    /// The state of the node that creates `cluster` with `--bootstrap`.
+    #[must_use]
+    pub fn first_node(cluster: ClusterId) -> JoinState {
+        JoinState {
+            created_cluster: true,
+            assignment: Some(Assignment {
+                id: NodeId(1),
+                cluster: cluster.to_string(),
+                initial_members: vec![NodeId(1)],
+                urls: Vec::new(),
+            }),
+            ..JoinState::default()
+        }
+    }
+
+    /// Whether this node created `cluster` with `--bootstrap`, even if it no longer has the flag.
+    #[must_use]
+    pub fn has_created(&self, cluster: ClusterId) -> bool {
+        let assigned = self.assignment.as_ref();
+        self.created_cluster && assigned.is_some_and(|own| own.cluster == cluster.to_string())
+    }
+
+    /// Adds addresses at which to rejoin. The oldest are forgotten first.
+    pub fn remember(&mut self, mut urls: Vec<String>) {
+        urls.append(&mut self.former_peers);
+        let mut seen = BTreeSet::new();
+        urls.retain(|url| !url.is_empty() && seen.insert(url.clone()));
+        urls.truncate(MAX_ADDRESSES);
+        self.former_peers = urls;
+    }
+
+    /// The state with which a node starts over after `cluster` has removed it. `peers` are its
+    /// stored addresses, and `token` is random.
+    #[must_use]
+    pub fn after_removal(
+        mut self,
+        token: u64,
+        cluster: Option<String>,
+        peers: Vec<String>,
+    ) -> JoinState {
+        self.remember(peers);
+        JoinState {
+            token,
+            was_member: true,
+            former_peers: self.former_peers,
+            cluster: cluster.or(self.cluster),
+            ..JoinState::default()
+        }
+    }
+
+    /// The addresses that the node has from its assignment and from before a removal.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<String> {
+        let assigned = self
+            .assignment
+            .iter()
+            .flat_map(|assignment| &assignment.urls);
+        let former = self.former_peers.iter().filter(|_| self.was_member);
+        assigned
+            .map(|(_, url)| url)
+            .chain(former)
+            .cloned()
+            .collect()
+    }
 }
 
 /// The identity that a new node would otherwise get from flags.
@@ -76,6 +149,46 @@ pub struct DiscoveryRound {
     pub unreachable: Vec<String>,
 }
 
+pub(super) fn leader_url(status: &Status) -> Option<String> {
+    let mut members = status.members.iter();
+    let leader = members.find(|member| Some(member.id) == status.leader)?;
+    Some(leader.url.clone()).filter(|url| !url.is_empty())
+}
+
+/// An address to query in the second half of a round.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Referral {
+    /// The address.
+    pub url: String,
+    /// A response counts only if it is from this cluster.
+    pub cluster: String,
+}
+
+/// Where these responses lead: to each leader, or to the members of a node that knows none. Even a
+/// leader that has responded is included, because it may have been reached through a load balancer.
+pub fn referrals<'a>(responses: impl IntoIterator<Item = &'a Status>) -> Vec<Referral> {
+    let mut found = BTreeSet::new();
+    for status in responses {
+        let others = status
+            .members
+            .iter()
+            .filter(|member| member.id != status.node);
+        let urls = match leader_url(status) {
+            Some(url) => vec![url],
+            None => others.map(|member| member.url.clone()).collect(),
+        };
+        found.extend(
+            urls.into_iter()
+                .filter(|url| !url.is_empty())
+                .map(|url| Referral {
+                    url,
+                    cluster: status.cluster.clone(),
+                }),
+        );
+    }
+    found.into_iter().take(MAX_ADDRESSES).collect()
+}
+
 /// The action after a polling round.
 #[derive(Clone, Debug)]
 pub enum JoinDecision {
@@ -90,6 +203,8 @@ pub enum JoinDecision {
     RequestId(Vec<usize>),
     /// Persist this assignment, and start.
     Start(Assignment),
+    /// Exit, because another member has this node's URL.
+    Refuse(UrlTaken),
 }
 
 /// A new node's search for its cluster.
@@ -103,9 +218,70 @@ pub struct Discovery {
     pub expect: Option<u8>,
     /// `--cluster`: the only cluster that it may join.
     pub cluster: Option<ClusterId>,
+    /// The `--join` addresses.
+    pub join: Vec<String>,
+    /// The last cluster that has responded in this run.
+    pub seen_cluster: Option<String>,
+    /// The last node that has looked for a member at this address, preferably a leader.
+    pub claim: Option<Introduction>,
 }
 
 impl Discovery {
+    /// The addresses to query in the first half of a round.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<String> {
+        [self.join.clone(), self.state.addresses()].concat()
+    }
+
+    /// The addresses to query in the second half. Append their responses to the round's members.
+    #[must_use]
+    pub fn referrals(&self, round: &DiscoveryRound) -> Vec<Referral> {
+        let eligible = round
+            .members
+            .iter()
+            .filter(|status| self.may_join(&status.cluster));
+        let mut found = referrals(eligible.clone());
+        // A wiped node knows only `--join`, which may be down. It follows a leader that has had
+        // members both there and here.
+        if let Some(claim) = &self.claim
+            && self.may_join(&claim.cluster)
+            && (self.state.cluster.is_some() || (claim.leads && claim.lists(&self.join)))
+            && eligible
+                .filter(|status| status.exclusion.is_none())
+                .all(|status| status.cluster == claim.cluster)
+        {
+            found.push(Referral {
+                url: claim.url.clone(),
+                cluster: claim.cluster.clone(),
+            });
+        }
+        found
+    }
+
+    /// Handles a connection attempt or probe, which a node without an ID cannot accept.
+    pub fn on_introduction(&mut self, theirs: Introduction) {
+        let has_leader = self.claim.as_ref().is_some_and(|claim| claim.leads);
+        if theirs.knew_member && self.may_join(&theirs.cluster) && (theirs.leads || !has_leader) {
+            self.claim = Some(theirs);
+        }
+    }
+
+    /// Whether the search has no deadline. Otherwise a long wait suggests a wrong `--join`.
+    #[must_use]
+    pub fn waits_indefinitely(&self) -> bool {
+        self.expect.is_some() || self.state.was_member
+    }
+
+    fn required_cluster(&self) -> Option<String> {
+        let flag = self.cluster.map(|cluster| cluster.to_string());
+        self.state.cluster.clone().or(flag)
+    }
+
+    fn may_join(&self, cluster: &str) -> bool {
+        self.required_cluster()
+            .is_none_or(|required| required == cluster)
+    }
+
     /// The state to publish to other new nodes.
     #[must_use]
     pub fn published_state(&self) -> UnassignedNode {
@@ -120,12 +296,20 @@ impl Discovery {
 
     /// Decides what to do after a round. `random_cluster_id` is used if this node proposes a new cluster.
     #[must_use]
-    pub fn decide(&self, round: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
-        if round.members.is_empty() {
-            self.bootstrap(round, random_cluster_id)
-        } else {
-            self.join(&round.members)
+    pub fn decide(&mut self, round: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
+        if let Some(status) = round.members.last() {
+            self.seen_cluster = Some(status.cluster.clone());
+            return self.join(&round.members);
         }
+        let knows_of_cluster =
+            self.state.was_member || self.seen_cluster.is_some() || self.claim.is_some();
+        if knows_of_cluster && self.published_state().expect.is_none() {
+            let reason = "cannot reach the existing cluster. Start its members, or restart this \
+                          node with --join and a running member's address";
+            let lines = [&[reason.to_string()], &round.unreachable[..]].concat();
+            return JoinDecision::Wait(lines.join("; "));
+        }
+        self.bootstrap(round, random_cluster_id)
     }
 
     /// No cluster was discovered, so takes the next step toward bootstrapping one.
@@ -173,19 +357,28 @@ impl Discovery {
             return JoinDecision::Start(Assignment::new(id, status));
         }
         // Otherwise, the discovered members must belong to exactly one eligible cluster.
-        let required = self.cluster.map(|cluster| cluster.to_string());
-        let matches_cluster = |index: &usize| {
-            required
-                .as_ref()
-                .is_none_or(|required| members[*index].cluster == *required)
-        };
-        let mut candidates: Vec<usize> = (0..members.len()).filter(matches_cluster).collect();
+        // Referrals come last, and are tried first.
+        let mut candidates = Vec::from_iter((0..members.len()).rev());
+        candidates.retain(|index| self.may_join(&members[*index].cluster));
+        // A second cluster that has yielded must not keep nodes from joining the first.
+        let is_serving = |index: &usize| members[*index].exclusion.is_none();
+        if candidates.iter().any(is_serving) {
+            candidates.retain(is_serving);
+        }
         let mut clusters = candidates.iter().map(|index| &members[*index].cluster);
         let Some(first) = clusters.next() else {
-            let required = required.unwrap_or_default();
-            return JoinDecision::Wait(format!(
-                "none of the discovered nodes belongs to cluster {required}: check --cluster"
-            ));
+            let required = self.required_cluster().unwrap_or_default();
+            return JoinDecision::Wait(match self.state.cluster {
+                Some(_) => format!(
+                    "found only another cluster, {}, but its data directory belongs to cluster \
+                     {required}. Start that cluster's members, or restart this node with --join and \
+                     a running member's address. To change clusters, move the directory aside",
+                    members[0].cluster
+                ),
+                None => format!(
+                    "none of the discovered nodes belongs to cluster {required}: check --cluster"
+                ),
+            });
         };
         if let Some(other) = clusters.find(|other| *other != first) {
             return JoinDecision::Wait(format!(
@@ -196,10 +389,46 @@ impl Discovery {
         candidates.retain(|index| members[*index].leader.is_some());
         if candidates.is_empty() {
             return JoinDecision::Wait(format!(
-                "waits for an id from cluster {first}: it has no leader"
+                "waits for an id from cluster {first}: it has no leader. If this lasts, start \
+                 its members, or restart this node with --join and a working member's address"
             ));
         }
-        JoinDecision::RequestId(candidates)
+        let statuses = Vec::from_iter(candidates.iter().map(|index| &members[*index]));
+        self.check_registration(&statuses)
+            .unwrap_or(JoinDecision::RequestId(candidates))
+    }
+
+    /// Handles a member that has this node's URL: takes its ID if `member add` has registered it
+    /// for this node, and refuses to join if it has run before.
+    fn check_registration(&self, statuses: &[&Status]) -> Option<JoinDecision> {
+        // With --expect, nodes add themselves, so a member with this URL is a dead node whose
+        // address was reused. Its ID must not be taken over.
+        if self.expect.is_some() {
+            return None;
+        }
+        // A lagging node may still list a removed member.
+        let newest = statuses
+            .iter()
+            .max_by_key(|status| (status.term, status.last))?;
+        // A process that has run with the ID may have voted, which this empty disk would not
+        // remember. A member's feature level is 0 until the responding node has connected to it.
+        let has_run = |id| {
+            let mut members = statuses.iter().flat_map(|status| &status.members);
+            members.any(|member| member.id == id && member.level != 0)
+        };
+        let registered = newest.members.iter().find(|member| {
+            member.kind == "learner"
+                && member.url == self.url.trim_end_matches('/')
+                && !has_run(member.id)
+        });
+        if let Some(member) = registered {
+            return Some(JoinDecision::Start(Assignment::new(member.id, newest)));
+        }
+        // A self-healing cluster replaces that member by itself.
+        let taken = check_url(None, &self.url, &newest.members).err();
+        taken
+            .filter(|_| !newest.self_healing)
+            .map(JoinDecision::Refuse)
     }
 }
 
@@ -274,12 +503,7 @@ impl fmt::Display for UrlTaken {
 /// # Errors
 /// Another member has it.
 pub fn check_url(id: Option<NodeId>, url: &str, members: &[MemberStatus]) -> Result<(), UrlTaken> {
-    let socket = |text: &str| {
-        let url = PeerUrl::parse(text).ok()?;
-        Some((url.host().to_ascii_lowercase(), url.port()))
-    };
-    let wanted = socket(url);
-    let has_url = |member: &&MemberStatus| wanted.is_some() && socket(&member.url) == wanted;
+    let has_url = |member: &&MemberStatus| is_same_address(&member.url, url);
     let mut owners = members.iter().filter(has_url);
     // Earlier releases let two members have the same URL. If this node is one of them, it must
     // still be able to restart.
@@ -349,13 +573,11 @@ mod tests {
     /// a cluster it must join that one, even if it has to wait for a leader.
     #[test]
     fn a_node_that_could_bootstrap_waits_for_a_cluster_without_a_leader() {
-        let discovery = Discovery {
-            state: JoinState::default(),
-            url: String::new(),
+        let mut discovery = Discovery {
             expect: Some(1),
-            cluster: None,
+            ..Discovery::default()
         };
-        let decide = |round: &DiscoveryRound| discovery.decide(round, ClusterId(1));
+        let mut decide = |round: &DiscoveryRound| discovery.decide(round, ClusterId(1));
         let mut round = DiscoveryRound::default();
         assert!(matches!(decide(&round), JoinDecision::Plan(Some(_), _)));
         round.members.push(Status::default());

@@ -22,12 +22,11 @@
 //! over from an earlier cluster, or may have seen another node that was started with this ID by
 //! mistake.
 //!
-//! A wiped node with `--bootstrap` has a new cluster ID, so no disk IDs are compared. There, the
-//! report is a connection from another cluster's node that knew a member at this address. The node
-//! also trusts it for as long as it is the only voter. It ignores such connections after a restart
-//! without the flag or with several voters.
+//! A wiped node with `--bootstrap` has a new cluster ID, so no disk IDs are compared. `seniority`
+//! decides whether it stops.
 
-use super::{Exclusion, HandshakeError, StartState};
+use super::seniority::Tenure;
+use super::{Exclusion, HandshakeError, Introduction, Origin, StartState};
 use raftwerk_core::{Span, Term, Time};
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
@@ -35,6 +34,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a new node accepts a data loss report from any peer.
 const NEW_NODE_PERIOD: Span = Span::millis(60_000);
+
+/// Stands for an older cluster among the reporters. Real IDs start at 1.
+const OLDER_CLUSTER: NodeId = NodeId(0);
 
 /// The limit on remembered peers. At about 35 bytes each, the file stays within its read limit.
 pub const MAX_KNOWN_PEERS: usize = 1_024;
@@ -56,11 +58,8 @@ pub struct Admission {
     /// A Raft message has shown that the cluster has held an election.
     has_seen_election: bool,
     removed: bool,
-    /// This node created its cluster with `--bootstrap`.
-    pub created_cluster: bool,
-    /// It also has that flag in this run, and started as the only voter. So it may be the wiped
-    /// member of an older cluster.
-    pub may_be_wiped_member: bool,
+    /// How this node came to be in its cluster.
+    pub origin: Origin,
 }
 
 impl Admission {
@@ -165,6 +164,11 @@ impl Admission {
         self.peer_disks.keys().copied()
     }
 
+    /// The disk ID of a peer that has connected before.
+    pub(super) fn disk_of(&self, peer: NodeId) -> Option<u64> {
+        u64::from_str_radix(self.peer_disks.get(&peer)?, 16).ok()
+    }
+
     /// Records that a peer accepted this node's handshake, which shows that the peer never saw this
     /// node with another disk ID. Returns true if this was the last awaited peer, and this node now
     /// takes part in Raft.
@@ -184,10 +188,37 @@ impl Admission {
     ) -> bool {
         // A reporter that does not lead may be left over from an earlier cluster. Trust it only if
         // this node has just started with an empty log.
-        let has_just_started_empty = self
-            .empty_start_time
-            .is_some_and(|since| now.since(since) < NEW_NODE_PERIOD);
-        (reporter_is_leader || has_just_started_empty) && self.reporters.insert(reporter)
+        (reporter_is_leader || self.is_new(now)) && self.reporters.insert(reporter)
+    }
+
+    /// Whether this run began with an empty log.
+    #[must_use]
+    pub fn has_started_empty(&self) -> bool {
+        self.empty_start_time.is_some()
+    }
+
+    fn is_new(&self, now: Time) -> bool {
+        self.empty_start_time
+            .is_some_and(|since| now.since(since) < NEW_NODE_PERIOD)
+    }
+
+    /// Handles a connection attempt from another cluster, while this one has `voters` voters. Returns
+    /// true if the node now stops, as after a data loss report.
+    pub fn on_claim(&mut self, now: Time, claim: &Introduction, voters: usize) -> bool {
+        let tenure = Tenure {
+            started_empty: self.has_started_empty(),
+            is_new: self.is_new(now),
+            voters,
+        };
+        self.origin.yields_to(claim, tenure) && self.reporters.insert(OLDER_CLUSTER)
+    }
+
+    /// Whether the node has stopped in favor of an older cluster. It still allows a backup.
+    #[must_use]
+    pub fn has_yielded(&self) -> bool {
+        // Release 0.6.0 recorded the claimant's node ID.
+        self.reporters.contains(&OLDER_CLUSTER)
+            || (self.has_lost_data() && self.origin.created_cluster)
     }
 
     /// The peers that reported that this node lost its data.
@@ -212,9 +243,11 @@ impl Admission {
     pub fn exclusion(&self, marker_path: impl FnOnce() -> String) -> Option<Exclusion> {
         if self.is_participating() {
             None
+        } else if self.removed && self.origin.flags.rejoins() && !self.has_lost_data() {
+            Some(Exclusion::Rejoining)
         } else if self.removed {
             Some(Exclusion::Removed)
-        } else if self.has_lost_data() && self.created_cluster {
+        } else if self.has_yielded() {
             Some(Exclusion::BootstrappedAgain {
                 marker_file: marker_path(),
             })

@@ -4,7 +4,7 @@
 //! reports the result here.
 
 use super::{Caller, MAIN, Node, Output};
-use crate::admission::{Admission, PeerDiskIds};
+use crate::admission::{Admission, Introduction, PeerDiskIds};
 use crate::replica::ReplicaInput;
 use raftwerk_core::Time;
 use raftwerk_wire::ids::{GroupId, NodeId};
@@ -53,20 +53,27 @@ impl<C: Caller> Node<C> {
 
     /// Handles a peer's report that it knows this node with a different disk.
     pub(super) fn on_data_loss_reported(&mut self, now: Time, peer: NodeId, peer_is_leader: bool) {
-        // After `--bootstrap`, no other voter vouches for this node, and the cluster that it may have
-        // left may be unable to elect a leader without it.
-        let is_unconfirmed = self.admission.may_be_wiped_member && {
-            let membership = self[MAIN].raft().view().membership();
-            membership.is_none_or(|membership| membership.members.voters.len() == 1)
-        };
-        let is_new_and_trusted =
-            self.admission
-                .on_data_loss_reported(now, peer, peer_is_leader || is_unconfirmed);
-        if is_new_and_trusted {
-            self.outputs
-                .extend([Output::AdmissionChanged, Output::DataLossDetected]);
-            self.update_peers(now);
+        if self
+            .admission
+            .on_data_loss_reported(now, peer, peer_is_leader)
+        {
+            self.stop_participating(now);
         }
+    }
+
+    /// Handles a connection attempt from another cluster.
+    pub(super) fn on_claim(&mut self, now: Time, claim: &Introduction) {
+        let membership = self[MAIN].raft().view().membership();
+        let voters = membership.map_or(0, |membership| membership.members.voters.len());
+        if self.admission.on_claim(now, claim, voters) {
+            self.stop_participating(now);
+        }
+    }
+
+    fn stop_participating(&mut self, now: Time) {
+        self.outputs
+            .extend([Output::AdmissionChanged, Output::DataLossDetected]);
+        self.update_peers(now);
     }
 
     pub(super) fn set_removed(&mut self, is_removed: bool) {

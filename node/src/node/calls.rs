@@ -191,7 +191,12 @@ impl<C: Caller> Node<C> {
             self.resume_call(now, open, step_result, env);
         }
         while let Some((call, owner)) = self.calls.new.pop_front() {
-            if !self.admission.is_participating() {
+            // A backup of a cluster that has yielded is a stale read. The driver rejects other reads.
+            let may_be_backup = || {
+                self.admission.has_yielded()
+                    && matches!(call.request, ReplicaRequest::Read { path: None, .. })
+            };
+            if !self.admission.is_participating() && !may_be_backup() {
                 self.end_call(
                     now,
                     owner,

@@ -143,7 +143,7 @@ impl Hosts {
         };
         let mut discovery = self.discovery(host_id)?;
         match discovery.decide(&responses, ClusterId(self.rng.bits().into())) {
-            JoinDecision::Wait(_) => Some(()),
+            JoinDecision::Wait(_) | JoinDecision::Refuse(_) => Some(()),
             JoinDecision::Plan(plan, _) => {
                 discovery.state.plan = plan;
                 self.persist(machine, |data| data.join_state = Some(discovery.state))

@@ -99,6 +99,8 @@ impl Operation for Export {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.group;
+        // Only an explicitly stale backup may come from a cluster that has yielded to another.
+        group.node.check_admitted(cx.origin.forwarded)?;
         // Without a leader, fall back to a stale read.
         let linearizable = cx.group.leader.borrow().leader.is_some();
         let found = group

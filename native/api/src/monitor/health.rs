@@ -98,6 +98,7 @@ pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
     problems.extend(map.zone_problem(&status.members));
     problems.extend(map.preemptible_problem(&status.members));
     problems.extend(lifecycle_problem(&main.node));
+    problems.extend(main.node.peers.problem.borrow().clone());
     files::report(&main.node, &mut status, &mut problems);
     problems.sort();
     problems.dedup();

@@ -9,7 +9,7 @@ use raftwerk_channels::clock;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::Time;
-use raftwerk_node::admission::{REMOVED, UsedIds};
+use raftwerk_node::admission::{Exclusion, REMOVED, UsedIds};
 use raftwerk_node::forward::AttemptOutcome;
 use raftwerk_node::node::{Attempt, AttemptId, AttemptResult, Environment, MAIN, Output};
 use raftwerk_node::placement::ReplicaStep;
@@ -197,7 +197,9 @@ impl EventLoop {
             Output::Removed(is_removed) => {
                 self.groups[super::MAIN_POSITION].status.removed = is_removed;
                 peers.roster.set_removed(is_removed);
-                if is_removed {
+                if is_removed && self.node.admission().origin.flags.rejoins() {
+                    info!("{}", Exclusion::Rejoining);
+                } else if is_removed {
                     warn!("{REMOVED}");
                 } else {
                     info!("rejoined the cluster");

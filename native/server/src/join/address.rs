@@ -7,7 +7,7 @@ use crate::options::{DEFAULT_LISTEN, ListenUrl, NodeOptions};
 use raftwerk_channels::error::NodeError;
 use raftwerk_disk::identity::{Addresses, read_json};
 use raftwerk_peers::seeds;
-use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 use tokio::time::{Instant, sleep};
 use tracing::info;
@@ -16,7 +16,7 @@ use tracing::info;
 /// nodes.
 ///
 /// # Errors
-/// No `--join` address became routable in time.
+/// No `--join` address became routable in time, or the cluster could not reach this node.
 pub async fn advertised_url(
     options: &NodeOptions,
     socket: &TcpListener,
@@ -24,9 +24,31 @@ pub async fn advertised_url(
     let mut address = socket.local_addr().unwrap_or(options.listen);
     if address.ip().is_unspecified() {
         address.set_ip(local_ip(options).await?);
+    } else if address.ip().is_loopback() && !options.data.join("identity.json").exists() {
+        check_cluster_is_local(options, address).await?;
     }
     let tls = options.listen_tls;
     Ok(ListenUrl { address, tls }.to_string())
+}
+
+/// Fails if `--join` names only other hosts, which cannot reach the loopback address `listen`.
+async fn check_cluster_is_local(
+    options: &NodeOptions,
+    listen: SocketAddr,
+) -> Result<(), NodeError> {
+    let (seeds, _) = seeds::resolve(&options.names.join_flag, options.listen_tls).await;
+    let is_local = |seed: &seeds::Seed| UdpSocket::bind((seed.address.ip(), 0)).is_ok();
+    let Some(ip) = seeds::local_address(&seeds).filter(|_| !seeds.iter().any(is_local)) else {
+        return Ok(());
+    };
+    let reachable = ListenUrl {
+        address: SocketAddr::new(ip, listen.port()),
+        tls: options.listen_tls,
+    };
+    Err(NodeError::Options(vec![format!(
+        "cannot join: --join names another host, but this node listens on {listen}, which only \
+         this host can reach. Use --listen {reachable}, or --advertise if a proxy forwards to it"
+    )]))
 }
 
 /// The peers' URLs in `addresses.json`.
@@ -54,7 +76,11 @@ fn interface_ip(listen: SocketAddr) -> IpAddr {
 async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
     // Fall back to stored addresses: a restart must work while DNS is down, and this cluster may
     // itself be the DNS server.
-    let stored_urls = stored_urls(&options.data);
+    let stored_urls = [
+        stored_urls(&options.data),
+        options.names.stored_seeds.clone(),
+    ]
+    .concat();
     if options.bootstrap {
         let routed = route(options, &[&options.join[..], &stored_urls].concat()).await;
         let routed = routed.ok().filter(|ip| !ip.is_loopback());

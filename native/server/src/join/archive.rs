@@ -5,14 +5,14 @@
 
 use super::record;
 use raftwerk_channels::error::NodeError;
-use raftwerk_disk::identity::{DataDir, check_layout, read_json};
+use raftwerk_disk::identity::{DataDir, Identity, check_layout, generate_id, read_json};
 use raftwerk_disk::volume::move_entry;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
 /// The archived data.
-const ARCHIVE_DIR: &str = "before-removal";
+pub(super) const ARCHIVE_DIR: &str = "before-removal";
 
 const STAGING_DIR: &str = "before-removal.new";
 
@@ -49,20 +49,21 @@ pub fn archive_if_removed(
     // This creates the staging directory, so that the next start resumes an interrupted move.
     schedule(data)?;
     move_all(data, files_to_keep).map_err(|err| archive_error(data, &err))?;
-    // Remember that a cluster exists, so that the emptied node never bootstraps a second one.
-    let was_member = true;
-    let mut state = record::new(was_member)?;
-    if let Ok(Some(archived)) = record::read(&data.join(STAGING_DIR)) {
-        state.former_peers = archived.former_peers;
-    }
-    if state.former_peers.is_empty() {
-        state.former_peers = super::address::stored_urls(&data.join(STAGING_DIR));
-    }
+    let staged = data.join(STAGING_DIR);
+    let archived = record::read(&staged).ok().flatten().unwrap_or_default();
+    let peers = super::address::stored_urls(&staged);
+    let state = archived.after_removal(generate_id()?, cluster_in(&staged), peers);
     record::write(&state, data)?;
     let finished =
         fs::rename(data.join(STAGING_DIR), data.join(ARCHIVE_DIR)).and_then(|()| sync(data));
     finished.map_err(|err| archive_error(data, &err))?;
     Ok(Some(data.join(ARCHIVE_DIR)))
+}
+
+/// The cluster of the node whose files are in `dir`.
+pub(super) fn cluster_in(dir: &Path) -> Option<String> {
+    let identity: Identity = read_json(&dir.join("identity.json")).ok()??;
+    Some(identity.cluster)
 }
 
 /// Deletes any previous archive, and moves the data into the staging directory.

@@ -11,8 +11,7 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{DataDir, generate_id};
 use raftwerk_net::client::Client;
-use raftwerk_node::admission::UnassignedNode;
-use raftwerk_node::admission::joining::{Assignment, Discovery, JoinDecision, UrlTaken, check_url};
+use raftwerk_node::admission::joining::{Assignment, Discovery, JoinDecision};
 use raftwerk_peers::seeds::Seed;
 use raftwerk_wire::client::{Problem, Status};
 use raftwerk_wire::ids::NodeId;
@@ -61,10 +60,9 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
         // assignment no longer applies.
         return Ok(());
     }
-    // An initial member need not ask to be added, so clear `join`. Keep the addresses, because the
-    // node still needs them to find its peers.
+    // An initial member need not ask to be added, so clear `join`.
     if initial_members.contains(&id) {
-        options.names.bootstrap_seeds = std::mem::take(&mut options.join);
+        options.join.clear();
     }
     // Any URLs in `addresses.json` are newer than those in the assignment, so they take precedence.
     let has_stored_urls = options.data.join("addresses.json").exists();
@@ -94,21 +92,22 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     let url = &checked.urls[&with_id.id];
     let record = record::read(&options.data)?.map_or_else(|| record::for_url(url), Ok)?;
     record::write(&record, &options.data)?;
-    // With --expect, this node waits until enough nodes are running to bootstrap a cluster. Those
-    // may be started only after systemd has reported this one as ready, so notify systemd now.
-    // Without --expect, the wait has a deadline, and missing it must count as a failed start.
-    if options.placement.expect.is_some() {
-        systemd::notify_ready(&logging::node(NO_ID));
-    }
     let discovery = Discovery {
         state: record,
         url: options.advertise.clone().unwrap_or_default(),
         expect: options.placement.expect,
-        // If `--cluster` or the data directory names a cluster, only that one is acceptable.
-        cluster: (!options.names.accepts_any_cluster).then_some(options.cluster),
+        cluster: options.names.flags.cluster,
+        join: options.names.join_flag.clone(),
+        ..Discovery::default()
     };
+    // The other nodes may be started only after systemd has reported this one as ready. But if the
+    // wait has a deadline, missing it must count as a failed start.
+    if discovery.waits_indefinitely() {
+        systemd::notify_ready(&logging::node(NO_ID));
+    }
     // The temporary server shows this state to other nodes that are also looking for a cluster.
-    let (published, state) = watch::channel(discovery.published_state());
+    let published = watch::Sender::new(discovery.clone());
+    let state = published.clone();
     let driver = Driver {
         options,
         client: Client::for_node(tls.clone()),
@@ -125,7 +124,8 @@ struct Driver<'a> {
     options: &'a NodeOptions,
     client: Client,
     discovery: Discovery,
-    published: watch::Sender<UnassignedNode>,
+    /// The temporary server's copy. It has only durable state, and collects the claims.
+    published: watch::Sender<Discovery>,
 }
 
 /// The node has no ID yet. This is not a failure: the text is a log line that says what it awaits.
@@ -159,6 +159,8 @@ impl Driver<'_> {
             return std::future::pending().await;
         }
         let deadline = Instant::now() + JOIN_TIMEOUT;
+        // A cluster that had a member at this address dials it within this time.
+        let quiet_until = Instant::now() + 3 * ROUND_INTERVAL;
         let mut last_logged = String::new();
         loop {
             match self.round().await? {
@@ -169,15 +171,17 @@ impl Driver<'_> {
                     info!(parent: &span, "assigned a node ID by cluster {}", assignment.cluster);
                     return Ok(assignment);
                 }
-                // With --expect, the node waits indefinitely for the others to be started.
                 Err(waiting_for)
-                    if self.options.placement.expect.is_none() && Instant::now() >= deadline =>
+                    if !self.discovery.waits_indefinitely() && Instant::now() >= deadline =>
                 {
                     return Err(NodeError::Options(vec![format!(
                         "cannot join: this node {waiting_for}"
                     )]));
                 }
-                Err(Waiting(waiting_for)) if waiting_for != last_logged => {
+                Err(Waiting(waiting_for))
+                    if waiting_for != last_logged
+                        && (self.discovery.expect.is_some() || Instant::now() >= quiet_until) =>
+                {
                     info!(parent: &logging::node(NO_ID), "{waiting_for}");
                     last_logged = waiting_for;
                 }
@@ -187,91 +191,39 @@ impl Driver<'_> {
         }
     }
 
-    /// Polls the `--join` addresses once, and acts on the result.
+    /// Polls the known addresses once, and acts on the result.
     async fn round(&mut self) -> Result<RoundOutcome, NodeError> {
-        let (survey, member_addresses) = discovery::survey(self.options, &self.client).await;
+        let mut survey =
+            discovery::survey(self.options, &self.client, &self.discovery.addresses()).await;
+        self.discovery
+            .claim
+            .clone_from(&self.published.borrow().claim);
+        let referrals = self.discovery.referrals(&survey.round);
+        survey.follow(self.options, &self.client, referrals).await;
         // Used only if this node ends up proposing a new cluster.
         let new_cluster_id = ClusterId(generate_id()?.into());
-        Ok(match self.discovery.decide(&survey, new_cluster_id) {
+        Ok(match self.discovery.decide(&survey.round, new_cluster_id) {
             JoinDecision::Wait(waiting_for) => Err(Waiting(waiting_for)),
             // No cluster exists yet. This node has adopted or withdrawn a plan, which lists the
             // initial members of a new one. Other nodes will rely on the plan, so save it first.
             JoinDecision::Plan(plan, log_message) => {
                 self.discovery.state.plan = plan;
                 record::write(&self.discovery.state, &self.options.data)?;
-                self.published
-                    .send_replace(self.discovery.published_state());
+                self.published.send_replace(self.discovery.clone());
                 Err(Waiting(log_message.to_string()))
             }
-            // A cluster exists. `indexes` are the positions of its members in `survey.members`.
+            // A cluster exists. `indexes` are the positions of its members in the survey.
             JoinDecision::RequestId(indexes) => {
                 let address_and_status =
-                    |index: usize| (&member_addresses[index], &survey.members[index]);
+                    |index: usize| (&survey.seeds[index], &survey.round.members[index]);
                 let members = Vec::from_iter(indexes.into_iter().map(address_and_status));
-                match self.registered_assignment(&members) {
-                    Ok(Some(assignment)) => Ok(assignment),
-                    Ok(None) => self.request_id(members).await,
-                    Err(err) => {
-                        return Err(NodeError::Options(vec![format!("cannot join: {err}")]));
-                    }
-                }
+                self.request_id(members).await
             }
-            // The initial members have agreed on a plan, which gives this node its ID.
+            JoinDecision::Refuse(err) => {
+                return Err(NodeError::Options(vec![format!("cannot join: {err}")]));
+            }
             JoinDecision::Start(assignment) => Ok(assignment),
         })
-    }
-
-    /// Returns the ID that an operator has registered for this node's URL with `member add`, if
-    /// any. `members` has the status of each member that responded. Fails if the URL belongs to a
-    /// member that has run before.
-    fn registered_assignment(
-        &self,
-        members: &[(&Seed, &Status)],
-    ) -> Result<Option<Assignment>, UrlTaken> {
-        // With --expect, nodes add themselves, so a member with this URL is a dead node whose
-        // address was reused. Its ID must not be taken over.
-        if self.discovery.expect.is_some() {
-            return Ok(None);
-        }
-        // This node may take a registered ID only if no process has ever run with that ID. Such a
-        // process may have voted, and this node's empty disk would not remember the vote.
-        //
-        // A member's `level` is the newest entry format that it supports. The responding node
-        // learns it when the two connect, and reports 0 until then.
-        let never_connected = 0;
-        let registered_id = |status: &Status| {
-            let mut unstarted = status
-                .members
-                .iter()
-                .filter(|member| member.kind == "learner" && member.level == never_connected);
-            unstarted
-                .find(|member| member.url == self.discovery.url.trim_end_matches('/'))
-                .map(|member| member.id)
-        };
-        let has_connected_to = |status: &Status, id| {
-            status
-                .members
-                .iter()
-                .any(|member| member.id == id && member.level != never_connected)
-        };
-        for (_, status) in members {
-            if let Some(id) = registered_id(status)
-                && !members.iter().any(|(_, other)| has_connected_to(other, id))
-            {
-                return Ok(Some(Assignment::new(id, status)));
-            }
-        }
-        // This node will need a new ID, which is an error if another member already has its URL. A
-        // lagging node may still list a removed member, so check only the most up-to-date status.
-        // A self-healing cluster replaces that member by itself.
-        let statuses = members.iter().map(|(_, status)| status);
-        if let Some(newest) = statuses.max_by_key(|status| (status.term, status.last))
-            && !newest.self_healing
-        {
-            let own_id = None;
-            check_url(own_id, &self.discovery.url, &newest.members)?;
-        }
-        Ok(None)
     }
 
     /// Reserves a new ID.

@@ -7,63 +7,27 @@ use super::record;
 use crate::logging;
 use crate::options::NodeOptions;
 use raftwerk_channels::error::NodeError;
-use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{DataDir, generate_id};
-use raftwerk_node::admission::joining::{Assignment, JoinState};
-use raftwerk_wire::ids::NodeId;
+use raftwerk_node::admission::joining::JoinState;
+use raftwerk_node::admission::{StartPlan, dated_cluster_id};
+use std::time::UNIX_EPOCH;
 use tracing::warn;
 
-const FIRST_ID: u64 = 1;
-
-/// Stores the assignment of a new node, or sets the addresses through which a removed node rejoins.
+/// Stores the assignment of the first node, unless the directory has been used.
 ///
 /// # Errors
-/// The data directory cannot be used, or belongs to a cluster whose addresses are unknown.
-pub fn prepare(options: &mut NodeOptions) -> Result<(), NodeError> {
+/// The data directory cannot be used.
+pub fn prepare(options: &NodeOptions) -> Result<(), NodeError> {
     let dir = DataDir::lock(&options.data)?;
     if let Some(note) = &dir.permission_warning {
         warn!(parent: &logging::node(options.id), "{note}");
     }
     let state = record::read(&options.data)?.unwrap_or_default();
-    if state.was_member {
-        options.join.extend(state.former_peers);
-    }
-    let assigned_urls = state
-        .assignment
-        .iter()
-        .flat_map(|assignment| &assignment.urls);
-    options
-        .join
-        .extend(assigned_urls.map(|(_, url)| url.clone()));
-    if dir.identity()?.is_some() || state.assignment.is_some() || !options.join.is_empty() {
+    let identity = dir.identity()?.map(|_| (options.id, options.cluster));
+    if options.names.flags.plan(identity, &state) != Ok(StartPlan::Create) {
         return Ok(());
     }
-    if state.was_member || state.plan.is_some() {
-        return Err(NodeError::Options(vec![format!(
-            "{} has been used for another cluster, so no new one was created. Replace --bootstrap \
-             with --join and a member's address, or choose another directory with --data",
-            options.data.display()
-        )]));
-    }
-    let state = JoinState {
-        created_cluster: true,
-        assignment: Some(Assignment {
-            id: NodeId(FIRST_ID),
-            cluster: ClusterId(generate_id()?.into()).to_string(),
-            initial_members: vec![NodeId(FIRST_ID)],
-            urls: Vec::new(),
-        }),
-        ..JoinState::default()
-    };
-    record::write(&state, &options.data)
-}
-
-/// Whether [`prepare`] created this node's cluster, even if the flag has since been dropped.
-pub fn has_created_cluster(options: &NodeOptions) -> bool {
-    let state = record::read(&options.data)
-        .ok()
-        .flatten()
-        .unwrap_or_default();
-    let cluster = state.assignment.map(|assignment| assignment.cluster);
-    state.created_cluster && cluster == Some(options.cluster.to_string())
+    let unix_millis = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    let cluster = dated_cluster_id(unix_millis, generate_id()?);
+    record::write(&JoinState::first_node(cluster), &options.data)
 }

@@ -9,7 +9,7 @@ use crate::options::{NodeOptions, ValidOptions};
 use crate::start::open_for_probes;
 use axum::Router;
 use axum::body::Body;
-use axum::http::Method;
+use axum::http::{HeaderMap, Method};
 use axum::response::AppendHeaders;
 use axum::routing::get;
 use futures_util::future::join_all;
@@ -21,8 +21,8 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_net::request_body;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_net::tls::Tls;
-use raftwerk_node::admission::UnassignedNode;
-use raftwerk_node::admission::joining::DiscoveryRound;
+use raftwerk_node::admission::joining::{Discovery, DiscoveryRound, Referral};
+use raftwerk_peers::introduction;
 use raftwerk_peers::seeds::{self, Seed, read_status};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
@@ -65,14 +65,22 @@ pub async fn serve<T>(
     socket: &TcpListener,
     tls: Option<Arc<Tls>>,
     probes: Vec<Listener>,
-    state: Option<watch::Receiver<UnassignedNode>>,
+    state: Option<watch::Sender<Discovery>>,
     search: impl Future<Output = T>,
 ) -> io::Result<T> {
     socket.set_nonblocking(true)?;
     let socket = tokio::net::TcpListener::from_std(socket.try_clone()?)?;
-    let respond = move |body: Body| async move {
+    let respond = move |headers: HeaderMap, body: Body| async move {
         request_body::discard(body).await;
-        let header = state.map(|state| (HEADER, serde_json::json!(*state.borrow()).to_string()));
+        if let (Some(state), Some(theirs)) = (&state, introduction::read(&headers)) {
+            state.send_modify(|discovery| discovery.on_introduction(theirs));
+        }
+        let header = state.map(|state| {
+            (
+                HEADER,
+                serde_json::json!(state.borrow().published_state()).to_string(),
+            )
+        });
         let message = "this node has not joined a cluster yet; see its log for the reason";
         (
             AppendHeaders(header),
@@ -108,11 +116,39 @@ pub async fn serve<T>(
     Ok(result)
 }
 
-/// Queries all `--join` addresses concurrently, and sorts them into cluster members, nodes that
-/// have no ID yet, and unreachable addresses. The second result has the address of each member, in
-/// the same order.
-pub async fn survey(options: &NodeOptions, client: &Client) -> (DiscoveryRound, Vec<Seed>) {
-    let (seeds, unreachable) = seeds::resolve(&options.seeds(), options.listen_tls).await;
+/// The responses in one round.
+pub struct Survey {
+    pub round: DiscoveryRound,
+    /// The address of each of the round's members, in the same order.
+    pub seeds: Vec<Seed>,
+}
+
+impl Survey {
+    /// Queries the referrals, and appends the responses that are from the expected clusters.
+    pub async fn follow(
+        &mut self,
+        options: &NodeOptions,
+        client: &Client,
+        referrals: Vec<Referral>,
+    ) {
+        let urls = Vec::from_iter(referrals.iter().map(|referral| referral.url.clone()));
+        let found = survey(options, client, &urls).await;
+        for (seed, status) in found.seeds.into_iter().zip(found.round.members) {
+            if referrals
+                .iter()
+                .any(|referral| referral.cluster == status.cluster)
+            {
+                self.seeds.push(seed);
+                self.round.members.push(status);
+            }
+        }
+    }
+}
+
+/// Queries all `urls` concurrently, and sorts them into cluster members, nodes that have no ID yet,
+/// and unreachable addresses.
+pub async fn survey(options: &NodeOptions, client: &Client, urls: &[String]) -> Survey {
+    let (seeds, unreachable) = seeds::resolve(urls, options.listen_tls).await;
     let mut survey = DiscoveryRound {
         unreachable,
         ..DiscoveryRound::default()
@@ -150,7 +186,10 @@ pub async fn survey(options: &NodeOptions, client: &Client) -> (DiscoveryRound, 
             Err(err) => survey.unreachable.push(format!("{seed}: {err}")),
         }
     }
-    (survey, members)
+    Survey {
+        round: survey,
+        seeds: members,
+    }
 }
 
 #[cfg(test)]
@@ -164,7 +203,7 @@ mod tests {
     /// Runs the temporary server until `client` returns. `client` gets a connection to it.
     async fn serve_until<T>(client: impl AsyncFnOnce(BufReader<TcpStream>) -> T) -> T {
         let socket = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (_sender, state) = watch::channel(UnassignedNode::default());
+        let state = watch::Sender::default();
         let stream = TcpStream::connect(socket.local_addr().unwrap()).await;
         let search = client(BufReader::new(stream.unwrap()));
         serve(&socket, None, Vec::new(), Some(state), search)

@@ -6,16 +6,6 @@ use raftwerk_node::admission::joining::JoinState;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::path::Path;
 
-/// A state with a new random token, which identifies the node until it has an ID.
-pub fn new(was_member: bool) -> Result<JoinState, NodeError> {
-    let token = generate_id()?;
-    Ok(JoinState {
-        token,
-        was_member,
-        ..JoinState::default()
-    })
-}
-
 /// The state of a new node that advertises `url`.
 ///
 /// Initial members get their IDs in the order of their tokens. So the number in a host name such as
@@ -23,7 +13,10 @@ pub fn new(was_member: bool) -> Result<JoinState, NodeError> {
 pub fn for_url(url: &PeerUrl) -> Result<JoinState, NodeError> {
     // A token has 53 bits.
     const RANDOM_BITS: u32 = 53 - u8::BITS;
-    let mut state = new(false)?;
+    let mut state = JoinState {
+        token: generate_id()?,
+        ..JoinState::default()
+    };
     let label = url.host().split('.').next().filter(|_| url.has_host_name());
     let digits = label.and_then(|label| label.rsplit(|ch: char| !ch.is_ascii_digit()).next());
     if let Some(number) = digits.and_then(|digits| digits.parse::<u8>().ok()) {
@@ -32,21 +25,13 @@ pub fn for_url(url: &PeerUrl) -> Result<JoinState, NodeError> {
     Ok(state)
 }
 
-/// Records where this node can rejoin after its removal.
-pub fn set_former_peers(data: &Path, former_peers: Vec<String>) -> Result<(), NodeError> {
-    let state = read(data)?.unwrap_or_default();
-    write(
-        &JoinState {
-            former_peers,
-            ..state
-        },
-        data,
-    )
-}
-
+/// Reads the join state, if the directory has one.
+///
+/// # Errors
+/// The file cannot be read or parsed.
 pub fn read(data: &Path) -> Result<Option<JoinState>, NodeError> {
     let path = data.join(JOINING_FILE);
-    read_json(&path).map_err(|err| {
+    let mut state: Option<JoinState> = read_json(&path).map_err(|err| {
         let advice = if data.join("identity.json").exists() {
             "Move this file aside and restart the node, which keeps its ID and data"
         } else {
@@ -57,7 +42,15 @@ pub fn read(data: &Path) -> Result<Option<JoinState>, NodeError> {
             "{} cannot be used: {err}. {advice}",
             path.display()
         ))
-    })
+    })?;
+    // Release 0.6.0 kept a removed node's cluster only in the archive.
+    if let Some(state) = state
+        .as_mut()
+        .filter(|state| state.was_member && state.cluster.is_none())
+    {
+        state.cluster = super::archive::cluster_in(&data.join(super::archive::ARCHIVE_DIR));
+    }
+    Ok(state)
 }
 
 pub fn write(record: &JoinState, data: &Path) -> Result<(), NodeError> {

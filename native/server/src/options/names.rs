@@ -1,5 +1,6 @@
 //! Options for cluster discovery and the DNS server.
 
+use raftwerk_node::admission::StartFlags;
 use std::net::SocketAddr;
 
 /// How a node finds its cluster, and where it serves DNS.
@@ -8,11 +9,13 @@ pub struct NameOptions {
     /// `--bootstrap`, or `--join` without `--id`: the cluster assigns the id, and a new one after a
     /// removal. Until then, the id in the options is 0.
     pub cluster_assigns_id: bool,
-    /// Neither `--cluster` nor the data directory names the cluster.
-    pub accepts_any_cluster: bool,
-    /// The `--join` addresses of a node that became an initial member. It does not ask them to add
-    /// it.
-    pub bootstrap_seeds: Vec<String>,
+    /// The flags as given.
+    pub flags: StartFlags,
+    /// `--join` as given. During startup, `NodeOptions::join` is cleared for an initial member, and
+    /// filled for a node that resumes a join without the flag.
+    pub join_flag: Vec<String>,
+    /// The addresses in `joining.json`.
+    pub stored_seeds: Vec<String>,
     /// This node created its cluster with `--bootstrap`, in this run or an earlier one.
     pub created_cluster: bool,
     /// `--dns`.
@@ -23,6 +26,11 @@ impl super::NodeOptions {
     /// Where this node looks for members that it cannot reach.
     #[must_use]
     pub fn seeds(&self) -> Vec<String> {
-        [&self.join[..], &self.names.bootstrap_seeds].concat()
+        [
+            &self.join[..],
+            &self.names.join_flag,
+            &self.names.stored_seeds,
+        ]
+        .concat()
     }
 }

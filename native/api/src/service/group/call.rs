@@ -96,6 +96,9 @@ impl GroupHandle {
         let envelope = envelope.map(Arc::new);
         let forwarded = origin.forwarded;
         let queue_timeout = origin.queue_timeout();
+        // A cluster that has yielded to an older one may hold writes that exist nowhere else.
+        let is_last_backup = matches!(query, ReadQuery::AllWithLog)
+            && self.node.peers.records.admission().has_yielded();
         let (mut submission, result) = Submission::new(call);
         let pending = &mut submission.pending;
         pending.query = query;
@@ -106,7 +109,9 @@ impl GroupHandle {
             // stops any forwarding.
             let _envelope = envelope;
             let inbox = &self.node.handle.inbox;
-            self.node.check_admitted(forwarded)?;
+            if !is_last_backup {
+                self.node.check_admitted(forwarded)?;
+            }
             // A full inbox hands the submission back. Then wait for space, up to the timeout.
             if let Some(waiting) = inbox.try_request(submission) {
                 let queued =

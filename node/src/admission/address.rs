@@ -2,25 +2,85 @@
 //!
 //! The *known* address is initially the configured one. While the peer is disconnected, attempts
 //! alternate between it and *candidates*: the address in the peer's handshake, those that other
-//! members report (`discovery`), and the one that worked in the previous run. The address that
+//! members report, and the one that worked in the previous run. The address that
 //! works becomes the known one.
 //!
 //! A node can therefore restart at another address, and an unreachable candidate does no harm. The
-//! disk ID in the handshake proves that it is the same node. Learned addresses are persisted, but
+//! disk ID in the handshake, and `locations`, prove that it is the same node.
+//! Learned addresses are persisted, but
 //! the flags are tried first at the next start.
 //!
 //! Discovery may find a peer's IP address before its advertised name resolves again. That address is
 //! used to connect, but only the name is shown and persisted, because the address may be reassigned.
 
+use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// The maximum number of candidates per peer. A new one replaces the last in line.
 const MAX_CANDIDATES: usize = 4;
 
+/// Whether two URLs name the same host and port. A cluster may change its scheme to enable TLS.
+#[must_use]
+pub fn is_same_address(left: &str, right: &str) -> bool {
+    let (Ok(left), Ok(right)) = (PeerUrl::parse(left), PeerUrl::parse(right)) else {
+        return false;
+    };
+    left.host().eq_ignore_ascii_case(right.host()) && left.port() == right.port()
+}
+
+/// Everywhere that a running node may find its cluster. No address is special: any of them may be
+/// down, or belong to another member or cluster by now.
+#[derive(Clone, Debug, Default)]
+pub struct KnownAddresses {
+    /// `--join`, and [`JoinState::addresses`](super::joining::JoinState::addresses).
+    pub seeds: Vec<String>,
+    /// Its peers, whether connected or not. A removed node keeps its last ones.
+    pub peers: Vec<String>,
+    /// [`Locations::former_urls`](super::Locations::former_urls).
+    pub former: Vec<String>,
+    /// The last node of this cluster that has probed this address.
+    pub prober: Option<String>,
+}
+
+impl KnownAddresses {
+    /// The distinct addresses other than `own_url`.
+    #[must_use]
+    pub fn all(self, own_url: &str) -> Vec<String> {
+        let mut urls = [
+            self.peers,
+            Vec::from_iter(self.prober),
+            self.seeds,
+            self.former,
+        ]
+        .concat();
+        let mut seen = BTreeSet::new();
+        urls.retain(|url| !is_same_address(url, own_url) && seen.insert(url.clone()));
+        urls
+    }
+}
+
+/// The candidates for `unreachable` members, from the status of a node of this cluster: the
+/// addresses that it lists, and `url`, at which it has just responded.
+#[must_use]
+pub fn candidate_addresses(
+    url: &str,
+    status: &Status,
+    unreachable: &BTreeSet<NodeId>,
+) -> Vec<(NodeId, PeerUrl)> {
+    let members = status.members.iter();
+    members
+        .map(|member| (member.id, member.url.as_str()))
+        .chain([(status.node, url)])
+        .filter(|(id, _)| unreachable.contains(id))
+        .filter_map(|(id, url)| Some((id, PeerUrl::parse(url).ok()?)))
+        .collect()
+}
+
 /// The addresses of a peer.
 #[derive(Clone, Debug)]
-pub(super) struct PeerAddress {
+pub struct PeerAddress {
     /// The address that worked last, or the configured one.
     pub known: PeerUrl,
     /// Other addresses that may work; the next one to try comes first.
@@ -33,6 +93,7 @@ pub(super) struct PeerAddress {
 
 impl PeerAddress {
     /// Starts from the configured address, and one that a previous run learned.
+    #[must_use]
     pub fn new(known: PeerUrl, learned: Option<PeerUrl>) -> PeerAddress {
         let candidates = learned.into_iter().filter(|url| *url != known).collect();
         PeerAddress {
@@ -44,6 +105,7 @@ impl PeerAddress {
     }
 
     /// The address to show and to store.
+    #[must_use]
     pub fn published(&self) -> &PeerUrl {
         let name = self.advertised_name.as_ref();
         name.filter(|_| self.is_learned_ip).unwrap_or(&self.known)
@@ -101,7 +163,6 @@ impl PeerAddress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_wire::ids::NodeId;
 
     fn url(port: u16) -> PeerUrl {
         PeerUrl::parse(&format!("http://h:{port}")).unwrap()
@@ -174,20 +235,6 @@ mod tests {
         configured.set_advertised(&name);
         configured.mark_reached(&ips[0]);
         assert_eq!(configured.published(), &ips[0]);
-    }
-
-    /// Nodes 1 (this node) and 2 are the members. The removed node 4 reconnects, and gets a link
-    /// for its responses. Its address must not be among those that are written to disk.
-    #[tokio::test]
-    async fn address_of_removed_node_is_not_persisted() {
-        let peers = &crate::snapshot_transfer::tests::harness().peers;
-        peers.serve_only([1, 2].map(NodeId).into());
-        peers.add_peer(NodeId(4), &url(1)).unwrap();
-        assert_eq!(peers.links.url(NodeId(4)), Some(url(1)));
-        assert_eq!(
-            peers.addresses().into_keys().collect::<Vec<_>>(),
-            [NodeId(2)]
-        );
     }
 
     /// However many candidates there are, every second attempt uses the known address.

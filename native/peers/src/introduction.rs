@@ -1,0 +1,142 @@
+//! Sends and receives [`Introduction`]s, and probes the addresses of former members.
+//!
+//! An introduction is a header of the connection request, so older versions ignore it. A probe is
+//! such a request without a handshake.
+
+use crate::limits::PEER_CONNECT;
+use crate::{Peers, handshake, lock};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use hyper::http::{HeaderMap, HeaderValue};
+use raftwerk_channels::node::NodeInput;
+use raftwerk_net::client::connect::ConnectTimeouts;
+use raftwerk_node::admission::{Dialer, Introduction, PROBE_INTERVAL};
+use raftwerk_wire::frame::PeerHello;
+use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::PeerUrl;
+use std::collections::BTreeSet;
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+
+/// The introduction, as JSON.
+const HEADER: &str = "raftwerk-introduction";
+
+/// [`Introduction::leads`], in the form that all versions understand.
+pub(crate) const LEADER_HEADER: &str = "raftwerk-leads";
+
+/// How release 0.6.0 claims the address of a member.
+const KNOWN_MEMBER_HEADER: &str = "raftwerk-known-member";
+
+pub(crate) fn unix_seconds() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
+/// The introduction in a request, if it has a valid one.
+#[must_use]
+pub fn read(headers: &HeaderMap) -> Option<Introduction> {
+    serde_json::from_slice(headers.get(HEADER)?.as_bytes()).ok()
+}
+
+/// What a release up to 0.6.0 says instead of an introduction.
+pub(crate) fn of_older_version(hello: &PeerHello, headers: &HeaderMap) -> Introduction {
+    let has_claim = headers.contains_key(KNOWN_MEMBER_HEADER);
+    Introduction {
+        cluster: hello.cluster.to_string(),
+        node: hello.node,
+        leads: headers.contains_key(LEADER_HEADER),
+        knew_member: has_claim,
+        is_bootstrapped: has_claim,
+        ..Introduction::default()
+    }
+}
+
+fn write(introduction: &Introduction, headers: &mut HeaderMap) {
+    if let Ok(json) = HeaderValue::try_from(serde_json::json!(introduction).to_string()) {
+        headers.insert(HEADER, json);
+    }
+    if introduction.leads {
+        headers.insert(LEADER_HEADER, HeaderValue::from(1));
+    }
+    if introduction.claims_from_older_versions() {
+        headers.insert(KNOWN_MEMBER_HEADER, HeaderValue::from(1));
+    }
+}
+
+fn with_dialer<T>(peers: &Peers, build: impl FnOnce(&Dialer) -> T) -> T {
+    build(&Dialer {
+        hello: &peers.hello,
+        leads: peers.groups.main.progress().is_leader(),
+        peers: &peers.addresses(),
+        settings: &peers.settings.get(),
+        locations: &peers.records.locations(),
+        admission: &peers.records.admission(),
+    })
+}
+
+/// Adds this node's introduction to a request for `peer` at `url`.
+pub(crate) fn add_to(peers: &Peers, peer: NodeId, url: &PeerUrl, headers: &mut HeaderMap) {
+    let url = url.to_string();
+    write(
+        &with_dialer(peers, |dialer| dialer.introduce(peer, &url)),
+        headers,
+    );
+}
+
+/// Passes on what a dialer says about this address, whether or not its handshake is accepted.
+pub(crate) fn handle(peers: &Peers, theirs: &Introduction) {
+    if theirs.cluster != peers.hello.cluster.to_string() {
+        handshake::notify_node(peers, NodeInput::Claim(Box::new(theirs.clone())));
+    } else if theirs.reports_data_loss(&peers.hello) {
+        handshake::notify_node(
+            peers,
+            NodeInput::DataLossReported(theirs.node, theirs.leads),
+        );
+    } else if theirs.is_probe {
+        lock(&peers.other_addresses).prober = Some(theirs.url.clone());
+    }
+}
+
+/// Probes former members' addresses until the task is aborted. A slow address delays no other.
+pub(crate) async fn probe_former_members(peers: &Peers) {
+    let mut ticks = interval(Duration::from_micros(PROBE_INTERVAL.0));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut busy_urls = BTreeSet::<String>::new();
+    let mut running = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            _ = ticks.tick() => {}
+            Some(url) = running.next() => {
+                busy_urls.remove::<String>(&url);
+                continue;
+            }
+        }
+        let (urls, introduction) = with_dialer(peers, |dialer| dialer.probes(unix_seconds()));
+        for url in urls.into_iter().filter(|url| busy_urls.insert(url.clone())) {
+            let introduction = introduction.clone();
+            running.push(async move {
+                let _ = timeout(PEER_CONNECT, probe(peers, &url, &introduction)).await;
+                url
+            });
+        }
+    }
+}
+
+/// Sends one probe. Failure is the normal case.
+async fn probe(peers: &Peers, url: &str, introduction: &Introduction) -> Option<()> {
+    let mut url = PeerUrl::parse(url).ok()?;
+    url.tls |= peers.requires_tls();
+    let timeouts = ConnectTimeouts {
+        dns: PEER_CONNECT,
+        connect: Duration::from_micros(PROBE_INTERVAL.0) * 2,
+    };
+    let stream = peers.client.dial(&url, timeouts).await.ok()?;
+    let mut request = format!("ws://{}/v1/peer", url.authority)
+        .into_client_request()
+        .ok()?;
+    write(introduction, request.headers_mut());
+    tokio_tungstenite::client_async(request, stream)
+        .await
+        .ok()
+        .map(drop)
+}

@@ -1,0 +1,64 @@
+//! Performs the I/O for a [`MoveCheck`], before a node starts at a new address.
+
+use super::{address, discovery};
+use crate::limits::JOIN_RETRY_DELAY;
+use crate::options::NodeOptions;
+use raftwerk_channels::clock;
+use raftwerk_channels::error::NodeError;
+use raftwerk_disk::identity::{DataDir, LOCATIONS_FILE};
+use raftwerk_net::client::Client;
+use raftwerk_node::admission::{COPIED, Locations, MoveCheck, MoveVerdict};
+use std::net::TcpListener;
+use tokio::time::sleep;
+
+/// The error with which a copy exits.
+pub fn copied(options: &NodeOptions) -> NodeError {
+    NodeError::Data(format!("{}: {COPIED}", options.data.display()))
+}
+
+/// Fails if the data directory is a copy. Meanwhile, a temporary server responds on `socket`.
+pub async fn check(options: &NodeOptions, socket: &TcpListener) -> Result<(), NodeError> {
+    if !options.data.join(LOCATIONS_FILE).exists() {
+        return Ok(());
+    }
+    let checked = options.check().map_err(NodeError::Options)?;
+    let dir = DataDir::lock(&options.data)?;
+    if let Some(note) = &dir.permission_warning {
+        tracing::warn!(parent: &crate::logging::node(options.id), "{note}");
+    }
+    // A wrong `--id` or `--cluster` is reported later, and must not mark the directory.
+    let identity = dir.identity()?;
+    let stored = identity.and_then(|identity| Some((identity.node, identity.cluster_id()?)));
+    let Some(stored) = stored.filter(|stored| *stored == (options.id, options.cluster)) else {
+        return Ok(());
+    };
+    let mut locations: Locations = dir.read(LOCATIONS_FILE)?.unwrap_or_default();
+    if locations.is_copy {
+        return Err(copied(options));
+    }
+    let url = checked.urls[&options.id].to_string();
+    let peers = address::stored_urls(&options.data);
+    let Some(mut check) = MoveCheck::new(clock::now(), stored, &url, &locations, peers) else {
+        return Ok(());
+    };
+    let (tls, probes) = discovery::open(options, &checked)?;
+    let client = Client::for_node(tls.clone());
+    let search = async {
+        loop {
+            let survey = discovery::survey(options, &client, &check.addresses).await;
+            match check.on_round(clock::now(), &survey.round.members) {
+                MoveVerdict::Wait => sleep(JOIN_RETRY_DELAY).await,
+                verdict => return verdict,
+            }
+        }
+    };
+    let verdict = discovery::serve(socket, tls, probes, None, search).await;
+    if verdict.map_err(|err| NodeError::Listen(format!("cannot listen: {err}")))?
+        == MoveVerdict::Moved
+    {
+        return Ok(());
+    }
+    locations.is_copy = true;
+    dir.write(LOCATIONS_FILE, &locations)?;
+    Err(copied(options))
+}

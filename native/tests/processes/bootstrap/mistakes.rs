@@ -1,0 +1,99 @@
+//! New disks, copies and changed addresses. The simulator covers the rules; these tests cover the
+//! connections and files that carry them out.
+
+use super::{SUCCESS, node, start, three_voters};
+use crate::common::Cluster;
+use crate::common::members::{Learners, Voters, wait_for_members};
+use raftwerk_launcher::Signal;
+
+#[tokio::test]
+async fn first_node_is_not_needed_after_its_removal() {
+    let cluster = Cluster::reserve_addresses(4);
+    let [first, _second, _third] = three_voters(&cluster, "").await;
+    let fourth = start(&cluster, 4, "");
+    wait_for_members(&cluster, 4, Voters(&[1, 2, 3]), Learners(&[4])).await;
+    first.signal(Signal::TERM).unwrap();
+    fourth.signal(Signal::TERM).unwrap();
+    for n in [1, 4] {
+        cluster.expect_log(2, &format!("connection to node {n} ended: it has stopped"));
+    }
+    drop((first, fourth));
+    for n in [4, 1] {
+        cluster.expect_change(&format!("member remove {n} --endpoint @2"), SUCCESS);
+    }
+    let wipe = |n: u64| std::fs::remove_dir_all(cluster.directory().join(format!("n{n}"))).unwrap();
+    wipe(1);
+    let _wiped = start(&cluster, 1, "");
+    cluster.expect_log(1, "instead of --bootstrap");
+    // The fourth node rejoins with its data, and then on a new disk.
+    for _ in 0..2 {
+        let fourth = start(&cluster, 4, "--preemptible");
+        cluster.expect_cli("get city --endpoint @4", "Basel");
+        drop(fourth);
+        wipe(4);
+    }
+}
+
+#[tokio::test]
+async fn younger_cluster_yields_and_allows_a_backup() {
+    let cluster = Cluster::reserve_addresses(2);
+    let grow = async |name: &str| {
+        let first = cluster.launch(1, &format!("node --data {name}1 --listen @1 --bootstrap"));
+        let second = cluster.launch(2, &format!("node --data {name}2 --listen @2 --join @1"));
+        cluster.expect_cli(&format!("put {name} kept --endpoint @2"), SUCCESS);
+        wait_for_members(&cluster, 2, Voters(&[1]), Learners(&[2])).await;
+        drop((first, second));
+    };
+    grow("old").await;
+    grow("new").await;
+    let older = cluster.launch(1, "node --data old1 --listen @1 --bootstrap");
+    let stray = cluster.launch(2, "node --data new2 --listen @2");
+    cluster.expect_log(2, "connection rejected: wrong cluster");
+    cluster.expect_cli("get old --endpoint @1", "kept");
+    drop((older, stray));
+
+    let _learner = cluster.launch(2, "node --data old2 --listen @2 --join @1");
+    for _ in 0..2 {
+        let _younger = cluster.launch(1, "node --data new1 --listen @1 --bootstrap");
+        cluster.expect_log(1, "instead of --bootstrap");
+        cluster.expect_curl("@1/v1/kv/new?read=stale", "HTTP/1.1 503");
+        cluster.expect_cli(
+            "backup last --force --read stale --uncommitted --endpoint @1",
+            "1 key",
+        );
+    }
+    std::fs::remove_file(cluster.directory().join("new1/forgot.json")).ok();
+    let _kept = cluster.launch(1, "node --data new1 --listen @1");
+    cluster.expect_cli("get new --endpoint @1", "kept");
+}
+
+#[test]
+fn join_that_names_another_cluster_is_reported() {
+    let cluster = Cluster::reserve_addresses(2);
+    let _first = start(&cluster, 1, "");
+    drop(node(&cluster, 2, "--listen @2 --bootstrap"));
+    let _second = start(&cluster, 2, "");
+    cluster.expect_log(2, "--join names another cluster");
+    cluster.expect_cli("status --endpoint @2", "--join names another cluster");
+}
+
+#[tokio::test]
+async fn members_exchange_addresses_but_a_copy_never_starts() {
+    let cluster = Cluster::reserve_addresses(4);
+    drop(three_voters(&cluster, "").await);
+    let mut nodes = vec![
+        node(&cluster, 1, "--listen @2 --bootstrap"),
+        node(&cluster, 2, "--listen @3 --join @1"),
+        node(&cluster, 3, "--listen @1 --join @1"),
+    ];
+    for n in 1..=3 {
+        cluster.expect_cli(&format!("get city --endpoint @{n}"), "Basel");
+    }
+    // This may fail for a temporary file, which the copy does not need.
+    cluster.command_line("cp", "-a n3 n4").output().unwrap();
+    for _ in 0..2 {
+        let _copy = cluster.spawn(4, "node --data n4 --listen @4");
+        cluster.expect_log(4, "this data directory was copied");
+        nodes.truncate(2);
+    }
+}

@@ -1,0 +1,111 @@
+//! How a node learns that its data directory is a copy of one that is in use.
+//!
+//! The driver then persists [`Locations::is_copy`] and exits. A copy that merely kept retrying would
+//! take the original's place at its next restart.
+
+use super::{Locations, Rejection};
+use raftwerk_core::{ClusterId, Span, Time};
+use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::NodeId;
+
+/// Why a copy does not run, and what to do.
+pub const COPIED: &str = "this data directory was copied, and the cluster uses the other copy as \
+    this node. Running both could split the cluster, so this one will not start again. To add this \
+    host to the cluster, move the directory aside and start a new node with --join. To use its data \
+    for a separate cluster, run `raftwerk recover` on it. To move a node, stop it before you copy \
+    its directory, and do not start the old one again";
+
+/// How long a peer must keep hearing from another process. Its last messages may arrive late.
+const DUPLICATE_PERIOD: Span = Span::millis(3_000);
+
+/// How long a moved node waits for its peers to drop their connections to its old address.
+const MOVE_TIMEOUT: Span = Span::millis(5_000);
+
+/// Looks for the original before a node starts at a new address. Otherwise the copies of several
+/// members would form a quorum of their own.
+#[derive(Clone, Debug)]
+pub struct MoveCheck {
+    id: NodeId,
+    cluster: String,
+    deadline: Time,
+    /// The addresses whose status to request in the next round.
+    pub addresses: Vec<String>,
+}
+
+/// The result of one round of a [`MoveCheck`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MoveVerdict {
+    /// Start the node.
+    Moved,
+    /// Run another round.
+    Wait,
+    /// The original is running.
+    Copy,
+}
+
+impl MoveCheck {
+    /// Returns `None` if the node can start at `url` at once. `peers` are its stored addresses.
+    #[must_use]
+    pub fn new(
+        now: Time,
+        (id, cluster): (NodeId, ClusterId),
+        url: &str,
+        locations: &Locations,
+        mut peers: Vec<String>,
+    ) -> Option<MoveCheck> {
+        // A node without peers cannot take another's place.
+        let previous = locations.moved_from(url).filter(|_| !peers.is_empty())?;
+        peers.push(previous.to_string());
+        Some(MoveCheck {
+            id,
+            cluster: cluster.to_string(),
+            deadline: now + MOVE_TIMEOUT,
+            addresses: peers,
+        })
+    }
+
+    /// Evaluates the responses of one round.
+    pub fn on_round(&mut self, now: Time, responses: &[Status]) -> MoveVerdict {
+        let mut verdict = MoveVerdict::Moved;
+        for status in responses
+            .iter()
+            .filter(|status| status.cluster == self.cluster)
+        {
+            if status.node == self.id {
+                // An excluded process may merely have been started with the wrong directory.
+                if status.exclusion.is_none() {
+                    return MoveVerdict::Copy;
+                }
+            } else if let Some(member) = status.members.iter().find(|member| member.id == self.id)
+                && member.connected
+                && now < self.deadline
+            {
+                // The original may have moved too, or the connection may be about to time out.
+                verdict = MoveVerdict::Wait;
+                if !self.addresses.contains(&member.url) {
+                    self.addresses.push(member.url.clone());
+                }
+            }
+        }
+        verdict
+    }
+}
+
+/// Tracks one peer's rejections. The driver resets it when that peer accepts a connection.
+#[derive(Clone, Debug, Default)]
+pub struct DuplicateCheck {
+    first_rejection: Option<Time>,
+}
+
+impl DuplicateCheck {
+    /// Returns whether the rejection proves that this node is a copy.
+    pub fn on_rejected(&mut self, now: Time, rejection: Rejection) -> bool {
+        match rejection {
+            Rejection::Superseded => true,
+            Rejection::Duplicate => {
+                now.since(*self.first_rejection.get_or_insert(now)) >= DUPLICATE_PERIOD
+            }
+            Rejection::DataLost | Rejection::Other => false,
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! What a process does at startup, given its flags and its data directory.
+//!
+//! A directory belongs to one cluster for life. After a removal it loses its node ID and its log,
+//! but it neither creates nor joins another cluster.
+
+use super::joining::JoinState;
+use raftwerk_core::ClusterId;
+use raftwerk_wire::ids::NodeId;
+
+/// The flag that tells a new node where its cluster comes from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StartMode {
+    /// None of them.
+    #[default]
+    Restart,
+    /// `--bootstrap`.
+    Bootstrap,
+    /// `--join`.
+    Join,
+    /// `--initial-cluster`.
+    InitialCluster,
+}
+
+/// The flags that determine a node's identity.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StartFlags {
+    /// Where a new node's cluster comes from.
+    pub mode: StartMode,
+    /// `--id`.
+    pub id: Option<NodeId>,
+    /// `--cluster`.
+    pub cluster: Option<ClusterId>,
+}
+
+/// How a process obtains its identity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StartPlan {
+    /// The flags or the directory supply it.
+    Run(NodeId, ClusterId),
+    /// Persist [`JoinState::first_node`], and start with its assignment.
+    Create,
+    /// Start with the stored assignment, or else run a [`Discovery`](super::joining::Discovery).
+    Discover,
+}
+
+/// Why a process must not start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StartError {
+    /// Neither the flags nor the directory identify a node.
+    NoIdentity,
+    /// The flags would use the directory for a second cluster.
+    OtherCluster,
+}
+
+impl StartFlags {
+    /// Whether the cluster assigns the node's ID, and a new one after a removal. The driver then
+    /// archives a removed node's data, and stores [`JoinState::after_removal`] before it plans.
+    #[must_use]
+    pub fn rejoins(&self) -> bool {
+        matches!(self.mode, StartMode::Bootstrap | StartMode::Join) && self.id.is_none()
+    }
+
+    /// Decides how to start, from the directory's identity and join state.
+    ///
+    /// # Errors
+    /// The flags do not fit the directory.
+    pub fn plan(
+        &self,
+        identity: Option<(NodeId, ClusterId)>,
+        state: &JoinState,
+    ) -> Result<StartPlan, StartError> {
+        if let Some((id, cluster)) = identity {
+            // Opening the directory fails if a flag differs from its identity.
+            let cluster = self.cluster.unwrap_or(cluster);
+            return Ok(StartPlan::Run(self.id.unwrap_or(id), cluster));
+        }
+        if let (Some(given), Some(own)) = (self.cluster, &state.cluster)
+            && given.to_string() != *own
+        {
+            return Err(StartError::OtherCluster);
+        }
+        let can_resume = !state.addresses().is_empty()
+            || (self.mode == StartMode::Bootstrap && state.assignment.is_some());
+        match (self.mode, self.id, self.cluster) {
+            (StartMode::Join, None, _) => Ok(StartPlan::Discover),
+            (StartMode::Bootstrap | StartMode::Restart, None, _) if can_resume => {
+                Ok(StartPlan::Discover)
+            }
+            (StartMode::Join, Some(id), Some(cluster)) => Ok(StartPlan::Run(id, cluster)),
+            _ if state.was_member => Err(StartError::OtherCluster),
+            (StartMode::Bootstrap, ..) if state.plan.is_some() => Err(StartError::OtherCluster),
+            (StartMode::Bootstrap, ..) => Ok(StartPlan::Create),
+            (StartMode::InitialCluster, Some(id), Some(cluster)) => Ok(StartPlan::Run(id, cluster)),
+            _ => Err(StartError::NoIdentity),
+        }
+    }
+}

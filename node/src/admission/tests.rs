@@ -1,0 +1,318 @@
+//! Operator mistakes that involve several of the rules.
+
+use super::joining::{Discovery, DiscoveryRound, JoinDecision, JoinState};
+use super::*;
+use crate::settings::Settings;
+use raftwerk_core::{ClusterId, Span, Time};
+use raftwerk_wire::client::{MemberStatus, Status};
+use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
+use raftwerk_wire::ids::NodeId;
+
+const OURS: ClusterId = ClusterId(1);
+const OTHER: ClusterId = ClusterId(2);
+
+fn url(port: u64) -> String {
+    format!("http://host:{port}")
+}
+
+fn after(seconds: u64) -> Time {
+    Time(0) + Span::millis(seconds * 1_000)
+}
+
+fn flags(mode: StartMode) -> StartFlags {
+    StartFlags {
+        mode,
+        ..StartFlags::default()
+    }
+}
+
+fn hello(node: u64, port: u64) -> PeerHello {
+    PeerHello {
+        cluster: OURS,
+        node: NodeId(node),
+        boot: 1,
+        disk: node,
+        to: NodeId(0),
+        initial_members_checksum: initial_members_checksum([NodeId(1)]),
+        url: url(port),
+    }
+}
+
+/// The status of a node in a cluster of three, which node 2 leads.
+fn status(cluster: ClusterId, node: u64) -> Status {
+    let member = |id| MemberStatus {
+        id: NodeId(id),
+        url: url(id),
+        connected: true,
+        ..MemberStatus::default()
+    };
+    Status {
+        cluster: cluster.to_string(),
+        node: NodeId(node),
+        leader: Some(NodeId(2)),
+        members: (1..=3).map(member).collect(),
+        ..Status::default()
+    }
+}
+
+fn round(members: Vec<Status>) -> DiscoveryRound {
+    DiscoveryRound {
+        members,
+        ..DiscoveryRound::default()
+    }
+}
+
+fn wait_reason(discovery: &mut Discovery, members: Vec<Status>) -> String {
+    match discovery.decide(&round(members), ClusterId(9)) {
+        JoinDecision::Wait(reason) => reason,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn removed_directory_keeps_its_cluster() {
+    let state = JoinState::first_node(OURS).after_removal(7, Some(OURS.to_string()), vec![url(2)]);
+    for mode in [StartMode::Restart, StartMode::Bootstrap, StartMode::Join] {
+        assert_eq!(flags(mode).plan(None, &state), Ok(StartPlan::Discover));
+    }
+    for (mode, cluster) in [(StartMode::Join, OTHER), (StartMode::InitialCluster, OURS)] {
+        let flags = StartFlags {
+            mode,
+            id: Some(NodeId(1)),
+            cluster: Some(cluster),
+        };
+        assert_eq!(flags.plan(None, &state), Err(StartError::OtherCluster));
+    }
+    let mut discovery = Discovery {
+        state,
+        join: vec![url(1)],
+        ..Discovery::default()
+    };
+    assert_eq!(discovery.addresses(), [url(1), url(2)]);
+    assert!(!wait_reason(&mut discovery, Vec::new()).contains("--bootstrap"));
+    assert!(wait_reason(&mut discovery, vec![status(OTHER, 1)]).contains("another cluster"));
+    let decision = discovery.decide(&round(vec![status(OTHER, 1), status(OURS, 2)]), OTHER);
+    assert!(matches!(decision, JoinDecision::RequestId(indexes) if indexes == [1]));
+}
+
+#[test]
+fn node_behind_a_balancer_asks_the_leader_directly() {
+    let mut discovery = Discovery::default();
+    assert!(wait_reason(&mut discovery, Vec::new()).contains("--bootstrap"));
+    let mut round = round(vec![status(OURS, 2)]);
+    assert_eq!(discovery.referrals(&round)[0].url, url(2));
+    round.members.push(status(OURS, 2));
+    let decision = discovery.decide(&round, OTHER);
+    assert!(matches!(decision, JoinDecision::RequestId(indexes) if indexes == [1, 0]));
+    assert!(!wait_reason(&mut discovery, Vec::new()).contains("--bootstrap"));
+}
+
+/// A claim by a follower of a cluster that has a member at port 1.
+fn claim(cluster: ClusterId) -> Introduction {
+    Introduction {
+        cluster: cluster.to_string(),
+        url: url(2),
+        peers: vec![url(1)],
+        knew_member: true,
+        is_bootstrapped: true,
+        ..Introduction::default()
+    }
+}
+
+#[test]
+fn wiped_node_follows_a_claim_only_in_place_of_its_join_address() {
+    for (join, responses, follows) in [
+        (1, vec![], true),
+        (8, vec![], false),
+        (1, vec![status(OTHER, 1)], false),
+    ] {
+        let mut discovery = Discovery {
+            join: vec![url(join)],
+            ..Discovery::default()
+        };
+        discovery.on_introduction(Introduction {
+            leads: true,
+            ..claim(OURS)
+        });
+        let referrals = discovery.referrals(&round(responses));
+        assert_eq!(
+            referrals
+                .iter()
+                .any(|referral| referral.cluster == OURS.to_string()),
+            follows
+        );
+    }
+}
+
+#[test]
+fn only_the_younger_cluster_yields() {
+    use StartMode::{Bootstrap, Join, Restart};
+    let older = dated_cluster_id(1_000, u64::MAX);
+    let younger = dated_cluster_id(2_000, 0);
+    for (mode, ours, theirs, leads, voters, yields) in [
+        (Bootstrap, younger, older, false, 1, true),
+        (Bootstrap, younger, OTHER, false, 1, true),
+        (Bootstrap, younger, older, false, 3, false),
+        (Bootstrap, younger, older, true, 3, true),
+        (Join, younger, older, true, 3, true),
+        (Restart, younger, older, true, 1, false),
+        (Bootstrap, older, younger, true, 1, false),
+        (Bootstrap, OURS, younger, true, 1, false),
+        (Bootstrap, OURS, OTHER, false, 1, false),
+        (Bootstrap, OURS, OTHER, true, 1, true),
+    ] {
+        let mut admission = Admission::default();
+        admission.origin = Origin {
+            flags: flags(mode),
+            cluster: ours.to_string(),
+            created_cluster: mode != Join,
+            join: Vec::from_iter((mode == Join).then(|| url(1))),
+        };
+        admission.on_claim(
+            Time(0),
+            &Introduction {
+                leads,
+                ..claim(theirs)
+            },
+            voters,
+        );
+        assert_eq!(
+            admission.has_yielded(),
+            yields,
+            "{mode:?} {ours} {theirs} {leads} {voters}"
+        );
+    }
+}
+
+#[test]
+fn former_members_are_passed_on_and_probed_within_bounds() {
+    let disks = (1..=20).map(|id| (NodeId(id), format!("{id:016x}")));
+    let admission = Admission::new(disks.collect(), Vec::new(), false);
+    let probes = |locations: &Locations, unix_seconds| {
+        let dialer = Dialer {
+            hello: &hello(30, 30),
+            admission: &admission,
+            locations,
+            settings: &Settings::default(),
+            peers: &[(NodeId(31), url(20))].into(),
+            leads: false,
+        };
+        dialer.probes(unix_seconds)
+    };
+    let mut witness = Locations::default();
+    for id in 1..=20 {
+        witness.on_peer_dropped(&admission, NodeId(id), url(id), id);
+    }
+    let mut later_member = Locations::default();
+    later_member.on_accepted(&probes(&witness, 20).1);
+    let (urls, probe) = probes(&later_member, 20);
+    assert_eq!(
+        urls,
+        Vec::from_iter((13..20).rev().map(url)),
+        "port 20 has a member again"
+    );
+    assert!(!probe.reports_data_loss(&hello(19, 19)));
+    assert!(probe.reports_data_loss(&PeerHello {
+        disk: 99,
+        ..hello(19, 19)
+    }));
+    assert!(probes(&later_member, 8 * 24 * 3_600).0.is_empty());
+}
+
+/// A copy of a node's directory, after a start at `port`.
+fn started(directory: &Locations, node: u64, port: u64) -> Locations {
+    let mut directory = directory.clone();
+    directory.on_start(&hello(node, port));
+    directory
+}
+
+/// Node 1 dials node 2, or the reverse.
+fn dial(node: u64, from: &Locations, to: &mut Locations) -> Result<(), Rejection> {
+    let introduction = Introduction {
+        node: NodeId(node),
+        location: from.own.clone(),
+        expected: from.peers.values().next().cloned(),
+        ..Introduction::default()
+    };
+    check_process(NodeId(node), Some(&introduction), to, None).map_err(|err| err.rejection())?;
+    to.on_accepted(&introduction);
+    Ok(())
+}
+
+#[test]
+fn only_one_copy_of_a_directory_continues() {
+    let stopped = started(&Locations::default(), 1, 1);
+    let original = started(&stopped, 1, 1);
+    let copy = started(&stopped, 1, 11);
+    for (first, second) in [(&original, &copy), (&copy, &original)] {
+        let mut peer = Locations::default();
+        assert_eq!(dial(1, &stopped, &mut peer), Ok(()));
+        assert_eq!(dial(1, first, &mut peer), Ok(()));
+        assert_eq!(dial(1, second, &mut peer), Err(Rejection::Superseded));
+        assert_eq!(dial(1, &started(first, 1, 21), &mut peer), Ok(()));
+    }
+}
+
+#[test]
+fn copied_cluster_neither_joins_nor_stops_the_original() {
+    let connect = |[mut one, mut two]: [Locations; 2]| {
+        dial(1, &one, &mut two).unwrap();
+        dial(2, &two, &mut one).unwrap();
+        [one, two]
+    };
+    let [one, mut two] = connect([1, 2].map(|id| started(&Locations::default(), id, id)));
+    let [copy_one, mut copy_two] = connect([started(&one, 1, 11), started(&two, 2, 12)]);
+    assert_eq!(dial(1, &copy_one, &mut two), Err(Rejection::Other));
+    assert_eq!(dial(1, &one, &mut copy_two), Err(Rejection::Other));
+}
+
+#[test]
+fn moved_node_starts_unless_its_original_responds() {
+    let directory = started(&Locations::default(), 1, 1);
+    let check_at = |port| {
+        MoveCheck::new(
+            Time(0),
+            (NodeId(1), OURS),
+            &url(port),
+            &directory,
+            vec![url(2)],
+        )
+    };
+    assert!(check_at(1).is_none());
+    for (seconds, response, verdict) in [
+        (0, status(OURS, 1), MoveVerdict::Copy),
+        (0, status(OTHER, 1), MoveVerdict::Moved),
+        (0, status(OURS, 2), MoveVerdict::Wait),
+        (5, status(OURS, 2), MoveVerdict::Moved),
+    ] {
+        assert_eq!(
+            check_at(11).unwrap().on_round(after(seconds), &[response]),
+            verdict
+        );
+    }
+}
+
+#[test]
+fn only_a_lasting_duplicate_is_a_copy() {
+    let mut check = DuplicateCheck::default();
+    assert!(!check.on_rejected(after(0), Rejection::Duplicate));
+    assert!(!check.on_rejected(after(3), Rejection::Other));
+    assert!(check.on_rejected(after(3), Rejection::Duplicate));
+}
+
+#[test]
+fn isolated_node_says_what_to_do_until_a_member_responds() {
+    let local = Status {
+        leader: None,
+        ..status(OURS, 1)
+    };
+    let mut monitor = Monitor::default();
+    monitor.addresses(after(0), &local, &[], Vec::new());
+    assert_eq!(monitor.problem(after(29), &local), None);
+    assert_eq!(
+        monitor.problem(after(30), &local).unwrap().kind,
+        CLUSTER_NOT_FOUND
+    );
+    monitor.on_round(&local, &[], &[status(OURS, 2)]);
+    assert_eq!(monitor.problem(after(31), &local), None);
+}
