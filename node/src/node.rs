@@ -215,11 +215,16 @@ impl<C: Caller> Node<C> {
         let Some(membership) = main.membership() else {
             return false;
         };
+        let peers = main.peers();
         let state = |member: ReplicaId| MemberState {
             id: NodeId::of_main_replica(member),
             voter: membership.members.voters.contains(&member),
             is_reachable: member == self.id.main_replica()
                 || env.is_reachable(NodeId::of_main_replica(member)),
+            lags_at: peers
+                .iter()
+                .find(|peer| peer.id == member && peer.matched < main.commit())
+                .map(|peer| peer.matched),
         };
         let members: Vec<MemberState> = membership.members.all().into_iter().map(state).collect();
         let leader = main.leader().map(|id| id.0);

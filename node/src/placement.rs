@@ -7,13 +7,15 @@
 //!
 //! `io` has the interface, and `view` the node's knowledge of the cluster. `replicas` creates and
 //! destroys local replicas, `jobs` changes the range map, and `migration` coordinates key
-//! migrations. `steering` reconfigures ranges, and `leaving` drains a stopping node.
+//! migrations. `steering` reconfigures ranges, and `leaving` drains a stopping node. `stalls` finds
+//! members that acknowledge nothing.
 
 mod io;
 mod jobs;
 mod leaving;
 mod migration;
 mod replicas;
+mod stalls;
 mod steering;
 #[cfg(test)]
 mod tests;
@@ -25,11 +27,12 @@ pub use replicas::ReplicaStep;
 
 use jobs::{Job, JobKind};
 use leaving::Leaving;
-use raftwerk_core::Time;
+use raftwerk_core::{Index, Time};
 use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::{HealthTracker, RangesView};
 use raftwerk_wire::record::Replica;
 use replicas::ReplicaSlot;
+use std::collections::BTreeMap;
 use view::ReportState;
 
 /// The placement state machine of one node, which runs this loop:
@@ -48,6 +51,10 @@ pub(crate) struct Placement {
     /// removed.
     members_are_current: bool,
     health: Vec<(NodeId, HealthTracker)>,
+    /// The `matchIndex` of each lagging member, and since when it has not changed.
+    stalls: BTreeMap<NodeId, (Index, Time)>,
+    /// A map has had `keeps_size`, which an older release may drop.
+    cluster_keeps_size: bool,
     is_disk_full: bool,
     /// The latest leader report of each range, group 1 first.
     last_reports: Vec<ReportState>,

@@ -32,6 +32,7 @@ const TIMING: Timing = Timing {
     report_lifetime: Span(PEER_TIMEOUT),
     stable_after: Span::millis(750),
     dead_after: Span::millis(2_000),
+    stalled_after: None,
     return_after: Span::millis(100),
     retry: Span::millis(2_000),
     // How long a leaving node waits for one of its replicas to move away. This exceeds the timeout

@@ -92,6 +92,10 @@ pub struct RangeMap {
     // Needs no feature level: if an older node drops it, the nodes that have seen it set it again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub self_healing: bool,
+    /// Whether a self-healing cluster keeps its unreachable members and its number of voters (`--keep-size`).
+    // Needs no feature level, for the same reason.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_size: bool,
 }
 
 /// A shard: a key interval with its own Raft group and store.

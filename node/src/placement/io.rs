@@ -1,6 +1,6 @@
 //! Placement's options, tasks and outputs.
 
-use raftwerk_core::Span;
+use raftwerk_core::{Index, Span};
 use raftwerk_kv::{ChunkCursor, Command, CommandResult, MigrationChunk};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
@@ -17,7 +17,8 @@ pub struct PlacementConfig {
     pub preemptible: bool,
     /// The minimum cluster size, if autoscaling is enabled.
     pub min_nodes: Option<usize>,
-    /// The current number of voters is a minimum cluster size too.
+    /// The current number of voters is a minimum cluster size too. Without `min_nodes`, a
+    /// `self_healing` cluster records this in the range map.
     pub keeps_size: bool,
     /// This node knows that its cluster was created with `--bootstrap`, and records that in the
     /// range map for all future leaders.
@@ -49,6 +50,9 @@ pub struct Timing {
     pub stable_after: Span,
     /// How long a node must be unreachable before it is replaced.
     pub dead_after: Span,
+    /// How long a lagging member may acknowledge nothing before its health suffers. `None` in the
+    /// playground, whose links rely on health being reachability.
+    pub stalled_after: Option<Span>,
     /// The delay before leadership returns to a range's preferred leader. That node may have given
     /// up leadership because it is about to stop.
     pub return_after: Span,
@@ -69,6 +73,8 @@ pub struct MemberState {
     pub voter: bool,
     /// It has responded recently.
     pub is_reachable: bool,
+    /// Its `matchIndex`, if this node leads and the member lacks committed entries.
+    pub lags_at: Option<Index>,
 }
 
 /// Identifies a job, which is a sequence of tasks.

@@ -33,7 +33,7 @@ pub(super) enum JobKind {
     Round,
     /// Emit these [`PlacementOutput::Reconfigure`]s, if this map generation is still current.
     Reconfigure(u64, Vec<PlacementOutput>),
-    /// Update this node's label: its entry in the range map, with its zone and flags.
+    /// Record this node's zone and flags in the range map.
     Label,
     /// Label this node as leaving.
     Leave,
@@ -212,7 +212,7 @@ impl Placement {
         self.reconfigure_ranges(now);
         self.request_leave(now);
         self.drive_migration(now);
-        if self.relabel().is_some() && !self.has_job(|kind| matches!(kind, JobKind::Label)) {
+        if self.record_options().is_some() && !self.has_job(|kind| matches!(kind, JobKind::Label)) {
             self.start_job(now, JobKind::Label, Task::ReadBarrier);
         }
         // Only the leader of `main` makes placement decisions, and only one at a time.
@@ -253,7 +253,7 @@ impl Placement {
                 }
                 return;
             }
-            JobKind::Label => Ok(self.relabel()),
+            JobKind::Label => Ok(self.record_options()),
             JobKind::Leave => Ok(self.view.leave(self.options.id, self.min_nodes())),
             JobKind::Migrate(_) => unreachable!("its tasks end in `after_task`"),
             // The migration has moved on to another phase, so this progress is obsolete.
@@ -364,6 +364,7 @@ impl Placement {
             options.min_nodes.is_some() || (view.map.self_healing && !options.has_autopilot);
         transfer
             .or_else(|| self.enable_self_healing())
+            .or_else(|| self.record_keep_size())
             .or_else(|| view.decide(autoscales.then(|| self.min_nodes())))
     }
 
@@ -372,6 +373,22 @@ impl Placement {
             action: Action::EnableSelfHealing,
             reason: reason!("placement.self_healing"),
         })
+    }
+
+    /// Makes `--keep-size` hold for all future leaders. With `--expect`, it remains a node's option.
+    fn record_keep_size(&self) -> Option<Decision> {
+        let map = &self.view.map;
+        let is_requested = self.options.keeps_size && self.options.min_nodes.is_none();
+        let is_wanted = is_requested || self.cluster_keeps_size;
+        (is_wanted && map.self_healing && !map.keeps_size).then(|| Decision {
+            action: Action::KeepSize,
+            reason: reason!("placement.keep_size"),
+        })
+    }
+
+    /// The next of this node's options that the range map lacks. A follower records them too.
+    fn record_options(&self) -> Option<Decision> {
+        self.relabel().or_else(|| self.record_keep_size())
     }
 
     /// The decision that updates this node's label, if it is out of date. A label is a node's entry

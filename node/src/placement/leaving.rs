@@ -34,7 +34,7 @@ impl Placement {
 
     pub(super) fn min_nodes(&self) -> usize {
         let configured = self.options.min_nodes.unwrap_or(REPLICAS);
-        if !self.options.keeps_size {
+        if !self.options.keeps_size && !self.cluster_keeps_size {
             return configured;
         }
         let voters = self.view.nodes.iter().filter(|node| node.voter);

@@ -2,6 +2,7 @@
 
 use super::*;
 use raftwerk_core::Span;
+use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{RangeChange, RangeMap};
 
@@ -15,6 +16,10 @@ struct Harness {
     /// The outcome of every proposal.
     proposal_outcome: TaskOutcome,
     unreachable: Option<NodeId>,
+    lagging: Option<(NodeId, Index)>,
+    /// Whether each member votes.
+    members: BTreeMap<NodeId, bool>,
+    leader: NodeId,
     /// All outputs except view refreshes, read barriers and proposals.
     outputs: Vec<PlacementOutput>,
 }
@@ -34,6 +39,7 @@ impl Harness {
             timing: Timing {
                 retry: Span::millis(100),
                 dead_after: Span::millis(10_000),
+                stalled_after: Some(Span::millis(1_000)),
                 ..Timing::default()
             },
             ..PlacementConfig::default()
@@ -44,6 +50,9 @@ impl Harness {
             map: RangeMap::default(),
             proposal_outcome: TaskOutcome::Done,
             unreachable: None,
+            lagging: None,
+            members: [1, 2, 3].map(|id| (NodeId(id), true)).into(),
+            leader: NodeId(1),
             outputs: Vec::new(),
         }
     }
@@ -70,16 +79,54 @@ impl Harness {
     }
 
     fn refresh_view(&mut self) {
-        let members = [1, 2, 3].map(|id| MemberState {
-            id: NodeId(id),
-            voter: true,
-            is_reachable: self.unreachable != Some(NodeId(id)),
-        });
+        let members = Vec::from_iter(self.members.iter().map(|(&id, &voter)| {
+            MemberState {
+                id,
+                voter,
+                is_reachable: self.unreachable != Some(id),
+                lags_at: self
+                    .lagging
+                    .and_then(|(node, index)| (node == id).then_some(index)),
+            }
+        }));
         self.placement.set_map(&self.map);
         let generation = self.map.generation;
-        let leader = Some(1);
         self.placement
-            .set_members(self.now, generation, leader.map(NodeId), &members);
+            .set_members(self.now, generation, Some(self.leader), &members);
+    }
+
+    /// A cluster that was created with `--bootstrap`, and has grown to this size.
+    fn self_healing(nodes: u64) -> Harness {
+        let mut harness = Harness::new(Vec::new());
+        harness.placement.options.self_healing = true;
+        harness
+            .members
+            .extend((4..=nodes).map(|id| (NodeId(id), false)));
+        harness.run_seconds(5);
+        harness
+    }
+
+    /// Runs a round per second, and applies the membership changes.
+    fn run_seconds(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.round();
+            self.now = self.now + Span::millis(1_000);
+            for output in self.outputs.drain(..) {
+                if let PlacementOutput::Task(_, Task::ChangeMembers(change)) = output {
+                    match change {
+                        MemberChange::Promote { id } => self.members.insert(id, true),
+                        MemberChange::Demote { id } => self.members.insert(id, false),
+                        MemberChange::Remove { id } => self.members.remove(&id),
+                        other => panic!("{other:?}"),
+                    };
+                }
+            }
+        }
+    }
+
+    fn voters(&self) -> Vec<u64> {
+        let voters = self.members.iter().filter(|(_, voter)| **voter);
+        voters.map(|(id, _)| id.0).collect()
     }
 }
 
@@ -204,5 +251,48 @@ fn keeps_size_lets_a_dead_voter_stay() {
         }
         let shrinks = |output| matches!(output, PlacementOutput::Task(_, Task::ChangeMembers(_)));
         assert_eq!(harness.outputs.into_iter().any(shrinks), !keeps_size);
+    }
+}
+
+#[test]
+fn shrinking_cluster_demotes_the_stalled_voter() {
+    let mut harness = Harness::self_healing(5);
+    harness.unreachable = Some(NodeId(5));
+    harness.run_seconds(7);
+    harness.lagging = Some((NodeId(2), Index(7)));
+    harness.run_seconds(7);
+    assert_eq!(harness.voters(), [1, 3, 4]);
+}
+
+#[test]
+fn spare_replaces_a_stalled_voter_but_not_a_slow_one() {
+    let mut harness = Harness::self_healing(4);
+    for index in 0..30 {
+        harness.lagging = Some((NodeId(2), Index(index)));
+        harness.run_seconds(1);
+    }
+    assert_eq!(harness.voters(), [1, 2, 3]);
+    harness.run_seconds(30);
+    assert_eq!(harness.voters(), [1, 3, 4]);
+    assert_eq!(harness.members.len(), 4);
+}
+
+#[test]
+fn keep_size_holds_under_a_leader_without_the_flag() {
+    for (nodes, voters) in [(4, vec![1, 2, 4]), (5, vec![1, 2, 3, 4, 5])] {
+        let mut follower = Harness::self_healing(nodes);
+        follower.leader = NodeId(2);
+        follower.placement.options.keeps_size = true;
+        follower.run_seconds(1);
+
+        let mut leader = Harness::self_healing(nodes);
+        leader.map = follower.map;
+        leader.unreachable = Some(NodeId(3));
+        leader.run_seconds(30);
+        // An older release drops the field.
+        leader.map.keeps_size = false;
+        leader.run_seconds(5);
+        assert_eq!(leader.voters(), voters);
+        assert_eq!(leader.members.len() as u64, nodes);
     }
 }

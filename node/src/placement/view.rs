@@ -31,7 +31,8 @@ impl Placement {
         // node notices the loss and restores its label.
         let is_unchanged = map.generation == current.generation
             && map.labels == current.labels
-            && map.self_healing == current.self_healing;
+            && map.self_healing == current.self_healing
+            && map.keeps_size == current.keeps_size;
         if map.generation < current.generation || is_unchanged {
             return;
         }
@@ -44,6 +45,7 @@ impl Placement {
             // The trackers were created with another `stable_after`.
             self.health.clear();
         }
+        self.cluster_keeps_size |= map.keeps_size;
         if map.migration.is_some() && map.migration != self.view.map.migration {
             // Requests may be waiting for the migration to advance, so run the next round
             // immediately.
@@ -76,15 +78,14 @@ impl Placement {
         let new_tracker = HealthTracker::new(stable_after, timing.dead_after);
         let before = std::mem::take(&mut self.health);
         self.view.nodes.clear();
-        for &MemberState {
-            id,
-            voter,
-            is_reachable,
-        } in members
-        {
+        self.track_stalls(now, members);
+        for member in members {
+            let MemberState { id, voter, .. } = *member;
             let known = before.iter().find(|(node, _)| *node == id);
             let mut tracker = known.map_or(new_tracker, |(_, tracker)| *tracker);
-            let mut health = tracker.observe(now, is_reachable);
+            let mut health = tracker
+                .observe(now, member.is_reachable)
+                .max(self.health_by_progress(now, member));
             // Only `Steady` nodes are given new replicas, so a node with a full disk counts as
             // `Alive` at best. `Health` is ordered from best to worst.
             if self.view.map.label(id).full {

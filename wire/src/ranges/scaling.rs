@@ -263,7 +263,10 @@ impl RangesView {
             // larger.
             let cause = if self.map.label(id).leaving {
                 reason!("placement.remove_leaving", node = id)
-            } else if node.health == Health::Dead && self.not_leaving().count() > min_nodes? {
+            } else if node.health == Health::Dead
+                && !self.map.keeps_size
+                && self.not_leaving().count() > min_nodes?
+            {
                 reason!("placement.remove_dead", node = id)
             } else {
                 return None;

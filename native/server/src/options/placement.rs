@@ -5,7 +5,7 @@ use crate::limits::{
     BOOTSTRAP_STABLE_AFTER, LEAVE_BLOCKED_TIMEOUT, LEAVE_MOVE_TIMEOUT, MAP_CONFIRMATION_ELECTIONS,
     MAP_CONFIRMATION_TTL, RANGE_REPORT_INTERVAL, TRANSFER_TIMEOUT,
 };
-use clap::Args;
+use clap::{ArgGroup, Args};
 use raftwerk_api::limits::{MIGRATION_CHUNK_BYTES, REQUEST_TIMEOUT};
 use raftwerk_core::Span;
 use raftwerk_node::admission::Admission;
@@ -14,8 +14,17 @@ use raftwerk_node::placement::{PlacementConfig, Timing};
 use raftwerk_wire::ranges::{InvalidName, REPLICAS, RangeChange, check_name};
 use std::time::Duration;
 
+/// The flags of which `--keep-size` needs one.
+#[must_use]
+pub fn scaling_group() -> ArgGroup {
+    ArgGroup::new("scaling")
+        .args(["bootstrap", "join", "expect"])
+        .multiple(true)
+}
+
 /// Scaling and replica placement flags.
 #[derive(Clone, Debug, Default, Args)]
+#[command(group(scaling_group()))]
 pub struct PlacementOptions {
     /// With --join, bootstrap a cluster once this many nodes have discovered each other, unless one
     /// already exists. Voters are then managed automatically, and dead nodes are removed, but the
@@ -24,8 +33,9 @@ pub struct PlacementOptions {
     pub expect: Option<u8>,
     /// Leave the size of an existing cluster as it is, even if it exceeds --expect. The cluster then
     /// does not shrink below its number of voters, and a new --preemptible node stands by instead of
-    /// joining.
-    #[arg(long, requires = "expect")]
+    /// joining. A cluster that was created with --bootstrap stores this setting permanently, and
+    /// removes no unreachable member.
+    #[arg(long, requires = "scaling")]
     pub keep_size: bool,
     /// On shutdown, drain this node and leave the cluster, provided that at least --expect nodes
     /// remain (3 without --expect).
@@ -97,6 +107,7 @@ impl NodeOptions {
                 report_lifetime: timing.election_min.max(span(4 * RANGE_REPORT_INTERVAL)),
                 stable_after: policy.stable_after,
                 dead_after: policy.dead_after,
+                stalled_after: Some(timing.election_min.max(span(4 * RANGE_REPORT_INTERVAL))),
                 // The delay before leadership returns to a range's preferred leader. That node may
                 // have given it up in order to stop.
                 return_after: span(TRANSFER_TIMEOUT),
