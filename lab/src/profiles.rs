@@ -227,6 +227,9 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
                 Box::new(bootstrap::operator::actions(streams))
             }),
             OUTAGES,
+            plugin("site", |streams| {
+                Box::new(bootstrap::site::SiteOperator::new(streams))
+            }),
         ],
     },
 ];

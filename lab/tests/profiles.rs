@@ -210,7 +210,9 @@ fn nodes_bootstrap_join_leave_and_lose_disks() {
     let names =
         "bootstrap.crashes_at_writes bootstrap.ids_reserved bootstrap.removals bootstrap.rejoins
         bootstrap.used_ids_rejected bootstrap.lost_disks_detected bootstrap.old_peers_rejected
-        bootstrap.old_peers_disconnected";
+        bootstrap.old_peers_disconnected site.rejoins site.moves site.copies_stopped
+        site.nodes_yielded site.first_disks_replaced site.trial_clusters site.advice_followed
+        site.writes";
     assert_counters_reach("joining", AtLeast(20), names);
 }
 

@@ -11,12 +11,14 @@
 //! | `handshake` | connections between running nodes                     |
 //! | `operator`  | upgrades, removals, lost disks and their replacement  |
 //! | `checker`   | the invariants of bootstrap and membership            |
+//! | `site`      | `--bootstrap`, addresses, copies and second clusters  |
 
 mod checker;
 mod discovery;
 mod handshake;
 mod host;
 pub mod operator;
+pub mod site;
 
 use crate::runner::{CheckError, Context, Counters, Plugin, Source, Streams};
 use checker::Checker;

@@ -47,6 +47,7 @@ pub enum Source {
     DiskFaults,
     Wal,
     Permissions,
+    Site,
 }
 
 /// Hands out the streams of one run.

@@ -1,0 +1,161 @@
+//! An operator's hosts, started as in the README, and addressed by URL.
+//!
+//! The world numbers its machines by node ID and holds one cluster, so it cannot run a copied
+//! directory or a second cluster. A site therefore drives its own nodes. It stands in for the
+//! server's sockets, files and timers, and takes its decisions from `raftwerk_node::admission`.
+//! Requests, handshakes and disk writes are instant, and logs are never compacted.
+//!
+//! | file         | content                                                   |
+//! |--------------|-----------------------------------------------------------|
+//! | `host`       | a command, a data directory, and the start of a process   |
+//! | `server`     | the event loop of a running node                          |
+//! | `links`      | connections and handshakes                                |
+//! | `polling`    | requests to join, and to find members or learn of removal |
+//! | `operations` | what the operator does                                    |
+//! | `properties` | one store, and no stranded node                           |
+
+mod host;
+mod links;
+mod operations;
+mod polling;
+mod properties;
+mod server;
+
+use crate::runner::{CheckError, Context, Counters, Plugin, Source, Streams};
+use host::Host;
+use raftwerk_core::{ClusterId, Span, Time};
+use raftwerk_sim::Stream;
+use server::Server;
+use std::collections::BTreeMap;
+
+/// Each process runs once per step, so this is also the longest message delay.
+const STEP: Span = Span::millis(50);
+
+/// The ports from here on are for copies and for hosts that move.
+const FIRST_SPARE_PORT: usize = 10;
+
+/// Runs one sequence of operations on a site. A failure lists the sequence.
+pub struct SiteOperator {
+    rng: Option<Stream>,
+}
+
+impl SiteOperator {
+    pub fn new(streams: &mut Streams) -> SiteOperator {
+        SiteOperator {
+            rng: Some(streams.claim(Source::Site)),
+        }
+    }
+}
+
+impl Plugin for SiteOperator {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
+        let Some(rng) = self.rng.take() else {
+            return Ok(());
+        };
+        let mut site = Site::new(rng);
+        let result = site.operate();
+        for (name, count) in site.counters.iter() {
+            cx.count(name, count);
+        }
+        result.map_err(|err| format!("{err}\n{}", site.report()).into())
+    }
+}
+
+struct Site {
+    now: Time,
+    /// The cluster's hosts, followed by those of copies and trial clusters.
+    hosts: Vec<Host>,
+    /// The number of the cluster's hosts.
+    size: usize,
+    /// Whether the nodes have `--keep-size`.
+    keeps_size: bool,
+    /// The first cluster that was created.
+    cluster: Option<ClusterId>,
+    /// When it last had no leader, or a node of another cluster was paused.
+    undetectable_at: Time,
+    /// The key of each acknowledged write, by revision.
+    writes: BTreeMap<u64, u64>,
+    next_port: usize,
+    /// All hosts have just moved to addresses that no node knows.
+    has_moved: bool,
+    history: Vec<String>,
+    counters: Counters,
+    rng: Stream,
+}
+
+fn unix_seconds(now: Time) -> u64 {
+    now.0 / 1_000_000
+}
+
+fn url(port: usize) -> String {
+    format!("http://127.0.0.1:{}", 7_000 + port)
+}
+
+impl Site {
+    fn new(mut rng: Stream) -> Site {
+        let size = [1, 3, 3, 4, 5, 5, 5, 5][rng.below(8) as usize];
+        Site {
+            now: Time(0),
+            hosts: (0..size).map(Host::as_in_readme).collect(),
+            size,
+            keeps_size: rng.below(8) == 0,
+            cluster: None,
+            undetectable_at: Time(0),
+            writes: BTreeMap::new(),
+            next_port: FIRST_SPARE_PORT,
+            has_moved: false,
+            history: Vec::new(),
+            counters: Counters::default(),
+            rng,
+        }
+    }
+
+    fn run_for(&mut self, span: Span) -> Result<(), CheckError> {
+        for _ in 0..span.0 / STEP.0 {
+            self.now = self.now + STEP;
+            let is_hidden = |host: &Host| host.paused_at.is_some() && host.cluster != self.cluster;
+            if self.leader().is_none() || self.hosts.iter().any(is_hidden) {
+                self.undetectable_at = self.now;
+            }
+            for index in 0..self.hosts.len() {
+                self.run_host(index)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The host that responds at `url`.
+    fn host_at(&self, url: &str) -> Option<usize> {
+        self.hosts
+            .iter()
+            .position(|host| host.is_responsive() && host.url == url)
+    }
+
+    /// The node on a host, unless it is paused.
+    fn server(&self, index: usize) -> Option<&Server> {
+        let host = &self.hosts[index];
+        host.server().filter(|_| host.is_responsive())
+    }
+
+    /// The newest leader of the first cluster. Copies may have their own, which does not count.
+    fn leader(&self) -> Option<&Server> {
+        let originals = (0..self.hosts.len()).filter(|index| !self.hosts[*index].is_copy);
+        originals
+            .filter_map(|index| self.server(index))
+            .filter(|server| Some(server.hello.cluster) == self.cluster && server.leads())
+            .max_by_key(|server| server.view().term())
+    }
+
+    fn log(&mut self, event: &str) {
+        self.history
+            .push(format!("{:>7} ms  {event}\n", self.now.0 / 1_000));
+    }
+
+    /// What has happened, and the state of each host.
+    fn report(&mut self) -> String {
+        for index in 0..self.hosts.len() {
+            self.log(&format!("host {index} ends {}", self.hosts[index]));
+        }
+        self.history.concat()
+    }
+}

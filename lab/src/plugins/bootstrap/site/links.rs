@@ -1,0 +1,306 @@
+//! Connections between nodes, in place of `raftwerk_peers`. Each carries messages one way.
+
+use super::host::Process;
+use super::server::{Caller, ProcessId, Server};
+use super::{Site, unix_seconds};
+use raftwerk_core::{Span, Time};
+use raftwerk_node::ReplicaInput;
+use raftwerk_node::admission::{
+    Dialer, DuplicateCheck, HandshakeError, Introduction, OtherProcess, PeerAddress, Rejection,
+    check_handshake, check_process,
+};
+use raftwerk_node::node::Input;
+use raftwerk_wire::frame::PeerHello;
+use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::PeerUrl;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The server's delays and timeouts.
+const BACKOFF: Span = Span::millis(100);
+const PONG_TIMEOUT: Span = Span::millis(500);
+const PING_LIFETIME: Span = Span::millis(1_000);
+const SILENCE_TIMEOUT: Span = Span::millis(2_000);
+
+struct Outgoing {
+    address: PeerAddress,
+    connection: Option<ProcessId>,
+    last_tried: Option<PeerUrl>,
+    next_attempt: Time,
+    duplicate_check: DuplicateCheck,
+}
+
+struct Incoming {
+    process: ProcessId,
+    disk: u64,
+    last_ping: Time,
+}
+
+#[derive(Default)]
+pub struct Links {
+    outgoing: BTreeMap<NodeId, Outgoing>,
+    incoming: BTreeMap<NodeId, Incoming>,
+    /// The last `Output::Peers`. Another node is known only while its connection is open.
+    pub kept: Option<BTreeSet<NodeId>>,
+}
+
+impl Links {
+    pub fn ids(&self) -> impl Iterator<Item = NodeId> {
+        self.outgoing.keys().copied()
+    }
+
+    pub fn connection(&self, peer: NodeId) -> Option<ProcessId> {
+        self.outgoing.get(&peer)?.connection
+    }
+
+    pub fn url(&self, peer: NodeId) -> Option<String> {
+        Some(self.outgoing.get(&peer)?.address.published().to_string())
+    }
+
+    fn keeps(&self, peer: NodeId) -> bool {
+        self.kept.as_ref().is_none_or(|kept| kept.contains(&peer))
+    }
+
+    fn link(&mut self, peer: NodeId) -> &mut Outgoing {
+        self.outgoing.get_mut(&peer).expect("the peer has a link")
+    }
+}
+
+impl Server {
+    /// Starts to dial a peer, unless it has a link already. Returns its addresses.
+    pub fn add_peer(&mut self, peer: NodeId, url: &str) -> Option<&mut PeerAddress> {
+        let parsed = PeerUrl::parse(url)
+            .ok()
+            .filter(|_| peer != self.hello.node)?;
+        if self.links.keeps(peer) {
+            self.dir.addresses.entry(peer).or_insert(url.to_string());
+        }
+        let link = self.links.outgoing.entry(peer).or_insert(Outgoing {
+            address: PeerAddress::new(parsed, None),
+            connection: None,
+            last_tried: None,
+            next_attempt: Time(0),
+            duplicate_check: DuplicateCheck::default(),
+        });
+        Some(&mut link.address)
+    }
+
+    /// Carries out `Output::Peers`.
+    pub fn serve_only(&mut self, site: &Site, peers: BTreeSet<NodeId>) {
+        let links = &mut self.links;
+        links.incoming.retain(|peer, _| peers.contains(peer));
+        for (peer, link) in links
+            .outgoing
+            .extract_if(.., |peer, _| !peers.contains(peer))
+        {
+            let url = link.address.published().to_string();
+            if peers.is_empty() {
+                self.polling.known.peers.push(url);
+            } else {
+                self.dir.locations.on_peer_dropped(
+                    self.node.admission(),
+                    peer,
+                    url,
+                    unix_seconds(site.now),
+                );
+            }
+        }
+        if !peers.is_empty() {
+            self.dir.addresses = links
+                .ids()
+                .filter_map(|peer| Some((peer, links.url(peer)?)))
+                .collect();
+        }
+        links.kept = Some(peers);
+    }
+
+    pub fn dialer(&self) -> Dialer<'_> {
+        Dialer {
+            hello: &self.hello,
+            admission: self.node.admission(),
+            locations: &self.dir.locations,
+            settings: self.settings(),
+            peers: &self.dir.addresses,
+            leads: self.leads(),
+        }
+    }
+
+    /// Closes dead connections, and dials the peers that have none.
+    pub fn maintain_links(&mut self, site: &mut Site) {
+        let now = site.now;
+        let closed = self.links.incoming.extract_if(.., |_, incoming| {
+            let dialer = site.process(incoming.process);
+            dialer.and_then(|dialer| dialer.links.connection(self.hello.node)) != Some(self.id)
+                || now.since(incoming.last_ping) >= SILENCE_TIMEOUT
+        });
+        for (peer, _) in Vec::from_iter(closed) {
+            if !self.links.keeps(peer) {
+                self.links.outgoing.remove(&peer);
+            }
+        }
+        for peer in Vec::from_iter(self.links.ids()) {
+            let before = self.links.connection(peer);
+            let after = match before {
+                Some(process) => self.ping(site, process),
+                None if now >= self.links.link(peer).next_attempt => self.dial(site, peer),
+                None => None,
+            };
+            if before != after {
+                self.links.link(peer).connection = after;
+                self.input(
+                    now,
+                    ReplicaInput::Link(peer.main_replica(), after.is_some()),
+                );
+            }
+        }
+    }
+
+    /// Returns `peer` if the connection to it stays open.
+    fn ping(&self, site: &mut Site, peer: ProcessId) -> Option<ProcessId> {
+        let now = site.now;
+        let silence = now.since(site.hosts[peer.host].paused_at.unwrap_or(now));
+        let incoming = site
+            .process(peer)?
+            .links
+            .incoming
+            .get_mut(&self.hello.node)?;
+        (incoming.process == self.id && silence < PONG_TIMEOUT).then(|| {
+            incoming.last_ping = now;
+            peer
+        })
+    }
+
+    fn dial(&mut self, site: &mut Site, peer: NodeId) -> Option<ProcessId> {
+        let now = site.now;
+        let link = self.links.link(peer);
+        let url = match &link.last_tried {
+            Some(tried) => link.address.next_to_try_after(tried),
+            None => link.address.known.clone(),
+        };
+        link.last_tried = Some(url.clone());
+        link.next_attempt = now + BACKOFF;
+        let text = url.to_string();
+        let host = site.host_at(&text)?;
+        let introduction = self.dialer().introduce(peer, &text);
+        let acceptor = site.introduce(host, &introduction)?;
+        let result = self.handshake(now, peer, acceptor, &introduction);
+        let link = self.links.link(peer);
+        if let Err(err) = result {
+            if url == link.address.known {
+                link.next_attempt = now + err.rejection().retry_delay();
+            }
+            return None;
+        }
+        link.duplicate_check = DuplicateCheck::default();
+        if link.address.mark_reached(&url) && self.links.keeps(peer) {
+            self.dir.addresses.insert(peer, text);
+        }
+        self.node.handle(now, Input::HandshakeAccepted(peer));
+        Some(acceptor.id)
+    }
+
+    fn handshake(
+        &mut self,
+        now: Time,
+        peer: NodeId,
+        acceptor: &mut Server,
+        introduction: &Introduction,
+    ) -> Result<(), HandshakeError> {
+        let id = self.hello.node;
+        acceptor
+            .validate(now, &self.hello_to(peer), Some(introduction))
+            .inspect_err(|err| {
+                if err.rejection() == Rejection::DataLost {
+                    self.node.handle(now, Input::DataLossReported(peer, false));
+                }
+                if self
+                    .links
+                    .link(peer)
+                    .duplicate_check
+                    .on_rejected(now, err.rejection())
+                {
+                    self.dir.locations.is_copy = true;
+                    self.must_restart = true;
+                }
+            })?;
+        acceptor
+            .dir
+            .locations
+            .on_accepted(introduction, unix_seconds(now));
+        let incoming = Incoming {
+            process: self.id,
+            disk: self.hello.disk,
+            last_ping: now,
+        };
+        acceptor.links.incoming.insert(id, incoming);
+        self.validate(now, &acceptor.hello_to(id), None)
+            .inspect_err(|err| {
+                if err.rejection() == Rejection::DataLost {
+                    acceptor
+                        .node
+                        .handle(now, Input::DataLossReported(id, introduction.leads));
+                }
+            })
+    }
+
+    fn hello_to(&self, to: NodeId) -> PeerHello {
+        PeerHello {
+            to,
+            ..self.hello.clone()
+        }
+    }
+
+    fn validate(
+        &mut self,
+        now: Time,
+        theirs: &PeerHello,
+        introduction: Option<&Introduction>,
+    ) -> Result<(), HandshakeError> {
+        let url = check_handshake(&self.hello, theirs)?;
+        let connected = self.links.incoming.get(&theirs.node);
+        let other = connected
+            .filter(|other| other.process.boot != theirs.boot)
+            .map(|other| {
+                match other.disk == theirs.disk && now.since(other.last_ping) < PING_LIFETIME {
+                    true => OtherProcess::RunningCopy,
+                    false => OtherProcess::Unconfirmed,
+                }
+            });
+        check_process(theirs.node, introduction, &self.dir.locations, other)?;
+        let is_needed = |peer| self.links.keeps(peer);
+        if let Some(disks) = self
+            .node
+            .admission()
+            .check_peer(&self.hello, theirs, is_needed)?
+        {
+            self.dir.peer_disks.clone_from(&disks);
+            self.node
+                .handle(now, Input::PeerDisksPersisted(disks, Caller::Nobody));
+        }
+        if let Some(address) = self.add_peer(theirs.node, &theirs.url) {
+            address.set_advertised(&url);
+        }
+        Ok(())
+    }
+}
+
+impl Site {
+    /// Delivers a dialer's introduction. Returns the node that would read its hello next.
+    pub(super) fn introduce(&mut self, host: usize, theirs: &Introduction) -> Option<&mut Server> {
+        if let Process::Discovering(search) = &mut self.hosts[host].process {
+            search.discovery.on_introduction(theirs.clone());
+        }
+        let server = self.hosts[host].server_mut()?;
+        if theirs.cluster != server.node.admission().origin.cluster {
+            server
+                .node
+                .handle(self.now, Input::Claim(Box::new(theirs.clone())));
+        } else if theirs.reports_data_loss(&server.hello) {
+            server
+                .node
+                .handle(self.now, Input::DataLossReported(theirs.node, theirs.leads));
+        } else if theirs.is_probe {
+            server.polling.known.prober = Some(theirs.url.clone());
+        }
+        Some(server)
+    }
+}

@@ -1,0 +1,350 @@
+//! What the operator does. It may stop a quorum, but it destroys only disks that the cluster can spare.
+
+use super::host::{Command, Host, Process};
+use super::{FIRST_SPARE_PORT, Site, url};
+use crate::runner::CheckError;
+use raftwerk_core::Span;
+use raftwerk_core::quorum::reached;
+use raftwerk_node::admission::joining::has_removed;
+
+const OPERATIONS: usize = 12;
+
+/// The longest waits after an operation, in milliseconds. Only the last lets a removal finish.
+const WAITS: [u64; 4] = [300, 1_500, 4_000, 8_000];
+
+/// The numbers are indexes of hosts.
+#[derive(Clone, Copy, Debug)]
+enum Operation {
+    Stop(usize),
+    Pause(usize),
+    /// Resumes a host, or restarts it with its usual command.
+    Start(usize),
+    ReplaceDisk(usize),
+    /// Starts a host on a new disk with `--bootstrap`, whatever its usual command is.
+    BootstrapByMistake(usize),
+    ExchangeAddresses(usize, usize),
+    /// Restarts each host at the next one's address.
+    RotateAddresses,
+    /// Waits until the node is back in, because nobody guards an address that it has never seen.
+    MoveToNewAddress(usize),
+    MoveAllHosts,
+    /// Copies the members' directories to new hosts.
+    CopyDirectories,
+    StartCopies,
+    /// Runs a copy of the stopped cluster, restarts the original beside it, and deletes the copy.
+    CopyStoppedCluster,
+    /// Stops the cluster, and runs another on the README's ports. Then restarts the cluster, except
+    /// that the trial's node on this port keeps running.
+    TrialCluster {
+        stray_port: usize,
+    },
+    FollowAdvice(usize),
+    /// Requires the running hosts to get back in while the others stay down.
+    Settle,
+}
+
+impl Site {
+    /// Creates the cluster, performs random operations, and starts all hosts again.
+    pub(super) fn operate(&mut self) -> Result<(), CheckError> {
+        self.start_all();
+        self.settle()?;
+        self.run_for(Span::millis(2_000))?;
+        // Each seed omits some kinds of operations, and so explores the others more deeply.
+        let omitted = self.rng.bits();
+        for _ in 0..OPERATIONS {
+            let operation = self.choose(omitted);
+            self.log(&format!("{operation:?}"));
+            self.perform(operation)?;
+            let longest = WAITS[self.rng.below(WAITS.len() as u64) as usize];
+            let wait = self.rng.between(50, longest);
+            self.run_for(Span::millis(wait))?;
+        }
+        if self.is_possible(Operation::Settle) {
+            self.settle()?;
+        }
+        self.log("all hosts start");
+        self.start_all();
+        self.settle()
+    }
+
+    /// `omitted` has a bit for each optional kind of operation.
+    fn choose(&mut self, omitted: u64) -> Operation {
+        loop {
+            // The first host is picked twice as often as the others.
+            let host = self.rng.below(self.size as u64 + 1) as usize % self.size;
+            let other = self.rng.below(self.size as u64) as usize;
+            let stray_port = self.rng.between(1, 2) as usize;
+            let is_up = self.hosts[host].is_responsive();
+            let stop_weight = if self.can_spare(host) { 6 } else { 1 };
+            let optional = |bit: u32, weight| weight * u32::from(omitted >> bit & 1 == 0);
+            let choices = [
+                (stop_weight, Operation::Stop(host)),
+                (if is_up { 1 } else { 20 }, Operation::Start(host)),
+                (4, Operation::FollowAdvice(host)),
+                (1, Operation::Settle),
+                (4, Operation::StartCopies),
+                (optional(0, stop_weight), Operation::Pause(host)),
+                (optional(1, 10), Operation::ReplaceDisk(host)),
+                (optional(2, 2), Operation::BootstrapByMistake(host)),
+                (optional(3, 2), Operation::ExchangeAddresses(host, other)),
+                (optional(3, 1), Operation::RotateAddresses),
+                (optional(4, 1), Operation::MoveToNewAddress(host)),
+                (optional(4, 1) * optional(7, 1), Operation::MoveAllHosts),
+                (optional(5, 3), Operation::CopyDirectories),
+                (optional(5, 1), Operation::CopyStoppedCluster),
+                (optional(6, 1), Operation::TrialCluster { stray_port }),
+            ];
+            let index = self.rng.weighted(&choices.map(|(weight, _)| weight));
+            let (_, operation) = choices[index.expect("some weights are positive")];
+            if self.is_possible(operation) {
+                return operation;
+            }
+        }
+    }
+
+    fn is_possible(&self, operation: Operation) -> bool {
+        match operation {
+            Operation::Stop(host) | Operation::Pause(host) => self.hosts[host].is_responsive(),
+            Operation::ReplaceDisk(host) | Operation::BootstrapByMistake(host) => {
+                self.can_spare(host)
+            }
+            Operation::ExchangeAddresses(first, second) => first != second,
+            Operation::MoveToNewAddress(host) => {
+                self.hosts[host].cluster == self.cluster && self.has_quorum(|_| true)
+            }
+            Operation::MoveAllHosts => {
+                self.next_port == FIRST_SPARE_PORT
+                    && (0..self.size).all(|host| self.is_member(host))
+            }
+            Operation::CopyDirectories => self.size > 1 && self.hosts.len() == self.size,
+            Operation::StartCopies => {
+                self.has_quorum(|_| true) && !self.detectable_copies().is_empty()
+            }
+            Operation::CopyStoppedCluster => {
+                self.is_possible(Operation::CopyDirectories)
+                    && (0..self.size).all(|host| self.is_member(host))
+            }
+            Operation::FollowAdvice(host) => self.hosts[host].advice().is_some(),
+            Operation::Settle => self.has_quorum(|_| true),
+            Operation::Start(_) | Operation::RotateAddresses | Operation::TrialCluster { .. } => {
+                true
+            }
+        }
+    }
+
+    fn perform(&mut self, operation: Operation) -> Result<(), CheckError> {
+        match operation {
+            Operation::Stop(host) => self.hosts[host].stop(),
+            Operation::Pause(host) => self.hosts[host].paused_at = Some(self.now),
+            Operation::Start(host) => self.start(host),
+            Operation::ReplaceDisk(host) => {
+                self.counters
+                    .add("site.first_disks_replaced", (host == 0).into());
+                self.hosts[host].replace_disk();
+                if self.rng.below(2) == 0 {
+                    self.start(host);
+                }
+            }
+            Operation::BootstrapByMistake(host) => {
+                self.hosts[host].replace_disk();
+                self.start_with(host, Command::Bootstrap);
+            }
+            Operation::ExchangeAddresses(first, second) => self.rotate(&[first, second]),
+            Operation::RotateAddresses => self.rotate(&Vec::from_iter(0..self.size)),
+            Operation::MoveToNewAddress(host) => {
+                self.move_host(host);
+                self.settle()?;
+            }
+            Operation::MoveAllHosts => {
+                (0..self.size).for_each(|host| self.move_host(host));
+                self.has_moved = true;
+                self.settle()?;
+                self.has_moved = false;
+            }
+            Operation::CopyDirectories => self.copy_directories(),
+            Operation::StartCopies => self.start_copies()?,
+            Operation::CopyStoppedCluster => self.copy_stopped_cluster()?,
+            Operation::TrialCluster { stray_port } => self.run_trial(stray_port)?,
+            Operation::FollowAdvice(host) => _ = self.follow_advice(host),
+            Operation::Settle => self.settle()?,
+        }
+        Ok(())
+    }
+
+    /// Whether the members on the selected hosts are a quorum, and no change of voters is under way.
+    fn has_quorum(&self, is_selected: impl Fn(usize) -> bool) -> bool {
+        let Some(view) = self.leader().map(|leader| leader.view()) else {
+            return false;
+        };
+        let hosts =
+            (0..self.hosts.len()).filter(|host| is_selected(*host) && self.is_member(*host));
+        let ids = Vec::from_iter(hosts.filter_map(|host| Some(self.server(host)?.view().id())));
+        view.change().is_none()
+            && view.membership().is_some_and(|membership| {
+                membership.index() <= view.commit()
+                    && reached(&membership.members, |id| ids.contains(&id))
+            })
+    }
+
+    fn can_spare(&self, host: usize) -> bool {
+        // A promotion that the leader is still checking could make this host necessary.
+        self.leader().is_some_and(|leader| leader.node.is_idle())
+            && self.has_quorum(|other| other != host)
+    }
+
+    fn start(&mut self, host: usize) {
+        if self.hosts[host].paused_at.take().is_none() {
+            self.start_with(host, self.hosts[host].usual_command.clone());
+        }
+    }
+
+    /// Stops whatever has the host's port, and runs a command.
+    fn start_with(&mut self, host: usize, command: Command) {
+        let url = self.hosts[host].url.clone();
+        self.hosts
+            .iter_mut()
+            .filter(|other| other.url == url)
+            .for_each(Host::stop);
+        self.hosts[host].command = command;
+        self.hosts[host].process = Process::Starting;
+    }
+
+    fn start_all(&mut self) {
+        for host in 0..self.size {
+            if !self.hosts[host].is_responsive() {
+                self.start(host);
+            }
+        }
+    }
+
+    fn new_url(&mut self) -> String {
+        self.next_port += 1;
+        url(self.next_port - 1)
+    }
+
+    fn move_host(&mut self, host: usize) {
+        self.hosts[host].stop();
+        self.hosts[host].url = self.new_url();
+        self.start(host);
+    }
+
+    fn rotate(&mut self, hosts: &[usize]) {
+        let mut urls = Vec::from_iter(hosts.iter().map(|host| self.hosts[*host].url.clone()));
+        urls.rotate_left(1);
+        for (host, url) in hosts.iter().zip(urls) {
+            self.hosts[*host].stop();
+            self.hosts[*host].url = url;
+        }
+        hosts.iter().for_each(|host| self.start(*host));
+    }
+
+    fn copy_directories(&mut self) {
+        let first_copy = url(self.next_port);
+        for host in 0..self.size {
+            if self.is_member(host) {
+                let copy = Host {
+                    url: self.new_url(),
+                    usual_command: Command::Join(first_copy.clone()),
+                    stored: self.hosts[host].directory().clone(),
+                    is_copy: true,
+                    ..Host::default()
+                };
+                self.hosts.push(copy);
+            }
+        }
+    }
+
+    /// The stopped copies that are marked as such, or whose original runs or was removed while a member
+    /// is at an address that they know. Nobody can tell another copy from a node that has moved.
+    fn detectable_copies(&self) -> Vec<usize> {
+        let members = || {
+            (0..self.size)
+                .filter(|host| self.is_member(*host))
+                .map(|host| &self.hosts[host])
+        };
+        let is_detectable = |copy: &Host| {
+            let dir = &copy.stored;
+            let has_original = members().any(|host| host.directory().identity == dir.identity);
+            let is_removed = dir
+                .identity
+                .zip(self.leader())
+                .is_some_and(|((id, _), leader)| has_removed(&leader.status(), id));
+            let knows_member =
+                members().any(|host| dir.addresses.values().any(|url| *url == host.url));
+            dir.locations.is_copy || ((has_original || is_removed) && knows_member)
+        };
+        let copies = self
+            .hosts
+            .iter()
+            .enumerate()
+            .filter(|(_, host)| host.is_copy && !host.is_responsive() && is_detectable(host));
+        copies.map(|(index, _)| index).collect()
+    }
+
+    fn start_copies(&mut self) -> Result<(), CheckError> {
+        let copies = self.detectable_copies();
+        copies.iter().for_each(|host| self.start(*host));
+        self.run_for(Span::millis(2_000))?;
+        self.check_copies(&copies)
+    }
+
+    fn copy_stopped_cluster(&mut self) -> Result<(), CheckError> {
+        self.copy_directories();
+        self.hosts.iter_mut().for_each(Host::stop);
+        (self.size..self.hosts.len()).for_each(|host| self.start(host));
+        self.run_for(Span::millis(6_000))?;
+        self.start_all();
+        self.run_for(Span::millis(3_000))?;
+        self.settle()?;
+        self.hosts[self.size..].fill_with(Host::default);
+        Ok(())
+    }
+
+    fn run_trial(&mut self, stray_port: usize) -> Result<(), CheckError> {
+        self.counters.add("site.trial_clusters", 1);
+        self.hosts[..self.size].iter_mut().for_each(Host::stop);
+        let first = self.hosts.len();
+        for port in 0..3 {
+            self.hosts.push(Host::as_in_readme(port));
+            self.start(first + port);
+        }
+        self.run_for(Span::millis(5_000))?;
+        let stray = url(stray_port);
+        self.hosts[first..]
+            .iter_mut()
+            .filter(|host| host.url != stray)
+            .for_each(Host::stop);
+        for host in 0..self.size {
+            if self.hosts[host].url != stray {
+                self.start(host);
+            }
+        }
+        Ok(())
+    }
+
+    /// Does what a host's message says, if it is an instruction and a member is running.
+    pub(super) fn follow_advice(&mut self, host: usize) -> Option<()> {
+        let advice = self.hosts[host].advice()?;
+        let others = (0..self.size)
+            .filter(|other| *other != host)
+            .filter_map(|other| self.server(other));
+        let mut members = self.leader().into_iter().chain(others);
+        let member = members
+            .find(|server| Some(server.hello.cluster) == self.cluster)?
+            .hello
+            .url
+            .clone();
+        // Some messages offer a choice between two clusters, and the operator wants the first.
+        if self.hosts[host].cluster != self.cluster && advice.contains("directory aside") {
+            self.hosts[host].replace_disk();
+        } else if !advice.contains("--join") {
+            return None;
+        }
+        self.log(&format!(
+            "  host {host} gets --join {member}, after: {advice:.60}"
+        ));
+        self.counters.add("site.advice_followed", 1);
+        self.start_with(host, Command::Join(member));
+        Some(())
+    }
+}
