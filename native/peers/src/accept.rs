@@ -143,7 +143,9 @@ async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket)
         .contacts
         .mark_alive(&peer_hello, registration.connection_number);
     if let Some(theirs) = &theirs {
-        peers.update_locations(|locations| locations.on_accepted(theirs));
+        peers.update_locations(|locations| {
+            locations.on_accepted(theirs, introduction::unix_seconds())
+        });
     }
     if let Some(link) = peers.links.find(node) {
         link.set_flag_mismatch(peers.flags.difference(headers));

@@ -81,9 +81,9 @@ impl Backoff {
     /// known address, which is tried next.
     fn delay_after(&mut self, disconnect: &Disconnect, is_known_address: bool) -> Duration {
         match disconnect {
-            Disconnect::RejectedByPeer(..) | Disconnect::Incompatible(_) if is_known_address => {
-                PEER_REJECTED_BACKOFF
-            }
+            Disconnect::RejectedByPeer(code, _) if is_known_address => rejection_of(*code)
+                .map_or(PEER_REJECTED_BACKOFF, |kind| duration(kind.retry_delay())),
+            Disconnect::Incompatible(_) if is_known_address => PEER_REJECTED_BACKOFF,
             Disconnect::RejectedByThisNode(_) if is_known_address => {
                 let pause = self.next_after_rejecting;
                 self.next_after_rejecting = (pause * 2).min(MAX_REJECTED_BACKOFF);

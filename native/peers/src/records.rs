@@ -140,7 +140,9 @@ impl PeerRecords {
     /// # Errors
     /// The file cannot be written. The node may run anyway, for example with a full disk.
     pub fn record_start(&self, hello: &PeerHello) -> Result<(), DataError> {
-        self.update_locations(|locations| locations.on_start(hello));
+        self.update_locations(|locations| {
+            locations.on_start(hello, crate::introduction::unix_seconds())
+        });
         let saved = self.save_locations();
         lock(&self.locations).is_unsaved = saved.is_err();
         saved

@@ -3,8 +3,8 @@
 //! Both sides send a hello, and each checks the other's with [`check_handshake`], [`check_process`],
 //! [`Admission::check_peer`](super::Admission::check_peer) and [`Levels::record_peer`](super::Levels::record_peer).
 
-use super::{Introduction, Locations, MIN_PEER_LEVEL};
-use raftwerk_core::ClusterId;
+use super::{Introduction, Locations, MIN_PEER_LEVEL, PROBE_INTERVAL};
+use raftwerk_core::{ClusterId, Span};
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -79,6 +79,18 @@ pub enum Rejection {
     Superseded,
     /// Nothing.
     Other,
+}
+
+impl Rejection {
+    /// How long the rejected node waits before it dials a peer's known address again.
+    #[must_use]
+    pub fn retry_delay(self) -> Span {
+        match self {
+            // Another process may have the address, and each attempt claims it, as a probe does.
+            Rejection::Other => PROBE_INTERVAL,
+            _ => Span::millis(1_000),
+        }
+    }
 }
 
 impl HandshakeError {

@@ -5,6 +5,7 @@
 //! published, so the node may crash at any time.
 
 use super::bootstrap::{self, BootstrapStep};
+use super::seniority::creation_time;
 use super::{BootstrapPlan, Introduction, UnassignedNode, UsedIds, is_same_address};
 use raftwerk_core::ClusterId;
 use raftwerk_wire::client::{MemberStatus, Status};
@@ -241,6 +242,23 @@ impl Discovery {
             .iter()
             .filter(|status| self.may_join(&status.cluster));
         let mut found = referrals(eligible.clone());
+        // Only the voters together know whether a member with this URL has ever run.
+        let lists_own_url = |status: &&Status| {
+            status
+                .members
+                .iter()
+                .any(|member| self.seems_registered(member))
+        };
+        if let Some(status) = eligible.clone().find(lists_own_url) {
+            let voters = status
+                .members
+                .iter()
+                .filter(|member| member.kind == "voter");
+            found.extend(voters.map(|voter| Referral {
+                url: voter.url.clone(),
+                cluster: status.cluster.clone(),
+            }));
+        }
         // A wiped node knows only `--join`, which may be down. It follows a leader that has had
         // members both there and here.
         if let Some(claim) = &self.claim
@@ -398,6 +416,12 @@ impl Discovery {
             .unwrap_or(JoinDecision::RequestId(candidates))
     }
 
+    fn seems_registered(&self, member: &MemberStatus) -> bool {
+        member.kind == "learner"
+            && member.level == 0
+            && member.url == self.url.trim_end_matches('/')
+    }
+
     /// Handles a member that has this node's URL: takes its ID if `member add` has registered it
     /// for this node, and refuses to join if it has run before.
     fn check_registration(&self, statuses: &[&Status]) -> Option<JoinDecision> {
@@ -416,19 +440,28 @@ impl Discovery {
             let mut members = statuses.iter().flat_map(|status| &status.members);
             members.any(|member| member.id == id && member.level != 0)
         };
+        // A leader that has just restarted may not have applied the setting yet.
+        let is_self_healing = newest.self_healing || creation_time(&newest.cluster).is_some();
+        // There, a dead member may have this URL, and members that came later have never seen it.
+        let has_responded = |id| statuses.iter().any(|status| status.node == id);
+        let would_be_known = |id| {
+            let mut voters = newest
+                .members
+                .iter()
+                .filter(|member| member.kind == "voter");
+            voters.all(|voter| voter.id < id && has_responded(voter.id))
+        };
         let registered = newest.members.iter().find(|member| {
-            member.kind == "learner"
-                && member.url == self.url.trim_end_matches('/')
+            self.seems_registered(member)
                 && !has_run(member.id)
+                && (!is_self_healing || would_be_known(member.id))
         });
         if let Some(member) = registered {
             return Some(JoinDecision::Start(Assignment::new(member.id, newest)));
         }
         // A self-healing cluster replaces that member by itself.
         let taken = check_url(None, &self.url, &newest.members).err();
-        taken
-            .filter(|_| !newest.self_healing)
-            .map(JoinDecision::Refuse)
+        taken.filter(|_| !is_self_healing).map(JoinDecision::Refuse)
     }
 }
 

@@ -31,7 +31,7 @@ pub const PROBE_INTERVAL: Span = Span::millis(250);
 const FORMER_MEMBER_SECONDS: u64 = 7 * 24 * 3_600;
 
 /// The limit on former members. The earliest removal is forgotten first.
-const MAX_FORMER_MEMBERS: usize = 8;
+const MAX_FORMER_MEMBERS: usize = 16;
 
 /// The limit on peers' locations. The lowest ID is forgotten first.
 const MAX_LOCATIONS: usize = 64;
@@ -54,7 +54,7 @@ impl Location {
     }
 }
 
-/// A removed member, whose host may return with a new disk.
+/// A member that was removed or has moved away. Its address may return with a new disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerMember {
     pub(super) node: NodeId,
@@ -87,8 +87,9 @@ impl Locations {
     }
 
     /// Counts a start. Persist the result before dialing.
-    pub fn on_start(&mut self, ours: &PeerHello) {
+    pub fn on_start(&mut self, ours: &PeerHello, unix_seconds: u64) {
         let previous = self.own.take();
+        self.remember_move(ours.node, previous.clone(), &ours.url, unix_seconds);
         let start = previous
             .as_ref()
             .map_or(1, |own| own.start.saturating_add(1));
@@ -122,11 +123,12 @@ impl Locations {
     }
 
     /// Records the introduction of a peer whose connection was accepted.
-    pub fn on_accepted(&mut self, theirs: &Introduction) {
+    pub fn on_accepted(&mut self, theirs: &Introduction, unix_seconds: u64) {
         if let Some(location) = &theirs.location
             && PeerUrl::parse(&location.url).is_ok()
         {
-            self.peers.insert(theirs.node, location.clone());
+            let previous = self.peers.insert(theirs.node, location.clone());
+            self.remember_move(theirs.node, previous, &location.url, unix_seconds);
         }
         if self.peers.len() > MAX_LOCATIONS {
             self.peers.pop_first();
@@ -150,6 +152,18 @@ impl Locations {
                 node,
                 disk,
                 url,
+                removed_at: unix_seconds,
+            });
+        }
+    }
+
+    /// Hosts may exchange addresses, so the one that a member has left may now be a wiped host's.
+    fn remember_move(&mut self, node: NodeId, from: Option<Location>, to: &str, unix_seconds: u64) {
+        if let Some(from) = from.filter(|from| !is_same_address(&from.url, to)) {
+            self.remember(FormerMember {
+                node,
+                disk: from.disk,
+                url: from.url,
                 removed_at: unix_seconds,
             });
         }

@@ -204,11 +204,11 @@ fn former_members_are_passed_on_and_probed_within_bounds() {
         witness.on_peer_dropped(&admission, NodeId(id), url(id), id);
     }
     let mut later_member = Locations::default();
-    later_member.on_accepted(&probes(&witness, 20).1);
+    later_member.on_accepted(&probes(&witness, 20).1, 20);
     let (urls, probe) = probes(&later_member, 20);
     assert_eq!(
         urls,
-        Vec::from_iter((13..20).rev().map(url)),
+        Vec::from_iter((5..20).rev().map(url)),
         "port 20 has a member again"
     );
     assert!(!probe.reports_data_loss(&hello(19, 19)));
@@ -222,7 +222,7 @@ fn former_members_are_passed_on_and_probed_within_bounds() {
 /// A copy of a node's directory, after a start at `port`.
 fn started(directory: &Locations, node: u64, port: u64) -> Locations {
     let mut directory = directory.clone();
-    directory.on_start(&hello(node, port));
+    directory.on_start(&hello(node, port), 0);
     directory
 }
 
@@ -235,7 +235,7 @@ fn dial(node: u64, from: &Locations, to: &mut Locations) -> Result<(), Rejection
         ..Introduction::default()
     };
     check_process(NodeId(node), Some(&introduction), to, None).map_err(|err| err.rejection())?;
-    to.on_accepted(&introduction);
+    to.on_accepted(&introduction, 0);
     Ok(())
 }
 
@@ -315,4 +315,30 @@ fn isolated_node_says_what_to_do_until_a_member_responds() {
     );
     monitor.on_round(&local, &[], &[status(OURS, 2)]);
     assert_eq!(monitor.problem(after(31), &local), None);
+}
+
+/// No respondent has seen the learner at this node's URL, or has applied the self-healing setting.
+#[test]
+fn learner_id_is_taken_only_if_all_voters_would_know_it() {
+    let cluster = dated_cluster_id(1, 1);
+    for (learner, respondents, takes_id) in [
+        (3, &[1, 2][..], true),
+        (3, &[2], false),
+        (1, &[2, 3], false),
+    ] {
+        let mut statuses = Vec::from_iter(respondents.iter().map(|node| status(cluster, *node)));
+        for member in statuses.iter_mut().flat_map(|status| &mut status.members) {
+            let is_learner = member.id == NodeId(learner);
+            member.kind = if is_learner { "learner" } else { "voter" }.to_string();
+        }
+        let mut discovery = Discovery {
+            url: url(learner),
+            ..Discovery::default()
+        };
+        match discovery.decide(&round(statuses), OTHER) {
+            JoinDecision::Start(_) => assert!(takes_id),
+            JoinDecision::RequestId(_) => assert!(!takes_id),
+            other => panic!("{other:?}"),
+        }
+    }
 }
