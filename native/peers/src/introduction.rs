@@ -92,7 +92,7 @@ pub(crate) fn handle(peers: &Peers, theirs: &Introduction) {
             peers,
             NodeInput::DataLossReported(theirs.node, theirs.leads),
         );
-    } else if theirs.is_probe {
+    } else if theirs.invites(&peers.hello) {
         lock(&peers.other_addresses).prober = Some(theirs.url.clone());
     }
 }

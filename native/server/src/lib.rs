@@ -41,6 +41,7 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_net::client::Client;
 use raftwerk_net::open_files;
 use std::net::TcpListener;
+use std::ops::ControlFlow;
 use tokio::task::spawn_blocking;
 use tracing::{error, info, warn};
 
@@ -71,7 +72,10 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
     let file_limit_warning = open_files::raise();
     open_files::check().map_err(|err| NodeError::Options(vec![err.to_string()]))?;
     let listener = tokio::select! {
-        prepared = prepare(&mut options) => prepared?,
+        prepared = prepare(&mut options) => match prepared? {
+            ControlFlow::Continue(listener) => listener,
+            ControlFlow::Break(reason) => return Ok(reason),
+        },
         signal = signals.next() => {
             info!(parent: &logging::node(options.id), "received {signal} during startup; stopping");
             return Ok(ExitReason::Stopped);
@@ -141,7 +145,9 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
 
 /// Completes the options, and returns the node's socket. It loads no data, so it is safe to interrupt
 /// at any point.
-async fn prepare(options: &mut NodeOptions) -> Result<TcpListener, NodeError> {
+async fn prepare(
+    options: &mut NodeOptions,
+) -> Result<ControlFlow<ExitReason, TcpListener>, NodeError> {
     options.check_early()?;
     options.check_data()?;
     options.wait_for_valid_certificates().await;
@@ -155,6 +161,7 @@ async fn prepare(options: &mut NodeOptions) -> Result<TcpListener, NodeError> {
         }
         // Without `--id`, get an ID and the member list from the cluster.
         if options.names.cluster_assigns_id {
+            options.names.resolved_join = join::address::resolved_join(options).await;
             join::assign::complete(options, &listener).await?;
         }
         let checked = options.check().map_err(NodeError::Options)?;
@@ -166,6 +173,6 @@ async fn prepare(options: &mut NodeOptions) -> Result<TcpListener, NodeError> {
     }
     let state = read_join_state(&options.data).ok().flatten();
     options.names.created_cluster = state.is_some_and(|state| state.has_created(options.cluster));
-    join::moved::check(options, &listener).await?;
-    Ok(listener)
+    let exit = join::moved::check(options, &listener).await?;
+    Ok(exit.map_or(ControlFlow::Continue(listener), ControlFlow::Break))
 }

@@ -126,7 +126,7 @@ impl RunningNode {
             flags: options.names.flags,
             cluster: options.cluster.to_string(),
             created_cluster: options.names.created_cluster,
-            join: options.names.join_flag.clone(),
+            join: [&options.names.join_flag[..], &options.names.resolved_join].concat(),
         };
         admission.start(clock::now(), &disk.start);
         records.publish(&admission);

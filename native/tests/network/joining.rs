@@ -201,6 +201,10 @@ fn invalid_flags_fail_before_writing_data() {
         ("node --data d --join srv://a:1", "srv://example.com"),
         ("node --data d --join node", "has no port"),
         (
+            "node --data d --join 10.9.0.1:7878",
+            "--listen http://10.9.0.100:7878",
+        ),
+        (
             "node --data d --join :1 --dns https://:53",
             "not support TLS",
         ),

@@ -3,6 +3,7 @@
 //! The driver then persists [`Locations::is_copy`] and exits. A copy that merely kept retrying would
 //! take the original's place at its next restart.
 
+use super::joining::{has_removed, is_former_member, leader_url};
 use super::{Locations, Rejection};
 use raftwerk_core::{ClusterId, Span, Time};
 use raftwerk_wire::client::Status;
@@ -41,6 +42,10 @@ pub enum MoveVerdict {
     Wait,
     /// The original is running.
     Copy,
+    /// The leader at this index has removed the node. If it confirms that, as for the
+    /// [`Monitor`](super::Monitor), the node must not run with its outdated membership.
+    /// Otherwise run another round.
+    Removed(usize),
 }
 
 impl MoveCheck {
@@ -54,8 +59,13 @@ impl MoveCheck {
         mut peers: Vec<String>,
     ) -> Option<MoveCheck> {
         // A node without peers cannot take another's place.
-        let previous = locations.moved_from(url).filter(|_| !peers.is_empty())?;
-        peers.push(previous.to_string());
+        if peers.is_empty() {
+            return None;
+        }
+        // Releases up to 0.6.0 recorded no location, so only the peers can lead to the original.
+        if locations.own.is_some() {
+            peers.push(locations.moved_from(url)?.to_string());
+        }
         Some(MoveCheck {
             id,
             cluster: cluster.to_string(),
@@ -66,26 +76,33 @@ impl MoveCheck {
 
     /// Evaluates the responses of one round.
     pub fn on_round(&mut self, now: Time, responses: &[Status]) -> MoveVerdict {
-        let mut verdict = MoveVerdict::Moved;
-        for status in responses
-            .iter()
-            .filter(|status| status.cluster == self.cluster)
+        let is_ours = |status: &Status| status.cluster == self.cluster;
+        let ours = responses.iter().filter(|status| is_ours(status));
+        // An excluded process may merely have been started with the wrong directory.
+        if ours
+            .clone()
+            .any(|status| status.node == self.id && status.exclusion.is_none())
         {
-            if status.node == self.id {
-                // An excluded process may merely have been started with the wrong directory.
-                if status.exclusion.is_none() {
-                    return MoveVerdict::Copy;
-                }
-            } else if let Some(member) = status.members.iter().find(|member| member.id == self.id)
-                && member.connected
-                && now < self.deadline
-            {
+            return MoveVerdict::Copy;
+        }
+        if now >= self.deadline {
+            return MoveVerdict::Moved;
+        }
+        let is_remover = |status: &Status| is_ours(status) && has_removed(status, self.id);
+        if let Some(index) = responses.iter().position(is_remover) {
+            return MoveVerdict::Removed(index);
+        }
+        let mut verdict = MoveVerdict::Moved;
+        for status in ours.filter(|status| status.node != self.id) {
+            let next = match status.members.iter().find(|member| member.id == self.id) {
                 // The original may have moved too, or the connection may be about to time out.
-                verdict = MoveVerdict::Wait;
-                if !self.addresses.contains(&member.url) {
-                    self.addresses.push(member.url.clone());
-                }
-            }
+                Some(member) if member.connected => Some(member.url.clone()),
+                None if is_former_member(status, self.id) => leader_url(status),
+                _ => continue,
+            };
+            verdict = MoveVerdict::Wait;
+            let next = next.filter(|url| !self.addresses.contains(url));
+            self.addresses.extend(next);
         }
         verdict
     }

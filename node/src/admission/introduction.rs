@@ -59,6 +59,14 @@ impl Introduction {
             && former.any(|member| member.node == ours.node && member.disk != ours.disk)
     }
 
+    /// Whether the receiver may look for its cluster at the sender's address. If the sender has seen
+    /// a member move away from the receiver's address, it may belong to a copy of the cluster.
+    #[must_use]
+    pub fn invites(&self, ours: &PeerHello) -> bool {
+        let mut removed = self.former.iter().filter(|member| !member.has_moved);
+        self.is_probe && removed.any(|member| is_same_address(&member.url, &ours.url))
+    }
+
     /// Whether to claim the address from a release up to 0.6.0 too. Such a node does not compare
     /// ages, and its cluster is presumably older than a dated one.
     #[must_use]

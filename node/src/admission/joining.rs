@@ -221,6 +221,8 @@ pub struct Discovery {
     pub cluster: Option<ClusterId>,
     /// The `--join` addresses.
     pub join: Vec<String>,
+    /// The same with IP addresses, which members advertise by default.
+    pub resolved_join: Vec<String>,
     /// The last cluster that has responded in this run.
     pub seen_cluster: Option<String>,
     /// The last node that has looked for a member at this address, preferably a leader.
@@ -263,10 +265,11 @@ impl Discovery {
         // members both there and here.
         if let Some(claim) = &self.claim
             && self.may_join(&claim.cluster)
-            && (self.state.cluster.is_some() || (claim.leads && claim.lists(&self.join)))
+            && (self.state.cluster.is_some()
+                || (claim.leads && (claim.lists(&self.join) || claim.lists(&self.resolved_join))))
             && eligible
                 .filter(|status| status.exclusion.is_none())
-                .all(|status| status.cluster == claim.cluster)
+                .all(|status| status.cluster == claim.cluster && status.leader.is_none())
         {
             found.push(Referral {
                 url: claim.url.clone(),
@@ -560,9 +563,11 @@ fn was_used(id: NodeId, status: &Status) -> bool {
 /// later status of the same leader.
 #[must_use]
 pub fn has_removed(status: &Status, id: NodeId) -> bool {
-    status.leader == Some(status.node)
-        && was_used(id, status)
-        && status.members.iter().all(|member| member.id != id)
+    status.leader == Some(status.node) && is_former_member(status, id)
+}
+
+pub(super) fn is_former_member(status: &Status, id: NodeId) -> bool {
+    was_used(id, status) && status.members.iter().all(|member| member.id != id)
 }
 
 /// Whether `now` is from the same leader and term as `before`, and that leader has committed all

@@ -62,6 +62,8 @@ pub struct FormerMember {
     pub(super) url: String,
     /// In Unix seconds.
     removed_at: u64,
+    #[serde(default)]
+    pub(super) has_moved: bool,
 }
 
 /// The locations that a node knows. The driver persists them after each change.
@@ -152,6 +154,7 @@ impl Locations {
                 node,
                 disk,
                 url,
+                has_moved: false,
                 removed_at: unix_seconds,
             });
         }
@@ -164,6 +167,7 @@ impl Locations {
                 node,
                 disk: from.disk,
                 url: from.url,
+                has_moved: true,
                 removed_at: unix_seconds,
             });
         }

@@ -41,7 +41,7 @@ pub struct Origin {
     pub cluster: String,
     /// See [`JoinState::has_created`](super::joining::JoinState::has_created).
     pub created_cluster: bool,
-    /// The `--join` addresses.
+    /// The `--join` addresses, both as given and resolved.
     pub join: Vec<String>,
 }
 

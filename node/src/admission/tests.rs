@@ -211,6 +211,7 @@ fn former_members_are_passed_on_and_probed_within_bounds() {
         Vec::from_iter((5..20).rev().map(url)),
         "port 20 has a member again"
     );
+    assert!(probe.invites(&hello(19, 19)));
     assert!(!probe.reports_data_loss(&hello(19, 19)));
     assert!(probe.reports_data_loss(&PeerHello {
         disk: 99,
@@ -262,6 +263,12 @@ fn copied_cluster_neither_joins_nor_stops_the_original() {
     };
     let [one, mut two] = connect([1, 2].map(|id| started(&Locations::default(), id, id)));
     let [copy_one, mut copy_two] = connect([started(&one, 1, 11), started(&two, 2, 12)]);
+    let probe = Introduction {
+        is_probe: true,
+        former: copy_one.former.clone(),
+        ..Introduction::default()
+    };
+    assert!(probe.lists(&[url(2)]) && !probe.invites(&hello(2, 2)));
     assert_eq!(dial(1, &copy_one, &mut two), Err(Rejection::Other));
     assert_eq!(dial(1, &one, &mut copy_two), Err(Rejection::Other));
 }
@@ -279,10 +286,29 @@ fn moved_node_starts_unless_its_original_responds() {
         )
     };
     assert!(check_at(1).is_none());
+    let unrecorded = Locations::default();
+    assert!(
+        MoveCheck::new(
+            Time(0),
+            (NodeId(1), OURS),
+            &url(1),
+            &unrecorded,
+            vec![url(2)]
+        )
+        .is_some()
+    );
+    let after_removal = |node| {
+        let mut status = status(OURS, node);
+        status.members.remove(0);
+        status.used_ids = vec![[1, 3]];
+        status
+    };
     for (seconds, response, verdict) in [
         (0, status(OURS, 1), MoveVerdict::Copy),
         (0, status(OTHER, 1), MoveVerdict::Moved),
         (0, status(OURS, 2), MoveVerdict::Wait),
+        (0, after_removal(3), MoveVerdict::Wait),
+        (0, after_removal(2), MoveVerdict::Removed(0)),
         (5, status(OURS, 2), MoveVerdict::Moved),
     ] {
         assert_eq!(

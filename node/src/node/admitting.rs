@@ -94,6 +94,11 @@ impl<C: Caller> Node<C> {
             let nodes = self.peer_set.update(now, main.raft().view());
             self.outputs.extend(nodes.map(Output::Peers));
         } else if !self.has_stopped_main {
+            // A stopped core applies nothing, and a backup needs the users and ranges.
+            let view = main.raft().view();
+            if self.admission.has_yielded() && view.applied() < view.commit() {
+                return;
+            }
             self.has_stopped_main = true;
             main.input(now, ReplicaInput::DataLost);
             self.outputs.push_back(Output::Run(MAIN));

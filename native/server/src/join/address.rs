@@ -9,7 +9,7 @@ use raftwerk_disk::identity::{Addresses, read_json};
 use raftwerk_peers::seeds;
 use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::info;
 
 /// The socket's address. For `0.0.0.0` or `::`, uses the local address that routes to the other
@@ -49,6 +49,13 @@ async fn check_cluster_is_local(
         "cannot join: --join names another host, but this node listens on {listen}, which only \
          this host can reach. Use --listen {reachable}, or --advertise if a proxy forwards to it"
     )]))
+}
+
+/// The `--join` URLs with IP addresses, or none if DNS is slow. A restart must not depend on DNS.
+pub async fn resolved_join(options: &NodeOptions) -> Vec<String> {
+    let lookup = seeds::resolve(&options.names.join_flag, options.listen_tls);
+    let (seeds, _) = timeout(JOIN_RETRY_DELAY, lookup).await.unwrap_or_default();
+    seeds.iter().map(ToString::to_string).collect()
 }
 
 /// The peers' URLs in `addresses.json`.

@@ -98,6 +98,7 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
         expect: options.placement.expect,
         cluster: options.names.flags.cluster,
         join: options.names.join_flag.clone(),
+        resolved_join: options.names.resolved_join.clone(),
         ..Discovery::default()
     };
     // The other nodes may be started only after systemd has reported this one as ready. But if the

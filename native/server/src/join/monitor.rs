@@ -43,9 +43,18 @@ pub async fn run(
         peers.problem.send_replace(Some(problem.on(options.id)));
         return std::future::pending().await;
     }
-    info!("no longer a member; rejoining as a new node");
+    prepare_rejoin(&options, peers.known_addresses(), leader)
+}
+
+/// Stores where to rejoin, and makes the next start archive the data.
+pub(super) fn prepare_rejoin(
+    options: &NodeOptions,
+    known: Vec<String>,
+    leader: Status,
+) -> Result<(), NodeError> {
+    info!(parent: &crate::logging::node(options.id), "no longer a member; rejoining as a new node");
     let mut state = record::read(&options.data)?.unwrap_or_default();
-    state.remember(peers.known_addresses());
+    state.remember(known);
     state.remember(
         leader
             .members
@@ -109,7 +118,7 @@ async fn local_status(peers: &Peers, inbox: &Inbox) -> Option<Status> {
 
 /// Whether `leader` still has a quorum, and has committed the removal. Its status `before` shows
 /// the removal but not the index of that entry, so the whole log as of `before` must be committed.
-async fn is_removal_committed(leader: &Seed, client: &Client, before: &Status) -> bool {
+pub(super) async fn is_removal_committed(leader: &Seed, client: &Client, before: &Status) -> bool {
     let ready = leader.request(client, Method::GET, "/readyz", &[]).await;
     if !ready.is_ok_and(|response| response.status.is_success()) {
         return false;

@@ -1,13 +1,14 @@
 //! Performs the I/O for a [`MoveCheck`], before a node starts at a new address.
 
-use super::{address, discovery};
+use super::{address, discovery, monitor};
+use crate::ExitReason;
 use crate::limits::JOIN_RETRY_DELAY;
 use crate::options::NodeOptions;
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_disk::identity::{DataDir, LOCATIONS_FILE};
 use raftwerk_net::client::Client;
-use raftwerk_node::admission::{COPIED, Locations, MoveCheck, MoveVerdict};
+use raftwerk_node::admission::{COPIED, Locations, MoveCheck, MoveVerdict, REMOVED};
 use std::net::TcpListener;
 use tokio::time::sleep;
 
@@ -16,10 +17,14 @@ pub fn copied(options: &NodeOptions) -> NodeError {
     NodeError::Data(format!("{}: {COPIED}", options.data.display()))
 }
 
-/// Fails if the data directory is a copy. Meanwhile, a temporary server responds on `socket`.
-pub async fn check(options: &NodeOptions, socket: &TcpListener) -> Result<(), NodeError> {
-    if !options.data.join(LOCATIONS_FILE).exists() {
-        return Ok(());
+/// Fails if the data directory is a copy, and returns a reason if the process must restart.
+/// Meanwhile, a temporary server responds on `socket`.
+pub async fn check(
+    options: &NodeOptions,
+    socket: &TcpListener,
+) -> Result<Option<ExitReason>, NodeError> {
+    if !options.data.join("identity.json").exists() {
+        return Ok(None);
     }
     let checked = options.check().map_err(NodeError::Options)?;
     let dir = DataDir::lock(&options.data)?;
@@ -30,35 +35,52 @@ pub async fn check(options: &NodeOptions, socket: &TcpListener) -> Result<(), No
     let identity = dir.identity()?;
     let stored = identity.and_then(|identity| Some((identity.node, identity.cluster_id()?)));
     let Some(stored) = stored.filter(|stored| *stored == (options.id, options.cluster)) else {
-        return Ok(());
+        return Ok(None);
     };
     let mut locations: Locations = dir.read(LOCATIONS_FILE)?.unwrap_or_default();
     if locations.is_copy {
         return Err(copied(options));
     }
+    // A node that knows of its removal connects to no peer.
+    if dir.removed()? {
+        return Ok(None);
+    }
     let url = checked.urls[&options.id].to_string();
     let peers = address::stored_urls(&options.data);
     let Some(mut check) = MoveCheck::new(clock::now(), stored, &url, &locations, peers) else {
-        return Ok(());
+        return Ok(None);
     };
     let (tls, probes) = discovery::open(options, &checked)?;
     let client = Client::for_node(tls.clone());
     let search = async {
         loop {
             let survey = discovery::survey(options, &client, &check.addresses).await;
-            match check.on_round(clock::now(), &survey.round.members) {
-                MoveVerdict::Wait => sleep(JOIN_RETRY_DELAY).await,
-                verdict => return verdict,
+            let mut statuses = survey.round.members;
+            match check.on_round(clock::now(), &statuses) {
+                MoveVerdict::Moved => return Ok(None),
+                MoveVerdict::Copy => {
+                    locations.is_copy = true;
+                    dir.write(LOCATIONS_FILE, &locations)?;
+                    return Err(copied(options));
+                }
+                MoveVerdict::Removed(index) => {
+                    let leader = statuses.swap_remove(index);
+                    if monitor::is_removal_committed(&survey.seeds[index], &client, &leader).await {
+                        return Ok(Some(leader));
+                    }
+                }
+                MoveVerdict::Wait => {}
             }
+            sleep(JOIN_RETRY_DELAY).await;
         }
     };
-    let verdict = discovery::serve(socket, tls, probes, None, search).await;
-    if verdict.map_err(|err| NodeError::Listen(format!("cannot listen: {err}")))?
-        == MoveVerdict::Moved
-    {
-        return Ok(());
+    let remover = discovery::serve(socket, tls, probes, None, search).await;
+    match remover.map_err(|err| NodeError::Listen(format!("cannot listen: {err}")))?? {
+        None => Ok(None),
+        Some(leader) if options.names.flags.rejoins() => {
+            monitor::prepare_rejoin(options, check.addresses, leader)?;
+            Ok(Some(ExitReason::Removed))
+        }
+        Some(_) => Err(NodeError::Data(REMOVED.to_string())),
     }
-    locations.is_copy = true;
-    dir.write(LOCATIONS_FILE, &locations)?;
-    Err(copied(options))
 }

@@ -14,6 +14,8 @@ pub struct NameOptions {
     /// `--join` as given. During startup, `NodeOptions::join` is cleared for an initial member, and
     /// filled for a node that resumes a join without the flag.
     pub join_flag: Vec<String>,
+    /// The same with IP addresses, as of startup.
+    pub resolved_join: Vec<String>,
     /// The addresses in `joining.json`.
     pub stored_seeds: Vec<String>,
     /// This node created its cluster with `--bootstrap`, in this run or an earlier one.

@@ -2,13 +2,13 @@
 //! connections and files that carry them out.
 
 use super::{SUCCESS, node, start, three_voters};
-use crate::common::Cluster;
 use crate::common::members::{Learners, Voters, wait_for_members};
+use crate::common::{Cluster, wait_for};
 use raftwerk_launcher::Signal;
 
 #[tokio::test]
 async fn first_node_is_not_needed_after_its_removal() {
-    let cluster = Cluster::reserve_addresses(4);
+    let cluster = Cluster::reserve_addresses(5);
     let [first, _second, _third] = three_voters(&cluster, "").await;
     let fourth = start(&cluster, 4, "");
     wait_for_members(&cluster, 4, Voters(&[1, 2, 3]), Learners(&[4])).await;
@@ -25,10 +25,19 @@ async fn first_node_is_not_needed_after_its_removal() {
     wipe(1);
     let _wiped = start(&cluster, 1, "");
     cluster.expect_log(1, "instead of --bootstrap");
-    // The fourth node rejoins with its data, and then on a new disk.
+    // At a new address, the fourth node rejoins with its data, and then on a new disk.
+    let by_name = cluster.expand("@1").replace("127.0.0.1", "localhost");
     for _ in 0..2 {
-        let fourth = start(&cluster, 4, "--preemptible");
-        cluster.expect_cli("get city --endpoint @4", "Basel");
+        let fourth = node(
+            &cluster,
+            4,
+            &format!("--listen @5 --join {by_name} --preemptible"),
+        );
+        cluster.expect_cli("get city --endpoint @5", "Basel");
+        assert!(
+            !cluster.log(4).contains("node 4: listening"),
+            "it ran with its old ID"
+        );
         drop(fourth);
         wipe(4);
     }
@@ -61,6 +70,12 @@ async fn younger_cluster_yields_and_allows_a_backup() {
             "backup last --force --read stale --uncommitted --endpoint @1",
             "1 key",
         );
+        // The users and ranges are known only once the log is applied.
+        wait_for("the log is applied", async || {
+            let status = cluster.try_status(1).await;
+            status.is_some_and(|status| status.applied == status.commit)
+        })
+        .await;
     }
     std::fs::remove_file(cluster.directory().join("new1/forgot.json")).ok();
     let _kept = cluster.launch(1, "node --data new1 --listen @1");

@@ -5,11 +5,11 @@ use super::{Site, url};
 use crate::runner::CheckError;
 use raftwerk_core::{ClusterId, Durable, Span, Time};
 use raftwerk_node::admission::joining::{
-    Assignment, Discovery, DiscoveryRound, JoinDecision, JoinState,
+    Assignment, Discovery, DiscoveryRound, JoinDecision, JoinState, is_committed,
 };
 use raftwerk_node::admission::{
-    COPIED, Locations, MoveCheck, MoveVerdict, PeerDiskIds, StartFlags, StartMode, StartPlan,
-    UsedIds, dated_cluster_id, initial_log,
+    COPIED, Locations, MoveCheck, MoveVerdict, PeerDiskIds, REMOVED, StartFlags, StartMode,
+    StartPlan, UsedIds, dated_cluster_id, initial_log,
 };
 use raftwerk_wire::ids::NodeId;
 use std::collections::BTreeMap;
@@ -275,7 +275,22 @@ impl Site {
     fn check_move(&mut self, index: usize, mut check: MoveCheck) -> Process {
         let responses = self.survey(&check.addresses);
         match check.on_round(self.now, &responses) {
-            MoveVerdict::Wait => Process::CheckingMove(check),
+            MoveVerdict::Removed(at) if is_committed(&responses[at], &responses[at]) => {
+                let host = &mut self.hosts[index];
+                if !host.command.flags().rejoins() {
+                    return host.exit(REMOVED.to_string());
+                }
+                let members = responses[at]
+                    .members
+                    .iter()
+                    .map(|member| member.url.clone());
+                host.stored
+                    .join_state
+                    .remember(members.chain(check.addresses).collect());
+                host.stored.is_removed = true;
+                Process::Starting
+            }
+            MoveVerdict::Wait | MoveVerdict::Removed(_) => Process::CheckingMove(check),
             MoveVerdict::Moved => {
                 self.counters.add("site.moves", 1);
                 Process::Running(Server::boot(self, index))

@@ -298,7 +298,7 @@ impl Site {
             server
                 .node
                 .handle(self.now, Input::DataLossReported(theirs.node, theirs.leads));
-        } else if theirs.is_probe {
+        } else if theirs.invites(&server.hello) {
             server.polling.known.prober = Some(theirs.url.clone());
         }
         Some(server)
