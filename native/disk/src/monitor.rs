@@ -15,6 +15,7 @@ use crate::identity::{
     DirLock, Identity, group_cluster_id, read_json, snapshot_dir_name, write_json,
 };
 use crate::limits::{REWRITE_WARNING, SNAPSHOT_RETRY};
+use crate::ownership::{AccessDenied, check_writable};
 use crate::snapshots::directory::{SnapshotDir, active_name, parse};
 use crate::wal::inspect::ReadOnly;
 use crate::wal::{
@@ -42,7 +43,7 @@ pub struct FileStatus {
     pub rewriting: Option<String>,
     /// What is missing and cannot be rewritten. No write is acknowledged meanwhile.
     pub lost: Option<String>,
-    /// Whether `lost` is a permission error, which does not show that anything is missing.
+    /// Whether `lost` is a permission error, so that it is unknown whether anything is missing.
     pub is_access_denied: bool,
     /// A file that went missing within the last [`REWRITE_WARNING`].
     pub recently_missing: Option<String>,
@@ -161,14 +162,7 @@ impl FileMonitor {
         if !is_same_file(&self.dir, &self.path) {
             self.adopt_copy(wal);
         }
-        let lock = self.path.join(LOCK).metadata();
-        status.is_access_denied =
-            lock.is_err_and(|err| err.kind() == io::ErrorKind::PermissionDenied);
-        status.lost = if status.is_access_denied {
-            Some("it has no permission to access its data directory".to_string())
-        } else {
-            self.check_directory().err()
-        };
+        status.lost = self.check_directory().err();
         if status.lost.is_none() {
             self.missing_wal_file = self.missing_wal_file.take().or_else(|| wal.missing_file());
             requests = self.check_snapshots(wal, &mut status);
@@ -177,6 +171,12 @@ impl FileMonitor {
                 status.lost = self.rewrite_wal(wal, reserve).err();
             }
         }
+        if status.lost.is_some()
+            && let Some(path) = self.denied_path()
+        {
+            status.is_access_denied = true;
+            status.lost = Some(format!("it has no permission to use {}", path.display()));
+        }
         self.last_missing
             .take_if(|(_, at)| at.elapsed() >= REWRITE_WARNING);
         status.recently_missing = self.last_missing.clone().map(|(name, _)| name);
@@ -184,6 +184,13 @@ impl FileMonitor {
         wal.set_detached(self.blocks_writes());
         (self.publish)(status);
         requests
+    }
+
+    /// A file of this node that it may not access. Another directory in its place does not count.
+    fn denied_path(&self) -> Option<PathBuf> {
+        let is_replaced = self.path.exists() && !is_same_file(&self.dir, &self.path);
+        let AccessDenied(path) = check_writable(&self.path).err()?;
+        (!is_replaced).then_some(path)
     }
 
     /// Switches to a copy that has replaced the data directory, unless it lacks acknowledged writes.

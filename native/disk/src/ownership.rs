@@ -19,7 +19,7 @@ const SMALL_FILES: [&str; 7] = [
 /// This user may not access the file at this path.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: Permission denied. {}", .0.display(), advice())]
-pub struct AccessDenied(PathBuf);
+pub struct AccessDenied(pub(crate) PathBuf);
 
 /// What to do after a permission error in a data directory.
 #[must_use]

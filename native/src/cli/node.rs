@@ -12,6 +12,7 @@ use previous_run::PreviousRun;
 use raftwerk_api::auth::login::supervisor;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{JOINING_FILE, private};
+use raftwerk_disk::ownership::check_writable;
 use raftwerk_disk::volume::has_log;
 use raftwerk_node::admission::{StartError, StartFlags, StartMode, StartPlan};
 use raftwerk_server::logging::{self, LogOptions};
@@ -143,6 +144,7 @@ impl NodeCommand {
     pub fn options(self) -> Result<NodeOptions> {
         let mut options = self.flag_options()?;
         let data = &options.data;
+        check_writable(data)?;
         let flags = options.names.flags;
         // A removed node that may get a new ID starts over with an empty directory.
         if flags.rejoins() {

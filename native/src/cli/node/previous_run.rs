@@ -6,7 +6,6 @@
 use anyhow::{Result, anyhow};
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{Addresses, DataDir, Identity, read_json};
-use raftwerk_disk::ownership::check_writable;
 use raftwerk_disk::recover::switch;
 use raftwerk_disk::volume::has_log;
 use raftwerk_server::options::ClusterInfo;
@@ -33,7 +32,6 @@ impl PreviousRun {
     /// # Errors
     /// A file cannot be read or parsed.
     pub fn read(data: &Path) -> Result<Option<PreviousRun>> {
-        check_writable(data)?;
         if switch::is_pending(data) {
             // `raftwerk recover` has committed a new set of files for this directory, but was
             // interrupted before it had moved them into place. Finish that first.

@@ -30,10 +30,12 @@ fn permission_errors_advise_chown() {
     };
     let node = Process::start(unprivileged(&cluster, NODE), &cluster.scratch_file()).unwrap();
     cluster.expect_cli(PUT, SUCCESS);
-    chmod("", 0);
-    cluster.expect_cli("status --endpoint @1", "chown -R");
-    chmod("", 0o700);
-    cluster.expect_cli(PUT, SUCCESS);
+    for name in ["", "log"] {
+        chmod(name, 0);
+        cluster.expect_cli("status --endpoint @1", "chown -R");
+        chmod(name, 0o700);
+        cluster.expect_cli(PUT, SUCCESS);
+    }
     drop(node);
     for name in [
         "identity.json",

@@ -17,7 +17,7 @@ pub fn lost_files(node: &LocalNode) -> Option<HealthProblem> {
     let lost = node.handle.inbox.progress().lost_files()?;
     let message = format!("{lost}, so it acknowledges no writes");
     let remedy = if node.handle.inbox.progress().files().is_access_denied {
-        &format!("{}.", ownership::advice())
+        &format!("Do not stop it yet. {}.", ownership::advice())
     } else {
         SAVE
     };
