@@ -40,10 +40,14 @@ impl GroupLeader {
 
 /// Whether the command line has `setsid`, other than in a script that needs to lead its group.
 fn uses_setsid(command: &Command) -> bool {
-    let words = command.get_args().chain([command.get_program()]);
-    words
-        .map(|word| word.to_string_lossy())
-        .any(|word| word.contains("setsid") && !word.contains("-$$"))
+    let is_separator = |letter: char| !letter.is_alphanumeric() && !"-_".contains(letter);
+    command
+        .get_args()
+        .chain([command.get_program()])
+        .any(|argument| {
+            let text = argument.to_string_lossy().replace('"', "");
+            text.split(is_separator).any(|word| word == "setsid") && !text.contains("-$$")
+        })
 }
 
 /// Forks a process that waits until the pipe is closed, so it cannot outlive this one. It blocks all
