@@ -103,6 +103,24 @@ async fn replaced_first_node_rejoins_with_the_same_command() {
     }
 }
 
+#[tokio::test]
+async fn keep_size_keeps_the_first_node_while_another_leads() {
+    let cluster = Cluster::reserve_addresses(5);
+    let first = start(&cluster, 1, "--keep-size");
+    let _others = [2, 3, 4].map(|n| start(&cluster, n, FAST_REPLACEMENT));
+    wait_for_members(&cluster, 2, Voters(&[1, 2, 3]), Learners(&[4])).await;
+    drop(first);
+    wait_for_members(&cluster, 2, Voters(&[2, 3, 4]), Learners(&[1])).await;
+    // Without the flag, node 1 is removed next, and returns as node 6.
+    let _fifth = node(
+        &cluster,
+        5,
+        &format!("--listen @5 --join @2 {FAST_REPLACEMENT}"),
+    );
+    let _first = start(&cluster, 1, "--keep-size");
+    wait_for_members(&cluster, 1, Voters(&[1, 2, 3, 4, 5]), Learners(&[])).await;
+}
+
 #[test]
 fn nodes_join_with_tls_and_authentication() {
     let cluster = Cluster::reserve_addresses(3);
