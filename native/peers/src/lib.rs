@@ -253,10 +253,7 @@ impl Peers {
         known
             .peers
             .extend(self.links.all().iter().map(|link| link.url().to_string()));
-        known.former = self
-            .records
-            .locations()
-            .former_urls(introduction::unix_seconds());
+        known.former = self.former_urls();
         known.all(&self.hello.url)
     }
 
@@ -302,6 +299,14 @@ impl Peers {
             self.persist_addresses();
         }
         Ok(())
+    }
+
+    /// The URLs of the members that were recently removed or have moved.
+    #[must_use]
+    pub fn former_urls(&self) -> Vec<String> {
+        self.records
+            .locations()
+            .former_urls(introduction::unix_seconds())
     }
 
     /// Whether this node reaches all its peers with TLS.

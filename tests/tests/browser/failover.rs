@@ -68,6 +68,23 @@ async fn page_leaves_a_killed_a_frozen_and_an_isolated_node() -> Result<()> {
     write_without(&browser, third).await
 }
 
+#[tokio::test]
+async fn page_outlives_the_removal_of_its_node() -> Result<()> {
+    let (mut nodes, _) = cluster()?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    browser.goto(&nodes.url(1)).await?;
+    unlock(&browser).await?;
+    browser.wait_for_text("#identity", "Healthy").await?;
+    nodes.kill(1);
+    let second = moved_from(&browser, 1).await?;
+    cli(&nodes.url(second), &["member", "remove", "1", "--force"])?;
+    until_true("the node is forgotten", async || {
+        Ok(nodes.process(second).output().contains("forgetting node 1"))
+    })
+    .await?;
+    write_without(&browser, 1).await
+}
+
 /// As in Compose, the page's port is not the one that its node advertises.
 #[tokio::test]
 async fn page_on_a_published_port_moves_to_a_member_that_joined_later() -> Result<()> {

@@ -65,8 +65,10 @@ pub(crate) fn take_member_origin(
     request: &mut Request<Body>,
 ) -> Option<HeaderValue> {
     let origin = Origin::parse(request.headers().get(header::ORIGIN)?.to_str().ok()?)?;
-    let nodes = node.known_nodes();
-    let mut members = nodes.iter().filter_map(|(_, url)| Origin::parse(url));
+    let current = node.known_nodes().into_iter().map(|(_, url)| url);
+    // The cluster may remove a dead node while its page is still open.
+    let urls = current.chain(node.peers.former_urls());
+    let mut members = urls.filter_map(|url| Origin::parse(&url));
     let is_member = console_urls.contains(&origin) || members.any(|member| member == origin);
     if !is_member || !is_used_by_pages(request.uri().path()) {
         return None;

@@ -71,11 +71,10 @@ pub async fn handle(
     let is_preflight = request.method() == Method::OPTIONS;
     let is_timed = !is_preflight && stats::is_client_request(&state.node, &request);
     let started = is_timed.then(Instant::now);
-    state.guard.restore_host(request.headers_mut());
     let cors_origin = cors::take_member_origin(&state.node, &state.console_urls, &mut request);
     observe::restore_token(&mut request);
     let error_style = ErrorStyle::of(&request);
-    let host_check = state.guard.check(request.method(), request.headers());
+    let host_check = check_host(&state.guard, &mut request);
     let wants_challenge = host_check.is_ok() && sign_in::wants_challenge(&request);
     let result = match host_check.and_then(|()| check_cluster(&state.node, &request)) {
         Err(error) => Err(error),
@@ -155,6 +154,17 @@ fn overloaded() -> ApiError {
     let message =
         "this node has too many requests in progress. Nothing was done; try again shortly";
     ApiError::new(ErrorKind::Overloaded, message)
+}
+
+/// Checks `Host` and `Origin`. A local proxy's forwarded host only gives a rejected request a second
+/// chance, because reads through such a proxy need no `--allowed-hosts`.
+fn check_host(guard: &Guard, request: &mut Request<Body>) -> Result<(), ApiError> {
+    guard
+        .check(request.method(), request.headers())
+        .or_else(|_| {
+            guard.restore_host(request.headers_mut());
+            guard.check(request.method(), request.headers())
+        })
 }
 
 /// Rejects a request for another cluster, whose revisions and leases are meaningless here.
@@ -260,6 +270,29 @@ mod tests {
     use super::*;
     use futures_util::FutureExt;
     use tokio::task::unconstrained;
+
+    #[test]
+    fn forwarded_host_must_be_allowed_only_for_writes() {
+        let guard = Guard::new([127, 0, 0, 1].into(), []);
+        for (method, host, passes) in [
+            ("PUT", "localhost:8080", true),
+            ("PUT", "public.example", false),
+            ("GET", "public.example", true),
+        ] {
+            let mut request = Request::builder()
+                .method(method)
+                .header("host", "127.0.0.1:7878")
+                .header("x-forwarded-host", host)
+                .header("origin", format!("http://{host}"))
+                .body(Body::empty())
+                .unwrap();
+            assert_eq!(
+                check_host(&guard, &mut request).is_ok(),
+                passes,
+                "{method} {host}"
+            );
+        }
+    }
 
     #[tokio::test]
     async fn one_connection_gets_a_quarter_of_the_permits() {

@@ -5,9 +5,9 @@ use crate::base::browser::document;
 use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::source::host::Host;
-use crate::source::live::Live;
 use crate::source::live::health_log::sentence;
 use crate::source::live::stats::{self, CachedStats, Poller};
+use crate::source::live::{Live, endpoint};
 use gloo_timers::callback::Interval;
 use yew::prelude::*;
 
@@ -116,7 +116,7 @@ pub fn Identity(props: &IdentityProps) -> Html {
                     <span class="cluster" title={summary.cluster.clone()}>{ format!("Cluster {name}") }</span>
                 }
                 if let Some(user) = &summary.user { <span class="user" title={t!("console.user")}>{ user }</span> }
-                if can_sign_out { <a id="sign-out" href="./?sign-out">{ t!("console.sign_out") }</a> }
+                if can_sign_out { <a id="sign-out" href="./?sign-out" onclick={|_| endpoint::sign_out()}>{ t!("console.sign_out") }</a> }
             </span>
         </p>
     }

@@ -11,7 +11,7 @@ mod selection;
 
 use super::requests::{Request, problem};
 use super::{browser_now, http};
-use crate::base::browser::real_now;
+use crate::base::browser::{real_now, store, stored};
 use crate::base::text::t;
 use raftwerk_sim::{TimelineMarker, TimelineMarkerKind};
 use raftwerk_wire::problem::ErrorKind;
@@ -26,8 +26,11 @@ use yew::platform::time::sleep;
 const SEARCH_POLL: Duration = Duration::from_millis(20);
 /// The feed lists this many moves.
 const MAX_MOVES: usize = 20;
+/// The local storage key with the time of the last sign-out in any tab.
+const SIGN_OUT_KEY: &str = "raftwerk-signed-out";
 
 thread_local! {
+    static LAST_SIGN_OUT: RefCell<Option<String>> = RefCell::new(stored(SIGN_OUT_KEY));
     static SELECTION: RefCell<Selection> = {
         let origin = web_sys::window().and_then(|window| window.location().origin().ok());
         RefCell::new(Selection::new(origin.unwrap_or_default()))
@@ -151,8 +154,17 @@ pub fn moves(moment: u64) -> Vec<TimelineMarker> {
     })
 }
 
-/// Starts the probes that are due.
+/// Makes all tabs drop their tokens, which clearing the browser's password would not affect.
+pub fn sign_out() {
+    store(SIGN_OUT_KEY, Some(&js_sys::Date::now().to_string()));
+}
+
+/// Notices a sign-out, and starts the probes that are due.
 pub fn tick() {
+    let signed_out = stored(SIGN_OUT_KEY);
+    if LAST_SIGN_OUT.replace(signed_out.clone()) != signed_out {
+        SELECTION.with_borrow_mut(Selection::on_sign_out);
+    }
     for probed in SELECTION.with_borrow_mut(|selection| selection.poll_probes(real_now())) {
         wasm_bindgen_futures::spawn_local(async move {
             let result = probe(&probed).await;

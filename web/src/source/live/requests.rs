@@ -251,10 +251,17 @@ pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
             (text, "failed")
         }
         // A write that timed out may still be applied, whereas a read has no effect.
-        (Op::Get { .. }, 504) => (describe_problem(reply), "failed"),
-        (_, 504) => (describe_problem(reply), "unknown"),
+        (Op::Get { .. }, _) => (describe_problem(reply), "failed"),
+        _ if is_outcome_unknown(reply) => (describe_problem(reply), "unknown"),
         _ => (describe_problem(reply), "failed"),
     }
+}
+
+/// Whether a failed write may have been applied. A proxy returns 500 or 502 if the node dies during the
+/// request.
+#[must_use]
+pub fn is_outcome_unknown(reply: &Reply) -> bool {
+    matches!(reply.status, 500 | 504) || reply.status == 502 && problem(reply).kind.is_empty()
 }
 
 /// Checks a compare-and-set's read against the expected value, and returns the revision to write
@@ -425,6 +432,7 @@ mod tests {
         };
         assert_eq!(no_response_outcome(&get, "no response in 6 s").1, "failed");
         assert_eq!(parse_outcome(&write(), &reply(504, "")).1, "unknown");
+        assert_eq!(parse_outcome(&write(), &reply(502, "")).1, "unknown");
         assert_eq!(parse_outcome(&write(), &reply(503, "")).1, "failed");
         assert_eq!(parse_outcome(&write(), &reply(200, "{}")).1, "ok");
     }

@@ -5,7 +5,7 @@
 //! time that node wakes up.
 
 use crate::source::live::http::{HttpError, not_sent, send_large, send_to_range};
-use crate::source::live::requests::{Reply, Request, problem};
+use crate::source::live::requests::{Reply, Request, is_outcome_unknown, problem};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
@@ -48,6 +48,10 @@ impl Writer {
                 self.0.borrow_mut().insert(range, session);
             }
             if is_usable && !matches!(kind, Ok(WrongRange)) {
+                if result.as_ref().is_ok_and(|reply| reply.status == 200) {
+                    // The keys moved between attempts. The next write must not pass for a retry there.
+                    self.0.borrow_mut().retain(|_, session| !session.is_pending);
+                }
                 return result;
             }
             rejection = result?;
@@ -62,6 +66,8 @@ struct ClientSession {
     range: Option<String>,
     /// The first number that neither a success nor `wrong_range` has used up.
     sequence: u64,
+    /// Whether a write has been sent with that number.
+    is_pending: bool,
 }
 
 impl ClientSession {
@@ -79,8 +85,9 @@ impl ClientSession {
                 id: opened.session.to_string(),
                 range,
                 sequence: 1,
+                is_pending: false,
             }),
-            Err(_) if matches!(reply.status, 500 | 502 | 504) => Err(not_sent()),
+            Err(_) if is_outcome_unknown(&reply) => Err(not_sent()),
             Err(_) => Err(reply),
         }
     }
@@ -92,9 +99,11 @@ impl ClientSession {
             (HEADER_SEQUENCE, &sequence),
         ];
         headers.extend(self.range.as_deref().map(|range| (HEADER_RANGE, range)));
+        self.is_pending = true;
         let reply = send_large(request, &headers).await?;
         if reply.status == 200 || problem(&reply).error_kind() == ErrorKind::WrongRange {
             self.sequence += 1;
+            self.is_pending = false;
         }
         Ok(reply)
     }

@@ -88,6 +88,8 @@ pub struct Selection {
     pub epoch: u64,
     pub token: Option<String>,
     renew_token_at: f64,
+    /// After a sign-out, only the password at [`HOME`] can obtain another token.
+    is_signed_out: bool,
     user: Option<String>,
     condition: Condition,
     /// The page's own origin, which [`HOME`] covers.
@@ -129,6 +131,11 @@ impl Selection {
         bases
     }
 
+    pub fn on_sign_out(&mut self) {
+        self.token = None;
+        self.is_signed_out = true;
+    }
+
     /// Handles a broken connection to the address in use.
     pub fn on_failure(&mut self, now: f64) {
         if self.failed_at().is_none() {
@@ -163,6 +170,11 @@ impl Selection {
                     self.condition = Condition::Ready;
                     self.on_node(now, info);
                 }
+            }
+            // The next request shows whether this server has the same cluster.
+            Probe::Standalone if !is_current && self.is_lost(now) => {
+                self.base = HOME.to_string();
+                self.on_probe(now, HOME, Probe::Standalone);
             }
             _ if !is_current => {}
             Probe::Standalone => {
@@ -200,7 +212,8 @@ impl Selection {
             self.token = None;
             return;
         };
-        match login.token {
+        self.is_signed_out &= self.base != HOME;
+        match login.token.filter(|_| !self.is_signed_out) {
             None => self.token = None,
             // Nodes cache each token that is used, so keep one for a tenth of its lifetime.
             Some(_)
@@ -316,6 +329,24 @@ mod tests {
         selection.on_probe(402.0, HOME, ready());
         assert!(selection.is_searching(402.0));
         assert_eq!(selection.poll_probes(402.0), [HOME]);
+    }
+
+    #[test]
+    fn token_cannot_renew_itself_after_a_sign_out() {
+        let mut selection = connected();
+        selection.base = SECOND.into();
+        selection.on_sign_out();
+        selection.on_probe(1.0, SECOND, ready());
+        assert_eq!(selection.token, None);
+    }
+
+    #[test]
+    fn lost_page_returns_to_a_supervisor_at_its_own_address() {
+        let mut selection = connected();
+        selection.base = SECOND.into();
+        selection.on_probe(0.0, SECOND, Probe::Failed);
+        selection.on_probe(2_000.0, HOME, Probe::Standalone);
+        assert!(selection.base == HOME && !selection.is_lost(2_000.0));
     }
 
     #[test]
