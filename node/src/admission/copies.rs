@@ -98,6 +98,12 @@ impl MoveCheck {
                 // The original may have moved too, or the connection may be about to time out.
                 Some(member) if member.connected => Some(member.url.clone()),
                 None if is_former_member(status, self.id) => leader_url(status),
+                // The respondent may have just started, while its leader reaches the original.
+                _ if status.leader != Some(status.node)
+                    && leader_url(status).is_some_and(|url| !self.addresses.contains(&url)) =>
+                {
+                    leader_url(status)
+                }
                 _ => continue,
             };
             verdict = MoveVerdict::Wait;

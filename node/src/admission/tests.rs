@@ -368,3 +368,21 @@ fn learner_id_is_taken_only_if_all_voters_would_know_it() {
         }
     }
 }
+
+#[test]
+fn moved_node_asks_the_leader_of_a_follower_that_misses_its_original() {
+    let locations = started(&Locations::default(), 1, 1);
+    let mut check = MoveCheck::new(
+        Time(0),
+        (NodeId(1), OURS),
+        &url(9),
+        &locations,
+        vec![url(3)],
+    )
+    .unwrap();
+    let mut responses = [status(OURS, 3)];
+    responses[0].members[0].connected = false;
+    assert_eq!(check.on_round(Time(0), &responses), MoveVerdict::Wait);
+    assert!(check.addresses.contains(&url(2)));
+    assert_eq!(check.on_round(Time(0), &responses), MoveVerdict::Moved);
+}
