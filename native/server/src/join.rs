@@ -122,21 +122,18 @@ fn other_join_urls(options: &NodeOptions) -> Vec<String> {
 #[error("no leader confirms whether {} still belongs to member {}", .0.url, .0.owner)]
 struct UnconfirmedOwner(UrlTaken);
 
-/// Returns `status`, unless it lists another member with this node's URL. A lagging follower may
-/// still list a member that was removed, so in that case this fetches the leader's status instead.
+/// Returns `status`, or fetches the leader's if it has to confirm a conflict.
 async fn trustworthy_status(
     options: &NodeOptions,
     client: &Client,
     status: Status,
 ) -> Result<Status, UnconfirmedOwner> {
     let is_leader = |status: &Status| status.leader == Some(status.node);
-    let Err(taken) = check_own_url(options, &status) else {
+    let own_url = options.advertise.as_deref().unwrap_or_default();
+    let conflict = applicant(options).unconfirmed_conflict(options.cluster, own_url, &status);
+    let Some(taken) = conflict else {
         return Ok(status);
     };
-    // The leader's status is authoritative, and the caller rejects one from another cluster anyway.
-    if is_leader(&status) || status.cluster != options.cluster.to_string() {
-        return Ok(status);
-    }
     let leader = status
         .members
         .iter()
@@ -161,10 +158,6 @@ fn applicant(options: &NodeOptions) -> Applicant {
     }
 }
 
-fn check_own_url(options: &NodeOptions, status: &Status) -> Result<(), UrlTaken> {
-    applicant(options).check_url(options.advertise.as_deref().unwrap_or_default(), status)
-}
-
 /// Extracts the members from the status of the node at `url`, after checking the cluster ID and
 /// that this node's ID and URL are free.
 fn cluster_info(
@@ -182,7 +175,7 @@ fn cluster_info(
     let own_url = options.advertise.as_deref().unwrap_or_default();
     let free = check_id(options.id, own_url, &status);
     free.map_err(|err| NodeError::Options(vec![err.to_string()]))?;
-    let unused = check_own_url(options, &status);
+    let unused = applicant(options).check_url(own_url, &status);
     unused.map_err(|err| NodeError::Options(vec![format!("cannot join: {err}")]))?;
     let members = status.members.into_iter();
     let members = members.filter(|member| member.id != options.id && !member.url.is_empty());

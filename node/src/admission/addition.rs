@@ -5,6 +5,7 @@
 
 use super::JoinRequest;
 use super::joining::{UrlTaken, check_url};
+use raftwerk_core::ClusterId;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
@@ -42,6 +43,22 @@ impl Applicant {
             return Ok(());
         }
         check_url(Some(self.id), url, &status.members)
+    }
+
+    /// The conflict that the leader must confirm before this node gives up, if any. A lagging follower
+    /// may still list a removed member at this node's URL.
+    #[must_use]
+    pub fn unconfirmed_conflict(
+        &self,
+        cluster: ClusterId,
+        url: &str,
+        status: &Status,
+    ) -> Option<UrlTaken> {
+        let is_own_follower =
+            status.leader != Some(status.node) && status.cluster == cluster.to_string();
+        self.check_url(url, status)
+            .err()
+            .filter(|_| is_own_follower)
     }
 
     /// Handles the error with which a member has responded.

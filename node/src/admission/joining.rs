@@ -120,7 +120,26 @@ pub struct Assignment {
     pub urls: Vec<(NodeId, String)>,
 }
 
+/// Whether a node that is not a member stays out, because joining would grow a cluster of fixed size.
+#[must_use]
+pub fn stands_by(keep_size: bool, is_preemptible: bool) -> bool {
+    keep_size && is_preemptible
+}
+
 impl Assignment {
+    /// Whether this still applies to a directory of `cluster`. `raftwerk recover` may have created a
+    /// new cluster from its data.
+    #[must_use]
+    pub fn applies_to(&self, cluster: ClusterId) -> bool {
+        self.cluster == cluster.to_string()
+    }
+
+    /// An initial member need not ask to be added.
+    #[must_use]
+    pub fn must_join(&self) -> bool {
+        !self.initial_members.contains(&self.id)
+    }
+
     /// Assigns `id` in the cluster that `status` describes.
     #[must_use]
     pub fn new(id: NodeId, status: &Status) -> Assignment {

@@ -11,7 +11,7 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{DataDir, generate_id};
 use raftwerk_net::client::Client;
-use raftwerk_node::admission::joining::{Assignment, Discovery, JoinDecision};
+use raftwerk_node::admission::joining::{Assignment, Discovery, JoinDecision, stands_by};
 use raftwerk_peers::seeds::Seed;
 use raftwerk_wire::client::{Problem, Status};
 use raftwerk_wire::ids::NodeId;
@@ -42,6 +42,12 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
         None if needs_id => obtain(options, socket).await?,
         None => return Ok(()),
     };
+    if !needs_id && !assignment.applies_to(options.cluster) {
+        return Ok(());
+    }
+    if !assignment.must_join() {
+        options.join.clear();
+    }
     let Assignment {
         id,
         cluster,
@@ -55,14 +61,6 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
             .map_err(|_| NodeError::Data(format!("{cluster:?} is not a valid cluster ID")))?;
         options.id = id;
         options.cluster = ClusterId(number);
-    } else if cluster != options.cluster.to_string() {
-        // `raftwerk recover` has since created a new cluster from this data, so the recorded
-        // assignment no longer applies.
-        return Ok(());
-    }
-    // An initial member need not ask to be added, so clear `join`.
-    if initial_members.contains(&id) {
-        options.join.clear();
     }
     // Any URLs in `addresses.json` are newer than those in the assignment, so they take precedence.
     let has_stored_urls = options.data.join("addresses.json").exists();
@@ -152,7 +150,10 @@ enum ReserveError {
 
 impl Driver<'_> {
     async fn run(mut self) -> Result<Assignment, NodeError> {
-        if self.options.placement.keep_size && self.options.placement.preemptible {
+        if stands_by(
+            self.options.placement.keep_size,
+            self.options.placement.preemptible,
+        ) {
             info!(
                 parent: &logging::node(NO_ID),
                 "standing by: this node is not a member, and --keep-size keeps it from joining"
