@@ -10,12 +10,17 @@ use raftwerk_wire::problem::ErrorKind;
 /// A message that names the obstacle.
 pub async fn diagnose() -> String {
     // A POST passes the same origin and permission checks as the handshake, and then has no effect.
-    let request = Request {
+    let post = |path: &str| Request {
         method: "POST",
-        path: "v1/observe".to_string(),
+        path: path.to_string(),
         body: None,
     };
-    match http::send(&request).await {
+    let mut result = http::send(&post("v1/observe")).await;
+    // Trunk itself rejects a POST to a WebSocket route, so try another read-only route.
+    if matches!(&result, Ok(reply) if reply.status == 405 && problem(reply).kind.is_empty()) {
+        result = http::send(&post("v1/figures")).await;
+    }
+    match result {
         Ok(reply) => describe(&reply, Host::current()),
         Err(_) => t!("live.reconnecting").to_string(),
     }
