@@ -86,7 +86,7 @@ kinds! {
     ForeignHost = 403 "foreign_host":
         "The `Host` header is not allowed. Use an IP address, or add the name to \
          `--allowed-hosts`.",
-    ForeignOrigin = 403 "foreign_origin": "Cross-origin writes and WebSockets are not allowed.",
+    ForeignOrigin = 403 "foreign_origin": "A web page from this origin may not use this route.",
     Forbidden = 403 "forbidden":
         "`raftwerk play` only: equivalent to `foreign_host` or `foreign_origin`.",
     NodesOnly = 403 "nodes_only": "The route is reserved for peers.",
