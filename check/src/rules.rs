@@ -22,6 +22,7 @@ mod safety;
 mod snapshots;
 mod state;
 mod state_machine;
+mod writes;
 
 use crate::advisory::{Advisories, Advisory};
 use crate::cluster::{Step, Trigger};
@@ -80,6 +81,8 @@ struct NodeHistory {
     restorable: Vec<Rc<State>>,
     /// Whether the term, vote or log has changed since the last `save`.
     unsaved: bool,
+    last_save: Option<state::Save>,
+    writes: writes::WriteHistory,
     restores: state_machine::Restores,
     this_term: TermHistory,
 }
@@ -124,6 +127,7 @@ impl Checker {
         }
         self.track_restorable(step);
         self.nodes[node.0].restores.record(step);
+        self.nodes[node.0].writes.record(step);
         self.check_safety(step, states)?;
         self.check_responses(step)?;
         self.check_save_order(step)

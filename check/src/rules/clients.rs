@@ -1,6 +1,6 @@
 //! The rules for client responses. The committed log orders all writes, so no search is needed.
 
-use super::{COMMAND_FORMAT, Checker, Verdict};
+use super::{Checker, Verdict};
 use crate::cluster::{Step, Trigger};
 use crate::failure::Advice;
 use crate::narrate::{entry, list, or_null};
@@ -136,9 +136,7 @@ impl Checker {
                 after.program_index(position),
                 after.program_index(after.commit)
             ),
-            None => format!(
-                "It is not in {node}'s log: the entry is missing, overwritten or malformed. {COMMAND_FORMAT}"
-            ),
+            None => self.nodes[node.0].writes.explain_absence(node, write),
         };
         let name = write.name();
         let detail = format!(
@@ -172,7 +170,14 @@ impl Checker {
         }
         let observed = &self.committed_log[..read.observed_log_len];
         let is_stale = (0..observed.len()).any(|length| value_after(&observed[..length]) == value);
-        let advice = match value_after(observed).filter(|_| is_stale) {
+        // The committed log may have grown past the read, so a stale read is compared with the
+        // write that it has missed.
+        let expected = value_after(if is_stale {
+            observed
+        } else {
+            &self.committed_log
+        });
+        let advice = match expected.filter(|_| is_stale) {
             Some(missed) => self.explain_missed_write(step, read, missed),
             None => {
                 let (node, _) = self.read_source(step, read);
@@ -184,7 +189,7 @@ impl Checker {
         let detail = format!(
             "{}'s value for key {key}: expected {}, yours {}.",
             step.action.node,
-            or_null(value_after(&self.committed_log)),
+            or_null(expected),
             or_null(value)
         );
         self.fail_unless_allowed(Rule::FreshReads, detail)
@@ -198,7 +203,12 @@ impl Checker {
         if self.observe_read(read.observed_log_len, |log| list_after(log) == values) {
             return Ok(());
         }
-        let expected = list_after(&self.committed_log);
+        let observed = list_after(&self.committed_log[..read.observed_log_len]);
+        let expected = if observed.starts_with(values) {
+            observed
+        } else {
+            list_after(&self.committed_log)
+        };
         let (rule, advice) = match expected.strip_prefix(values) {
             Some([missed, ..]) => (
                 Rule::FreshReads,

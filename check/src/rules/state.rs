@@ -7,6 +7,15 @@ use crate::narrate::{
 };
 use crate::protocol::{Body, Role, State, common_prefix};
 use crate::{Advisory, ErrorKind, Rule};
+use std::rc::Rc;
+
+/// A step in which a node sent `save`. The saved data itself is opaque.
+pub struct Save {
+    step_number: usize,
+    is_restart: bool,
+    /// The node's state at the end of that step.
+    state: Rc<State>,
+}
 
 impl Checker {
     /// A node without saved data starts as an empty follower.
@@ -47,13 +56,7 @@ impl Checker {
         let (node, before, after) = step.parts();
         let restorable = std::mem::take(&mut self.nodes[node.0].restorable);
         self.nodes[node.0].this_term = TermHistory::default();
-        let advice = if before.snapshot_len > after.snapshot_len {
-            "Send `save` in every step that changes the term, vote, log or snapshot, and \
-            restore all four from `saved` in `init`."
-        } else {
-            "Send `save` in every step that changes the term, vote or log, and \
-            restore all three from `saved` in `init`."
-        };
+        let advice = explain_lost_state(step, self.nodes[node.0].last_save.as_ref(), &restorable);
         let restored_term_and_vote = restorable
             .iter()
             .any(|state| (state.term, state.voted_for) == (after.term, after.voted_for));
@@ -100,6 +103,13 @@ impl Checker {
             restorable.clear();
         }
         restorable.push(step.after.clone());
+        if step.output.save.is_some() {
+            self.nodes[step.action.node.0].last_save = Some(Save {
+                step_number: step.number,
+                is_restart: matches!(step.action.trigger, Trigger::Restart),
+                state: step.after.clone(),
+            });
+        }
     }
 
     /// Warns if a node sent a message before it saved the change that the message depends on. The
@@ -183,5 +193,41 @@ impl Checker {
             describe_commit_mismatch(step, before.commit)
         );
         Ok(())
+    }
+}
+
+/// Advice for a restart that brings back none of the `restorable` states.
+fn explain_lost_state(step: &Step, last_save: Option<&Save>, restorable: &[Rc<State>]) -> String {
+    let (node, before, after) = step.parts();
+    let (fields, all) = if before.snapshot_len > after.snapshot_len {
+        ("term, vote, log or snapshot", "all four")
+    } else {
+        ("term, vote or log", "all three")
+    };
+    let save_changes = format!("Send `save` in every step that changes the {fields}");
+    let Some(save) = last_save else {
+        return format!(
+            "{node} has sent no `save`. {save_changes}, and restore {all} from `saved` in `init`."
+        );
+    };
+    let last = match save.step_number {
+        0 => format!("{node}'s last `save` was in its first `init`"),
+        number => format!("{node}'s last `save` was in step {number}"),
+    };
+    let is_current = restorable
+        .iter()
+        .any(|state| state.persistent() == save.state.persistent());
+    if !is_current {
+        format!("{last}, and its state has changed since. {save_changes}.")
+    } else if save.is_restart {
+        format!(
+            "{last}, during `init`, and replaced the data that it was restarting from. \
+             Restore everything from `saved` before you send `save`."
+        )
+    } else {
+        format!(
+            "{last}, which was recent enough. Either it lacks that step's final {fields}, or \
+             `init` does not restore {all} from `saved`."
+        )
     }
 }

@@ -180,7 +180,7 @@ pub fn conflicting_snapshot(driver: &mut Driver) -> ScriptResult {
 }
 
 /// Nodes restart after installing a snapshot and after taking one. Exposes not saving the snapshot,
-/// not loading it, and resuming at the wrong entry.
+/// not loading it, resuming at the wrong entry, and omitting it from a save after a restart.
 pub fn restart_after_install(driver: &mut Driver) -> ScriptResult {
     let [leader, other, follower] = driver.nodes();
     driver.start_with_leader(leader)?;
@@ -207,9 +207,15 @@ pub fn restart_after_install(driver: &mut Driver) -> ScriptResult {
     if driver.pick_by_seed([false, false, false, true]) {
         driver.commit_write(leader, &[follower])?;
     }
-    driver.restart(leader)?;
-    driver.lead_and_read(follower, &[leader])?;
-    driver.lead_and_read(leader, &[follower])
+    let restart_leader_and_read = |driver: &mut Driver| {
+        driver.restart(leader)?;
+        driver.lead_and_read(follower, &[leader])?;
+        driver.lead_and_read(leader, &[follower])
+    };
+    restart_leader_and_read(driver)?;
+    // The elections made both nodes save again, so they now restart from those saves.
+    driver.restart(follower)?;
+    restart_leader_and_read(driver)
 }
 
 /// A node installs a snapshot, becomes leader and passes it on. Exposes loading a snapshot into the

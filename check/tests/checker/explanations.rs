@@ -3,7 +3,7 @@
 use crate::quirks::Quirk::{self, *};
 use crate::verdicts::{only, report, run, scenario};
 use raftwerk_check::protocol::Role;
-use raftwerk_check::{Case, Stage};
+use raftwerk_check::{Case, Options, Stage};
 use raftwerk_wire::observe::{ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::ClusterRecording;
 use std::path::Path;
@@ -117,6 +117,77 @@ fn advice_and_lesson_point_at_the_bug() {
             .replace("break=", "rules/");
         assert!(static_files.join(file + ".json").exists(), "{lesson}");
     }
+}
+
+/// The number that follows `prefix` in a report.
+fn number_after(text: &str, prefix: &str) -> Option<usize> {
+    let (_, rest) = text.split_once(prefix)?;
+    rest.split(|c: char| !c.is_ascii_digit())
+        .next()?
+        .parse()
+        .ok()
+}
+
+/// The listed step whose number follows `prefix` in a report.
+fn cited_step<'a>(text: &'a str, prefix: &str) -> &'a str {
+    let start = format!("{:>3}  ", number_after(text, prefix).expect(text));
+    text.lines()
+        .find(|line| line.starts_with(&start))
+        .expect(text)
+}
+
+#[test]
+fn a_stale_read_expects_the_value_of_the_missed_write() {
+    let mut compared = 0;
+    for seed in 0..60 {
+        let options = Options {
+            seed: Some(seed),
+            ..only([Case::Stage(Stage::Snapshots)])
+        };
+        let text = report(run(&[SnapshotDataNotRestored], &options), &options).to_string();
+        if let Some(missed) = number_after(&text, ", a write of ") {
+            assert_eq!(number_after(&text, ": expected "), Some(missed), "{text}");
+            compared += 1;
+        }
+    }
+    assert!(compared > 0);
+}
+
+#[test]
+fn lost_state_points_at_the_last_save() {
+    for (bug, advice) in [
+        (SavesDefaultsOnInit, "before you send `save`"),
+        (VoteSavedOnlyWithTerm, "Send `save` in every step"),
+        (VoteNotSaved, "does not restore all three"),
+    ] {
+        let options = only(Stage::Restarts.cases());
+        let text = report(run(&[bug], &options), &options).to_string();
+        assert!(text.contains(advice), "{text}");
+        let step = cited_step(&text, "last `save` was in step ");
+        assert_eq!(
+            step.contains("restarts"),
+            bug == SavesDefaultsOnInit,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn an_overwritten_write_points_at_both_steps() {
+    let options = scenario("overwritten-write");
+    let text = report(run(&[KeepsPendingRequests], &options), &options).to_string();
+    assert!(
+        cited_step(&text, "appended it in step ").contains("appends"),
+        "{text}"
+    );
+    assert!(
+        cited_step(&text, "overwritten in step ").contains("accepts"),
+        "{text}"
+    );
+    assert!(
+        text.contains("`msg_id`") && !text.contains("malformed"),
+        "{text}"
+    );
 }
 
 /// The skipped entry is the request that the progress check waits for.

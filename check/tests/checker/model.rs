@@ -284,6 +284,15 @@ impl Handler<'_> {
             true => StateMachine::empty_at(saved.snapshot_len),
             false => (*snapshot).clone(),
         };
+        let snapshot = match self.has_quirk(SnapshotDataNotSavedAgain) {
+            true => Rc::new(StateMachine::empty_at(saved.snapshot_len)),
+            false => snapshot,
+        };
+        if self.has_quirk(SavesDefaultsOnInit) {
+            *self.node = VolatileState::default();
+            let line = self.store_payload(Payload::default());
+            self.output.record_save(line, None);
+        }
         *self.node = VolatileState {
             saved: state.clone(),
             state,

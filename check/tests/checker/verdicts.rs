@@ -407,6 +407,11 @@ const SCENARIO_BUGS: &[(&str, &[Quirk], &str)] = &[
         &[SnapshotDataNotRestored],
         "Fresh reads",
     ),
+    (
+        "restart-after-install",
+        &[SnapshotDataNotSavedAgain],
+        "Fresh reads",
+    ),
     ("relayed-snapshot", &[InstalledDataNotKept], "Fresh reads"),
     (
         "retry-late-snapshot",
