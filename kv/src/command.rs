@@ -371,7 +371,14 @@ impl Request {
             // Settings contain secrets, so the value is not shown.
             Command::SetSettings { .. } => "change settings".to_owned(),
             Command::Import { .. } => "restore a backup".to_owned(),
-            Command::Migration { .. } => "hand keys over".to_owned(),
+            Command::Migration { step, .. } => String::from(match step {
+                MigrationStep::Seal { .. } => "seal keys",
+                MigrationStep::Receive { .. } => "await keys",
+                MigrationStep::Add { .. } => "copy keys",
+                MigrationStep::Activate { .. } => "serve keys",
+                MigrationStep::Drop { .. } => "drop keys",
+                MigrationStep::Recover { .. } => "recover a range",
+            }),
             Command::SharedLeases { .. } => "update shared leases".to_owned(),
         }
     }

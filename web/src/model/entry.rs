@@ -22,8 +22,15 @@ pub fn label(entry: &EntryView) -> &str {
         (Some(CommandView::Configuration(members)), _) if members.is_joint() => t!("entry.joint"),
         (None, "noop") => "no-op",
         (Some(CommandView::Configuration(_)), _) | (None, "members") => t!("entry.config"),
-        (None, _) if entry.text == SETTINGS_TEXT => t!("entry.settings"),
-        (None, _) => &entry.text,
+        (None, _) => match entry.text.as_str() {
+            SETTINGS_TEXT => t!("entry.settings"),
+            "seal keys" => t!("ranges.entry-seal"),
+            "await keys" => t!("ranges.entry-await"),
+            "copy keys" => t!("ranges.entry-copy"),
+            "serve keys" => t!("ranges.entry-serve"),
+            "drop keys" => t!("ranges.entry-drop"),
+            text => text,
+        },
     }
 }
 
