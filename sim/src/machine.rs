@@ -3,7 +3,7 @@
 //! Its power state and clock are those of its replica of `main`.
 
 use crate::node::{Caller, Process};
-use crate::ranges::{MIN_NODES, TICK};
+use crate::ranges::{TICK, autoscaling_minimum};
 use crate::{MemberRegistry, Purpose, Setup, Stream};
 use raftwerk_core::Span;
 use raftwerk_kv::Store;
@@ -52,7 +52,7 @@ pub(crate) fn node_options(setup: &Setup, id: NodeId) -> NodeConfig {
         // Assign zones round-robin. With zero zones, the label stays empty.
         let zone = id.0.checked_rem(zones).map(|zone| zone.to_string());
         placement.zone = zone.unwrap_or_default();
-        placement.min_nodes = Some(MIN_NODES);
+        placement.min_nodes = autoscaling_minimum(setup);
         placement.timing = TIMING;
     }
     // Only migration tests use the setup's chunk size. Elsewhere a key migration copies one key at

@@ -45,6 +45,11 @@ pub const MIN_NODES: usize = 3;
 /// The number of client IDs in each group that are reserved for the cluster's writers.
 pub const WRITER_CLIENTS: u64 = writers::WRITERS as u64;
 
+/// The smallest size to which `main` scales itself, or `None` without autoscaling.
+pub(crate) fn autoscaling_minimum(setup: &Setup) -> Option<usize> {
+    (!setup.keeps_voters).then_some(MIN_NODES)
+}
+
 /// Totals of a cluster so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
@@ -307,6 +312,15 @@ impl Cluster {
                 .current_group_index(group)
                 .expect("the group exists"),
         )
+    }
+
+    /// The node on which a replica runs, ran or is about to run.
+    ///
+    /// # Panics
+    /// If there is no such replica.
+    #[must_use]
+    pub fn node_of(&self, group: GroupId, replica: ReplicaId) -> NodeId {
+        self.group(group).nodes[replica.0 as usize - 1].machine_id
     }
 
     /// Like [`Cluster::group`], with mutable access.

@@ -96,6 +96,10 @@ pub struct Setup {
     /// - A node pauses its range replicas until it has confirmed that its routing table is current.
     #[serde(skip)]
     pub has_migrations: bool,
+    /// Whether a sharded cluster runs without autoscaling: `main` promotes and demotes no node, and
+    /// removes only those that ask to leave.
+    #[serde(skip)]
+    pub keeps_voters: bool,
     /// Whether a Raft group may use replica IDs above [`MAX_NODES`]. The web UI cannot replay such
     /// a run.
     #[serde(skip)]
@@ -330,6 +334,7 @@ impl Setup {
             group: GroupId(0),
             created_at: 0,
             has_migrations: false,
+            keeps_voters: false,
             has_more_ids: false,
             dead_replicas: 0,
             #[cfg(feature = "mutants")]

@@ -8,7 +8,7 @@
 //! write, retired ranges have no replicas, and placement has converged.
 
 use super::writers::AckedWrite;
-use super::{Cluster, ClusterError, Event, MIN_NODES, MachineState};
+use super::{Cluster, ClusterError, Event, MIN_NODES, MachineState, autoscaling_minimum};
 use crate::node::Stage;
 use raftwerk_kv::Store;
 use raftwerk_node::node::MAIN;
@@ -96,7 +96,10 @@ impl Cluster {
             "the leader of `main` has a stale range map"
         } else if !view.map.ranges.iter().all(is_converged) {
             "the members of a range do not converge"
-        } else if view.decide(Some(MIN_NODES)).is_some() {
+        } else if view
+            .decide(autoscaling_minimum(self.world.main().setup()))
+            .is_some()
+        {
             "placement does not complete its next step"
         } else if !view
             .leader
@@ -294,7 +297,10 @@ impl Cluster {
             "a range has the wrong replicas"
         } else if is_unconstrained && is_unbalanced {
             "the replicas are not spread evenly"
-        } else if node_count >= MIN_NODES && has_wrong_voter_count {
+        } else if !self.world.main().setup().keeps_voters
+            && node_count >= MIN_NODES
+            && has_wrong_voter_count
+        {
             "the voters do not follow the nodes"
         } else if node_count < MIN_NODES.min(self.world.main().initial_setup.nodes as usize) {
             "too few nodes are left"
