@@ -37,6 +37,8 @@ pub struct Line {
     pub event: Option<EventView>,
     /// The events that it summarizes, if it describes a change of a live cluster.
     pub steps: Vec<EventView>,
+    /// The answer to "Why?" for a sentence without a trace event.
+    pub reason: Option<String>,
     /// The rule of Figure 2 that fired.
     pub rule: Option<RuleHighlight>,
     pub is_fault: bool,
@@ -116,6 +118,7 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
         text: statement.claim.text(has_one_client),
         event: statement.event_index.map(|index| events[index].clone()),
         steps: Vec::new(),
+        reason: None,
         rule: statement
             .event_index
             .and_then(|index| fired_rules::rule_of(&events[index], &events[..index])),

@@ -24,25 +24,40 @@ pub struct FeedProps {
     pub panel: PanelProps,
 }
 
+/// The line whose "Why?" is open.
+#[derive(Clone, PartialEq)]
+enum Subject {
+    Event(u64),
+    /// A line without a trace event, by its position and text.
+    Sentence(u64, String),
+}
+
+impl Subject {
+    fn of(line: &Line) -> Option<Subject> {
+        match (&line.event, &line.reason) {
+            (Some(event), _) => Some(Subject::Event(event.id)),
+            (None, Some(_)) => Some(Subject::Sentence(line.position, line.text.clone())),
+            (None, None) => None,
+        }
+    }
+}
+
 /// Clicking a sentence seeks to it. "Why?" shows its rule and the chain of events that led to it.
 #[function_component]
 pub fn NarrationFeed(props: &FeedProps) -> Html {
-    let opened = use_state_eq(|| None::<u64>);
+    let opened = use_state_eq(|| None::<Subject>);
     let panel = &props.panel;
     let item = |(index, line): (usize, &Line)| {
         let is_newest = index == 0;
-        let is_open = line
-            .event
-            .as_ref()
-            .is_some_and(|event| *opened == Some(event.id));
-        let toggle = line.event.as_ref().map(|event| {
+        let subject = Subject::of(line);
+        let is_open = subject.is_some() && *opened == subject;
+        let toggle = subject.map(|subject| {
             let opened = opened.clone();
             let dispatch = panel.dispatch.clone();
-            let id = event.id;
             move |_| {
                 // Otherwise the explanation would scroll away while it is being read.
                 dispatch.emit(Action::Play(false));
-                opened.set((!is_open).then_some(id));
+                opened.set((!is_open).then(|| subject.clone()));
             }
         });
         // The newest line shows its Figure 2 rule even before the user opens "Why?".
@@ -64,6 +79,11 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
                         if line.steps.is_empty() { { rule(line, event, is_open) } }
                         { for line.steps.iter().map(|step| html! { <p>{ emphasize_nodes(&explain(&step.event).what) }</p> }) }
                         if is_open && line.steps.is_empty() { <div class="panel"><Causes event={event.clone()} panel={panel.clone()} /></div> }
+                    </div>
+                } else if let Some(reason) = line.reason.as_ref().filter(|_| is_open) {
+                    <div class="reason open">
+                        <p>{ emphasize_nodes(reason) }</p>
+                        { for figure_rule(line) }
                     </div>
                 }
             </li>
@@ -94,16 +114,19 @@ fn replay_of(line: &Line, props: &FeedProps) -> Option<ReplayAction> {
 /// The Figure 2 rule behind a line, or the event's general rule if the figure has none.
 fn rule(line: &Line, event: &EventView, with_values: bool) -> Html {
     let explanation = explain(&event.event);
-    let figure = line
-        .rule
-        .as_ref()
-        .and_then(|mark| Some((citation(&mark.rule)?, rule_text(&mark.rule)?)));
     html! { <>
-        if let Some((name, text)) = figure {
-            <p><b>{ t!("narration.rule", name) }</b>{ " " }{ text }</p>
+        if let Some(rule) = figure_rule(line) {
+            { rule }
         } else {
             <p>{ explanation.rule }</p>
         }
         if let Some(compared) = explanation.compared.filter(|_| with_values) { <p>{ compared }</p> }
     </> }
+}
+
+fn figure_rule(line: &Line) -> Option<Html> {
+    let rule = &line.rule.as_ref()?.rule;
+    let name = citation(rule)?;
+    let text = rule_text(rule)?;
+    Some(html! { <p><b>{ t!("narration.rule", name) }</b>{ " " }{ text }</p> })
 }

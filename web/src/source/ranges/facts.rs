@@ -85,6 +85,7 @@ impl Fact {
             text: self.text(),
             event: None,
             steps: Vec::new(),
+            reason: None,
             rule: None,
             is_fault: matches!(
                 self,

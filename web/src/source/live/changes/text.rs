@@ -21,6 +21,7 @@ impl Live {
             text: change.sentence(history, replicas),
             event: replicas.events(vec![change.event.clone()]).pop(),
             steps: replicas.events(change.steps.into_iter().cloned().collect()),
+            reason: None,
             rule: None,
             is_fault: false,
         };
