@@ -328,6 +328,7 @@ fn refused_vote(
             )
         }
         VoteRefusal::OlderTerm { mine, .. } => t!("reason.older_term", node, mine),
+        VoteRefusal::VotedFor(other) if other == node => t!("reason.voted_for_itself").to_string(),
         VoteRefusal::VotedFor(other) => t!("reason.already_voted", other),
         VoteRefusal::LogBehind { .. } => t!("reason.log_behind", to),
         VoteRefusal::Leading => t!("reason.leading", node),
