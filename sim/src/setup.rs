@@ -75,6 +75,10 @@ pub struct Setup {
     /// send their commitIndex as leaderCommit, as in Figure 2.
     #[serde(default)]
     pub paper_log: bool,
+    /// A node persists its state within the event that changes it, as Figure 2 assumes. `disk`
+    /// then delays only snapshots, and the writes of a disk that is stalled, failing or filling up.
+    #[serde(default)]
+    pub atomic_steps: bool,
     /// Whether the nodes use the real server's options, and report their events to external
     /// checkers ([`GroupMut::take_node_events`](crate::GroupMut::take_node_events)).
     #[serde(default)]
@@ -329,6 +333,7 @@ impl Setup {
             faults: FaultPlan::default(),
             workload: Workload::default(),
             paper_log: false,
+            atomic_steps: false,
             as_server: false,
             zones: None,
             group: GroupId(0),

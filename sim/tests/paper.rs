@@ -103,9 +103,10 @@ fn write_follows_redirect_but_not_leader_change() {
 /// membership changes and lost disks in that mode.
 #[test]
 fn random_runs_pass_every_check() {
-    for seed in 0..24 {
+    for seed in 0..36 {
         let mut setup = Setup::random(seed);
         setup.paper_log = true;
+        setup.atomic_steps = seed >= 24;
         let mut world = World::new(&setup);
         while world.main().events() < 4_000 && world.main().violation().is_none() && world.step() {}
         if world.main().violation().is_none() {

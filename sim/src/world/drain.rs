@@ -4,7 +4,7 @@ use super::{GroupMut, NO_CAUSE, TraceEventId};
 use crate::checks::Check;
 use crate::network::{Content, Endpoint, Reply};
 use crate::node_events::NodeEvent;
-use raftwerk_core::{Fence, Output, Raft, Time};
+use raftwerk_core::{AppendResult, Body, Fence, Output, Raft, Time};
 use raftwerk_node::ReplicaInput;
 use raftwerk_node::node::{ReplicaOutput, ReplicaWork};
 use raftwerk_wire::view::EventView;
@@ -131,6 +131,18 @@ impl GroupMut<'_> {
             self.crash(self.nodes[node_index].id);
             self.boot(node_index);
         }
+        if self.persists_at_once(node_index) && self.nodes[node_index].is_syncing() {
+            self.complete_write(node_index);
+        }
+    }
+
+    /// See [`Setup::atomic_steps`](crate::Setup::atomic_steps).
+    fn persists_at_once(&self, node_index: usize) -> bool {
+        let node = &self.nodes[node_index];
+        self.setup.atomic_steps
+            && !node.stalled
+            && !node.fails_next_write
+            && node.disk.free_bytes.is_none()
     }
 
     /// Checks a replica whose core was just polled. Returns false if it has halted.
@@ -153,6 +165,7 @@ impl GroupMut<'_> {
 
     /// Performs one output of a core. The replica has already handled those that are ignored here.
     fn handle_core_output(&mut self, node_index: usize, output: Output) {
+        let persists_at_once = self.persists_at_once(node_index);
         let group = &mut self.world.groups[self.index];
         let node = group.nodes[node_index].with_process(&self.world.machines);
         let raft = node.raft().expect("the core just emitted this output");
@@ -160,6 +173,13 @@ impl GroupMut<'_> {
             Output::Write(write) => group.nodes[node_index].disk.submit(write, NO_CAUSE),
             Output::Send(message) => {
                 group.checks.on_send(raft, &node.disk, &message);
+                // The reply after the write follows in this event, and supersedes this one.
+                if persists_at_once
+                    && let Body::AppendReply { result, .. } = &message.body
+                    && matches!(result, AppendResult::Accepted { durable, received } if durable < received)
+                {
+                    return;
+                }
                 let from = Endpoint::Node(node.id);
                 let to = Endpoint::Node(message.to.0);
                 // Drop a message to a node ID that the simulation does not have.
