@@ -231,6 +231,11 @@ impl Checks {
         self.leaders.last().map(|(_, node)| *node)
     }
 
+    /// Whether a node has won this term.
+    pub fn has_leader(&self, term: u64) -> bool {
+        self.leaders.iter().any(|(won, _)| *won == term)
+    }
+
     /// The index that a read starting now must reflect.
     pub fn completed_index(&self) -> u64 {
         self.completed_index

@@ -13,6 +13,7 @@ use crate::checks::{Checks, ReadResponse, WriteResponse, is_rejected_as_sealed};
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
 use crate::queue::NEVER;
 use crate::setup::Setup;
+use crate::timeline::Obstacle;
 use crate::transact;
 use crate::workload::OperationSource;
 use raftwerk_core::{Payload, Refusal};
@@ -83,7 +84,7 @@ pub(crate) struct Operation {
     /// operation itself.
     first_attempt: u64,
     /// True while awaiting a response, false during backoff.
-    is_awaiting_response: bool,
+    pub is_awaiting_response: bool,
     /// When the attempt times out or the backoff ends.
     retry_at: u64,
     deadline: u64,
@@ -113,6 +114,8 @@ pub(crate) struct Client {
     /// The log index at which the last attempt was rejected because a key migration had sealed its
     /// key against writes; 0 if it was not. Not hashed.
     pub sealed_rejection_index: u64,
+    /// The number of the last attempt that failed, and the reason as the client sees it. Not hashed.
+    pub last_failure: Option<(u64, Obstacle)>,
     /// The client session, by which the store detects retried writes (thesis 6.3).
     session: Option<u64>,
     /// The sequence number of the newest write in the session.
@@ -138,6 +141,7 @@ impl Client {
             unknown_count: 0,
             last_read_index: 0,
             sealed_rejection_index: 0,
+            last_failure: None,
             session: None,
             sequence: 0,
             attempt: 0,
@@ -154,7 +158,6 @@ impl Client {
     }
 
     /// Number of the newest attempt.
-    #[cfg(test)]
     pub fn attempt(&self) -> u64 {
         self.attempt
     }
@@ -222,6 +225,7 @@ impl Client {
         if current.is_awaiting_response {
             // The node may be down or its response lost, so try the next node.
             self.leader.take_if(|leader| *leader == current.node);
+            self.last_failure = Some((self.attempt, Obstacle::NoResponse));
             current.is_awaiting_response = false;
             self.sealed_rejection_index = 0;
             let has_sent_write = !current.is_opening_session && current.sent_write.is_some();
@@ -297,6 +301,9 @@ impl Client {
         let is_latest_attempt = reply.attempt == self.attempt && current.is_awaiting_response;
         // With the paper's plain log there are no sessions, so a write must not be retried blindly.
         let is_sessionless = env.setup.paper_log && current.sent_write.is_some();
+        if is_latest_attempt && let Some(obstacle) = Obstacle::of_reply(&reply.result) {
+            self.last_failure = Some((self.attempt, obstacle));
+        }
         match reply.result {
             ReplyBody::Done { id, result } => {
                 // The command that this response is for: the client's write, or the request for a
@@ -321,6 +328,7 @@ impl Client {
                         return None;
                     }
                     self.sealed_rejection_index = id.index.0;
+                    self.last_failure = Some((self.attempt, Obstacle::KeyMoving));
                     return self.back_off(env, reply.node);
                 }
                 current.node = reply.node;

@@ -113,8 +113,8 @@ pub use setup::{
 #[cfg(feature = "mutants")]
 pub use setup::{CoreMutant, HostMutant};
 pub use timeline::{
-    Lane, MAX_MARKS, MAX_SPANS, MarkSubject, Note, Observation, Observed, Span, Timeline,
-    TimelineMarker, TimelineMarkerKind,
+    Defeat, FailedElection, Lane, LossCause, MAX_MARKS, MAX_SPANS, MarkSubject, Note, Observation,
+    Observed, Obstacle, Span, Timeline, TimelineMarker, TimelineMarkerKind,
 };
 pub use trail::{state_hashes, state_hashes_digest};
 pub use view::PeerMessage;

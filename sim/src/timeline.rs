@@ -3,10 +3,16 @@
 //! Its size is limited to [`MAX_SPANS`] spans per node and [`MAX_MARKS`] marks. Beyond that, the
 //! shortest spans are merged with their neighbours, and every second commit mark is dropped.
 
+mod elections;
+mod losses;
 mod observations;
+mod obstacles;
 mod writes;
 
+pub use elections::{Defeat, FailedElection};
+pub use losses::LossCause;
 pub use observations::{Observation, Observed};
+pub use obstacles::Obstacle;
 
 use crate::action::Action;
 use crate::history::Simulation;

@@ -3,7 +3,7 @@
 use super::Group;
 use crate::checks::{ModelChange, Violation};
 use crate::clients::{Client, FinishedOperation, OperationOutcome};
-use crate::{Counts, Op, Setup, TimedAction};
+use crate::{Counts, Obstacle, Op, Setup, TimedAction};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, NodeId, Time};
 use raftwerk_wire::view::NodeCondition::{self, Up};
@@ -165,6 +165,12 @@ impl Group {
         let migration_start = self.checks.migration_began();
         self.client(client)
             .is_some_and(|client| client.sealed_rejection_index > migration_start)
+    }
+
+    /// The number of a client's last failed attempt, and the reason as the client sees it.
+    #[must_use]
+    pub fn last_failure(&self, client: u64) -> Option<(u64, Obstacle)> {
+        self.client(client)?.last_failure
     }
 
     /// A client's pending operation and its start time.

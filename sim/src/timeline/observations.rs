@@ -1,6 +1,9 @@
-//! Records what the web UI narrates but no node traces: the progress of clients, the entries that
-//! a crash destroys, and the number of copies of an entry.
+//! Records what the web UI narrates but no node traces: the progress of clients, lost state,
+//! failed elections, and the number of copies of an entry.
 
+use super::elections::{Candidates, Defeat, FailedElection};
+use super::losses::{LossCause, PersistentState, has_entry};
+use super::obstacles::Obstacle;
 use crate::group::GroupView;
 use crate::world::World;
 use raftwerk_core::trace::Kind;
@@ -38,8 +41,46 @@ pub enum Observed {
         /// The hinted leader.
         to: u64,
     },
-    /// The node crashed before it had synced these entries.
-    LostEntries(Vec<Entry>),
+    /// A client's request is stuck at the node.
+    Waiting {
+        /// The client.
+        client: u64,
+        /// The reason.
+        obstacle: Obstacle,
+    },
+    /// A client's attempt at the node has failed, other than by a redirect.
+    AttemptFailed {
+        /// The client.
+        client: u64,
+        /// The reason as the client sees it.
+        obstacle: Obstacle,
+        /// The node that the client tries next, unless it gives up.
+        next: Option<u64>,
+    },
+    /// The node's log no longer has these entries.
+    LostEntries {
+        /// In log order.
+        entries: Vec<Entry>,
+        /// The reason.
+        cause: LossCause,
+        /// How many of them are committed.
+        committed: usize,
+    },
+    /// The node crashed before it had synced the deletion of these entries.
+    RestoredEntries(Vec<Entry>),
+    /// The node's currentTerm or votedFor has gone back.
+    LostHardState {
+        /// Its previous currentTerm.
+        term: u64,
+        /// Its previous votedFor.
+        vote: Option<u64>,
+        /// Its currentTerm now.
+        kept_term: u64,
+        /// The reason.
+        cause: LossCause,
+    },
+    /// The node was a candidate.
+    FailedElection(FailedElection),
     /// A voter has accepted entries, the last of which is not committed.
     Copies {
         /// The voters whose log has that entry. The log of a crashed node is its disk.
@@ -49,12 +90,29 @@ pub enum Observed {
     },
 }
 
+impl Observation {
+    /// Replaces each replica ID, for example with the ID of its node.
+    pub fn map_nodes(&mut self, map: impl Fn(u64) -> u64) {
+        self.node = map(self.node);
+        match &mut self.kind {
+            Observed::Redirected { to: id, .. }
+            | Observed::AttemptFailed { next: Some(id), .. }
+            | Observed::LostHardState { vote: Some(id), .. } => *id = map(*id),
+            Observed::FailedElection(FailedElection {
+                reason: Defeat::SplitVote(ids),
+                ..
+            }) => ids.iter_mut().for_each(|id| *id = map(*id)),
+            _ => {}
+        }
+    }
+}
+
 impl Observed {
     /// The entries of [`Observed::LostEntries`], in the current language.
     #[must_use]
     pub fn lost_entries(&self) -> Vec<EntryView> {
         match self {
-            Observed::LostEntries(entries) => entries.iter().map(EntryView::from).collect(),
+            Observed::LostEntries { entries, .. } => entries.iter().map(EntryView::from).collect(),
             _ => Vec::new(),
         }
     }
@@ -64,83 +122,114 @@ impl Observed {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Observations {
     recent: VecDeque<Observation>,
-    /// Each busy client's node and number of followed hints, as of the previous event.
-    clients: Vec<Option<(u64, u32)>>,
-    /// The entries that were only in memory as of the previous event, each with its node.
-    unsynced: Vec<(u64, Entry)>,
+    /// These three hold the state as of the previous event.
+    clients: Vec<ClientProgress>,
+    nodes: Vec<PersistentState>,
+    candidates: Candidates,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct ClientProgress {
+    /// A busy client's node and number of followed hints.
+    route: Option<(u64, u32)>,
+    last_failure: Option<(u64, Obstacle)>,
+    stuck_at: Option<(u64, Obstacle)>,
+}
+
+impl ClientProgress {
+    /// What has happened since `before`, each with its node.
+    fn changes(self, before: ClientProgress, client: u64) -> Vec<(u64, Observed)> {
+        let mut changes = Vec::new();
+        let Some((node, old_hops)) = before.route else {
+            return changes;
+        };
+        if let Some((to, hops)) = self.route
+            && hops > old_hops
+        {
+            changes.push((node, Observed::Redirected { client, to }));
+        } else if let Some((_, obstacle)) = self.last_failure
+            && self.last_failure != before.last_failure
+        {
+            let next = self.route.map(|(next, _)| next);
+            changes.push((
+                node,
+                Observed::AttemptFailed {
+                    client,
+                    obstacle,
+                    next,
+                },
+            ));
+        }
+        if let Some((node, obstacle)) = self.stuck_at
+            && self.stuck_at != before.stuck_at
+        {
+            changes.push((node, Observed::Waiting { client, obstacle }));
+        }
+        if self.route.is_none() {
+            changes.push((node, Observed::Finished { client }));
+        }
+        changes
+    }
 }
 
 impl Observations {
     /// Compares the world with its state before the last event.
     pub fn record(&mut self, world: &World) {
         let group = world.main();
-        let mut add = |node, kind| {
+        for (node, kind) in self.update(group) {
             self.recent.push_back(Observation {
                 position: group.events(),
                 time: world.now(),
                 node,
                 kind,
             });
-        };
-        for (state, before) in group.clients.iter().zip(&self.clients) {
-            let client = state.id;
-            match (*before, state.route()) {
-                (Some((node, _)), None) => add(node, Observed::Finished { client }),
-                (Some((node, old_hops)), Some((to, hops))) if hops > old_hops => {
-                    add(node, Observed::Redirected { client, to });
-                }
-                _ => {}
-            }
-        }
-        let events = world.last_step_events().iter().map(|view| &view.event);
-        for unsynced in self.unsynced.chunk_by(|(a, _), (b, _)| a == b) {
-            let node = unsynced[0].0;
-            // New timeouts crash and restart a node within one event.
-            let has_restarted = events
-                .clone()
-                .any(|event| event.node.0 == node && matches!(event.kind, Kind::Booted { .. }));
-            if group.raft(node).is_none() || has_restarted {
-                let entries = unsynced.iter().map(|(_, entry)| entry);
-                let lost = entries.filter(|entry| !has_entry(group, node, entry.id));
-                let lost = Vec::from_iter(lost.cloned());
-                if !lost.is_empty() {
-                    add(node, Observed::LostEntries(lost));
-                }
-            }
-        }
-        for event in events {
-            if let Kind::AcceptedAppend { last, new: 1.., .. } = event.kind
-                && let Some(copies) = copies(group, event.node.0, last)
-            {
-                add(event.node.0, copies);
-            }
         }
         self.recent
             .drain(..self.recent.len().saturating_sub(MAX_OBSERVATIONS));
-        self.remember(group);
     }
 
     /// Forgets what happened after the last event of `world`, and continues from there.
     pub fn rewind(&mut self, world: &World) {
         let position = world.main().events();
         self.recent.retain(|seen| seen.position <= position);
-        self.remember(world.main());
+        self.nodes.clear();
+        self.update(world.main());
     }
 
-    fn remember(&mut self, group: GroupView) {
-        self.clients.clear();
+    /// Stores the current state, and returns how it has changed, each fact with its node.
+    fn update(&mut self, group: GroupView) -> Vec<(u64, Observed)> {
+        let mut changes = Vec::new();
+        self.nodes
+            .resize_with(group.nodes.len(), PersistentState::default);
+        for (state, node) in self.nodes.iter_mut().zip(group.replicas()) {
+            changes.extend(
+                state
+                    .update(group, node)
+                    .into_iter()
+                    .map(|loss| (node.id, loss)),
+            );
+        }
+        for (node, election) in self.candidates.update(group) {
+            changes.push((node, Observed::FailedElection(election)));
+        }
         self.clients
-            .extend(group.clients.iter().map(|client| client.route()));
-        self.unsynced.clear();
-        for raft in group.replicas().filter_map(|node| node.raft()) {
-            let view = raft.view();
-            let first = view.durable().next().max(view.first());
-            if first <= view.last().index {
-                let entries = raft.entries(first, view.last().index);
-                self.unsynced
-                    .extend(entries.map(|entry| (view.id().0, entry.clone())));
+            .resize(group.clients.len(), ClientProgress::default());
+        for (progress, client) in self.clients.iter_mut().zip(&group.clients) {
+            let current = ClientProgress {
+                route: client.route(),
+                last_failure: client.last_failure,
+                stuck_at: group.obstacle(client.id),
+            };
+            changes.extend(current.changes(*progress, client.id));
+            *progress = current;
+        }
+        for view in group.world.last_step_events() {
+            let node = view.event.node.0;
+            if let Kind::AcceptedAppend { last, new: 1.., .. } = view.event.kind {
+                changes.extend(copies(group, node, last).map(|copies| (node, copies)));
             }
         }
+        changes
     }
 
     /// The last `count` up to a position, oldest first.
@@ -156,13 +245,6 @@ impl Observations {
     pub fn memory(&self) -> usize {
         self.recent.len() * size_of::<Observation>()
     }
-}
-
-fn has_entry(group: GroupView, node: u64, id: LogId) -> bool {
-    group.replica(node).is_some_and(|node| match node.raft() {
-        Some(raft) => raft.view().term_at(id.index) == Some(id.term),
-        None => node.disk.id_at(id.index.0) == Some(id),
-    })
 }
 
 fn copies(group: GroupView, node: u64, index: Index) -> Option<Observed> {

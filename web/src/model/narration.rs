@@ -167,11 +167,14 @@ pub fn statements(sources: &Sources) -> Vec<Statement> {
         let node = seen.node;
         let claim = match seen.kind {
             Observed::Redirected { client, to } => Claim::Redirected { client, node, to },
-            Observed::LostEntries(_) => Claim::Lost {
+            Observed::LostEntries {
+                cause: raftwerk_sim::LossCause::Unsynced,
+                ..
+            } => Claim::Lost {
                 node,
                 entries: Entries::of(seen.kind.lost_entries()),
             },
-            Observed::Finished { .. } | Observed::Copies { .. } => continue,
+            _ => continue,
         };
         items.push((seen.position, Item::Claim(seen.time, claim)));
         let deviation = narrator.lost_acknowledged_entry(seen);

@@ -6,7 +6,7 @@ use crate::model::cluster::{Capabilities, Cluster, EventPosition, SeekOutcome, U
 use crate::model::narration::Simulation;
 use crate::model::replicas::Replicas;
 use crate::source::simulated::{Driver, Model};
-use raftwerk_sim::{Action as SimAction, BranchInfo, Observed, Timeline, TimelineMarker};
+use raftwerk_sim::{Action as SimAction, BranchInfo, Timeline, TimelineMarker};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
 
@@ -89,10 +89,7 @@ impl<M: Model> Playback for Driver<M> {
         source.shows_deviations = shows_deviations;
         let replicas = Playback::replicas(self);
         for seen in &mut source.observations {
-            seen.node = replicas.node(seen.node);
-            if let Observed::Redirected { to, .. } = &mut seen.kind {
-                *to = replicas.node(*to);
-            }
+            seen.map_nodes(|replica| replicas.node(replica));
         }
         Some(source)
     }

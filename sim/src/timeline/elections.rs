@@ -1,0 +1,144 @@
+//! Detects elections that end without a winner, and finds the reason.
+
+use super::obstacles::{is_connected, is_stalled, minority, running};
+use crate::group::GroupView;
+use raftwerk_core::trace::{Kind, Role};
+use raftwerk_core::{NodeId, View};
+
+/// A candidacy that has ended while its term has no leader.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedElection {
+    /// The term that the candidate wanted to lead.
+    pub term: u64,
+    /// Whether it only requested pre-votes.
+    pub is_pre_vote: bool,
+    /// Why it did not win.
+    pub reason: Defeat,
+}
+
+/// Why a candidate did not win.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Defeat {
+    /// It crashed.
+    Crashed,
+    /// It cannot exchange messages with a quorum.
+    NoMajority {
+        /// The running voters that it reaches, including itself.
+        reached: usize,
+        /// All voters.
+        all: usize,
+    },
+    /// Too many of the voters that it reaches have a more up-to-date log.
+    LogBehind,
+    /// Too many of them have voted for others. This lists all candidates.
+    SplitVote(Vec<u64>),
+    /// A vote that it needs waits for a stalled disk.
+    StalledDisk,
+    /// It had too few votes for another reason, such as lost messages.
+    TooFewVotes,
+    /// It learned of a later term first.
+    LaterTerm,
+}
+
+/// The candidates as of the previous event, each with the result if its candidacy ended then.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Candidates(Vec<(u64, FailedElection)>);
+
+impl Candidates {
+    /// Returns the candidacies that failed in the last event.
+    pub fn update(&mut self, group: GroupView) -> Vec<(u64, FailedElection)> {
+        let rafts = group.replicas().filter_map(|node| node.raft());
+        let current = rafts
+            .filter_map(|raft| candidacy(group, raft.view()))
+            .collect();
+        let mut previous = std::mem::replace(&mut self.0, current);
+        previous.retain_mut(|(node, election)| self.has_failed(group, *node, election));
+        previous
+    }
+
+    /// Also corrects the reason, if the last event is the reason.
+    fn has_failed(&self, group: GroupView, node: u64, election: &mut FailedElection) -> bool {
+        let happened = |is_match: fn(&Kind) -> bool| {
+            let mut events = group.world.last_step_events().iter();
+            events.any(|view| view.event.node.0 == node && is_match(&view.event.kind))
+        };
+        let has_timed_out = happened(|kind| matches!(kind, Kind::ElectionTimedOut { .. }));
+        if election.is_pre_vote {
+            // A denied pre-vote has its own trace event.
+            return has_timed_out && matches!(election.reason, Defeat::NoMajority { .. });
+        }
+        let is_open = self
+            .0
+            .iter()
+            .any(|(_, other)| other.term == election.term && !other.is_pre_vote);
+        // Any node's timeout ends a split vote. The votes are unknown once the voters change terms.
+        let mut events = group.world.last_step_events().iter();
+        let ends_split = matches!(election.reason, Defeat::SplitVote(_))
+            && events.any(|view| matches!(view.event.kind, Kind::ElectionTimedOut { .. }));
+        if (is_open && !has_timed_out && !ends_split) || group.checks.has_leader(election.term) {
+            return false;
+        }
+        let term = group.raft(node).map(|raft| raft.view().term().0);
+        if term.is_none() || happened(|kind| matches!(kind, Kind::Booted { .. })) {
+            election.reason = Defeat::Crashed;
+        } else if election.reason == Defeat::TooFewVotes
+            && !has_timed_out
+            && term > Some(election.term)
+        {
+            election.reason = Defeat::LaterTerm;
+        }
+        true
+    }
+}
+
+fn candidacy(group: GroupView, view: View) -> Option<(u64, FailedElection)> {
+    let is_pre_vote = match view.role() {
+        Role::PreCandidate => true,
+        Role::Candidate => false,
+        Role::Follower | Role::Leader => return None,
+    };
+    let election = FailedElection {
+        term: view.term().0 + u64::from(is_pre_vote),
+        is_pre_vote,
+        reason: defeat(group, view)?,
+    };
+    Some((view.id().0, election))
+}
+
+/// Rules out voters for one reason after another, until the rest are no quorum.
+fn defeat(group: GroupView, view: View) -> Option<Defeat> {
+    let node = view.id().0;
+    let members = &view.membership()?.members;
+    let is_reached = |peer: u64| peer == node || is_connected(group, node, peer);
+    if let Some((reached, all)) = minority(members, is_reached) {
+        return Some(Defeat::NoMajority { reached, all });
+    }
+    let accepts_log = |peer: u64| {
+        is_reached(peer) && running(group, peer).is_none_or(|peer| peer.last() <= view.last())
+    };
+    if minority(members, accepts_log).is_some() {
+        return Some(Defeat::LogBehind);
+    }
+    let vote_of = |peer: u64| {
+        let peer = group.raft(peer)?.view();
+        peer.vote()
+            .filter(|_| peer.term() == view.term())
+            .map(|NodeId(id)| id)
+    };
+    let is_available = |peer: u64| accepts_log(peer) && vote_of(peer).is_none_or(|to| to == node);
+    let mut candidates = Vec::from_iter((1..=group.setup().nodes).filter_map(vote_of));
+    candidates.sort_unstable();
+    candidates.dedup();
+    let lacks_votes = |to: &u64| minority(members, |peer| vote_of(peer) == Some(*to)).is_some();
+    if minority(members, is_available).is_some() && candidates.iter().all(lacks_votes) {
+        return Some(Defeat::SplitVote(candidates));
+    }
+    let can_store = |peer: u64| is_reached(peer) && !is_stalled(group, peer);
+    Some(
+        if is_stalled(group, node) || minority(members, can_store).is_some() {
+            Defeat::StalledDisk
+        } else {
+            Defeat::TooFewVotes
+        },
+    )
+}
