@@ -10,6 +10,7 @@ use crate::handshake::{
 };
 use crate::keepalive::silence_timeout;
 use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS};
+use crate::link_history::MEMBERS_CHANGED;
 use crate::{Peers, introduction, lock};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
 use axum::http::HeaderMap;
@@ -231,7 +232,7 @@ async fn receive_frames(
     let reason = loop {
         let received = tokio::select! {
             received = timeout(idle_timeout, socket.recv()) => received,
-            _ = &mut registration.closed => return close_on_purpose(socket, "the members have changed").await,
+            _ = &mut registration.closed => return close_on_purpose(socket, MEMBERS_CHANGED).await,
         };
         if let Ok(Some(Ok(Ws::Binary(bytes)))) = &received {
             peers.metrics.peer_received_bytes.inc_by(bytes.len() as u64);

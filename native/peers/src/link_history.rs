@@ -9,6 +9,8 @@ const MAX_CHANGES: usize = 32;
 const MAX_PEERS: usize = 128;
 /// How long a peer that has never connected may still be starting.
 const STARTUP_GRACE: Duration = Duration::from_secs(20);
+/// Why a node closes the connections of non-members, including those that are about to join.
+pub(crate) const MEMBERS_CHANGED: &str = "the members have changed";
 
 /// A change of the link to a peer.
 #[derive(Clone, Copy, Debug)]
@@ -46,8 +48,17 @@ impl LinkHistory {
         }
     }
 
+    /// Records the end of a connection. After [`MEMBERS_CHANGED`], the peer is still running, so the
+    /// link is down only if the next attempt fails.
+    pub fn record_disconnect(&mut self, peer: u64, at: Instant, reason: &str) {
+        if reason != MEMBERS_CHANGED {
+            self.record(peer, at, Some(false));
+        }
+    }
+
     /// Records a failed attempt to connect to a peer that has been dialed since `first_attempt`.
     pub fn record_failed_attempt(&mut self, peer: u64, first_attempt: Instant, at: Instant) {
+        self.record(peer, at, Some(false));
         if at.duration_since(first_attempt) >= STARTUP_GRACE {
             let is_up = Some(false);
             let first_change = || VecDeque::from([LinkChange { peer, at, is_up }]);
@@ -63,6 +74,19 @@ impl LinkHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reconnecting_after_a_membership_change_is_no_outage() {
+        let mut history = LinkHistory::default();
+        let now = Instant::now();
+        for _ in 0..2 {
+            history.record(2, now, Some(true));
+            history.record_disconnect(2, now, MEMBERS_CHANGED);
+        }
+        assert_eq!(history.changes().len(), 1);
+        history.record_failed_attempt(2, now, now);
+        assert_eq!(history.changes()[1].is_up, Some(false));
+    }
 
     #[test]
     fn peer_that_never_connects_is_down_after_the_grace_period() {

@@ -212,7 +212,7 @@ impl Links {
 
     pub(crate) fn on_disconnected(&self, link: &Link, reason: &str, failed_at: Instant) {
         link.up.store(false, SeqCst);
-        self.record_state(link, failed_at);
+        lock(&self.history).record_disconnect(link.id.0, failed_at, reason);
         self.update_connected_gauge();
         info!(parent: &self.span, "connection to node {} ended: {reason}", link.id);
         *lock(&link.error) = Some(reason.to_string());
