@@ -22,7 +22,7 @@ pub struct Writer(RefCell<BTreeMap<Option<String>, ClientSession>>);
 impl Writer {
     /// Sends a write. Until it succeeds, further calls must repeat the same write.
     pub async fn send(&self, request: &Request) -> Result<Reply, HttpError> {
-        use ErrorKind::{NoSpace, NoSuchRange, StaleSequence, UnknownSession, WrongRange};
+        use ErrorKind::{NoSuchRange, StaleSequence, UnknownSession, WrongRange};
         let mut rejection = Reply::default();
         for _ in 0..MAX_ATTEMPTS {
             // A range that is named accepts keys outside its bounds, so name only the one that the
@@ -35,10 +35,6 @@ impl Writer {
             };
             let mut session = match session {
                 Ok(session) => session,
-                // A full cluster must still accept the deletions that free space.
-                Err(reply) if problem(&reply).error_kind() == NoSpace => {
-                    return send_large(request, &[]).await;
-                }
                 Err(reply) => return Ok(reply),
             };
             let result = session.send(request).await;
