@@ -14,6 +14,7 @@ mod commands;
 mod common;
 #[cfg(target_os = "linux")]
 mod comparison;
+mod console;
 mod contract;
 mod copies;
 mod discovery;

@@ -5,6 +5,8 @@ use crate::console::{poll, probe};
 use crate::service::local_node::LocalNode;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Request, Uri, header};
+use raftwerk_net::tls::Remote;
+use std::sync::Arc;
 
 /// The routes that the console uses besides those of the poll app. A final slash marks a prefix.
 const CONSOLE_API: [&str; 14] = [
@@ -65,15 +67,30 @@ pub(crate) fn take_member_origin(
     request: &mut Request<Body>,
 ) -> Option<HeaderValue> {
     let origin = Origin::parse(request.headers().get(header::ORIGIN)?.to_str().ok()?)?;
-    let current = node.known_nodes().into_iter().map(|(_, url)| url);
+    let is_origin = |url: &String| Origin::parse(url).as_ref() == Some(&origin);
+    let mut members = node.known_nodes().into_iter();
+    let is_member = console_urls.contains(&origin) || members.any(|(_, url)| is_origin(&url));
     // The cluster may remove a dead node while its page is still open.
-    let urls = current.chain(node.peers.former_urls());
-    let mut members = urls.filter_map(|url| Origin::parse(&url));
-    let is_member = console_urls.contains(&origin) || members.any(|member| member == origin);
-    if !is_member || !is_used_by_pages(request.uri().path()) {
+    let is_allowed = is_member || node.peers.former_urls().iter().any(is_origin);
+    if !is_allowed || !is_used_by_pages(request.uri().path()) {
         return None;
     }
-    request.headers_mut().remove(header::ORIGIN)
+    accept_origin(request, is_member)
+}
+
+/// Anything may serve pages at a former member's address, so they must not act with the certificate
+/// or password that the browser adds to their requests. An open console has a token for its password.
+fn accept_origin(request: &mut Request<Body>, is_member: bool) -> Option<HeaderValue> {
+    let remote = request.extensions().get::<Arc<Remote>>();
+    if !is_member && remote.is_some_and(|remote| remote.common_name.is_some()) {
+        return None;
+    }
+    let headers = request.headers_mut();
+    let is_password = |value: &HeaderValue| value.as_bytes().starts_with(b"Basic ");
+    if !is_member && headers.get(header::AUTHORIZATION).is_some_and(is_password) {
+        headers.remove(header::AUTHORIZATION);
+    }
+    headers.remove(header::ORIGIN)
 }
 
 fn is_used_by_pages(path: &str) -> bool {
@@ -122,6 +139,25 @@ mod tests {
         ] {
             let [member, page] = [member, page].map(|url| Origin::parse(url).unwrap());
             assert_eq!(member == page, matches, "{member:?} {page:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_current_members_page_may_use_a_client_certificate() {
+        for is_member in [true, false] {
+            let remote = Remote {
+                address: "127.0.0.1:1".parse().unwrap(),
+                port: 2,
+                common_name: Some("root".to_string()),
+                is_node: false,
+                may_use_node_routes: false,
+            };
+            let request = Request::builder().header(header::ORIGIN, "https://node3");
+            let mut request = request
+                .extension(Arc::new(remote))
+                .body(Body::empty())
+                .unwrap();
+            assert_eq!(accept_origin(&mut request, is_member).is_some(), is_member);
         }
     }
 
