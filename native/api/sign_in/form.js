@@ -23,7 +23,15 @@ document.querySelector("form").addEventListener("submit", async (event) => {
   element("sign-in").disabled = true;
   element("error").textContent = "";
   const status = await authenticate(element("user").value, element("password").value);
-  if (status === 200) return location.reload();
+  if (status === 200) {
+    try {
+      // Otherwise the console would finish an earlier sign-out, and discard this password.
+      localStorage.removeItem("raftwerk-sign-out-pending");
+    } catch {
+      // Storage is disabled.
+    }
+    return location.reload();
+  }
   element("error").textContent = ERRORS[status] ?? `Sign-in failed with status ${status}. Try again.`;
   element("sign-in").disabled = false;
   element("password").select();

@@ -86,10 +86,13 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         &["put", "city", "Basel-Stadt", "--user", &root],
     )?;
     browser.wait_for_text("#data-keys", "Basel-Stadt").await?;
+    // Signing out without the page's node finishes once that node is back.
+    browser.click("#sign-out").await?;
+    browser
+        .wait_for_text("#message", "does not respond")
+        .await?;
     nodes.restart(1);
     cli(&url, &["get", "city", "--user", &root])?;
-    browser.wait_for_text("#identity", "Signed in").await?;
-    browser.click("#sign-out").await?;
     browser
         .wait_for("return document.title.startsWith('Sign in')")
         .await?;

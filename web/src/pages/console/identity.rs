@@ -104,6 +104,10 @@ pub fn Identity(props: &IdentityProps) -> Html {
     let is_unsettled = summary.health == Health::Healthy && count < all;
     let can_sign_out = Host::current() == Host::Cluster
         && (summary.user.is_some() || summary.health == Health::SignedIn);
+    let sign_out = |event: MouseEvent| {
+        event.prevent_default();
+        wasm_bindgen_futures::spawn_local(endpoint::sign_out());
+    };
     html! {
         <p id="identity" data-health={format!("{:?}", summary.health)} title={summary.problem.clone()}>
             <span class="state">
@@ -116,7 +120,7 @@ pub fn Identity(props: &IdentityProps) -> Html {
                     <span class="cluster" title={summary.cluster.clone()}>{ format!("Cluster {name}") }</span>
                 }
                 if let Some(user) = &summary.user { <span class="user" title={t!("console.user")}>{ user }</span> }
-                if can_sign_out { <a id="sign-out" href="./?sign-out" onclick={|_| endpoint::sign_out()}>{ t!("console.sign_out") }</a> }
+                if can_sign_out { <a id="sign-out" href="./?sign-out" onclick={sign_out}>{ t!("console.sign_out") }</a> }
             </span>
         </p>
     }

@@ -11,7 +11,7 @@ mod selection;
 
 use super::requests::{Request, problem};
 use super::{browser_now, http};
-use crate::base::browser::{real_now, store, stored};
+use crate::base::browser::{document, real_now, store, stored};
 use crate::base::text::t;
 use raftwerk_sim::{TimelineMarker, TimelineMarkerKind};
 use raftwerk_wire::problem::ErrorKind;
@@ -28,6 +28,9 @@ const SEARCH_POLL: Duration = Duration::from_millis(20);
 const MAX_MOVES: usize = 20;
 /// The local storage key with the time of the last sign-out in any tab.
 const SIGN_OUT_KEY: &str = "raftwerk-signed-out";
+/// The local storage key that is set while a sign-out waits for the page's own server. The sign-in
+/// form removes it.
+const PENDING_SIGN_OUT_KEY: &str = "raftwerk-sign-out-pending";
 
 thread_local! {
     static LAST_SIGN_OUT: RefCell<Option<String>> = RefCell::new(stored(SIGN_OUT_KEY));
@@ -154,9 +157,32 @@ pub fn moves(moment: u64) -> Vec<TimelineMarker> {
     })
 }
 
-/// Makes all tabs drop their tokens, which clearing the browser's password would not affect.
-pub fn sign_out() {
+/// Makes all tabs drop their tokens, and leaves the console. Only the page's own server can make the
+/// browser discard the password, so that step waits until it responds.
+pub async fn sign_out() {
     store(SIGN_OUT_KEY, Some(&js_sys::Date::now().to_string()));
+    store(PENDING_SIGN_OUT_KEY, Some("true"));
+    replace_page(t!("connection.signing_out"));
+    match probe(HOME).await {
+        Probe::Failed => replace_page(t!("connection.sign_out_pending")),
+        _ => discard_password(),
+    }
+}
+
+/// The app keeps running outside the document, and so notices when the page's server returns.
+fn replace_page(text: &'static str) {
+    if let Some(body) = document().and_then(|document| document.body()) {
+        body.set_inner_html(&format!(
+            r#"<p id="message" class="notice alone" role="alert">{text}</p>"#
+        ));
+    }
+}
+
+fn discard_password() {
+    store(PENDING_SIGN_OUT_KEY, None);
+    if let Some(window) = web_sys::window() {
+        let _ = window.location().replace("./?sign-out");
+    }
 }
 
 /// Notices a sign-out, and starts the probes that are due.
@@ -168,6 +194,10 @@ pub fn tick() {
     for probed in SELECTION.with_borrow_mut(|selection| selection.poll_probes(real_now())) {
         wasm_bindgen_futures::spawn_local(async move {
             let result = probe(&probed).await;
+            let is_home_up = probed == HOME && !matches!(result, Probe::Failed);
+            if is_home_up && stored(PENDING_SIGN_OUT_KEY).is_some() {
+                discard_password();
+            }
             let previous = base();
             SELECTION.with_borrow_mut(|selection| selection.on_probe(real_now(), &probed, result));
             if base() != previous {
