@@ -150,3 +150,25 @@ async fn the_crash_button_restarts_a_node_from_its_disk() -> Result<()> {
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn partition_and_heal_skip_a_dead_node() -> Result<()> {
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let mut nodes = Cluster::start(&binary()?.to_string_lossy(), 3, &FLAGS);
+    until("a leader", async || Ok(leader(&nodes.url(2)).ok())).await?;
+    browser.goto(&nodes.url(2)).await?;
+    browser.wait_for_text("#live-status", "3 of 3").await?;
+    nodes.kill(1);
+    browser.wait_for_text("#live-status", "2 of 3").await?;
+    browser.click("#arm").await?;
+    browser.click("[data-action=partition]").await?;
+    browser.click("[data-action=cut-off]").await?;
+    browser.find(".island").await?;
+    browser.click("[data-action=heal]").await?;
+    browser
+        .wait_for("return !document.querySelector('.island')")
+        .await?;
+    let has_error = "return document.body.textContent.includes('not injected')";
+    ensure!(browser.script(has_error).await? == false);
+    Ok(())
+}

@@ -4,6 +4,7 @@ use super::{Inner, Live, browser_now, demo_key, http, requests};
 use crate::base::text::t;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::observe::Chaos;
+use raftwerk_wire::view::NodeCondition;
 use std::rc::Rc;
 
 /// Maximum faults in one action, and maximum queued actions.
@@ -74,6 +75,16 @@ impl Live {
     }
 }
 
+fn running_nodes(inner: &Inner) -> Vec<u64> {
+    let with_details = false;
+    let view = inner.aggregator.borrow().view(browser_now(), with_details);
+    let running = view
+        .nodes
+        .iter()
+        .filter(|card| card.condition == NodeCondition::Up);
+    running.map(|card| card.id).collect()
+}
+
 /// Sends one fault at a time, so that a heal cannot overtake the partition before it.
 async fn send_faults(inner: Rc<Inner>) {
     // The emptied list stays in the queue until its faults are sent. A nonempty queue tells later
@@ -88,7 +99,15 @@ async fn send_faults(inner: Rc<Inner>) {
     while let Some(faults) = next() {
         for fault in &faults {
             let sent_at = browser_now();
-            if let Err(err) = http::fault(fault).await {
+            // A node that is down has no links to cut or restore, and must not stop a partition halfway.
+            let spans_nodes =
+                faults.len() > 1 || matches!(fault, Chaos::Heal {} | Chaos::Partition { .. });
+            let required = if spans_nodes {
+                running_nodes(&inner)
+            } else {
+                Vec::new()
+            };
+            if let Err(err) = http::fault(fault, &required).await {
                 inner.notice.emit(err.clone());
                 *inner.last_rejection.borrow_mut() = Some((browser_now(), err));
                 break;

@@ -543,6 +543,7 @@ impl Aggregator {
             .filter_map(|(from, node)| Some((from, node?)))
             // Injected link cuts exist only in a node's memory, so a crashed node has none.
             .filter(|(_, node)| node.process != Some(NodeCondition::Crashed))
+            .filter(|(from, _)| self.history.crash_at(*from, now).is_none())
             .flat_map(|(from, node)| node.cuts.iter().map(move |to| (from, *to)))
             .filter(|(_, to)| !is_hidden(*to))
             .collect();

@@ -3,7 +3,7 @@
 use super::endpoint::{self, Target};
 use super::requests::{
     Outcome, Reply, Request, check_expected_value, conditional_write, describe_problem,
-    first_request, no_response_outcome, parse_outcome,
+    first_request, no_response_outcome, parse_outcome, problem,
 };
 use crate::base::text::t;
 use crate::source::host::Host;
@@ -117,11 +117,11 @@ pub async fn fetch_history_json(window: Option<Window>) -> Option<String> {
     (reply.status == 200).then_some(reply.body)
 }
 
-/// Injects a fault.
+/// Injects a fault. If `required` lists nodes, it is no error that others cannot be reached.
 ///
 /// # Errors
 /// A message for the user if the request failed or was rejected.
-pub async fn fault(fault: &Chaos) -> Result<(), String> {
+pub async fn fault(fault: &Chaos, required: &[u64]) -> Result<(), String> {
     let body = serde_json::to_string(fault).map_err(|error| error.to_string())?;
     let request = Request {
         method: "POST",
@@ -131,8 +131,14 @@ pub async fn fault(fault: &Chaos) -> Result<(), String> {
         body: Some(body),
     };
     let reply = send(&request).await?;
+    let problem = problem(&reply);
+    let has_failed = |node: &u64| problem.detail.contains(&format!("node {node}: "));
+    let is_sufficient = problem.error_kind() == ErrorKind::NotEverywhere
+        && !required.is_empty()
+        && !required.iter().any(has_failed);
     match reply.status {
         200..=299 => Ok(()),
+        _ if is_sufficient => Ok(()),
         403 => Err(t!("effect.chaos_disabled").to_string()),
         _ => Err(describe_problem(&reply)),
     }
