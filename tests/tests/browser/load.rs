@@ -160,7 +160,8 @@ async fn seeking_to_an_earlier_crash_shows_the_feed_and_logs_of_that_time() -> R
     .await?;
 
     browser.goto(&format!("{url}/?mode=live")).await?;
-    let click_crash_line = "const line = document.querySelector('.feed .fault .sentence'); line?.click(); return !!line";
+    let click_crash_line = "const line = [...document.querySelectorAll('.feed .fault .sentence')] \
+        .find(line => line.textContent.includes('crashed')); line?.click(); return !!line";
     browser.wait_for(click_crash_line).await?;
     browser.find("#live-moment[data-live='false']").await?;
     let crashed = format!("S{first} crashed.");

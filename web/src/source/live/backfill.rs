@@ -2,18 +2,55 @@
 //! shows what happened before the UI was opened.
 
 use super::aggregator::Aggregator;
-use super::history::{Gap, RETENTION};
+use super::history::{Gap, LiveHistory, RETENTION};
 use super::shared_view::SharedView;
 use raftwerk_core::trace::Event;
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
-use raftwerk_wire::recording::{ClusterRecording, MAX_STATE_INTERVAL, update};
+use raftwerk_wire::recording::{ClusterRecording, MAX_STATE_INTERVAL, RecordingItem, update};
 use raftwerk_wire::view::NodeView;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 /// A node whose retained reports are this much further apart than `MAX_STATE_INTERVAL` was stalled.
 const STALL_MARGIN: u64 = 3_000_000;
 /// A node's history may start this much later than the others' without counting as a gap.
 const START_TOLERANCE: u64 = 1_000_000;
+/// How far off the estimate of a node's clock may be.
+const CLOCK_ERROR: u64 = 500_000;
+
+/// When a recording may have been taken, given the period in which its `request` was in flight. Ages
+/// count from when the nodes got the request, which can be seconds after the page sent it.
+#[must_use]
+pub fn end_bounds(
+    items: &[RecordingItem],
+    history: &LiveHistory,
+    request: RangeInclusive<u64>,
+) -> RangeInclusive<u64> {
+    let (sent, arrived) = request.into_inner();
+    let mut by_node: BTreeMap<u64, u64> = BTreeMap::new();
+    for item in items {
+        if let SupervisorEvent::Node(report) = &item.item
+            && let Some(node) = history.state_at(report.node, arrived)
+            && let Some(offset) = node.clock_offset.filter(|_| node.boot == report.boot)
+        {
+            let estimate = report
+                .clock
+                .saturating_add_signed(offset)
+                .saturating_add(item.age);
+            let end = by_node.entry(report.node).or_default();
+            *end = estimate.max(*end);
+        }
+    }
+    let earliest = by_node
+        .values()
+        .min()
+        .map_or(sent, |end| end.saturating_sub(CLOCK_ERROR));
+    let latest = by_node
+        .values()
+        .max()
+        .map_or(arrived, |end| end.saturating_add(CLOCK_ERROR));
+    earliest.max(sent).min(arrived)..=latest.max(sent).min(arrived)
+}
 
 /// Replays a cluster's retained history. `captured_at` is its end, on the browser's clock.
 #[must_use]

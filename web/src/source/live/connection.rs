@@ -184,27 +184,28 @@ fn start_backfill(inner: &Rc<Inner>, since: u64) {
     let weak = Rc::downgrade(inner);
     let reconnected_at = browser_now();
     wasm_bindgen_futures::spawn_local(async move {
-        // Ages in the response count from when the nodes received the request, so use the time
-        // before the download.
         let requested_at = browser_now();
         let recording = http::fetch_history(None).await;
         let Some(inner) = weak.upgrade() else { return };
         if let Some(mut recording) = recording {
+            let mut aggregator = inner.aggregator.borrow_mut();
+            let request = requested_at..=browser_now();
+            let taken_at =
+                *backfill::end_bounds(&recording.items, aggregator.history(), request).start();
             // The first backfill (`since` is 0) corrects the page load time to the cluster's wall
             // clock, so that shared URLs do not depend on the browser's clock.
             if since == 0 {
                 let cluster_unix_micros = recording.taken.saturating_mul(1_000);
-                let since_page_load = requested_at - PAGE_LOAD_TIME;
+                let since_page_load = taken_at - PAGE_LOAD_TIME;
                 inner
                     .page_loaded_at
                     .set(cluster_unix_micros.saturating_sub(since_page_load));
             }
-            let mut aggregator = inner.aggregator.borrow_mut();
             recording
                 .items
                 .retain(|item| !aggregator.has_event(&item.item));
             aggregator.backfill(
-                backfill::rebuild(recording, requested_at),
+                backfill::rebuild(recording, taken_at),
                 since,
                 reconnected_at,
             );

@@ -1,8 +1,13 @@
 //! Tests that the aggregated view shows exactly what the nodes reported.
 
 use super::*;
+use crate::model::replicas::Replicas;
+use crate::source::live::backfill::end_bounds;
+use crate::source::live::overview::last_faults;
 use raftwerk_core::trace::{Cause, Event, Kind, Role};
 use raftwerk_core::{NodeId, Span, Term, Time};
+use raftwerk_wire::metrics::Outage;
+use raftwerk_wire::recording::RecordingItem;
 use raftwerk_wire::view::{MessageView, NodeView, TimerView};
 
 /// The boot IDs of a node before and after a restart.
@@ -576,4 +581,40 @@ fn replayed_events_are_deduplicated_and_ordered() {
     let events = aggregator.history().events(61 * SECOND, 10);
     let seconds = Vec::from_iter(events.iter().map(|view| view.event.at.0 / SECOND));
     assert_eq!(seconds, [20, 50]);
+}
+
+#[test]
+fn a_crash_that_peers_notice_late_is_one_fault() {
+    use NodeCondition::{Crashed, Up};
+    let mut aggregator = Aggregator::default();
+    aggregator.on_item(0, processes([Up, Up, Up]));
+    aggregator.on_item(1_000_000, processes([Up, Crashed, Up]));
+    let outage = Outage {
+        node: 2,
+        peer: None,
+        start: 5_000_000,
+        end: None,
+    };
+    aggregator.set_health(Rc::new(HealthLog {
+        outages: Some(vec![outage]),
+        ..HealthLog::default()
+    }));
+    let faults = last_faults(aggregator.history(), &Replicas::default(), u64::MAX, 9);
+    assert_eq!(
+        Vec::from_iter(faults.into_iter().map(|fault| fault.text)),
+        ["S2 crashed"]
+    );
+}
+
+#[test]
+fn a_delayed_recording_is_dated_by_the_nodes_clocks() {
+    let state = || report(1, BOOT, 1_000, state_report(1, 1, Role::Leader));
+    let mut aggregator = Aggregator::default();
+    aggregator.on_report(10_000_000, state());
+    let items = [RecordingItem {
+        age: 3_000_000,
+        item: SupervisorEvent::Node(Box::new(state())),
+    }];
+    let end = end_bounds(&items, aggregator.history(), 10_000_000..=20_000_000);
+    assert_eq!(end, 12_500_000..=13_500_000);
 }

@@ -13,6 +13,7 @@ use crate::source::live::history::{LiveHistory, NodeHistory};
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::{Cause, Kind, Role};
 use raftwerk_wire::metrics::Outage;
+use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
 
 /// How far apart two sources may date the same fault (microseconds).
@@ -46,9 +47,21 @@ pub(super) fn marks(history: &LiveHistory, replicas: &Replicas, changes: &[Chang
     let injected_at = Vec::from_iter(marks.iter().map(|mark| mark.at));
     let losses = leader_losses(history);
     for outage in health.outages.iter().flatten() {
-        if injected_at
-            .iter()
-            .all(|at| at.abs_diff(outage.start) > TOLERANCE)
+        // On a busy host, peers can notice a stopped process much later than its supervisor.
+        let is_stopped = |node: u64| {
+            let process = history
+                .state_at(node, outage.start)
+                .and_then(|state| state.process);
+            matches!(
+                process,
+                Some(NodeCondition::Crashed | NodeCondition::Frozen)
+            )
+        };
+        if !is_stopped(outage.node)
+            && !outage.peer.is_some_and(is_stopped)
+            && injected_at
+                .iter()
+                .all(|at| at.abs_diff(outage.start) > TOLERANCE)
         {
             marks.extend(outage_marks(
                 history,

@@ -1,6 +1,7 @@
 //! Gets the recording for a replay, from the cluster or from an open file.
 
 use super::{Replay, ReplayError};
+use crate::source::live::backfill::end_bounds;
 use crate::source::live::{Live, browser_now, http};
 use raftwerk_core::trace::Kind;
 use raftwerk_sim::{Action as SimAction, Op};
@@ -31,8 +32,6 @@ const AFTER_COMMIT: u64 = 1_500_000;
 /// further one adds the time that the earlier ones took.
 const REQUEST_DELAY: u64 = 2_000_000;
 const FETCH_ATTEMPTS: usize = 3;
-/// How far off the estimate of a node's clock may be.
-const CLOCK_ERROR: u64 = 500_000;
 /// How many of the user's requests keep their replay.
 const KEPT_REQUESTS: usize = 10;
 
@@ -215,35 +214,19 @@ impl Live {
         for _ in 0..FETCH_ATTEMPTS {
             let window = window(REQUEST_DELAY + browser_now() - first_attempt);
             if let Some(recording) = http::fetch_history(Some(window)).await {
-                let age = self.latest_end(&recording).saturating_sub(from);
+                let aggregator = self.0.aggregator.borrow();
+                let taken = end_bounds(
+                    &recording.items,
+                    aggregator.history(),
+                    first_attempt..=browser_now(),
+                );
+                let age = taken.end().saturating_sub(from);
                 if age <= window.max_age {
                     return Ok(Excerpt { recording, age });
                 }
             }
         }
         Err(ReplayError::Unavailable)
-    }
-
-    /// The latest time at which a recording that has just arrived may have been taken.
-    fn latest_end(&self, recording: &ClusterRecording) -> u64 {
-        let now = browser_now();
-        let aggregator = self.0.aggregator.borrow();
-        let estimates = recording.items.iter().filter_map(|item| {
-            let SupervisorEvent::Node(report) = &item.item else {
-                return None;
-            };
-            let node = aggregator.history().state_at(report.node, now)?;
-            let offset = node.clock_offset.filter(|_| node.boot == report.boot)?;
-            Some(
-                report
-                    .clock
-                    .saturating_add_signed(offset)
-                    .saturating_add(item.age),
-            )
-        });
-        estimates
-            .max()
-            .map_or(now, |end| end.saturating_add(CLOCK_ERROR).min(now))
     }
 
     /// Waits for the client's pending request, which has a timeout. Returns the time of its
