@@ -3,8 +3,6 @@
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, cli, free_port, until};
 
-const REQUEST_REPLAY: &str = ".feed li.newest .replay-election";
-
 /// Starts the nodes `alpha`, `beta` and `gamma`, and opens the console of `alpha`, which leads.
 async fn open() -> Result<(Vec<Raftwerk>, String, Browser)> {
     let browser = Browser::open(Viewport::DESKTOP).await?;
@@ -38,6 +36,16 @@ pub async fn wait_for_key(browser: &Browser, key: &str) -> Result<()> {
     browser.wait_for(&script).await.map(drop)
 }
 
+/// Other rows can arrive at any time and move this one, so it is found and clicked in one step.
+async fn replay_row(browser: &Browser, text: &str) -> Result<()> {
+    let script = format!(
+        "const button = [...document.querySelectorAll('.feed .replay-election')] \
+            .find(button => button.parentNode.textContent.includes('{text}')); \
+         button?.click(); return !!button"
+    );
+    browser.wait_for(&script).await.map(drop)
+}
+
 async fn replay_cell(browser: &Browser, text: &str) -> Result<()> {
     browser
         .click(&format!(".cell.committed[data-log='2'][title*='{text}']"))
@@ -59,7 +67,7 @@ async fn writes_and_a_failover_are_replayed_after_the_serving_leader_dies() -> R
     browser.click("[data-action=write]").await?;
     browser.click("#confirm").await?;
     browser.find(".client[data-outcome=ok]").await?;
-    browser.click(REQUEST_REPLAY).await?;
+    replay_row(&browser, "You wrote demo/x").await?;
     expect_replay(&browser, "The write committed").await?;
 
     cli(&url, &["put", "city", "Basel"])?;
@@ -77,7 +85,10 @@ async fn writes_and_a_failover_are_replayed_after_the_serving_leader_dies() -> R
     browser
         .wait_for_text(".feed", "S1 (alpha) stopped responding")
         .await?;
-    browser.click(".feed .replay-election").await?;
+    browser
+        .wait_for_text(".situation h2", "took over in")
+        .await?;
+    browser.click("#replay-failover").await?;
     expect_replay(&browser, "Failover took").await?;
     replay_cell(&browser, "Basel").await?;
     expect_replay(&browser, "as the followers saw it").await
@@ -90,7 +101,7 @@ async fn a_slow_request_does_not_cancel_a_replay() -> Result<()> {
         new Promise(done => setTimeout(done, path.includes('v1/past') ? 2500 : 0)).then(() => send(path, init))").await?;
     browser.click("[data-action=read]").await?;
     browser.find(".client[data-outcome=ok]").await?;
-    browser.click(REQUEST_REPLAY).await?;
+    replay_row(&browser, "You read demo/x").await?;
     expect_replay(&browser, "read").await
 }
 

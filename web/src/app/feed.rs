@@ -9,6 +9,7 @@ use crate::model::narration::{self, Line, Sources};
 use crate::model::periods;
 use crate::model::replicas::Replicas;
 use crate::source::live::endpoint;
+use crate::source::live::replay::takeover::Takeover;
 use crate::source::live::timeline_data::LiveTimeline;
 use crate::widgets::timeline::Axis;
 use raftwerk_sim::{BranchInfo, Timeline, TimelineMarker};
@@ -57,6 +58,8 @@ pub struct Feed {
     pub lines: Rc<Vec<Line>>,
     /// The positions of the elections in `lines` that have no replay.
     pub lost_elections: Vec<u64>,
+    /// Replaces the headline while a live cluster's previous leader is down.
+    pub takeover: Option<Takeover>,
     pub timeline: Rc<Timeline>,
     /// The phases of the replay that is shown.
     pub phases: Option<Rc<periods::ReplayPhases>>,
@@ -205,11 +208,18 @@ impl Feed {
             is_notable: &|event| cluster.is_notable(event),
             position_at: &|time| Cluster::position_at(cluster, time),
         });
+        self.takeover = None;
         if let Some(live) = shared.live.as_ref().filter(|_| shared.replay.is_none()) {
+            self.takeover = live.poll_takeover(&self.snapshot.view);
+            live.personalize_results(&mut lines);
             lines = narration::with_summaries(lines, live.change_lines(replicas));
             self.lost_elections = live.lost_elections();
         }
         let lines = shared.with_range_lines(lines);
+        if lines.is_empty() {
+            // The last announcement described another cluster.
+            self.announcement = AttrValue::default();
+        }
         // Announce the newest sentence to screen readers, at a limited rate.
         if let Some(newest) = lines
             .first()

@@ -254,6 +254,15 @@ impl App {
 
     /// The buttons beside the headline.
     pub(super) fn replay_controls(&self) -> Html {
+        if let Some(takeover) = &self.feed.takeover {
+            return html! {
+                <div class="replay-controls">
+                    <button id="replay-failover" onclick={self.on_click(ReplayAction::Election(takeover.position))}>
+                        <span class="long">{ t!("takeover.replay") }</span><span class="short">{ t!("replay.play") }</span>
+                    </button>
+                </div>
+            };
+        }
         let (Some(live), Some(last)) = (self.live(), &self.replays.last) else {
             return html! {};
         };

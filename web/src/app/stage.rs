@@ -127,6 +127,7 @@ impl App {
             },
             View::Console => DisplayOptions {
                 members: self.cached_metrics().health_log.names.clone(),
+                suggestions: self.feed.takeover.is_none(),
                 clients: !self.shows_recording()
                     && self.phone_replay().is_none_or(|replay| replay.is_request()),
                 ..basic

@@ -100,6 +100,9 @@ struct Inner {
     /// The replays of the user's last requests, each with the time of its response. They outlive the
     /// nodes that recorded them.
     request_replays: RefCell<VecDeque<(u64, Rc<replay::Replay>)>>,
+    /// The last term whose election was loaded for the headline.
+    failover_term: Cell<u64>,
+    failover_replay: RefCell<Option<Rc<replay::Replay>>>,
     /// The fault injection requests to send, with one list per user action. The list at the front
     /// is being sent.
     pending_faults: RefCell<VecDeque<Vec<Chaos>>>,
@@ -294,6 +297,8 @@ impl Inner {
             cursor: Cell::default(),
             clients: RefCell::default(),
             request_replays: RefCell::default(),
+            failover_term: Cell::default(),
+            failover_replay: RefCell::default(),
             pending_faults: RefCell::default(),
             socket: RefCell::default(),
             base: RefCell::default(),

@@ -105,8 +105,17 @@ impl App {
     }
 
     /// A caption that replaces the diagram's headline during a replay or a lost connection, because
-    /// the headline describes the present.
+    /// the headline describes the present. After a failover, it says who took over.
     pub(in crate::app) fn live_caption(&self) -> Option<Html> {
+        let takeover = self.feed.takeover.as_ref();
+        if let Some(takeover) =
+            takeover.filter(|_| self.shows_cluster() && self.stage.partition_side.is_none())
+        {
+            return Some(html! { <>
+                <h2 title={takeover.title.clone()}>{ &takeover.title }</h2>
+                <p>{ &takeover.detail }</p>
+            </> });
+        }
         self.replay_caption().or_else(|| {
             let time_since_update = self
                 .live()?
@@ -139,7 +148,7 @@ impl App {
         // The cursor is the past moment that is shown, if any.
         let is_present = !is_replay && timeline.cursor.is_none();
         // `age` is set only once the newest report is too old to count as live.
-        let is_fresh = timeline.age.is_none();
+        let is_fresh = timeline.age.is_none() && !self.feed.view.nodes.is_empty();
         html! { <>
             { playback_controls::buttons(dispatch, is_running, &Labels::new(is_running)) }
             <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now.saturating_sub(timeline_start)} at_end={is_present}

@@ -1,7 +1,10 @@
 //! The clients of Live mode, with their pending and completed operations.
 
+use super::Live;
 use super::flights::{TRAVEL_TIME, flight_id};
 use crate::base::text::t;
+use crate::model::display::truncate;
+use crate::model::narration::{Line, node_list};
 use raftwerk_sim::Op;
 use raftwerk_wire::view::{ClientView, InFlightClientMessage, MessageView, OperationView};
 use std::collections::VecDeque;
@@ -9,6 +12,36 @@ use std::collections::VecDeque;
 const CLIENT_COUNT: u64 = 3;
 /// The number of completed operations kept per client.
 const MAX_COMPLETED: usize = 20;
+/// The longest key or result in the feed. A write's value is shown only if it fits beside its key.
+const MAX_FEED_CHARS: usize = 40;
+
+impl Live {
+    /// Words the results of successful writes and reads as the user's own, which they are in Live.
+    pub fn personalize_results(&self, lines: &mut [Line]) {
+        let table = self.0.clients.borrow();
+        let replays = self.request_replays();
+        for line in lines
+            .iter_mut()
+            .filter(|line| line.event.is_none() && !line.is_fault)
+        {
+            let mut done = table.clients.iter().flat_map(|client| &client.done);
+            let operation = done.find(|operation| operation.view.ended == Some(line.time));
+            let Some(sentence) = operation.and_then(Operation::sentence) else {
+                continue;
+            };
+            let replay = replays.iter().find(|(ended, _)| *ended == line.time);
+            line.text = match replay.and_then(|(_, replay)| replay.write_quorum()) {
+                Some(nodes) => t!(
+                    "own.stored",
+                    sentence,
+                    nodes = node_list(&nodes),
+                    count = nodes.len()
+                ),
+                None => sentence,
+            };
+        }
+    }
+}
 
 /// All clients and their operations.
 pub struct ClientTable {
@@ -26,6 +59,7 @@ struct Client {
 #[derive(Clone)]
 struct Operation {
     kind: &'static str,
+    op: Op,
     view: OperationView,
 }
 
@@ -72,7 +106,14 @@ impl ClientTable {
             outcome: None,
         };
         self.last_request_id += 1;
-        client.current = Some((self.last_request_id, Operation { kind, view }));
+        client.current = Some((
+            self.last_request_id,
+            Operation {
+                kind,
+                op: op.clone(),
+                view,
+            },
+        ));
         Ok(self.last_request_id)
     }
 
@@ -148,6 +189,25 @@ impl Client {
 }
 
 impl Operation {
+    /// `None` unless it is a successful write or read.
+    fn sentence(&self) -> Option<String> {
+        let key = truncate(self.op.key(), MAX_FEED_CHARS);
+        match &self.op {
+            _ if self.view.outcome.as_deref() != Some("ok") => None,
+            Op::Put { value, .. } => {
+                let pair = format!("{key}={value}");
+                let fits = pair.chars().count() <= MAX_FEED_CHARS;
+                let write = if fits { pair } else { key };
+                Some(t!("own.wrote", write))
+            }
+            Op::Get { .. } => {
+                let result = truncate(self.view.answer.as_ref()?, MAX_FEED_CHARS);
+                Some(t!("own.read", key, result))
+            }
+            Op::Delete { .. } | Op::CompareAndSet { .. } => None,
+        }
+    }
+
     /// The operation's state at `time`, or `None` if it had not started.
     fn at(&self, time: u64) -> Option<OperationView> {
         let view = &self.view;

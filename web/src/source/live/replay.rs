@@ -11,7 +11,7 @@
 //! 1,000 ms, and both must be watchable. Both are in microseconds, and they order steps the same way.
 //! The timeline draws the phases by their time, so `axis` maps positions onto it.
 //!
-//! Everything except `capture` and `player` is a pure function of the recording.
+//! Everything except `capture`, `takeover` and `player` is a pure function of the recording.
 
 mod axis;
 pub mod capture;
@@ -24,6 +24,7 @@ mod player;
 mod scope;
 mod state;
 mod summary;
+pub mod takeover;
 #[cfg(test)]
 mod tests;
 

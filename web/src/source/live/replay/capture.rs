@@ -16,7 +16,7 @@ use yew::platform::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time that followers get to catch up before the recording is fetched.
-const SETTLE_TIME: Duration = Duration::from_millis(250);
+pub(super) const SETTLE_TIME: Duration = Duration::from_millis(250);
 /// How long to wait for a winner after a fault, and again after each new term. This and the following
 /// are in microseconds.
 const ELECTION_WAIT: u64 = 2_500_000;
@@ -24,7 +24,7 @@ const ELECTION_WAIT: u64 = 2_500_000;
 const MAX_ELECTION_WAIT: u64 = 20_000_000;
 /// How much of the recording before and after an election is fetched.
 const BEFORE_ELECTION: u64 = 4_000_000;
-const AFTER_ELECTION: u64 = 1_500_000;
+pub(super) const AFTER_ELECTION: u64 = 1_500_000;
 /// A write precedes the first state that shows it as committed by at most this much.
 const BEFORE_COMMIT: u64 = MAX_STATE_INTERVAL + 5_000_000;
 const AFTER_COMMIT: u64 = 1_500_000;
@@ -73,13 +73,18 @@ impl Live {
             .into_iter()
             .find(|win| [win.step, win.event.at.0].contains(&position));
         let win = win.ok_or(ReplayError::NotRecorded)?.event;
+        let subject = ReplaySubject::Election { term: win.term.0 };
+        let kept = self.0.failover_replay.borrow().clone();
+        if let Some(replay) = kept.filter(|replay| replay.scope.subject == subject) {
+            return Ok(replay);
+        }
         let excerpt = self
             .excerpt(
                 win.at.0.saturating_sub(BEFORE_ELECTION),
                 win.at.0.saturating_add(AFTER_ELECTION),
             )
             .await?;
-        excerpt.replay(ReplaySubject::Election { term: win.term.0 })
+        excerpt.replay(subject)
     }
 
     /// The positions of the elections that have no replay, because their winner has stopped or restarted
@@ -269,7 +274,7 @@ impl Live {
     }
 
     /// The matching events of all nodes. Routine events are not searched.
-    fn notable_events(&self, is_kind: fn(&Kind) -> bool) -> Vec<EventView> {
+    pub(super) fn notable_events(&self, is_kind: fn(&Kind) -> bool) -> Vec<EventView> {
         let aggregator = self.0.aggregator.borrow();
         let records = aggregator
             .history()
@@ -282,7 +287,7 @@ impl Live {
     }
 }
 
-fn is_win(kind: &Kind) -> bool {
+pub(super) fn is_win(kind: &Kind) -> bool {
     matches!(kind, Kind::BecameLeader { .. })
 }
 

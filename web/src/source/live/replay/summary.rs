@@ -8,6 +8,7 @@ use crate::base::text::t;
 use crate::base::units::{format_duration, format_millis, grouped};
 use crate::model::narration::node_list;
 use crate::model::periods::{Bracket, Measurement, Period, Phase, ReplayPhases};
+use raftwerk_core::trace::{CommitReason, Kind};
 use raftwerk_sim::{Timeline, TimelineMarker, TimelineMarkerKind};
 use raftwerk_wire::recording::ReplaySubject;
 use raftwerk_wire::view::NodeCondition;
@@ -15,11 +16,8 @@ use raftwerk_wire::view::NodeCondition;
 impl Replay {
     pub fn title(&self) -> String {
         let time = format_millis(self.phases().map(|(_, micros)| micros).sum());
-        let has_phase = |kind| self.scope.phases.iter().any(|phase| phase.kind == kind);
         match self.scope.subject {
-            ReplaySubject::Election { .. }
-                if has_phase(PhaseKind::Detection) && has_phase(PhaseKind::FirstCommit) =>
-            {
+            ReplaySubject::Election { .. } if self.is_failover() => {
                 if self.scope.is_lower_bound {
                     t!("replay.failover_took_at_least", time)
                 } else {
@@ -57,6 +55,24 @@ impl Replay {
         });
         let durations = phases.map(|phase| phase.time.end.abs_diff(phase.time.start));
         names.zip(round_consecutive(&Vec::from_iter(durations)))
+    }
+
+    /// The voters whose copies committed the replayed write.
+    pub fn write_quorum(&self) -> Option<Vec<u64>> {
+        let ReplaySubject::Write { index } = self.scope.subject else {
+            return None;
+        };
+        self.events.iter().find_map(|view| match &view.event.kind {
+            Kind::Committed {
+                to,
+                reason: CommitReason::Quorum { matched },
+                ..
+            } if to.0 >= index => {
+                let holders = matched.iter().filter(|(_, last)| last.0 >= index);
+                Some(holders.map(|(id, _)| id.0).collect())
+            }
+            _ => None,
+        })
     }
 
     /// How much slower than real time it plays on average.

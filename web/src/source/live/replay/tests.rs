@@ -433,3 +433,21 @@ fn an_entry_is_replayed_without_its_leaders_recording() {
     );
     assert_eq!(replay.view(replay.length()).committed, index);
 }
+
+#[test]
+fn the_takeover_headline_has_the_replays_time_and_needs_a_majority() {
+    let replay = Replay::new(failover()).unwrap();
+    assert!(replay.takeover(&replay.view(0), 0).is_none());
+    let mut view = replay.view(replay.length());
+    let takeover = replay.takeover(&view, 0).unwrap();
+    let ending = replay.title().replace("Failover took", "took over in");
+    assert!(takeover.title.contains("is down") && takeover.title.ends_with(&ending));
+    assert!(takeover.detail.starts_with("4 of 5"));
+    let winner = replay.scope.new_leader.unwrap().node;
+    for condition in [NodeCondition::Up, NodeCondition::Unknown] {
+        for card in view.nodes.iter_mut().filter(|card| card.id != winner) {
+            card.condition = condition;
+        }
+        assert!(replay.takeover(&view, 0).is_none());
+    }
+}

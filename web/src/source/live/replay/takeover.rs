@@ -1,0 +1,108 @@
+//! The headline of a live cluster whose previous leader is still down. Its time is that of the
+//! election's replay, which is loaded in the background.
+
+use super::Replay;
+use super::capture::{AFTER_ELECTION, SETTLE_TIME, is_win};
+use super::scope::PhaseKind;
+use crate::base::text::t;
+use crate::base::units::format_millis;
+use crate::model::nodes::{condition, newest_leader};
+use crate::source::live::Live;
+use raftwerk_wire::view::{ClusterView, NodeCondition};
+use yew::platform::time::sleep;
+
+/// A leader that still reported this long after the election did not cause it by stopping (microseconds).
+const MAX_REPORT_DELAY: u64 = 2_000_000;
+
+pub struct Takeover {
+    pub title: String,
+    pub detail: String,
+    /// The election's position on the timeline.
+    pub position: u64,
+}
+
+impl Live {
+    /// Describes the failover that led to `view`. The first call for a term starts loading its replay.
+    #[must_use]
+    pub fn poll_takeover(&self, view: &ClusterView) -> Option<Takeover> {
+        let is_present = self.is_following() && self.0.open.get() && self.0.recorded.is_none();
+        let is_degraded = view
+            .nodes
+            .iter()
+            .any(|card| card.condition != NodeCondition::Up);
+        let leader =
+            newest_leader(view).filter(|_| is_present && is_degraded && self.0.range.is_none())?;
+        let mut wins = self.notable_events(is_win).into_iter();
+        let position = wins.find(|win| win.event.term.0 == leader.term)?.step;
+        // The replay must include the new leader's first commit.
+        let is_complete = leader.commit == leader.log.last || view.now > position + AFTER_ELECTION;
+        if is_complete && self.0.failover_term.replace(leader.term) != leader.term {
+            let live = self.clone();
+            let term = leader.term;
+            wasm_bindgen_futures::spawn_local(async move {
+                sleep(SETTLE_TIME).await;
+                let replay = live.replay_election(position).await.ok();
+                if live.0.failover_term.get() == term {
+                    live.0
+                        .failover_replay
+                        .replace(replay.filter(|replay| replay.is_failover()));
+                }
+            });
+        }
+        let replay = self.0.failover_replay.borrow().clone()?;
+        let aggregator = self.0.aggregator.borrow();
+        let old = aggregator
+            .history()
+            .state_at(replay.scope.old_leader?.node, view.now);
+        if old.and_then(|node| node.last_seen) > Some(position + MAX_REPORT_DELAY) {
+            return None;
+        }
+        replay.takeover(view, position)
+    }
+}
+
+impl Replay {
+    /// Whether it covers the time from a leader's failure to its successor's first commit.
+    pub(super) fn is_failover(&self) -> bool {
+        let has_phase = |kind| self.scope.phases.iter().any(|phase| phase.kind == kind);
+        has_phase(PhaseKind::Detection) && has_phase(PhaseKind::FirstCommit)
+    }
+
+    /// `None` unless the old leader is down in `view`, and the winner still leads a majority.
+    pub(super) fn takeover(&self, view: &ClusterView, position: u64) -> Option<Takeover> {
+        let leader = newest_leader(view)?;
+        let is_up = |id: &&u64| condition(view, **id) == NodeCondition::Up;
+        let count = leader.voters.iter().filter(is_up).count();
+        let all = leader.voters.len();
+        let has_quorum = count > all / 2 && leader.outgoing.is_empty() && view.cuts.is_empty();
+        let old = self.scope.old_leader?.node;
+        if !has_quorum
+            || leader.term != self.scope.new_leader?.term
+            || !leader.voters.contains(&old)
+        {
+            return None;
+        }
+        let is_down = match condition(view, old) {
+            NodeCondition::Up => return None,
+            NodeCondition::Crashed => true,
+            NodeCondition::Frozen => false,
+            NodeCondition::Unknown => self.scope.refused_reconnect.is_some(),
+        };
+        let node = leader.id;
+        let time = format_millis(self.phases().map(|(_, micros)| micros).sum());
+        let title = if is_down {
+            t!("takeover.down", old, node, time)
+        } else {
+            t!("takeover.silent", old, node, time)
+        };
+        let mut detail = t!("takeover.majority", count, all);
+        if self.scope.is_lower_bound {
+            detail = format!("{} {detail}", t!("takeover.since_detection"));
+        }
+        Some(Takeover {
+            title,
+            detail,
+            position,
+        })
+    }
+}
