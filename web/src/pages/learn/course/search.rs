@@ -10,12 +10,9 @@ pub use index::MAX_QUERY_CHARS;
 use super::card;
 use crate::base::text::{in_english, language};
 use crate::model::answers::{self, Answer};
-use index::{Document, Index};
+use index::{Document, Index, Kind};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-
-/// A lesson takes minutes and mentions many things, so an answer that matches as well ranks higher.
-const LESSON_WEIGHT: f64 = 0.9;
 
 #[derive(Clone)]
 pub enum Hit {
@@ -46,7 +43,14 @@ pub fn find(question: &str) -> Vec<Hit> {
 }
 
 fn build_index() -> Index<Hit> {
-    let answers = answers::all().map(|answer| {
+    let answers = answers::sections().iter().flat_map(|section| {
+        let kind = match section.topic {
+            Some(_) => Kind::Answer,
+            None => Kind::Definition,
+        };
+        section.answers.iter().map(move |answer| (answer, kind))
+    });
+    let answers = answers.map(|(answer, kind)| {
         let words = answer.words();
         Document {
             id: Hit::Answer(answer),
@@ -57,14 +61,14 @@ fn build_index() -> Index<Hit> {
             ]
             .concat(),
             body: words.text.clone(),
-            weight: 1.0,
+            kind,
         }
     });
     let lessons = card::all().into_iter().map(|entry| Document {
+        headings: vec![entry.full_title(), entry.summary],
         id: Hit::Lesson(entry.id),
-        headings: vec![entry.title, entry.summary],
         body: entry.body,
-        weight: LESSON_WEIGHT,
+        kind: Kind::Lesson,
     });
     Index::new(language(), answers.chain(lessons))
 }

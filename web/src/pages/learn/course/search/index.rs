@@ -3,6 +3,8 @@
 //! A document scores for each token and each pair of adjacent tokens that it shares with the
 //! question, and rare ones count more. Most questions combine the same few words, such as "leader",
 //! "log" and "commit", so it also scores for the one heading that most resembles the whole question.
+//! A definition repeats those words more than any answer does, so it keeps its full score only if
+//! such a heading matches.
 
 use super::words::{DISTINCTIVE, ORDINARY, VAGUE, Vocabulary, split};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +14,14 @@ pub const MAX_QUERY_CHARS: usize = 400;
 const MAX_RESULTS: usize = 8;
 /// The weight of a match in the body, relative to one in a heading.
 const BODY_WEIGHT: f64 = 0.5;
+/// What a match in the title adds to its weight as a heading.
+const TITLE_WEIGHT: f64 = 1.0;
+/// A lesson takes minutes and mentions many things, so an answer that matches as well ranks higher.
+const LESSON_WEIGHT: f64 = 0.9;
+/// The share of its score that a definition loses if no heading resembles the question.
+const DEFINITION_PENALTY: f64 = 0.4;
+/// The score for typing the start of a title, whose words may all be ignored or common otherwise.
+const TITLE_PREFIX_BONUS: f64 = 0.5;
 /// The weight of a pair of tokens, relative to a single token.
 const PAIR_WEIGHT: f64 = 0.3;
 /// The weight of the closest heading, relative to the whole document.
@@ -29,13 +39,19 @@ const MIN_TYPO_CHARS: usize = 5;
 /// The shortest prefix that is completed, and the shortest part of a compound word.
 const MIN_PART_CHARS: usize = 3;
 
+#[derive(Clone, Copy)]
+pub enum Kind {
+    Answer,
+    Definition,
+    Lesson,
+}
+
 pub struct Document<Id> {
     pub id: Id,
     /// The title, and then other ways to ask for this document.
     pub headings: Vec<String>,
     pub body: String,
-    /// Scales the score.
-    pub weight: f64,
+    pub kind: Kind,
 }
 
 /// Tokens, and pairs of tokens with a space between them.
@@ -45,7 +61,9 @@ struct Indexed<Id> {
     id: Id,
     headings: Vec<Features>,
     body: Features,
-    weight: f64,
+    kind: Kind,
+    /// The words of the title, as written.
+    title: Vec<String>,
 }
 
 pub struct Index<Id> {
@@ -55,6 +73,10 @@ pub struct Index<Id> {
     counts: BTreeMap<String, usize>,
     /// The words of all headings, as written.
     spellings: BTreeSet<String>,
+}
+
+fn query_words(question: &str) -> Vec<String> {
+    split(&String::from_iter(question.chars().take(MAX_QUERY_CHARS)))
 }
 
 fn is_name(token: &str) -> bool {
@@ -87,7 +109,8 @@ impl<Id: Clone> Index<Id> {
                 id: document.id,
                 headings,
                 body,
-                weight: document.weight,
+                kind: document.kind,
+                title: split(&document.headings[0]),
             }
         }));
         Index {
@@ -109,9 +132,11 @@ impl<Id: Clone> Index<Id> {
         if query.is_empty() {
             return Vec::new();
         }
+        let words = query_words(question);
         let documents = self.documents.iter();
-        let mut found =
-            Vec::from_iter(documents.map(|document| (self.score(&query, document), &document.id)));
+        let mut found = Vec::from_iter(
+            documents.map(|document| (self.score(&words, &query, document), &document.id)),
+        );
         found.sort_by(|a, b| b.0.total_cmp(&a.0));
         let best = found.first().map_or(0.0, |(score, _)| *score);
         found.retain(|(score, _)| *score >= best * MIN_RELATIVE_SCORE);
@@ -129,8 +154,7 @@ impl<Id: Clone> Index<Id> {
 
     /// The question's tokens, with unknown words repaired where possible.
     fn read(&self, question: &str) -> Vec<String> {
-        let question = String::from_iter(question.chars().take(MAX_QUERY_CHARS));
-        let mut words = split(&question);
+        let mut words = query_words(question);
         let count = words.len();
         for (at, word) in words.iter_mut().enumerate() {
             let is_unfinished = at + 1 == count && question.ends_with(char::is_alphabetic);
@@ -251,7 +275,7 @@ impl<Id: Clone> Index<Id> {
         weight * (2.0 + self.documents.len() as f64 / count as f64).ln()
     }
 
-    fn score(&self, query: &Features, document: &Indexed<Id>) -> f64 {
+    fn score(&self, words: &[String], query: &Features, document: &Indexed<Id>) -> f64 {
         let rarity = |feature: &String| self.rarity(feature);
         let total: f64 = query.iter().map(rarity).sum();
         let covered: f64 = query
@@ -268,7 +292,14 @@ impl<Id: Clone> Index<Id> {
             .iter()
             .map(resemblance)
             .fold(0.0, f64::max);
-        document.weight * (covered / total + closest * RESEMBLANCE_WEIGHT)
+        let weight = match document.kind {
+            Kind::Answer => 1.0,
+            Kind::Definition => 1.0 - DEFINITION_PENALTY * (1.0 - closest),
+            Kind::Lesson => LESSON_WEIGHT,
+        };
+        let starts_title = words.len() > 1 && document.title.starts_with(words);
+        weight * (covered / total + closest * RESEMBLANCE_WEIGHT)
+            + TITLE_PREFIX_BONUS * f64::from(starts_title)
     }
 }
 
@@ -279,8 +310,9 @@ impl<Id> Indexed<Id> {
             .headings
             .iter()
             .filter(|heading| heading.contains(feature));
-        let matches =
-            headings.count() as f64 + BODY_WEIGHT * f64::from(self.body.contains(feature));
+        let matches = headings.count() as f64
+            + TITLE_WEIGHT * f64::from(self.headings[0].contains(feature))
+            + BODY_WEIGHT * f64::from(self.body.contains(feature));
         matches / (matches + SATURATION)
     }
 }

@@ -49,6 +49,36 @@ fn every_answer_is_found_by_its_title() {
 }
 
 #[test]
+fn a_term_finds_its_definition_and_a_longer_question_its_answer() {
+    for (question, first) in [
+        ("What is a heartbeat?", "heartbeat"),
+        (
+            "What do the followers do when heartbeats stop?",
+            "leader-fails",
+        ),
+        ("election timeout", "election-timeout"),
+        (
+            "How long should the election timeout be compared to the heartbeat?",
+            "choose-timeouts",
+        ),
+    ] {
+        assert_eq!(ids(question)[0], first, "{question}");
+    }
+}
+
+#[test]
+fn the_rounds_are_found_by_their_common_name() {
+    for (language, name) in [("en", "be a node"), ("de", "Sei ein Knoten")] {
+        set_language(language);
+        let found = ids(name);
+        assert!(
+            found[..5].iter().all(|id| id.starts_with("lesson=be-")),
+            "{found:?}"
+        );
+    }
+}
+
+#[test]
 fn only_the_start_of_a_huge_query_is_read() {
     assert!(find(&("ü".repeat(1_000_000) + " raft quorum")).is_empty());
 }
