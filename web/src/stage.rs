@@ -27,6 +27,7 @@ mod slide;
 mod sprite;
 mod tools;
 
+use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::cluster::Capabilities;
@@ -92,6 +93,9 @@ pub struct StageProps {
     pub caps: Capabilities,
     /// Whether to show the action bar.
     pub actions: bool,
+    /// The action bar's key and value, if they must outlive the stage.
+    #[prop_or_default]
+    pub draft: Option<Handle<Draft>>,
     /// The default key of Write and Read, if a live range is shown.
     #[prop_or_default]
     pub range_key: Option<String>,
@@ -195,7 +199,7 @@ pub struct Stage {
     /// The timer that opens the menu if a touch is held. Dropping it cancels it.
     long_press: Option<Timeout>,
     /// The key and value in the action bar.
-    draft: Draft,
+    draft: Handle<Draft>,
     /// The faults that the user has tried, which the headline no longer suggests.
     tried: Tried,
     /// Whether the user was choosing a partition side at the previous render.
@@ -227,13 +231,13 @@ impl Component for Stage {
             menu_takes_focus: true,
             gesture: Gesture::default(),
             long_press: None,
-            draft: Draft::with_key(ctx.props().range_key.clone()),
+            draft: ctx.props().draft.clone().unwrap_or_default(),
             tried: Tried::default(),
             was_picking: false,
             is_layer_stale: false,
             size_watch: None,
         };
-        stage.draft.is_default_taken = ctx.props().is_key_taken;
+        stage.sync_draft(ctx.props());
         let force = true;
         stage.lay_out(ctx, force);
         stage
@@ -259,11 +263,7 @@ impl Component for Stage {
         if props.menu != old.menu {
             self.open_selection_menu(props);
         }
-        // Another kind of cluster has another default key, so reset the key and value fields.
-        if props.caps.demo_key != old.caps.demo_key || props.range_key != old.range_key {
-            self.draft = Draft::with_key(props.range_key.clone());
-        }
-        self.draft.is_default_taken = props.is_key_taken;
+        self.sync_draft(props);
         // Close a menu that no longer matches the selection, the cluster or the input mode.
         if let Some((target, _)) = self.menu {
             let selection_moved =
@@ -312,16 +312,18 @@ impl Component for Stage {
             }
             Msg::DoubleClick(event) => return self.on_double_click(ctx, &event),
             Msg::KeyDown(event) => return self.on_key_down(ctx, &event),
-            Msg::Key(key) => self.draft.key = Some(key),
-            Msg::Value(value) => self.draft.value = Some(value),
-            Msg::Write(node) => press(
-                props,
-                vec![self.draft.write(props.target_view(), props.caps, node)],
-            ),
-            Msg::Read(node) => press(
-                props,
-                vec![self.draft.read(props.target_view(), props.caps, node)],
-            ),
+            Msg::Key(key) => self.draft.borrow_mut().key = Some(key),
+            Msg::Value(value) => self.draft.borrow_mut().value = Some(value),
+            Msg::Write(node) => {
+                let view = props.target_view();
+                let write = self.draft.borrow_mut().write(view, props.caps, node);
+                press(props, vec![write]);
+            }
+            Msg::Read(node) => {
+                let view = props.target_view();
+                let read = self.draft.borrow().read(view, props.caps, node);
+                press(props, vec![read]);
+            }
             Msg::Press(actions) => press(props, actions),
         }
         true
@@ -449,6 +451,12 @@ fn heading(props: &StageProps, headline: &Headline, shows_advice: bool) -> Html 
 }
 
 impl Stage {
+    fn sync_draft(&self, props: &StageProps) {
+        let mut draft = self.draft.borrow_mut();
+        draft.set_target(props.caps, &props.range_key);
+        draft.is_default_taken = props.is_key_taken;
+    }
+
     /// Updates the messages and timers, which Yew does not render.
     fn sync_layer(&self, props: &StageProps) {
         if let Some(root) = self.flights.cast::<Element>() {

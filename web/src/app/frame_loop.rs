@@ -21,7 +21,7 @@ use gloo_render::{AnimationFrame, request_animation_frame};
 use gloo_timers::callback::Timeout;
 use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
-use web_sys::{Element, HtmlElement};
+use web_sys::{Element, HtmlElement, Node};
 use yew::{Callback, NodeRef};
 
 /// The polling interval while the page has nothing to animate.
@@ -131,6 +131,8 @@ pub struct Shared {
     pub is_text_page: bool,
     /// The cluster time that was last drawn, or [`NOT_DRAWN`].
     drawn_time: f64,
+    /// The playhead that was last drawn. A change of view replaces it, even while time stands still.
+    drawn_playhead: Option<Node>,
     /// The timestamps of the last frame and of the last late frame, in milliseconds.
     last_frame: Option<f64>,
     last_late_frame: f64,
@@ -161,6 +163,7 @@ impl Shared {
             refresh_at: f64::INFINITY,
             is_text_page: false,
             drawn_time: NOT_DRAWN,
+            drawn_playhead: None,
             last_frame: None,
             last_late_frame: f64::MIN,
             text_buffer: String::new(),
@@ -283,7 +286,7 @@ impl Shared {
         }
     }
 
-    /// Updates the animated elements, unless time has not moved or drawing is throttled.
+    /// Updates the animated elements, unless they are up to date or drawing is throttled.
     pub fn draw(&mut self) {
         let now = self.now();
         // After a late frame, draw a live cluster less often.
@@ -295,7 +298,8 @@ impl Shared {
             (self.drawn_time..self.drawn_time + THROTTLED_FRAME_MS * 1_000.0).contains(&now);
         let is_throttled =
             self.cluster().capabilities().is_live() && had_late_frame && was_just_drawn;
-        if now == self.drawn_time || is_throttled {
+        let has_same_elements = self.animated.playhead.get() == self.drawn_playhead;
+        if has_same_elements && (now == self.drawn_time || is_throttled) {
             return;
         }
         self.drawn_time = now;
@@ -306,6 +310,7 @@ impl Shared {
     /// Updates the clock, the timeline's playhead and the fast-forward indicator in the DOM.
     fn draw_indicators(&mut self, now: f64) {
         use std::fmt::Write;
+        self.drawn_playhead = self.animated.playhead.get();
         self.text_buffer.clear();
         let _ = write!(self.text_buffer, "{:.3} s", now / 1e6);
         if let Some(clock) = self.animated.clock.cast::<Element>() {

@@ -158,6 +158,7 @@ impl App {
             self.router.display_mode = DisplayMode::Normal;
             self.overlays.blank = false;
             self.overlays.toast = None;
+            self.stage.draft.take();
         } else if std::mem::take(&mut self.router.resumes_playback) {
             driver.play(true);
         }

@@ -2,6 +2,7 @@
 
 use super::views::View;
 use super::{App, Tab};
+use crate::base::handle::Handle;
 use crate::model::action::{LivePage, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::decisions::YOU;
@@ -9,6 +10,7 @@ use crate::model::display::DisplayOptions;
 use crate::model::foresight::Foresight;
 use crate::model::headline::repair::Repair;
 use crate::model::page::{DisplayMode, Page};
+use crate::model::request::Draft;
 use crate::source::live::replay::Replay;
 use crate::stage::Stage;
 use crate::stage::layout::Layout;
@@ -21,6 +23,8 @@ use yew::prelude::*;
 pub struct StageState {
     pub selection: Selection,
     pub layout: Rc<Layout>,
+    /// The action bar's key and value. Entering or leaving a presentation replaces the stage.
+    pub draft: Handle<Draft>,
     /// Whether dragging moves nodes instead of partitioning them.
     pub move_tool: bool,
     /// Moves of the selected node with Shift and an arrow key: how many there have been, and the
@@ -94,7 +98,7 @@ impl App {
                 layer={self.shared.borrow().layer.clone()} large={view == View::Check || self.router.display_mode != DisplayMode::Normal}
                 range_key={self.feed.replicas.demo_key(self.caps().demo_key)} is_key_taken={self.is_demo_key_taken()}
                 actions={(is_free_play || presents_free_play) && !self.shows_recording() && self.phone_replay().is_none()} present={self.feed.present.clone().map(ViewProp)}
-                faults={self.faults()} picked={self.stage.partition_side.clone()} dispatch={&self.callbacks.dispatch} />
+                faults={self.faults()} picked={self.stage.partition_side.clone()} draft={self.stage.draft.clone()} dispatch={&self.callbacks.dispatch} />
         }
     }
 

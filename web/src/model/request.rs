@@ -42,6 +42,8 @@ pub struct Draft {
     pub key: Option<String>,
     /// `None` while the value increments automatically.
     pub value: Option<String>,
+    /// The default key of the cluster for which the fields were filled in.
+    demo_key: &'static str,
     /// Replaces the cluster's default key, for example with a key of the selected range.
     default_key: Option<String>,
     /// Whether the default key may hold the user's data.
@@ -51,11 +53,14 @@ pub struct Draft {
 }
 
 impl Draft {
-    #[must_use]
-    pub fn with_key(key: Option<String>) -> Draft {
-        Draft {
-            default_key: key,
-            ..Draft::default()
+    /// Follows the cluster on screen. Another kind of cluster or another range resets the fields.
+    pub fn set_target(&mut self, caps: Capabilities, range_key: &Option<String>) {
+        if self.demo_key != caps.demo_key || self.default_key != *range_key {
+            *self = Draft {
+                demo_key: caps.demo_key,
+                default_key: range_key.clone(),
+                ..Draft::default()
+            };
         }
     }
 

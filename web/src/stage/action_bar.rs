@@ -73,14 +73,15 @@ impl Stage {
             .then(|| html! { <span class="target">{ format!(" \u{2192} S{node}") }</span> });
         // In the picture of the ranges, the key decides where a request goes.
         let names_node = props.picture.is_none();
+        let draft = self.draft.borrow();
         let class = |wanted| (suggestion == Some(wanted)).then_some("primary");
         html! { <>
             <button data-action="write" class={class(Suggestion::Write)} title={names_node.then(|| t!("stage.write_to", node))}
                 onclick={link.callback(move |_| Msg::Write(node))}>{ t!("stage.write") }{ target.clone() }</button>
             <div class="pair" {onkeydown}>
-                { field("key", t!("kv.key"), self.draft.key(props.caps), Msg::Key) }
+                { field("key", t!("kv.key"), draft.key(props.caps), Msg::Key) }
                 <span aria-hidden="true">{ "=" }</span>
-                { field("value", t!("kv.value"), self.draft.value(props.target_view(), props.caps), Msg::Value) }
+                { field("value", t!("kv.value"), draft.value(props.target_view(), props.caps), Msg::Value) }
             </div>
             <button data-action="read" class={class(Suggestion::Read)} title={names_node.then(|| t!("stage.read_from", node))}
                 onclick={link.callback(move |_| Msg::Read(node))}>{ t!("stage.read") }{ target }</button>

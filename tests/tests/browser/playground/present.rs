@@ -2,7 +2,7 @@
 //! controls it.
 
 use super::helpers::{
-    open_playground, open_playground_with, open_tab, open_url, script_text, speed_up,
+    open_playground, open_playground_with, open_stage, open_tab, open_url, script_text, speed_up,
 };
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
@@ -175,4 +175,44 @@ async fn an_action_dismisses_the_notice_that_a_step_found_nothing() -> Result<()
     let count = "return String(document.querySelectorAll('.toast').length)";
     ensure!(script_text(&browser, count).await? == "0");
     Ok(())
+}
+
+#[tokio::test]
+async fn presenting_keeps_the_timeline_and_the_next_value() -> Result<()> {
+    let (mut browser, _server) = open_stage(PROJECTOR, "?mode=playground").await?;
+    browser.click("#play").await?;
+    browser.wait_for_text("#play", "Play").await?;
+    // While the run is paused, the write reaches no store from which to derive the next value.
+    browser.click("[data-action=write]").await?;
+    let value = "document.querySelector('.action-bar [name=value]').value";
+    let has_value = |text| format!("return {value} === '{text}'");
+    browser.wait_for(&has_value("2")).await?;
+    let timeline = "document.querySelector('.timebar .clock')?.textContent \
+        + document.querySelector('.playhead')?.style.transform";
+    let after_a_frame = format!("return new Promise(requestAnimationFrame).then(() => {timeline})");
+    let before = browser.script(&after_a_frame).await?;
+
+    browser.click("#present").await?;
+    browser.find(".wall .action-bar").await?;
+    browser.wait_for(&has_value("2")).await?;
+    browser.click(".action-bar [name=value]").await?;
+    browser.press("End").await?;
+    browser.press("a").await?;
+    browser.click("#present-end").await?;
+    browser
+        .wait_for(&format!("return {timeline} === {before}"))
+        .await?;
+    browser.wait_for(&has_value("2a")).await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn the_log_of_a_question_is_legible_on_a_projector() -> Result<()> {
+    let (browser, _server) = open_stage(PROJECTOR, "?be=leading-3-4101&view=present").await?;
+    let is_legible = format!(
+        "const [rows, height, font] = (() => {{ {MEASURE_ROWS} }})(); \
+         return rows === 1 && height >= 50 && font >= 18"
+    );
+    browser.find(".cell").await?;
+    browser.wait_for(&is_legible).await.map(drop)
 }

@@ -92,7 +92,7 @@ impl App {
                 layout={self.stage.layout.clone()} move_tool=false nudge={(0, 0, 0)} layer={self.shared.borrow().layer.clone()}
                 large={view == View::Presentation} range_key={self.stage.range_key.clone().or(first_key)} is_key_taken={self.is_demo_key_taken()}
                 actions={self.has_range_actions()} faults={self.faults()} picked={self.stage.partition_side.clone()}
-                dispatch={&self.callbacks.dispatch} />
+                draft={self.stage.draft.clone()} dispatch={&self.callbacks.dispatch} />
         }
     }
 
