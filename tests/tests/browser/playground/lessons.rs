@@ -183,3 +183,21 @@ async fn figure_2_highlights_the_rule_with_its_values() -> Result<()> {
         .await?;
     browser.ensure_no_console_errors().await
 }
+
+#[tokio::test]
+async fn skip_does_not_wait_for_a_reduced_motion_step() -> Result<()> {
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=cried-term").await?;
+    browser
+        .prefer(&[("prefers-reduced-motion", "reduce")])
+        .await?;
+    browser.find(".stage.calm").await?;
+    // No time passes between frames, so the wait for the next step would never end.
+    let freeze = "const request = requestAnimationFrame; \
+        window.requestAnimationFrame = callback => request(() => callback(0))";
+    browser.script(freeze).await?;
+    browser.press("PageDown").await?;
+    browser.click("#lesson-skip").await?;
+    browser.find("#lesson .steps .read + .read").await?;
+    browser.ensure_no_console_errors().await
+}

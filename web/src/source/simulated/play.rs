@@ -23,7 +23,7 @@ impl<M: Model> Driver<M> {
         let mut real_ms = real_ms.clamp(0.0, MAX_FRAME_MS);
         if self.reduced_motion {
             self.step_wait_ms += real_ms;
-            if self.step_wait_ms < REDUCED_MOTION_STEP_MS {
+            if self.step_wait_ms < REDUCED_MOTION_STEP_MS && !self.is_skipping_to_caption {
                 return false;
             }
             self.step_wait_ms = 0.0;
@@ -35,6 +35,12 @@ impl<M: Model> Driver<M> {
 
     /// Runs events up to `target`, within the frame's budget. Returns whether a redraw is needed.
     pub(super) fn run_to(&mut self, target: f64) -> bool {
+        // With reduced motion, Skip is a jump, so there is no animation to keep smooth.
+        let budget_ms = if self.reduced_motion && self.is_skipping_to_caption {
+            MAX_FRAME_MS
+        } else {
+            FRAME_BUDGET_MS
+        };
         let started_at = real_now();
         let start_position = self.history.position();
         let mut played = 0;
@@ -53,7 +59,7 @@ impl<M: Model> Driver<M> {
                 break;
             }
             // Out of time: let the playhead lag, and continue in the next frame.
-            if real_now() - started_at > FRAME_BUDGET_MS {
+            if real_now() - started_at > budget_ms {
                 self.playhead = self.history.now() as f64;
                 break;
             }
