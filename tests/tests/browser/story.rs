@@ -208,6 +208,8 @@ async fn returning_visitor_gets_the_last_page() -> Result<()> {
     assert_script(&browser, "return !story.checkVisibility()").await?;
     browser.click("#story-open").await?;
     wait_for_story(&browser).await?;
+    revisit(&browser, "?be=voting-3-0").await?;
+    browser.find("#decision-facts").await?;
     revisit(&browser, "").await?;
     wait_for_story(&browser).await?;
     browser.ensure_no_console_errors().await

@@ -233,7 +233,8 @@ impl App {
         let query = match (self.router.page, self.mode(), lesson) {
             _ if self.router.display_mode == DisplayMode::Embed => return,
             (Page::Story, ..) => String::new(),
-            (Page::Decision, ..) => "be".to_string(),
+            // A round cannot be resumed, and a linked question must not displace the unread story.
+            (Page::Decision, ..) => return,
             (Page::Lessons | Page::Glossary(_), ..) => "lessons".to_string(),
             (Page::Challenges, ..) => "challenges".to_string(),
             (Page::Guided, _, Some(lesson)) => format!("lesson={}", lesson.id),
