@@ -108,8 +108,8 @@ fn empty_message(props: &PanelProps) -> &'static str {
     }
 }
 
-/// Builds the list, newest first, with a heading wherever the term changes. Each fault appears
-/// between the events before it and its consequences.
+/// Builds the list, newest first, with a heading wherever the first node enters a term. Each fault
+/// appears between the events before it and its consequences.
 fn lines<'a>(
     events: &'a [EventView],
     faults: &'a [TimelineMarker],
@@ -120,7 +120,11 @@ fn lines<'a>(
     let mut heading_term = None;
     let wanted = |event: &&EventView| node_filter.is_none_or(|node| event.event.node.0 == node);
     let mut faults = faults.iter().rev().peekable();
-    for event in events.iter().rev().filter(wanted) {
+    let with_newest_term = events.iter().filter(wanted).scan(0, |newest, event| {
+        *newest = event.event.term.0.max(*newest);
+        Some((event, *newest))
+    });
+    for (event, term) in Vec::from_iter(with_newest_term).into_iter().rev() {
         if lines.len() >= MAX_LINES {
             break;
         }
@@ -130,9 +134,9 @@ fn lines<'a>(
         {
             continue;
         }
-        if heading_term != Some(event.event.term.0) {
-            heading_term = Some(event.event.term.0);
-            lines.push(Line::Term(event.event.term.0));
+        if heading_term != Some(term) {
+            heading_term = Some(term);
+            lines.push(Line::Term(term));
         }
         // Both lists run newest first, so first insert the faults that came after this event.
         while let Some(fault) = faults.next_if(|fault| fault.position > event.step) {
@@ -199,7 +203,9 @@ fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
                 groups.push((*term, Vec::new()));
                 continue;
             }
-            Line::Event(event) => event_item(props, event),
+            Line::Event(event) => {
+                event_item(props, event, groups.last().map_or(0, |(term, _)| *term))
+            }
             Line::Fault(marker) => fault_item(props, marker),
             Line::Collapsed(count) => {
                 let text = t!("events.folded", count);
@@ -223,10 +229,11 @@ fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
     html! { <>{ for groups.into_iter().enumerate().map(group) }</> }
 }
 
-fn event_item(props: &PanelProps, event: &EventView) -> Html {
+fn event_item(props: &PanelProps, event: &EventView, heading_term: u64) -> Html {
     let dispatch = props.dispatch.clone();
     let step = event.step;
     let node = event.event.node.0;
+    let term = event.event.term.0;
     let is_notable = event.event.kind.is_landmark();
     let time = format_event_time(props, event.event.at.0);
     let onclick = Callback::from(move |_: MouseEvent| {
@@ -237,7 +244,9 @@ fn event_item(props: &PanelProps, event: &EventView) -> Html {
         <li key={event.id}>
             <button class={classes!("step", is_notable.then_some("landmark"))} {onclick}
                 data-step={step.to_string()}>
-                <span>{ explain(&event.event).what }</span><span class="when">{ time }</span>
+                <span>{ explain(&event.event).what }
+                    if term < heading_term { <small>{ t!("events.older_term", node, term) }</small> }</span>
+                <span class="when">{ time }</span>
             </button>
         </li>
     }
@@ -332,6 +341,21 @@ mod tests {
             notable.as_slice(),
             [Line::Term(1), Line::Event(_)]
         ));
+    }
+
+    #[test]
+    fn a_term_has_one_heading_while_some_nodes_lag() {
+        let events = [(1, 1), (2, 2), (3, 1), (4, 2)]
+            .map(|(node, term)| event(node, node, term, Kind::BecameLeader { votes: Vec::new() }));
+        let headings = |node| {
+            let listed = lines(&events, &[], node, Filter::All);
+            Vec::from_iter(listed.iter().filter_map(|line| match line {
+                Line::Term(term) => Some(*term),
+                _ => None,
+            }))
+        };
+        assert_eq!(headings(None), [2, 1]);
+        assert_eq!(headings(Some(3)), [1]);
     }
 
     #[test]
