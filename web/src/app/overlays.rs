@@ -37,7 +37,7 @@ pub struct Toast {
     undo: Option<Undo>,
     /// The next action may make the text false, and so dismisses it.
     pub ends_with_next_action: bool,
-    _timer: Option<Timeout>,
+    timer: Option<Timeout>,
 }
 
 impl Toast {
@@ -47,7 +47,7 @@ impl Toast {
             text,
             undo: None,
             ends_with_next_action: false,
-            _timer: None,
+            timer: None,
         }
     }
 }
@@ -86,7 +86,7 @@ impl App {
         let close = ctx.link().callback(|_: MouseEvent| Msg::DismissToast);
         let undo = |undo| ctx.link().callback(move |_: MouseEvent| Msg::Undo(undo));
         html! {
-            <div class="toast" role="status">
+            <div class={classes!("toast", toast.timer.is_none().then_some("sticky"))} role="status">
                 <span>{ &toast.text }</span>
                 if let Some(target) = toast.undo {
                     <button id="undo" onclick={undo(target)}>{ t!("app.undo") }</button>
@@ -106,7 +106,7 @@ impl App {
             text,
             undo,
             ends_with_next_action: false,
-            _timer: Some(timer),
+            timer: Some(timer),
         });
     }
 }

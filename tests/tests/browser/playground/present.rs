@@ -216,3 +216,21 @@ async fn the_log_of_a_question_is_legible_on_a_projector() -> Result<()> {
     browser.find(".cell").await?;
     browser.wait_for(&is_legible).await.map(drop)
 }
+
+#[tokio::test]
+async fn a_toast_leaves_the_headline_the_buttons_and_the_timeline_visible() -> Result<()> {
+    // The toast about a corrupt link stays until it is closed.
+    let (browser, _server) = open_stage(PROJECTOR, "?mode=playground#run=corrupt").await?;
+    let covered = "const toast = document.querySelector('.toast').getBoundingClientRect(); \
+        return ['.situation', '.action-bar', '.timebar'].filter(css => { \
+            const box = document.querySelector(css).getBoundingClientRect(); \
+            return box.left < toast.right && toast.left < box.right \
+                && box.top < toast.bottom && toast.top < box.bottom }).join()";
+    for (viewport, toast) in [(PROJECTOR, ".toast"), (Viewport::PHONE, ".narrow .toast")] {
+        browser.resize(viewport).await?;
+        browser.find(toast).await?;
+        let covered = script_text(&browser, covered).await?;
+        ensure!(covered.is_empty(), "{toast} covers {covered}");
+    }
+    Ok(())
+}
