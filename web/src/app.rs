@@ -213,6 +213,7 @@ impl App {
         debug_api::install(&self.shared);
         frame_loop::start(&self.shared, link.callback(|()| Msg::ClusterChanged));
         keyboard::watch(link.callback(Msg::Key));
+        crate::pages::learn::decision::guard_double_clicks();
         url_state::watch(link.callback(|()| Msg::UrlChanged));
         host::watch(link.callback(Msg::Host));
         files::accept(&self.callbacks.file);

@@ -3,6 +3,7 @@
 use super::helpers::{choose_language, hash, open_stage, open_url, script_text, speed_up};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport};
+use serde_json::json;
 
 /// A question whose first choice, granting the vote, loses a committed write.
 const STALE_CANDIDATE: &str = "?be=voting-3-0";
@@ -65,21 +66,27 @@ async fn every_round_fits_a_phone_and_leads_to_the_tutorial() -> Result<()> {
         height: 664,
         ..Viewport::PHONE
     };
-    let (mut browser, _server) = open_url(phone, "?be").await?;
+    let (mut browser, server) = open_url(phone, "?be").await?;
     let is_usable = "return [...document.querySelectorAll(\
         '#decision-heading h2, #decision-facts tbody th, [data-answer], .known [open] p')].every(element => { \
         const box = element.getBoundingClientRect(); \
         return element.contains(document.elementFromPoint(box.x + box.width / 2, box.bottom - 3)) })";
     let screen = "return document.querySelector('#decision-facts, .decision .onward')?.id";
-    loop {
-        match browser.wait_for(screen).await?.as_str() {
-            Some("decision-facts") => {
-                browser.wait_for(is_usable).await?;
-                browser.tap("[data-answer='0']").await?;
-                browser.click("#decision-next").await?;
-            }
-            Some("decision-next-round") => browser.click("#decision-next-round").await?,
-            _ => break,
+    for rule in ["voting-1", "entries-6", "leading-1", "restart-1", "reads-1"] {
+        let (round, _) = rule.split_once('-').unwrap();
+        let is_open = format!("return location.search.startsWith('?be={round}-')");
+        browser.wait_for(&is_open).await?;
+        // The page chose a seed from the clock. A link determines the whole round instead.
+        browser
+            .goto(&format!("{}?be={rule}-0", server.url()))
+            .await?;
+        while browser.wait_for(screen).await? == "decision-facts" {
+            browser.wait_for(is_usable).await?;
+            browser.tap("[data-answer='0']").await?;
+            browser.tap("#decision-next").await?;
+        }
+        if round != "reads" {
+            browser.tap("#decision-next-round").await?;
         }
     }
     let completed = "return document.querySelectorAll('[data-round] [data-verdict]').length";
@@ -92,6 +99,28 @@ async fn every_round_fits_a_phone_and_leads_to_the_tutorial() -> Result<()> {
     browser
         .wait_for_text(".manual h1", "Write your own Raft")
         .await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn a_quick_second_click_is_ignored_only_in_the_same_place() -> Result<()> {
+    let (mut browser, _server) = open_stage(Viewport::DESKTOP, STALE_CANDIDATE).await?;
+    let click = async |(x, y): (f64, f64), count: u32| {
+        for kind in ["mousePressed", "mouseReleased"] {
+            let event =
+                json!({"type": kind, "x": x, "y": y, "button": "left", "clickCount": count});
+            browser.devtools("Input.dispatchMouseEvent", event).await?;
+        }
+        anyhow::Ok(())
+    };
+    browser.click("[data-answer='0']").await?;
+    // The unsafe answer takes the place of this button.
+    let again = browser.center("#decision-again").await?;
+    click(again, 1).await?;
+    let correct = browser.center("[data-answer='1']").await?;
+    click(again, 2).await?;
+    click(correct, 3).await?;
+    browser.find("h2 [data-verdict=correct]").await?;
     browser.ensure_no_console_errors().await
 }
 

@@ -2,11 +2,14 @@
 
 pub mod summary;
 
+use crate::base::browser::document;
 use crate::base::text::t;
 use crate::model::action::{Action, DecisionCommand};
 use crate::model::decisions::{Choice, Outcome, Prompt, Quiz, Row, RuleText, Verdict};
 use crate::model::page::Page;
 use crate::panels::figure2::with_code;
+use gloo_events::{EventListener, EventListenerOptions};
+use wasm_bindgen::JsCast;
 use yew::prelude::*;
 
 /// The key of each choice: its index for a log entry, and a letter for a button.
@@ -89,21 +92,41 @@ pub fn result_heading(outcome: &Outcome) -> Html {
     )
 }
 
-/// Ignores the second half of a double click, which would land on a button of the next screen.
-fn on_single_click(dispatch: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
-    let dispatch = dispatch.clone();
-    Callback::from(move |event: MouseEvent| {
-        if event.detail() <= 1 {
-            dispatch.emit(action.clone());
+/// Stops the second half of a double click from pressing a button that the first half has put under
+/// the pointer. The click count alone does not tell: a browser also counts quick taps on nearby
+/// buttons, and taps with a mouse click between them.
+pub fn guard_double_clicks() {
+    let mut previous = (0.0, 0.0);
+    let listener = move |event: &Event| {
+        let Some(click) = event.dyn_ref::<MouseEvent>() else {
+            return;
+        };
+        let position = (f64::from(click.client_x()), f64::from(click.client_y()));
+        let (x, y) = std::mem::replace(&mut previous, position);
+        if click.detail() > 1
+            && let Some(target) = event.target_dyn_into::<web_sys::Element>()
+            && let Ok(Some(button)) = target.closest(".decision-buttons button")
+        {
+            let rect = button.get_bounding_client_rect();
+            if (rect.left()..=rect.right()).contains(&x)
+                && (rect.top()..=rect.bottom()).contains(&y)
+            {
+                event.stop_propagation();
+            }
         }
-    })
+    };
+    if let Some(document) = document() {
+        let options = EventListenerOptions::run_in_capture_phase();
+        EventListener::new_with_options(&document, "click", options, listener).forget();
+    }
 }
 
 /// The choices that are not log entries.
 pub fn answer_buttons(prompt: &Prompt, dispatch: &Callback<Action>) -> Html {
     let choices = &prompt.choices;
     let button = |(index, (choice, key)): (usize, (&Choice, String))| {
-        let onclick = on_single_click(dispatch, Action::Decision(DecisionCommand::Answer(index)));
+        let onclick =
+            dispatch.reform(move |_: MouseEvent| Action::Decision(DecisionCommand::Answer(index)));
         choice.cell.is_none().then(|| {
             html! {
                 <button data-answer={index.to_string()} aria-keyshortcuts={key.clone()} {onclick}>
@@ -133,16 +156,16 @@ pub fn next_buttons(verdict: Verdict, dispatch: &Callback<Action>) -> Html {
     if verdict == Verdict::Correct {
         buttons.rotate_right(1);
     }
-    let button = |(index, (id, label, command)): (usize, (&'static str, &str, _))| {
+    let button = |(index, (id, label, command)): (usize, (&'static str, &str, DecisionCommand))| {
         html! {
             <button {id} class={(index == 0).then_some("primary")} data-autofocus={(index == 0).then_some("")}
-                onclick={on_single_click(dispatch, Action::Decision(command))}>{ label }</button>
+                onclick={dispatch.reform(move |_| Action::Decision(command.clone()))}>{ label }</button>
         }
     };
     html! {
         <div class="decision-buttons">
             { for buttons.into_iter().enumerate().map(button) }
-            <button id="decision-playground" onclick={on_single_click(dispatch, Action::OpenPage(Page::Workspace))}>{ t!("bar.workbench") }</button>
+            <button id="decision-playground" onclick={dispatch.reform(|_| Action::OpenPage(Page::Workspace))}>{ t!("bar.workbench") }</button>
         </div>
     }
 }
