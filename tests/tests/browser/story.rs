@@ -353,8 +353,24 @@ async fn cover_cluster_recovers_after_a_tap_crashes_its_leader() -> Result<()> {
         .await?;
     browser.tap("#cover .node.crashed .body").await?;
     browser
-        .wait_for_text("#cover figcaption", "Tap a computer")
+        .wait_for_text("#cover figcaption", "Tap a node")
         .await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn story_introduces_its_terms_and_its_cover_offers_be_a_node() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::PHONE, "").await?;
+    browser.find("[data-chapter=agreement] .cell").await?;
+    let text: String = serde_json::from_value(browser.script("return story.innerText").await?)?;
+    let (_, rest) = text.split_once("called nodes").unwrap();
+    for synonym in ["computer", "machine", "server"] {
+        ensure!(!rest.contains(synonym), "a node is called a {synonym}");
+    }
+    let (before, _) = text.split_once("no-op").unwrap();
+    ensure!(before.ends_with("It is called a "), "{before}");
+    browser.tap("#cover-be").await?;
+    browser.find("#decision-facts").await?;
     browser.ensure_no_console_errors().await
 }
 
