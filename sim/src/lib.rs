@@ -114,7 +114,7 @@ pub use setup::{
 pub use setup::{CoreMutant, HostMutant};
 pub use timeline::{
     Defeat, FailedElection, Lane, LossCause, MAX_MARKS, MAX_SPANS, MarkSubject, Note, Observation,
-    Observed, Obstacle, Span, Timeline, TimelineMarker, TimelineMarkerKind,
+    Observations, Observed, Obstacle, Span, Timeline, TimelineMarker, TimelineMarkerKind,
 };
 pub use trail::{state_hashes, state_hashes_digest};
 pub use view::PeerMessage;

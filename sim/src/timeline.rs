@@ -11,7 +11,7 @@ mod writes;
 
 pub use elections::{Defeat, FailedElection};
 pub use losses::LossCause;
-pub use observations::{Observation, Observed};
+pub use observations::{Observation, Observations, Observed};
 pub use obstacles::Obstacle;
 
 use crate::action::Action;
@@ -106,7 +106,7 @@ pub(crate) struct Recorder {
     marks: Vec<Mark>,
     /// The recent client writes, so that the UI can point out one that was lost.
     pub writes: writes::Writes,
-    pub observations: observations::Observations,
+    pub observations: Observations,
     /// The commit index as of the previous event, to detect a new commit.
     committed: u64,
     /// The number of elections won as of the previous event, to detect a new leader.

@@ -118,9 +118,9 @@ impl Observed {
     }
 }
 
-/// The last [`MAX_OBSERVATIONS`] of one branch.
+/// The latest observations of one branch, and the state that the next ones are compared with.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Observations {
+pub struct Observations {
     recent: VecDeque<Observation>,
     /// These three hold the state as of the previous event.
     clients: Vec<ClientProgress>,
@@ -174,7 +174,7 @@ impl ClientProgress {
 
 impl Observations {
     /// Compares the world with its state before the last event.
-    pub fn record(&mut self, world: &World) {
+    pub(crate) fn record(&mut self, world: &World) {
         let group = world.main();
         for (node, kind) in self.update(group) {
             self.recent.push_back(Observation {
@@ -189,7 +189,7 @@ impl Observations {
     }
 
     /// Forgets what happened after the last event of `world`, and continues from there.
-    pub fn rewind(&mut self, world: &World) {
+    pub(crate) fn rewind(&mut self, world: &World) {
         let position = world.main().events();
         self.recent.retain(|seen| seen.position <= position);
         self.nodes.clear();
@@ -197,7 +197,7 @@ impl Observations {
     }
 
     /// Stores the current state, and returns how it has changed, each fact with its node.
-    fn update(&mut self, group: GroupView) -> Vec<(u64, Observed)> {
+    pub fn update(&mut self, group: GroupView) -> Vec<(u64, Observed)> {
         let mut changes = Vec::new();
         self.nodes
             .resize_with(group.nodes.len(), PersistentState::default);
@@ -233,7 +233,7 @@ impl Observations {
     }
 
     /// The last `count` up to a position, oldest first.
-    pub fn until(&self, position: u64, count: usize) -> Vec<Observation> {
+    pub(crate) fn until(&self, position: u64, count: usize) -> Vec<Observation> {
         let end = self
             .recent
             .partition_point(|seen| seen.position <= position);
@@ -242,7 +242,7 @@ impl Observations {
     }
 
     /// Approximate memory use in bytes.
-    pub fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         self.recent.len() * size_of::<Observation>()
     }
 }
