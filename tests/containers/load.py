@@ -13,11 +13,12 @@ PAUSE_SECONDS = 0.05
 class Load:
     """Runs one writer per node. Every write has a new key, whose value is the key itself."""
 
-    def __init__(self, project: Project):
+    def __init__(self, project: Project, writers: int = 5):
         self.project = project
         self.acknowledged: list[str] = []
         self.stopped = threading.Event()
-        self.writers = [threading.Thread(target=self.write, args=[node]) for node in range(1, 6)]
+        nodes = range(1, writers + 1)
+        self.writers = [threading.Thread(target=self.write, args=[node]) for node in nodes]
 
     def __enter__(self) -> Load:
         for writer in self.writers:
@@ -52,9 +53,9 @@ class Load:
             lost = expected - self.stored_keys(node)
             assert not lost, f"node{node} lacks {len(lost)} writes, such as {min(lost)}"
 
-    def stored_keys(self, node: int) -> set[str]:
+    def stored_keys(self, node: int, prefix: str = "load/") -> set[str]:
         keys = set()
-        first_page = "/v1/kv?prefix=load/&limit=1000&read=follower"
+        first_page = f"/v1/kv?prefix={prefix}&limit=1000&read=follower"
 
         def read_all_pages() -> bool:
             keys.clear()

@@ -336,7 +336,7 @@ pub const STEPS: &[Step] = &[
         "a cluster in Docker Compose is split, backed up, recovered and merged while a client writes",
         compose::check,
     )
-    .needing(&[&[setup::MUSL]])
+    .needing(&[&[setup::MUSL, setup::PYTHON3]])
     .timing_sensitive(),
     step(
         "compose-sequences",
