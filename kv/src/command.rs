@@ -421,6 +421,10 @@ fn describe_transaction(transaction: &Transaction) -> String {
     let Transaction {
         compares, success, ..
     } = transaction;
+    // Without comparisons, the failure branch is validated and authorized, but never executed.
+    if compares.is_empty() && success.is_empty() && !transaction.failure.is_empty() {
+        return "permission check".to_owned();
+    }
     let mut parts: Vec<String> = success
         .iter()
         .take(MAX_DISPLAY_OPERATIONS)
@@ -574,5 +578,16 @@ mod tests {
             .validate(),
             too_long
         );
+    }
+
+    #[test]
+    fn transaction_with_only_an_unreachable_branch_is_a_permission_check() {
+        let mut transaction = Transaction::default();
+        assert_eq!(describe_transaction(&transaction), "nothing");
+        transaction.failure.push(Operation::Delete {
+            keys: Keys::One(b"k".as_slice().into()),
+            previous: false,
+        });
+        assert_eq!(describe_transaction(&transaction), "permission check");
     }
 }
