@@ -9,7 +9,7 @@ use raftwerk_net::tls::Remote;
 use std::sync::Arc;
 
 /// The routes that the console uses besides those of the poll app. A final slash marks a prefix.
-const CONSOLE_API: [&str; 14] = [
+const CONSOLE_API: [&str; 15] = [
     "/v1/browse",
     "/v1/chaos",
     probe::PATH,
@@ -24,6 +24,7 @@ const CONSOLE_API: [&str; 14] = [
     "/v1/ranges/plan",
     "/v1/sessions/",
     "/v1/versions",
+    "/v3/maintenance/status",
 ];
 
 /// The origin of a web page, in a form that can be compared.

@@ -207,7 +207,7 @@ async fn send_within(
     }
     let send = async |target: &Target| attempt(target, timeout_ms, request, headers, body).await;
     // The UI's own files come from the page's server.
-    if !request.path.starts_with("v1/") {
+    if !request.path.starts_with("v1/") && !request.path.starts_with("v3/") {
         return send(&Target::default()).await;
     }
     let is_read = request.method == "GET";
