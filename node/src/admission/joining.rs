@@ -1,161 +1,35 @@
-//! How a new node obtains its ID and cluster, and how it learns that it was removed.
+//! How a new node obtains its ID and cluster.
 //!
 //! A node without `--id` polls all addresses that it knows in rounds. It requests an ID from a cluster
 //! that it discovers, or else takes part in a bootstrap. Each step is persisted before it is
 //! published, so the node may crash at any time.
 
+mod conflicts;
+mod referral;
+mod removal;
+mod state;
+
+pub use conflicts::{IdTaken, UrlTaken, check_id, check_url};
+pub(super) use referral::leader_url;
+pub use referral::{Referral, referrals};
+pub(super) use removal::is_former_member;
+pub use removal::{has_removed, is_committed};
+pub use state::{Assignment, JoinState};
+
 use super::bootstrap::{self, BootstrapStep};
 use super::seniority::creation_time;
-use super::{BootstrapPlan, Introduction, UnassignedNode, UsedIds, is_same_address};
+use super::{BootstrapPlan, Introduction, UnassignedNode};
 use raftwerk_core::ClusterId;
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::ids::NodeId;
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
-use std::fmt;
 
 /// The limit on the addresses that a removed node keeps, and on the referrals in one round.
 const MAX_ADDRESSES: usize = 64;
-
-/// The persistent join state of a node without `--id`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct JoinState {
-    /// A random number that identifies the node until it has an ID.
-    pub token: u64,
-    /// The node was removed from an existing cluster, so it must not bootstrap another.
-    pub was_member: bool,
-    /// The plan that it has proposed or accepted.
-    pub plan: Option<BootstrapPlan>,
-    /// The result, once discovery is complete.
-    pub assignment: Option<Assignment>,
-    /// The node created the cluster in `assignment` by itself, with `--bootstrap`.
-    #[serde(default)]
-    pub created_cluster: bool,
-    /// Where a removed node looks for its cluster, in addition to `--join`.
-    #[serde(default)]
-    pub former_peers: Vec<String>,
-    /// The cluster that removed the node, in hexadecimal. It joins no other.
-    #[serde(default)]
-    pub cluster: Option<String>,
-}
-
-impl JoinState {
-    /// The state of the node that creates `cluster` with `--bootstrap`.
-    #[must_use]
-    pub fn first_node(cluster: ClusterId) -> JoinState {
-        JoinState {
-            created_cluster: true,
-            assignment: Some(Assignment {
-                id: NodeId(1),
-                cluster: cluster.to_string(),
-                initial_members: vec![NodeId(1)],
-                urls: Vec::new(),
-            }),
-            ..JoinState::default()
-        }
-    }
-
-    /// Whether this node created `cluster` with `--bootstrap`, even if it no longer has the flag.
-    #[must_use]
-    pub fn has_created(&self, cluster: ClusterId) -> bool {
-        let assigned = self.assignment.as_ref();
-        self.created_cluster && assigned.is_some_and(|own| own.cluster == cluster.to_string())
-    }
-
-    /// Adds addresses at which to rejoin. The oldest are forgotten first.
-    pub fn remember(&mut self, mut urls: Vec<String>) {
-        urls.append(&mut self.former_peers);
-        let mut seen = BTreeSet::new();
-        urls.retain(|url| !url.is_empty() && seen.insert(url.clone()));
-        urls.truncate(MAX_ADDRESSES);
-        self.former_peers = urls;
-    }
-
-    /// The state with which a node starts over after `cluster` has removed it. `peers` are its
-    /// stored addresses, and `token` is random.
-    #[must_use]
-    pub fn after_removal(
-        mut self,
-        token: u64,
-        cluster: Option<String>,
-        peers: Vec<String>,
-    ) -> JoinState {
-        self.remember(peers);
-        JoinState {
-            token,
-            was_member: true,
-            former_peers: self.former_peers,
-            cluster: cluster.or(self.cluster),
-            ..JoinState::default()
-        }
-    }
-
-    /// The addresses that the node has from its assignment and from before a removal.
-    #[must_use]
-    pub fn addresses(&self) -> Vec<String> {
-        let assigned = self
-            .assignment
-            .iter()
-            .flat_map(|assignment| &assignment.urls);
-        let former = self.former_peers.iter().filter(|_| self.was_member);
-        assigned
-            .map(|(_, url)| url)
-            .chain(former)
-            .cloned()
-            .collect()
-    }
-}
-
-/// The identity that a new node would otherwise get from flags.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Assignment {
-    /// Its ID.
-    pub id: NodeId,
-    /// Its cluster, in hexadecimal.
-    pub cluster: String,
-    /// The cluster's initial members.
-    #[serde(rename = "founders")]
-    pub initial_members: Vec<NodeId>,
-    /// The URLs of other members.
-    pub urls: Vec<(NodeId, String)>,
-}
 
 /// Whether a node that is not a member stays out, because joining would grow a cluster of fixed size.
 #[must_use]
 pub fn stands_by(keep_size: bool, is_preemptible: bool) -> bool {
     keep_size && is_preemptible
-}
-
-impl Assignment {
-    /// Whether this still applies to a directory of `cluster`. `raftwerk recover` may have created a
-    /// new cluster from its data.
-    #[must_use]
-    pub fn applies_to(&self, cluster: ClusterId) -> bool {
-        self.cluster == cluster.to_string()
-    }
-
-    /// An initial member need not ask to be added.
-    #[must_use]
-    pub fn must_join(&self) -> bool {
-        !self.initial_members.contains(&self.id)
-    }
-
-    /// Assigns `id` in the cluster that `status` describes.
-    #[must_use]
-    pub fn new(id: NodeId, status: &Status) -> Assignment {
-        let known = status
-            .members
-            .iter()
-            .filter(|member| !member.url.is_empty());
-        Assignment {
-            id,
-            cluster: status.cluster.clone(),
-            initial_members: status.initial_members.clone(),
-            urls: known
-                .map(|member| (member.id, member.url.clone()))
-                .collect(),
-        }
-    }
 }
 
 /// The responses from the `--join` addresses in one round.
@@ -167,46 +41,6 @@ pub struct DiscoveryRound {
     pub unassigned: Vec<UnassignedNode>,
     /// Addresses without a usable response, each with the error.
     pub unreachable: Vec<String>,
-}
-
-pub(super) fn leader_url(status: &Status) -> Option<String> {
-    let mut members = status.members.iter();
-    let leader = members.find(|member| Some(member.id) == status.leader)?;
-    Some(leader.url.clone()).filter(|url| !url.is_empty())
-}
-
-/// An address to query in the second half of a round.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Referral {
-    /// The address.
-    pub url: String,
-    /// A response counts only if it is from this cluster.
-    pub cluster: String,
-}
-
-/// Where these responses lead: to each leader, or to the members of a node that knows none. Even a
-/// leader that has responded is included, because it may have been reached through a load balancer.
-pub fn referrals<'a>(responses: impl IntoIterator<Item = &'a Status>) -> Vec<Referral> {
-    let mut found = BTreeSet::new();
-    for status in responses {
-        let others = status
-            .members
-            .iter()
-            .filter(|member| member.id != status.node);
-        let urls = match leader_url(status) {
-            Some(url) => vec![url],
-            None => others.map(|member| member.url.clone()).collect(),
-        };
-        found.extend(
-            urls.into_iter()
-                .filter(|url| !url.is_empty())
-                .map(|url| Referral {
-                    url,
-                    cluster: status.cluster.clone(),
-                }),
-        );
-    }
-    found.into_iter().take(MAX_ADDRESSES).collect()
 }
 
 /// The action after a polling round.
@@ -487,144 +321,9 @@ impl Discovery {
     }
 }
 
-/// Why a new node cannot use its `--id`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum IdTaken {
-    /// The member at this URL has it.
-    InUse(NodeId, String),
-    /// A former member had it.
-    Used(NodeId),
-}
-
-impl fmt::Display for IdTaken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            IdTaken::InUse(id, url) => write!(f, "id {id} belongs to the node at {url}")?,
-            IdTaken::Used(id) => {
-                write!(
-                    f,
-                    "id {id} belonged to a node that was removed from the cluster"
-                )?;
-            }
-        }
-        f.write_str("; a new node needs an --id that was never used")
-    }
-}
-
-/// Checks a new node's `--id` against a member's status. A node that was added manually before it
-/// started is already listed under its own URL.
-///
-/// # Errors
-///
-/// Another node has or had the ID.
-pub fn check_id(id: NodeId, local_url: &str, status: &Status) -> Result<(), IdTaken> {
-    let known = status.members.iter().find(|member| member.id == id);
-    match known.map(|member| member.url.as_str()) {
-        Some(url) if url.is_empty() || url == local_url.trim_end_matches('/') => Ok(()),
-        Some(url) => Err(IdTaken::InUse(id, url.to_string())),
-        None if was_used(id, status) => Err(IdTaken::Used(id)),
-        None => Ok(()),
-    }
-}
-
-/// A new node's URL belongs to another member, which has probably lost its data.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UrlTaken {
-    /// That member.
-    pub owner: NodeId,
-    /// Its URL.
-    pub url: String,
-}
-
-impl fmt::Display for UrlTaken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let UrlTaken { owner, url } = self;
-        write!(
-            f,
-            "{url} belongs to member {owner}. If that member's data still exists, start it with its \
-             data directory. If the data is lost, run `raftwerk member remove {owner}`, start the \
-             new node, and run `raftwerk member promote`. With etcdctl, run `member remove \
-             {owner:x}` and `member add` before you start it. In a sharded cluster, first run \
-             `raftwerk drain {owner}`"
-        )
-    }
-}
-
-/// Checks that no other member has the URL of a new node. `id` is `None` until the node has one.
-///
-/// Without this check, a member whose disk was wiped would join again as a learner with a new ID.
-/// Its old ID would remain a voter that never responds, although its URL is reachable.
-///
-/// # Errors
-/// Another member has it.
-pub fn check_url(id: Option<NodeId>, url: &str, members: &[MemberStatus]) -> Result<(), UrlTaken> {
-    let has_url = |member: &&MemberStatus| is_same_address(&member.url, url);
-    let mut owners = members.iter().filter(has_url);
-    // Earlier releases let two members have the same URL. If this node is one of them, it must
-    // still be able to restart.
-    if owners.clone().any(|member| Some(member.id) == id) {
-        return Ok(());
-    }
-    owners.next().map_or(Ok(()), |member| {
-        Err(UrlTaken {
-            owner: member.id,
-            url: member.url.clone(),
-        })
-    })
-}
-
-fn was_used(id: NodeId, status: &Status) -> bool {
-    UsedIds(status.used_ids.clone()).contains(id.0)
-}
-
-/// Whether `status` is from a leader whose latest membership no longer includes node `id`. That
-/// membership may be uncommitted, so the node keeps its data until [`is_committed`] holds for a
-/// later status of the same leader.
-#[must_use]
-pub fn has_removed(status: &Status, id: NodeId) -> bool {
-    status.leader == Some(status.node) && is_former_member(status, id)
-}
-
-pub(super) fn is_former_member(status: &Status, id: NodeId) -> bool {
-    was_used(id, status) && status.members.iter().all(|member| member.id != id)
-}
-
-/// Whether `now` is from the same leader and term as `before`, and that leader has committed all
-/// entries that it had at the time of `before`.
-#[must_use]
-pub fn is_committed(before: &Status, now: &Status) -> bool {
-    (now.node, now.term) == (before.node, before.term) && now.commit >= before.last
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_url_is_taken_in_any_spelling_except_by_its_owner() {
-        let member = |(id, url): (u64, &str)| MemberStatus {
-            id: NodeId(id),
-            url: url.to_string(),
-            ..MemberStatus::default()
-        };
-        let members = [(1, "http://a:1"), (2, ""), (3, "http://a:1")].map(member);
-        // Each case has the new node's ID and URL, and the member that already has that URL.
-        for (id, url, owner) in [
-            (None, "http://a:1", Some(1)),
-            (Some(4), "https://A:01/", Some(1)),
-            (Some(2), "http://a:1", Some(1)),
-            (Some(3), "http://a:1", None),
-            (Some(4), "http://a:2", None),
-            (None, "", None),
-        ] {
-            let taken = check_url(id.map(NodeId), url, &members).err();
-            assert_eq!(
-                taken.map(|taken| taken.owner),
-                owner.map(NodeId),
-                "{id:?} {url}"
-            );
-        }
-    }
 
     /// With `--expect 1`, a node that finds nobody proposes a cluster of its own. Once it has found
     /// a cluster it must join that one, even if it has to wait for a leader.

@@ -1,0 +1,144 @@
+//! What a node without `--id` persists about its cluster.
+
+use super::MAX_ADDRESSES;
+use crate::admission::BootstrapPlan;
+use raftwerk_core::ClusterId;
+use raftwerk_wire::client::Status;
+use raftwerk_wire::ids::NodeId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The persistent join state of a node without `--id`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct JoinState {
+    /// A random number that identifies the node until it has an ID.
+    pub token: u64,
+    /// The node was removed from an existing cluster, so it must not bootstrap another.
+    pub was_member: bool,
+    /// The plan that it has proposed or accepted.
+    pub plan: Option<BootstrapPlan>,
+    /// The result, once discovery is complete.
+    pub assignment: Option<Assignment>,
+    /// The node created the cluster in `assignment` by itself, with `--bootstrap`.
+    #[serde(default)]
+    pub created_cluster: bool,
+    /// Where a removed node looks for its cluster, in addition to `--join`.
+    #[serde(default)]
+    pub former_peers: Vec<String>,
+    /// The cluster that removed the node, in hexadecimal. It joins no other.
+    #[serde(default)]
+    pub cluster: Option<String>,
+}
+
+impl JoinState {
+    /// The state of the node that creates `cluster` with `--bootstrap`.
+    #[must_use]
+    pub fn first_node(cluster: ClusterId) -> JoinState {
+        JoinState {
+            created_cluster: true,
+            assignment: Some(Assignment {
+                id: NodeId(1),
+                cluster: cluster.to_string(),
+                initial_members: vec![NodeId(1)],
+                urls: Vec::new(),
+            }),
+            ..JoinState::default()
+        }
+    }
+
+    /// Whether this node created `cluster` with `--bootstrap`, even if it no longer has the flag.
+    #[must_use]
+    pub fn has_created(&self, cluster: ClusterId) -> bool {
+        let assigned = self.assignment.as_ref();
+        self.created_cluster && assigned.is_some_and(|own| own.cluster == cluster.to_string())
+    }
+
+    /// Adds addresses at which to rejoin. The oldest are forgotten first.
+    pub fn remember(&mut self, mut urls: Vec<String>) {
+        urls.append(&mut self.former_peers);
+        let mut seen = BTreeSet::new();
+        urls.retain(|url| !url.is_empty() && seen.insert(url.clone()));
+        urls.truncate(MAX_ADDRESSES);
+        self.former_peers = urls;
+    }
+
+    /// The state with which a node starts over after `cluster` has removed it. `peers` are its
+    /// stored addresses, and `token` is random.
+    #[must_use]
+    pub fn after_removal(
+        mut self,
+        token: u64,
+        cluster: Option<String>,
+        peers: Vec<String>,
+    ) -> JoinState {
+        self.remember(peers);
+        JoinState {
+            token,
+            was_member: true,
+            former_peers: self.former_peers,
+            cluster: cluster.or(self.cluster),
+            ..JoinState::default()
+        }
+    }
+
+    /// The addresses that the node has from its assignment and from before a removal.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<String> {
+        let assigned = self
+            .assignment
+            .iter()
+            .flat_map(|assignment| &assignment.urls);
+        let former = self.former_peers.iter().filter(|_| self.was_member);
+        assigned
+            .map(|(_, url)| url)
+            .chain(former)
+            .cloned()
+            .collect()
+    }
+}
+
+/// The identity that a new node would otherwise get from flags.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Assignment {
+    /// Its ID.
+    pub id: NodeId,
+    /// Its cluster, in hexadecimal.
+    pub cluster: String,
+    /// The cluster's initial members.
+    #[serde(rename = "founders")]
+    pub initial_members: Vec<NodeId>,
+    /// The URLs of other members.
+    pub urls: Vec<(NodeId, String)>,
+}
+
+impl Assignment {
+    /// Whether this still applies to a directory of `cluster`. `raftwerk recover` may have created a
+    /// new cluster from its data.
+    #[must_use]
+    pub fn applies_to(&self, cluster: ClusterId) -> bool {
+        self.cluster == cluster.to_string()
+    }
+
+    /// An initial member need not ask to be added.
+    #[must_use]
+    pub fn must_join(&self) -> bool {
+        !self.initial_members.contains(&self.id)
+    }
+
+    /// Assigns `id` in the cluster that `status` describes.
+    #[must_use]
+    pub fn new(id: NodeId, status: &Status) -> Assignment {
+        let known = status
+            .members
+            .iter()
+            .filter(|member| !member.url.is_empty());
+        Assignment {
+            id,
+            cluster: status.cluster.clone(),
+            initial_members: status.initial_members.clone(),
+            urls: known
+                .map(|member| (member.id, member.url.clone()))
+                .collect(),
+        }
+    }
+}
