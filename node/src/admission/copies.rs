@@ -12,9 +12,11 @@ use raftwerk_wire::ids::NodeId;
 /// Why a copy does not run, and what to do.
 pub const COPIED: &str = "this data directory was copied, and the cluster uses the other copy as \
     this node. Running both could split the cluster, so this one will not start again. To add this \
-    host to the cluster, move the directory aside and start a new node with --join. To use its data \
-    for a separate cluster, run `raftwerk recover` on it. To move a node, stop it before you copy \
-    its directory, and do not start the old one again";
+    host to the cluster, move the directory aside and start a new node, with --join and without \
+    --bootstrap. To use its data for a separate cluster, run `raftwerk recover` on it. To move a \
+    node, stop it before you copy its directory, and do not start the old one again. Only if no \
+    other copy has ever run, and locations.json was lost: delete that file, and start the node once \
+    at its previous address while all members are running";
 
 /// How long a peer must keep hearing from another process. Its last messages may arrive late.
 const DUPLICATE_PERIOD: Span = Span::millis(3_000);

@@ -9,6 +9,16 @@ pub const REMOVED: &str = "this node was removed from the cluster; stop it. To r
                            start a new node with an id that was never used, an empty --data and \
                            --join";
 
+/// How to point a node at its cluster. One without `--join` may have `--bootstrap`, and the two
+/// flags exclude each other.
+pub(super) fn join_advice(has_join: bool) -> &'static str {
+    if has_join {
+        "restart this node with --join and a working member's address"
+    } else {
+        "restart this node with --join and a working member's address, and without --bootstrap"
+    }
+}
+
 /// Why a node does not participate in its cluster or serve requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exclusion {

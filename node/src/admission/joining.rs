@@ -17,6 +17,7 @@ pub use removal::{has_removed, is_committed};
 pub use state::{Assignment, JoinState};
 
 use super::bootstrap::{self, BootstrapStep};
+use super::exclusion::join_advice;
 use super::seniority::creation_time;
 use super::{BootstrapPlan, Introduction, UnassignedNode};
 use raftwerk_core::ClusterId;
@@ -178,9 +179,10 @@ impl Discovery {
         let knows_of_cluster =
             self.state.was_member || self.seen_cluster.is_some() || self.claim.is_some();
         if knows_of_cluster && self.published_state().expect.is_none() {
-            let reason = "cannot reach the existing cluster. Start its members, or restart this \
-                          node with --join and a running member's address";
-            let lines = [&[reason.to_string()], &round.unreachable[..]].concat();
+            let advice = join_advice(!self.join.is_empty());
+            let reason =
+                format!("cannot reach the existing cluster. Start its members, or {advice}");
+            let lines = [&[reason], &round.unreachable[..]].concat();
             return JoinDecision::Wait(lines.join("; "));
         }
         self.bootstrap(round, random_cluster_id)
@@ -239,14 +241,15 @@ impl Discovery {
         if candidates.iter().any(is_serving) {
             candidates.retain(is_serving);
         }
+        let advice = join_advice(!self.join.is_empty());
         let mut clusters = candidates.iter().map(|index| &members[*index].cluster);
         let Some(first) = clusters.next() else {
             let required = self.required_cluster().unwrap_or_default();
             return JoinDecision::Wait(match self.state.cluster {
                 Some(_) => format!(
                     "found only another cluster, {}, but its data directory belongs to cluster \
-                     {required}. Start that cluster's members, or restart this node with --join and \
-                     a running member's address. To change clusters, move the directory aside",
+                     {required}. Start that cluster's members, or {advice}. To change clusters, \
+                     move the directory aside",
                     members[0].cluster
                 ),
                 None => format!(
@@ -264,7 +267,7 @@ impl Discovery {
         if candidates.is_empty() {
             return JoinDecision::Wait(format!(
                 "waits for an id from cluster {first}: it has no leader. If this lasts, start \
-                 its members, or restart this node with --join and a working member's address"
+                 its members, or {advice}"
             ));
         }
         let statuses = Vec::from_iter(candidates.iter().map(|index| &members[*index]));

@@ -4,6 +4,7 @@
 //! [`Monitor::INTERVAL`], the driver requests the status at [`Monitor::addresses`] and then at the
 //! [`referrals`](super::joining::referrals), and passes the responses to [`Monitor::on_round`].
 
+use super::exclusion::join_advice;
 use super::joining::{has_removed, leader_url};
 use raftwerk_core::{Span, Time};
 use raftwerk_wire::client::Status;
@@ -26,6 +27,7 @@ const NOT_FOUND_AFTER: Span = Span::millis(30_000);
 pub struct Monitor {
     last_round: Option<Time>,
     alone_since: Option<Time>,
+    has_join: bool,
     /// A `--join` address has responded as another node of this cluster.
     is_join_confirmed: bool,
     /// The other cluster that was last found through `--join`.
@@ -49,6 +51,7 @@ impl Monitor {
         join: &[String],
         known: Vec<String>,
     ) -> Option<(Vec<String>, Vec<String>)> {
+        self.has_join = !join.is_empty();
         if !is_settled(local) {
             self.alone_since.get_or_insert(now);
             return Some((join.to_vec(), known));
@@ -118,9 +121,11 @@ impl Monitor {
             severity.problem(JOIN_OTHER_CLUSTER, &message, remedy)
         } else if now.since(self.alone_since?) >= NOT_FOUND_AFTER && local.members.len() != 1 {
             let message = "no other member responds at any address that it knows";
-            let remedy = "Start the other members, and check the network. If they have moved, \
-                          restart this node with --join and a member's current address.";
-            Severity::Degraded.problem(CLUSTER_NOT_FOUND, message, remedy)
+            let remedy = format!(
+                "Start the other members, and check the network. If they have moved, {}.",
+                join_advice(self.has_join)
+            );
+            Severity::Degraded.problem(CLUSTER_NOT_FOUND, message, &remedy)
         } else {
             return None;
         };

@@ -93,11 +93,16 @@ fn removed_directory_keeps_its_cluster() {
     assert!(wait_reason(&mut discovery, vec![status(OTHER, 1)]).contains("another cluster"));
     let decision = discovery.decide(&round(vec![status(OTHER, 1), status(OURS, 2)]), OTHER);
     assert!(matches!(decision, JoinDecision::RequestId(indexes) if indexes == [1]));
+    discovery.join.clear();
+    assert!(wait_reason(&mut discovery, Vec::new()).contains("without --bootstrap"));
 }
 
 #[test]
 fn node_behind_a_balancer_asks_the_leader_directly() {
-    let mut discovery = Discovery::default();
+    let mut discovery = Discovery {
+        join: vec![url(9)],
+        ..Discovery::default()
+    };
     assert!(wait_reason(&mut discovery, Vec::new()).contains("--bootstrap"));
     let mut round = round(vec![status(OURS, 2)]);
     assert_eq!(discovery.referrals(&round)[0].url, url(2));
@@ -254,6 +259,22 @@ fn only_one_copy_of_a_directory_continues() {
     }
 }
 
+/// Such a directory cannot be told from an outdated copy that was made before an upgrade.
+#[test]
+fn directory_without_locations_moves_after_a_start_at_its_known_address() {
+    let unrecorded = Locations::default();
+    let mut peer = Locations::default();
+    // The peer has seen no start of it either, as after an upgrade.
+    assert_eq!(dial(1, &started(&unrecorded, 1, 11), &mut peer), Ok(()));
+    assert_eq!(
+        dial(1, &started(&unrecorded, 1, 21), &mut peer),
+        Err(Rejection::Superseded)
+    );
+    let returned = started(&unrecorded, 1, 11);
+    assert_eq!(dial(1, &returned, &mut peer), Ok(()));
+    assert_eq!(dial(1, &started(&returned, 1, 21), &mut peer), Ok(()));
+}
+
 #[test]
 fn copied_cluster_neither_joins_nor_stops_the_original() {
     let connect = |[mut one, mut two]: [Locations; 2]| {
@@ -335,10 +356,9 @@ fn isolated_node_says_what_to_do_until_a_member_responds() {
     let mut monitor = Monitor::default();
     monitor.addresses(after(0), &local, &[], Vec::new());
     assert_eq!(monitor.problem(after(29), &local), None);
-    assert_eq!(
-        monitor.problem(after(30), &local).unwrap().kind,
-        CLUSTER_NOT_FOUND
-    );
+    let problem = monitor.problem(after(30), &local).unwrap();
+    assert_eq!(problem.kind, CLUSTER_NOT_FOUND);
+    assert!(problem.remedy.contains("without --bootstrap"));
     monitor.on_round(&local, &[], &[status(OURS, 2)]);
     assert_eq!(monitor.problem(after(31), &local), None);
 }

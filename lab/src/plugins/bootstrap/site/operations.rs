@@ -334,6 +334,11 @@ impl Site {
             .hello
             .url
             .clone();
+        // The command line rejects `--join` together with `--bootstrap`.
+        if matches!(self.hosts[host].command, Command::Bootstrap) && !advice.contains("--bootstrap")
+        {
+            return None;
+        }
         // Some messages offer a choice between two clusters, and the operator wants the first.
         if self.hosts[host].cluster != self.cluster && advice.contains("directory aside") {
             self.hosts[host].replace_disk();
