@@ -30,7 +30,6 @@ use raftwerk_node::admission::{AfterRejection, Applicant, JoinRequest};
 use raftwerk_peers::Peers;
 use raftwerk_peers::seeds::{self, Seed};
 use raftwerk_wire::client::{MemberChange, Problem, Status};
-use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
@@ -196,6 +195,7 @@ pub async fn join_cluster(
     joining: JoinRequest,
 ) -> Result<(), NodeError> {
     let client = &peers.client;
+    let applicant = applicant(&options);
     // These remember what was logged, so that a repeated failure is logged only once.
     let mut logged_resolve_errors = BTreeSet::new();
     let mut last_error_by_url = BTreeMap::new();
@@ -231,7 +231,7 @@ pub async fn join_cluster(
                 let added = async {
                     // Another cluster may have taken over the address.
                     check_cluster(&client, &seed, options.cluster).await?;
-                    add(&client, &seed, options.id, &own_url, body).await
+                    add(&client, &seed, applicant, &own_url, body).await
                 };
                 (added.await, seed.to_string())
             });
@@ -247,7 +247,7 @@ pub async fn join_cluster(
                     return wait_for_leader(&options, peers, progress).await;
                 }
                 Err(AddError::Rejected(kind, reason)) => {
-                    match applicant(&options).on_rejected(joining, kind) {
+                    match applicant.on_rejected(joining, kind) {
                         AfterRejection::Retry => reason,
                         AfterRejection::Done => return Ok(()),
                         AfterRejection::Fail if kind == ErrorKind::UrlInUse => {
@@ -303,7 +303,7 @@ async fn check_cluster(
 async fn add(
     client: &Client,
     seed: &Seed,
-    id: NodeId,
+    applicant: Applicant,
     url: &str,
     body: Vec<u8>,
 ) -> Result<(), AddError> {
@@ -315,19 +315,15 @@ async fn add(
         return Ok(());
     }
     Err(match serde_json::from_slice::<Problem>(&response.body) {
-        // Without TLS, a node cannot authenticate as a peer, and so cannot add itself once
-        // authentication is enabled. An operator has to add it, and may have done so already.
         Ok(problem) if problem.error_kind() == ErrorKind::Unauthenticated => {
             let status = seed
                 .status(client)
                 .await
                 .map_err(|err| AddError::Temporary(err.to_string()))?;
-            if status.members.iter().any(|member| member.id == id) {
-                return Ok(());
+            match applicant.on_unauthenticated(url, &status) {
+                Some(advice) => AddError::Temporary(advice),
+                None => return Ok(()),
             }
-            AddError::Temporary(format!(
-                "authentication is enabled, so root must run `raftwerk member add {id} {url}`"
-            ))
         }
         Ok(problem) => AddError::Rejected(problem.error_kind(), problem.detail),
         Err(_) => AddError::Temporary(format!("it returned {}", response.status)),
@@ -373,6 +369,7 @@ async fn wait_for_leader(
 mod tests {
     use super::*;
     use raftwerk_core::ClusterId;
+    use raftwerk_wire::ids::NodeId;
 
     /// A restart must not depend on the `--join` nodes, because they may be down.
     #[tokio::test]

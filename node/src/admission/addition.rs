@@ -61,7 +61,18 @@ impl Applicant {
             .filter(|_| is_own_follower)
     }
 
-    /// Handles the error with which a member has responded.
+    /// Handles a member's demand for credentials, given its status. Without TLS a node cannot prove
+    /// its identity, so it waits for an operator. Returns what to do, or `None` once it was added.
+    #[must_use]
+    pub fn on_unauthenticated(&self, url: &str, status: &Status) -> Option<String> {
+        let id = self.id;
+        let is_added = status.members.iter().any(|member| member.id == id);
+        (!is_added).then(|| {
+            format!("authentication is enabled, so root must run `raftwerk member add {id} {url}`")
+        })
+    }
+
+    /// Handles any other error with which a member has responded.
     #[must_use]
     pub fn on_rejected(&self, request: JoinRequest, error: ErrorKind) -> AfterRejection {
         let is_id_taken = matches!(error, ErrorKind::IdUsed | ErrorKind::IdInUse);

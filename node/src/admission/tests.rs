@@ -406,3 +406,17 @@ fn moved_node_asks_the_leader_of_a_follower_that_misses_its_original() {
     assert!(check.addresses.contains(&url(2)));
     assert_eq!(check.on_round(Time(0), &responses), MoveVerdict::Moved);
 }
+
+#[test]
+fn unauthenticated_node_waits_until_root_has_added_it() {
+    let advice = |id| {
+        let applicant = Applicant {
+            id: NodeId(id),
+            has_assigned_id: true,
+            has_expect: false,
+        };
+        applicant.on_unauthenticated(&url(id), &status(OURS, 2))
+    };
+    assert!(advice(4).unwrap().contains("member add 4 http://host:4"));
+    assert_eq!(advice(3), None);
+}
