@@ -25,13 +25,14 @@ pub(crate) mod tests;
 use crate::backup::RevisionClock;
 use crate::evidence::{Evidence, LOG_DELETED};
 use crate::identity::{Addresses, DataDir, FORMAT, Identity, RANGES, generate_id};
-use crate::identity::{DataError, RandomError};
+use crate::identity::{DataError, LOCATIONS_FILE, RandomError, read_json, write_json};
 use crate::older_versions;
 use crate::ownership::{AccessDenied, check_readable};
 use crate::volume::is_mount_point;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, owner_of};
 use crate::wal::{DirFiles, MAIN, Sizes, State, Wal, WalError, saved};
 use raftwerk_core::{ClusterId, Index, LogId, Members, Term};
+use raftwerk_node::admission::Locations;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ids::{GroupId, ReplicaId};
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
@@ -40,7 +41,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub use cluster::{Stores, reconcile};
 pub use group::GroupState;
@@ -381,6 +382,16 @@ impl Survivor {
             .collect()
     }
 
+    /// The old addresses, where a wiped first node may return with `--bootstrap`.
+    fn new_locations(&self) -> Locations {
+        // A corrupt file must not prevent a recovery.
+        let old: Option<Locations> = read_json(&self.path.join(LOCATIONS_FILE)).ok().flatten();
+        let peers = self.addresses.values().cloned().collect();
+        let unix_millis = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        old.unwrap_or_default()
+            .after_recovery(&self.identity.cluster, peers, unix_millis)
+    }
+
     /// Makes this node the only member of a new cluster, and moves the old files to
     /// `before-recovery`. Returns the new revision of `main`.
     pub fn create_cluster(mut self, cluster: ClusterId) -> Result<u64, RecoverError> {
@@ -425,6 +436,7 @@ impl Survivor {
         // clock.
         let ahead_of_clock = settings.revision_lead.unwrap_or(0);
         let next_revision = |revision| clock.after_loss(revision, ahead_of_clock);
+        let locations = settings.ranges.self_healing.then(|| self.new_locations());
         let mut write_new_files = || -> Result<(), Box<dyn Error + Send + Sync>> {
             let files = DirFiles::new(&new_dir.join("log"))?;
             let owner = FileIdentity {
@@ -458,6 +470,9 @@ impl Survivor {
                 writes.push((range.group, install_snapshot));
             }
             log.append(&writes)?;
+            if let Some(locations) = &locations {
+                write_json(&new_dir, LOCATIONS_FILE, locations)?;
+            }
             Ok(switch::write_identity(&new_dir, &identity)?)
         };
         if let Err(err) = write_new_files() {

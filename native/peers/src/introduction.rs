@@ -111,9 +111,9 @@ pub(crate) async fn probe_former_members(peers: &Peers) {
                 continue;
             }
         }
-        let (urls, introduction) = with_dialer(peers, |dialer| dialer.probes(unix_seconds()));
-        for url in urls.into_iter().filter(|url| busy_urls.insert(url.clone())) {
-            let introduction = introduction.clone();
+        let mut probes = with_dialer(peers, |dialer| dialer.probes(unix_seconds()));
+        probes.retain(|(url, _)| busy_urls.insert(url.clone()));
+        for (url, introduction) in probes {
             running.push(async move {
                 let _ = timeout(PEER_CONNECT, probe(peers, &url, &introduction)).await;
                 url

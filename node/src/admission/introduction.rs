@@ -2,7 +2,7 @@
 
 use super::address::is_same_address;
 use super::seniority::creation_time;
-use super::{Admission, FormerMember, Location, Locations};
+use super::{Admission, FormerMember, Location, Locations, Predecessor};
 use crate::settings::Settings;
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use raftwerk_wire::ids::NodeId;
@@ -28,12 +28,14 @@ pub struct Introduction {
     pub is_bootstrapped: bool,
     /// A member has run at the dialed address. It is not a guess, or only given to `member add`.
     pub knew_member: bool,
-    /// That member was removed. No hello follows.
+    /// That member was removed, or the address is a [`Predecessor`]'s. No hello follows.
     pub is_probe: bool,
     /// The URLs of the sender's oldest peers.
     pub peers: Vec<String>,
     /// The members that were removed recently.
     pub former: Vec<FormerMember>,
+    /// The cluster from which the sender's was recovered.
+    pub predecessor: Option<Predecessor>,
     /// Where the sender's directory runs.
     pub location: Option<Location>,
     /// Where the sender last saw the receiver's directory.
@@ -109,25 +111,44 @@ impl Dialer<'_> {
         }
     }
 
-    /// The former members' addresses to probe every [`PROBE_INTERVAL`](super::PROBE_INTERVAL), and
-    /// the introduction to send there.
+    /// The addresses to probe every [`PROBE_INTERVAL`](super::PROBE_INTERVAL), each with the
+    /// introduction to send there.
     #[must_use]
-    pub fn probes(&self, unix_seconds: u64) -> (Vec<String>, Introduction) {
-        let probe = Introduction {
-            knew_member: true,
-            is_probe: true,
-            ..self.common()
-        };
-        // With several initial members, a wiped one waits for the others instead of serving.
-        let has_first_node = probe.is_bootstrapped || self.began_with_one_node();
-        let mut urls = self.locations.former_urls(unix_seconds);
-        urls.retain(|url| {
+    pub fn probes(&self, unix_seconds: u64) -> Vec<(String, Introduction)> {
+        let is_vacant = |url: &&String| {
             let mut in_use = self.peers.values().chain([&self.hello.url]);
-            has_first_node
-                && self.admission.is_participating()
-                && !in_use.any(|member| is_same_address(member, url))
-        });
-        (urls, probe)
+            self.admission.is_participating() && !in_use.any(|member| is_same_address(member, url))
+        };
+        let mut probes = Vec::new();
+        for url in self
+            .locations
+            .former_urls(unix_seconds)
+            .iter()
+            .filter(is_vacant)
+        {
+            let probe = Introduction {
+                knew_member: true,
+                is_probe: true,
+                ..self.common()
+            };
+            // With several initial members, a wiped one waits for the others instead of serving.
+            if probe.is_bootstrapped || self.began_with_one_node() {
+                probes.push((url.clone(), probe));
+            }
+        }
+        if let Some(predecessor) = &self.locations.predecessor
+            && predecessor.is_recent(unix_seconds)
+        {
+            // Without `knew_member`, this does not lure the old cluster's wiped nodes into a copy.
+            let probe = Introduction {
+                is_probe: true,
+                peers: predecessor.urls.clone(),
+                ..self.common()
+            };
+            let urls = predecessor.urls.iter().filter(is_vacant);
+            probes.extend(urls.map(|url| (url.clone(), probe.clone())));
+        }
+        probes
     }
 
     fn began_with_one_node(&self) -> bool {
@@ -149,6 +170,7 @@ impl Dialer<'_> {
                 || (may_lack_setting && self.began_with_one_node()),
             peers: Vec::from_iter(self.peers.values().take(MAX_LISTED_PEERS).cloned()),
             former: self.locations.former.clone(),
+            predecessor: self.locations.predecessor.clone(),
             ..Introduction::default()
         }
     }

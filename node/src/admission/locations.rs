@@ -14,6 +14,7 @@
 //! A copy of a running node also continues the count, and `copies` detects it.
 
 use super::address::is_same_address;
+use super::seniority::creation_time;
 use super::{Admission, HandshakeError, Introduction};
 use raftwerk_core::Span;
 use raftwerk_wire::frame::PeerHello;
@@ -66,6 +67,21 @@ pub struct FormerMember {
     pub(super) has_moved: bool,
 }
 
+/// The addresses of the cluster from which `raftwerk recover` has created this one. That cluster may
+/// still run there, because the recovered directory may have been a copy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Predecessor {
+    /// In Unix milliseconds. Only a cluster that was created later yields.
+    pub(super) recovered_at: u64,
+    pub(super) urls: Vec<String>,
+}
+
+impl Predecessor {
+    pub(super) fn is_recent(&self, unix_seconds: u64) -> bool {
+        (self.recovered_at / 1_000).abs_diff(unix_seconds) < FORMER_MEMBER_SECONDS
+    }
+}
+
 /// The locations that a node knows. The driver persists them after each change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -79,9 +95,34 @@ pub struct Locations {
     pub is_copy: bool,
     pub(super) peers: BTreeMap<NodeId, Location>,
     pub(super) former: Vec<FormerMember>,
+    pub(super) predecessor: Option<Predecessor>,
 }
 
 impl Locations {
+    /// What a directory keeps when it is recovered from `cluster`. `peers` are its stored addresses.
+    #[must_use]
+    pub fn after_recovery(self, cluster: &str, peers: Vec<String>, unix_millis: u64) -> Locations {
+        let unix_seconds = unix_millis / 1_000;
+        let former = self.former_urls(unix_seconds);
+        let earlier = self
+            .predecessor
+            .filter(|earlier| earlier.is_recent(unix_seconds));
+        let mut urls = peers;
+        urls.extend(self.own.map(|own| own.url));
+        urls.extend(former);
+        urls.extend(earlier.into_iter().flat_map(|earlier| earlier.urls));
+        urls.truncate(MAX_FORMER_MEMBERS);
+        // Even with a slow clock here, the old cluster must not count as created later.
+        let created_at = creation_time(cluster).unwrap_or(0) as u64;
+        Locations {
+            predecessor: Some(Predecessor {
+                recovered_at: unix_millis.max(created_at),
+                urls,
+            }),
+            ..Locations::default()
+        }
+    }
+
     /// The URL of the previous run, if it is not `url`.
     pub(super) fn moved_from(&self, url: &str) -> Option<&str> {
         let previous = self.own.as_ref()?.url.as_str();
@@ -138,6 +179,10 @@ impl Locations {
         // Members pass these on, because all that saw a removal may be replaced in turn.
         for member in &theirs.former {
             self.remember(member.clone());
+        }
+        if self.predecessor.is_none() {
+            let offered = theirs.predecessor.clone();
+            self.predecessor = offered.filter(|offered| offered.urls.len() <= MAX_FORMER_MEMBERS);
         }
     }
 

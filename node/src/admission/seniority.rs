@@ -6,7 +6,8 @@
 //!
 //! 1. Its command could be that of the claimant's member: it has `--bootstrap`, or its `--join`
 //!    names one of the claimant's addresses. A restart without these flags is the override.
-//! 2. The claimant's cluster is older.
+//! 2. The claimant's cluster is older. At its predecessor's addresses, a recovered cluster is as old
+//!    as the recovery, so a recovered copy never stops the original.
 //! 3. The claimant leads, or this node's cluster has one voter or has just been created. So a
 //!    leftover node cannot stop an established cluster.
 
@@ -60,8 +61,16 @@ impl Origin {
     pub(super) fn yields_to(&self, claim: &Introduction, tenure: Tenure) -> bool {
         let is_creator = self.flags.mode == StartMode::Bootstrap && self.created_cluster;
         let may_be_wiped_member = is_creator || (self.flags.rejoins() && claim.lists(&self.join));
-        if claim.cluster == self.cluster || !claim.knew_member || !may_be_wiped_member {
+        if claim.cluster == self.cluster || !may_be_wiped_member {
             return false;
+        }
+        let is_outweighed = claim.leads || tenure.voters == 1 || (is_creator && tenure.is_new);
+        if !claim.knew_member {
+            let predecessor = claim.predecessor.as_ref().filter(|_| claim.is_probe);
+            let is_younger = predecessor
+                .zip(creation_time(&self.cluster))
+                .is_some_and(|(theirs, ours)| u128::from(theirs.recovered_at) < ours);
+            return is_younger && is_outweighed;
         }
         // This process has held the address since it created its cluster, so the claimant's member
         // was here earlier, whatever the clocks say.
@@ -75,6 +84,6 @@ impl Origin {
             return is_creator && theirs.is_none() && claim.leads && tenure.voters <= 1;
         };
         let is_younger = was_created_here || theirs.is_none_or(|theirs| theirs < ours);
-        is_younger && (claim.leads || tenure.voters == 1 || (is_creator && tenure.is_new))
+        is_younger && is_outweighed
     }
 }

@@ -209,8 +209,9 @@ fn former_members_are_passed_on_and_probed_within_bounds() {
         witness.on_peer_dropped(&admission, NodeId(id), url(id), id);
     }
     let mut later_member = Locations::default();
-    later_member.on_accepted(&probes(&witness, 20).1, 20);
-    let (urls, probe) = probes(&later_member, 20);
+    later_member.on_accepted(&probes(&witness, 20)[0].1, 20);
+    let (urls, introductions): (Vec<_>, Vec<_>) = probes(&later_member, 20).into_iter().unzip();
+    let probe = &introductions[0];
     assert_eq!(
         urls,
         Vec::from_iter((5..20).rev().map(url)),
@@ -222,7 +223,53 @@ fn former_members_are_passed_on_and_probed_within_bounds() {
         disk: 99,
         ..hello(19, 19)
     }));
-    assert!(probes(&later_member, 8 * 24 * 3_600).0.is_empty());
+    assert!(probes(&later_member, 8 * 24 * 3_600).is_empty());
+}
+
+#[test]
+fn recovered_cluster_stops_only_clusters_that_were_created_later() {
+    let probes = |locations: &Locations, unix_seconds| {
+        let dialer = Dialer {
+            hello: &hello(2, 2),
+            admission: &Admission::default(),
+            locations,
+            settings: &Settings::default(),
+            peers: &[].into(),
+            leads: true,
+        };
+        dialer.probes(unix_seconds)
+    };
+    let original = dated_cluster_id(5_000, 1);
+    for (recovered_at, cluster, yields) in [
+        (7_000, dated_cluster_id(8_000, 2), true),
+        (7_000, dated_cluster_id(6_000, 2), false),
+        (7_000, OTHER, false),
+        (7_000, original, false),
+        (1_000, original, false),
+    ] {
+        let recovered =
+            Locations::default().after_recovery(&original.to_string(), vec![url(1)], recovered_at);
+        assert!(probes(&recovered, 8 * 24 * 3_600).is_empty());
+        let mut later_member = Locations::default();
+        later_member.on_accepted(&probes(&recovered, 9)[0].1, 9);
+        let (address, probe) = probes(&later_member, 9).remove(0);
+        assert_eq!(address, url(1));
+        let origin = Origin {
+            flags: flags(StartMode::Bootstrap),
+            cluster: cluster.to_string(),
+            created_cluster: true,
+            join: Vec::new(),
+        };
+        let tenure = seniority::Tenure {
+            started_empty: true,
+            is_new: true,
+            voters: 1,
+        };
+        assert_eq!(origin.yields_to(&probe, tenure), yields, "{cluster}");
+        let mut wiped = Discovery::default();
+        wiped.on_introduction(probe);
+        assert!(wiped.claim.is_none());
+    }
 }
 
 /// A copy of a node's directory, after a start at `port`.

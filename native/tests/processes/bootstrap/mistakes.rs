@@ -112,3 +112,27 @@ async fn members_exchange_addresses_but_a_copy_never_starts() {
         nodes.truncate(2);
     }
 }
+
+#[tokio::test]
+async fn recovered_cluster_stops_a_wiped_first_node_but_not_the_original() {
+    let cluster = Cluster::reserve_addresses(3);
+    let first = start(&cluster, 1, "");
+    let learner = start(&cluster, 2, "");
+    wait_for_members(&cluster, 2, Voters(&[1]), Learners(&[2])).await;
+    cluster.expect_cli("put city Basel --endpoint @1", SUCCESS);
+    cluster.expect_cli("get city --read stale --endpoint @2", "Basel");
+    drop(learner);
+    cluster.expect_cli("recover n2 --yes", SUCCESS);
+    let _recovered = node(&cluster, 2, "--listen @3");
+    cluster.expect_cli("put city Bern --endpoint @3", SUCCESS);
+    cluster.expect_cli("get city --endpoint @1", "Basel");
+    drop(first);
+    let wipe = || std::fs::remove_dir_all(cluster.directory().join("n1")).unwrap();
+    wipe();
+    let wiped = start(&cluster, 1, "");
+    cluster.expect_log(1, "instead of --bootstrap");
+    drop(wiped);
+    wipe();
+    let _replaced = node(&cluster, 1, "--listen @1 --join @3");
+    cluster.expect_cli("get city --endpoint @1", "Bern");
+}

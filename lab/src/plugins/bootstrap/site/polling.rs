@@ -122,8 +122,7 @@ impl Server {
     }
 
     fn probe(&self, site: &mut Site) {
-        let (urls, introduction) = self.dialer().probes(unix_seconds(site.now));
-        for url in urls {
+        for (url, introduction) in self.dialer().probes(unix_seconds(site.now)) {
             if let Some(host) = site.host_at(&url) {
                 site.introduce(host, &introduction);
             }
