@@ -225,6 +225,9 @@ impl<C: Caller> Node<C> {
                 .iter()
                 .find(|peer| peer.id == member && peer.matched < main.commit())
                 .map(|peer| peer.matched),
+            lacks_membership: peers
+                .iter()
+                .any(|peer| peer.id == member && peer.matched < membership.index()),
         };
         let members: Vec<MemberState> = membership.members.all().into_iter().map(state).collect();
         let leader = main.leader().map(|id| id.0);

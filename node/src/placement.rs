@@ -53,6 +53,8 @@ pub(crate) struct Placement {
     health: Vec<(NodeId, HealthTracker)>,
     /// The `matchIndex` of each lagging member, and since when it has not changed.
     stalls: BTreeMap<NodeId, (Index, Time)>,
+    /// A voter lacks the latest membership entry, and it is too early to tell whether it has stalled.
+    has_suspect_voter: bool,
     /// A map has had `keeps_size`, which an older release may drop.
     cluster_keeps_size: bool,
     is_disk_full: bool,

@@ -75,6 +75,8 @@ pub struct MemberState {
     pub is_reachable: bool,
     /// Its `matchIndex`, if this node leads and the member lacks committed entries.
     pub lags_at: Option<Index>,
+    /// This node leads, and the member has not acknowledged the latest membership entry.
+    pub lacks_membership: bool,
 }
 
 /// Identifies a job, which is a sequence of tasks.

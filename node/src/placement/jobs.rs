@@ -365,7 +365,10 @@ impl Placement {
         transfer
             .or_else(|| self.enable_self_healing())
             .or_else(|| self.record_keep_size())
-            .or_else(|| view.decide(autoscales.then(|| self.min_nodes())))
+            .or_else(|| match view.decide(autoscales.then(|| self.min_nodes())) {
+                Some(decision) if self.is_premature(&decision) => view.place(),
+                decision => decision,
+            })
     }
 
     fn enable_self_healing(&self) -> Option<Decision> {

@@ -3,7 +3,8 @@
 
 use super::{MemberState, Placement};
 use raftwerk_core::Time;
-use raftwerk_wire::ranges::Health;
+use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ranges::{Action, Decision, Health};
 
 impl Placement {
     /// Records since when each lagging member has been at its `matchIndex`.
@@ -15,6 +16,25 @@ impl Placement {
             Some((member.id, unchanged.unwrap_or((index, now))))
         });
         self.stalls = stalls.collect();
+        self.has_suspect_voter = self.options.timing.stalled_after.is_some()
+            && members.iter().any(|member| {
+                member.voter
+                    && member.lacks_membership
+                    && self.stalls.contains_key(&member.id)
+                    && self.health_by_progress(now, member) == Health::Steady
+            });
+    }
+
+    /// Whether this would demote a working voter while another may turn out to be broken. A stall
+    /// shows late in an idle cluster, and if the broken node was the leader.
+    pub(super) fn is_premature(&self, decision: &Decision) -> bool {
+        let Action::Members(MemberChange::Demote { id }) = decision.action else {
+            return false;
+        };
+        let mut nodes = self.view.nodes.iter();
+        self.has_suspect_voter
+            && !self.view.map.label(id).leaving
+            && nodes.any(|node| node.id == id && node.health.is_alive())
     }
 
     /// The best health that a member's progress allows.

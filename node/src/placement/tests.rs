@@ -87,6 +87,7 @@ impl Harness {
                 lags_at: self
                     .lagging
                     .and_then(|(node, index)| (node == id).then_some(index)),
+                lacks_membership: self.lagging == Some((id, Index(0))),
             }
         }));
         self.placement.set_map(&self.map);
@@ -261,6 +262,16 @@ fn shrinking_cluster_demotes_the_stalled_voter() {
     harness.run_seconds(7);
     harness.lagging = Some((NodeId(2), Index(7)));
     harness.run_seconds(7);
+    assert_eq!(harness.voters(), [1, 3, 4]);
+}
+
+/// Node 2 has demoted a dead voter, and resigned because it could not write that entry.
+#[test]
+fn new_leader_demotes_its_broken_predecessor() {
+    let mut harness = Harness::self_healing(5);
+    harness.members.remove(&NodeId(5));
+    harness.lagging = Some((NodeId(2), Index(0)));
+    harness.run_seconds(3);
     assert_eq!(harness.voters(), [1, 3, 4]);
 }
 
