@@ -1,7 +1,7 @@
 //! What the operator does. It may stop a quorum, but it destroys only disks that the cluster can spare.
 
 use super::host::{Command, Host, Process};
-use super::{FIRST_SPARE_PORT, Site, url};
+use super::{FIRST_SPARE_PORT, STEP, Site, url};
 use crate::runner::CheckError;
 use raftwerk_core::Span;
 use raftwerk_core::quorum::reached;
@@ -64,6 +64,40 @@ impl Site {
         }
         self.log("all hosts start");
         self.start_all();
+        self.settle()?;
+        if self.size > 3 && !self.keeps_size && self.rng.below(4) == 0 {
+            let host = self.rng.between(1, self.size as u64 - 1) as usize;
+            self.interrupt_rejoin(host)?;
+        }
+        Ok(())
+    }
+
+    /// Stops the cluster just when a removed node has archived its data, and runs another cluster at
+    /// its `--join` address. Random operations almost never hit that moment.
+    fn interrupt_rejoin(&mut self, host: usize) -> Result<(), CheckError> {
+        if self.hosts[host].url == url(0) || !self.can_spare(host) {
+            return Ok(());
+        }
+        self.log(&format!(
+            "host {host} is removed, and its rejoin is interrupted"
+        ));
+        self.hosts[host].stop();
+        self.run_for(Span::millis(6_000))?;
+        self.start(host);
+        let deadline = self.now + Span::millis(3_000);
+        while self.hosts[host].directory().identity.is_some() && self.now < deadline {
+            self.run_for(STEP)?;
+        }
+        let trial = self.hosts.len();
+        let others = Vec::from_iter(
+            (0..trial).filter(|other| *other != host && self.hosts[*other].is_responsive()),
+        );
+        others.iter().for_each(|other| self.hosts[*other].stop());
+        self.hosts.push(Host::as_in_readme(0));
+        self.start(trial);
+        self.run_for(Span::millis(3_000))?;
+        self.hosts[trial].stop();
+        others.iter().for_each(|other| self.start(*other));
         self.settle()
     }
 
