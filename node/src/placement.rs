@@ -55,8 +55,6 @@ pub(crate) struct Placement {
     stalls: BTreeMap<NodeId, (Index, Time)>,
     /// A voter lacks the latest membership entry, and it is too early to tell whether it has stalled.
     has_suspect_voter: bool,
-    /// A map has had `keeps_size`, which an older release may drop.
-    cluster_keeps_size: bool,
     is_disk_full: bool,
     /// The latest leader report of each range, group 1 first.
     last_reports: Vec<ReportState>,

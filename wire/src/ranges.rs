@@ -92,10 +92,6 @@ pub struct RangeMap {
     // Needs no feature level: if an older node drops it, the nodes that have seen it set it again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub self_healing: bool,
-    /// Whether a self-healing cluster keeps its unreachable members and its number of voters (`--keep-size`).
-    // Needs no feature level, for the same reason.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub keeps_size: bool,
 }
 
 /// A shard: a key interval with its own Raft group and store.
@@ -199,6 +195,11 @@ pub struct NodeLabel {
     // Needs no feature level, like `preemptible`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub permanent: bool,
+    /// Whether the node last ran with `--keep-size`. A `--bootstrap` cluster with such a member
+    /// keeps its unreachable members.
+    // Needs no feature level, like `preemptible`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_size: bool,
 }
 
 /// A member of `main`.
@@ -341,6 +342,13 @@ impl RangeMap {
             permanent: !preemptible && self.uses_preemptible_nodes(),
             ..self.label(node)
         }
+    }
+
+    /// Whether any member's `--keep-size` keeps this node while it is unreachable.
+    #[must_use]
+    pub fn keeps(&self, node: NodeId) -> bool {
+        let label = self.label(node);
+        !label.preemptible && !label.leaving && self.labels.iter().any(|label| label.keeps_size)
     }
 
     /// Whether a node has yet to report if it is preemptible. A new node is reachable before it has

@@ -18,7 +18,7 @@ pub struct PlacementConfig {
     /// The minimum cluster size, if autoscaling is enabled.
     pub min_nodes: Option<usize>,
     /// The current number of voters is a minimum cluster size too. Without `min_nodes`, a
-    /// `self_healing` cluster records this in the range map.
+    /// `self_healing` cluster records this in the node's label, for all leaders.
     pub keeps_size: bool,
     /// This node knows that its cluster was created with `--bootstrap`, and records that in the
     /// range map for all future leaders.

@@ -212,7 +212,7 @@ impl Placement {
         self.reconfigure_ranges(now);
         self.request_leave(now);
         self.drive_migration(now);
-        if self.record_options().is_some() && !self.has_job(|kind| matches!(kind, JobKind::Label)) {
+        if self.relabel().is_some() && !self.has_job(|kind| matches!(kind, JobKind::Label)) {
             self.start_job(now, JobKind::Label, Task::ReadBarrier);
         }
         // Only the leader of `main` makes placement decisions, and only one at a time.
@@ -253,7 +253,7 @@ impl Placement {
                 }
                 return;
             }
-            JobKind::Label => Ok(self.record_options()),
+            JobKind::Label => Ok(self.relabel()),
             JobKind::Leave => Ok(self.view.leave(self.options.id, self.min_nodes())),
             JobKind::Migrate(_) => unreachable!("its tasks end in `after_task`"),
             // The migration has moved on to another phase, so this progress is obsolete.
@@ -362,13 +362,12 @@ impl Placement {
         let options = &self.options;
         let autoscales =
             options.min_nodes.is_some() || (view.map.self_healing && !options.has_autopilot);
-        transfer
-            .or_else(|| self.enable_self_healing())
-            .or_else(|| self.record_keep_size())
-            .or_else(|| match view.decide(autoscales.then(|| self.min_nodes())) {
+        transfer.or_else(|| self.enable_self_healing()).or_else(|| {
+            match view.decide(autoscales.then(|| self.min_nodes_after_failures())) {
                 Some(decision) if self.is_premature(&decision) => view.place(),
                 decision => decision,
-            })
+            }
+        })
     }
 
     fn enable_self_healing(&self) -> Option<Decision> {
@@ -376,22 +375,6 @@ impl Placement {
             action: Action::EnableSelfHealing,
             reason: reason!("placement.self_healing"),
         })
-    }
-
-    /// Makes `--keep-size` hold for all future leaders. With `--expect`, it remains a node's option.
-    fn record_keep_size(&self) -> Option<Decision> {
-        let map = &self.view.map;
-        let is_requested = self.options.keeps_size && self.options.min_nodes.is_none();
-        let is_wanted = is_requested || self.cluster_keeps_size;
-        (is_wanted && map.self_healing && !map.keeps_size).then(|| Decision {
-            action: Action::KeepSize,
-            reason: reason!("placement.keep_size"),
-        })
-    }
-
-    /// The next of this node's options that the range map lacks. A follower records them too.
-    fn record_options(&self) -> Option<Decision> {
-        self.relabel().or_else(|| self.record_keep_size())
     }
 
     /// The decision that updates this node's label, if it is out of date. A label is a node's entry
@@ -403,6 +386,10 @@ impl Placement {
         let new = NodeLabel {
             zone: zone.clone(),
             full: self.is_disk_full,
+            // With `--expect`, the flag applies only while this node leads.
+            keeps_size: self.options.keeps_size
+                && self.options.self_healing
+                && self.options.min_nodes.is_none(),
             // Only the `Leave` job sets this flag. It is cleared here if it is left over from an
             // earlier run, because the node was restarted before its removal.
             leaving: old.leaving && self.leaving.is_some(),
@@ -411,6 +398,10 @@ impl Placement {
         (new != old).then(|| Decision {
             reason: match zone.as_str() {
                 _ if new.full => reason!("placement.unavailable", node = id),
+                _ if new.keeps_size && !old.keeps_size => reason!("placement.keep_size"),
+                _ if old.keeps_size && !new.keeps_size => {
+                    reason!("placement.keep_size_off", node = id)
+                }
                 "" if new.preemptible => reason!("placement.preemptible", node = id),
                 "" => reason!("placement.available", node = id),
                 zone => reason!("placement.zone", node = id, zone),

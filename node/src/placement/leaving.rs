@@ -33,12 +33,18 @@ impl Placement {
     }
 
     pub(super) fn min_nodes(&self) -> usize {
-        let configured = self.options.min_nodes.unwrap_or(REPLICAS);
-        if !self.options.keeps_size && !self.cluster_keeps_size {
-            return configured;
-        }
         let voters = self.view.nodes.iter().filter(|node| node.voter);
-        configured.max(voters.count())
+        match self.options.min_nodes {
+            Some(nodes) if self.options.keeps_size => nodes.max(voters.count()),
+            nodes => nodes.unwrap_or(REPLICAS),
+        }
+    }
+
+    /// The size below which the cluster does not shrink by itself.
+    pub(super) fn min_nodes_after_failures(&self) -> usize {
+        let nodes = self.view.nodes.iter();
+        let kept = nodes.filter(|node| node.voter && self.view.map.keeps(node.id));
+        self.min_nodes().max(kept.count())
     }
 
     /// Call after refreshing the view. If this node wants to leave, starts a job that marks it as

@@ -4,7 +4,7 @@ use super::*;
 use raftwerk_core::Span;
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::ranges::{RangeChange, RangeMap};
+use raftwerk_wire::ranges::{NodeLabel, RangeChange, RangeMap};
 
 /// Placement on node 1, the leader of three voters, with a driver that completes every task
 /// immediately.
@@ -291,19 +291,58 @@ fn spare_replaces_a_stalled_voter_but_not_a_slow_one() {
 #[test]
 fn keep_size_holds_under_a_leader_without_the_flag() {
     for (nodes, voters) in [(4, vec![1, 2, 4]), (5, vec![1, 2, 3, 4, 5])] {
-        let mut follower = Harness::self_healing(nodes);
-        follower.leader = NodeId(2);
-        follower.placement.options.keeps_size = true;
-        follower.run_seconds(1);
-
         let mut leader = Harness::self_healing(nodes);
-        leader.map = follower.map;
+        leader.map.labels.push(NodeLabel {
+            keeps_size: true,
+            ..leader.map.label(NodeId(3))
+        });
         leader.unreachable = Some(NodeId(3));
         leader.run_seconds(30);
-        // An older release drops the field.
-        leader.map.keeps_size = false;
-        leader.run_seconds(5);
         assert_eq!(leader.voters(), voters);
         assert_eq!(leader.members.len() as u64, nodes);
     }
+}
+
+#[test]
+fn keep_size_ends_with_the_last_flag() {
+    let mut harness = Harness::self_healing(5);
+    harness.unreachable = Some(NodeId(5));
+    for (keeps_size, members) in [(true, 5), (false, 4)] {
+        harness.placement.options.keeps_size = keeps_size;
+        harness.run_seconds(30);
+        assert_eq!(harness.members.len(), members);
+    }
+}
+
+#[test]
+fn keep_size_does_not_keep_a_preemptible_node() {
+    let mut harness = Harness::self_healing(5);
+    harness.placement.options.keeps_size = true;
+    harness
+        .map
+        .labels
+        .push(harness.map.own_label(NodeId(5), true));
+    harness.unreachable = Some(NodeId(5));
+    harness.run_seconds(30);
+    assert!(!harness.members.contains_key(&NodeId(5)));
+}
+
+#[test]
+fn keep_size_lets_a_voter_leave() {
+    let mut harness = Harness::self_healing(5);
+    harness.placement.options.keeps_size = true;
+    harness.leader = NodeId(2);
+    harness.run_seconds(1);
+    harness.placement.leave(harness.now);
+    harness.run_seconds(1);
+    let label = harness.map.label(NodeId(1));
+    assert!(label.keeps_size && label.leaving);
+
+    let mut leader = Harness::self_healing(5);
+    leader.map.labels.push(NodeLabel {
+        node: NodeId(5),
+        ..label
+    });
+    leader.run_seconds(5);
+    assert!(!leader.members.contains_key(&NodeId(5)));
 }

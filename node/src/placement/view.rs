@@ -31,8 +31,7 @@ impl Placement {
         // node notices the loss and restores its label.
         let is_unchanged = map.generation == current.generation
             && map.labels == current.labels
-            && map.self_healing == current.self_healing
-            && map.keeps_size == current.keeps_size;
+            && map.self_healing == current.self_healing;
         if map.generation < current.generation || is_unchanged {
             return;
         }
@@ -45,7 +44,6 @@ impl Placement {
             // The trackers were created with another `stable_after`.
             self.health.clear();
         }
-        self.cluster_keeps_size |= map.keeps_size;
         if map.migration.is_some() && map.migration != self.view.map.migration {
             // Requests may be waiting for the migration to advance, so run the next round
             // immediately.

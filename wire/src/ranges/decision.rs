@@ -55,8 +55,6 @@ pub enum Action {
     Migrate(MigrationEvent),
     /// Sets [`RangeMap::self_healing`].
     EnableSelfHealing,
-    /// Sets [`RangeMap::keeps_size`].
-    KeepSize,
 }
 
 impl Action {
@@ -152,7 +150,6 @@ impl RangeMap {
                 }
             }
             Action::EnableSelfHealing => self.self_healing = true,
-            Action::KeepSize => self.keeps_size = true,
             // These actions change the Raft group `main`, and not the map.
             Action::Members(_) | Action::TransferLeadership(_) => {}
         }

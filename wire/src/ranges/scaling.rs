@@ -264,7 +264,7 @@ impl RangesView {
             let cause = if self.map.label(id).leaving {
                 reason!("placement.remove_leaving", node = id)
             } else if node.health == Health::Dead
-                && !self.map.keeps_size
+                && !self.map.keeps(id)
                 && self.not_leaving().count() > min_nodes?
             {
                 reason!("placement.remove_dead", node = id)

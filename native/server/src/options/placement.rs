@@ -33,8 +33,8 @@ pub struct PlacementOptions {
     pub expect: Option<u8>,
     /// Leave the size of an existing cluster as it is, even if it exceeds --expect. The cluster then
     /// does not shrink below its number of voters, and a new --preemptible node stands by instead of
-    /// joining. A cluster that was created with --bootstrap stores this setting permanently, and
-    /// removes no unreachable member.
+    /// joining. A cluster that was created with --bootstrap instead keeps its unreachable members,
+    /// except preemptible ones, as long as any member has this flag.
     #[arg(long, requires = "scaling")]
     pub keep_size: bool,
     /// On shutdown, drain this node and leave the cluster, provided that at least --expect nodes
