@@ -293,6 +293,11 @@ impl<F: Files> Worker<F> {
                 Job::Snapshot(group, result) => {
                     if let Some(monitor) = &mut self.monitor {
                         monitor.on_snapshot(group, result);
+                        if monitor.lacks_snapshot_dir(group) {
+                            self.write(&batch)?;
+                            self.check_files();
+                            return Ok(());
+                        }
                     }
                 }
                 Job::CheckFiles(done) => {

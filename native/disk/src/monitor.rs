@@ -137,6 +137,11 @@ impl FileMonitor {
         }
     }
 
+    /// Whether a group's snapshots fail for a reason that the next check can repair.
+    pub(crate) fn lacks_snapshot_dir(&self, group: GroupId) -> bool {
+        !self.path.join(snapshot_dir_name(group)).is_dir()
+    }
+
     /// Gives failing snapshots a last round of attempts, without waiting for [`SNAPSHOT_RETRY`].
     pub(crate) fn on_shutdown(&mut self) {
         if !std::mem::replace(&mut self.is_stopping, true) {
@@ -268,8 +273,10 @@ impl FileMonitor {
         for (group, files) in &mut self.groups {
             let dir_name = snapshot_dir_name(*group);
             let dir = self.path.join(&dir_name);
-            // Snapshots that failed without their directory do not show a lasting fault.
-            if !dir.is_dir() && DirFiles::new(&dir).is_ok() {
+            // A deleted directory is recreated once a snapshot has failed, so that the log and the
+            // metrics record the fault. Such failures do not show a lasting one.
+            let is_needed = files.failures > 0 || files.snapshot.is_none() || self.is_stopping;
+            if is_needed && !dir.is_dir() && DirFiles::new(&dir).is_ok() {
                 files.failures = 0;
             }
             if let Some(cluster) = self.identity.cluster_id() {
@@ -483,6 +490,18 @@ mod tests {
         assert_eq!(monitor.check(&mut wal, 0), [MAIN]);
         assert!(temp.path().join("snapshots").is_dir());
         assert!(!monitor.blocks_writes());
+    }
+
+    #[test]
+    fn stopping_node_recreates_the_directory_without_a_failed_snapshot() {
+        let temp = tempfile::tempdir().unwrap();
+        let (mut monitor, mut wal) = failing_snapshots(temp.path());
+        monitor.on_snapshot(MAIN, Ok((LogId::new(3, 3), None)));
+        assert_eq!(monitor.check(&mut wal, 0), [MAIN]);
+        assert!(monitor.lacks_snapshot_dir(MAIN));
+        monitor.on_shutdown();
+        monitor.check(&mut wal, 0);
+        assert!(!monitor.lacks_snapshot_dir(MAIN));
     }
 
     #[test]
