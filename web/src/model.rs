@@ -7,7 +7,7 @@ pub mod answers;
 pub mod broken_rules;
 pub mod challenges;
 #[cfg(test)]
-mod claim_tests;
+pub(crate) mod claim_tests;
 pub mod cluster;
 pub mod decisions;
 pub mod display;

@@ -137,8 +137,10 @@ impl App {
         self.panels.tab = Tab::Feed;
         let driver = &mut self.shared.borrow_mut().driver;
         match (&self.decisions.answer, &self.decisions.question) {
-            (Some((_, outcome)), _) => driver.open_decision(outcome.history.clone()),
-            (None, Some(question)) => driver.open_decision(question.history().clone()),
+            (Some((_, outcome)), _) => {
+                driver.open_decision(outcome.history.clone(), Some(outcome.story.clone()))
+            }
+            (None, Some(question)) => driver.open_decision(question.history().clone(), None),
             (None, None) => driver.play(false),
         }
         result.err().map(String::from)

@@ -60,6 +60,7 @@ impl App {
                     setup.switches = current.switches;
                     setup.disk.volatile_syncs = current.disk.volatile_syncs;
                     setup.paper_log = current.paper_log;
+                    setup.atomic_steps = current.paper_log;
                     setup = setup.with_autopilot(current.autopilot.map(|policy| policy.target));
                     // Custom node positions only fit a cluster of the same size.
                     if current.nodes != nodes {

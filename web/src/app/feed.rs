@@ -199,7 +199,7 @@ impl Feed {
             simulation = driver.narration_source(!is_challenge);
             hide_scripted_messages(shared, &mut actions);
         }
-        let mut lines = narration::narrate(&Sources {
+        let sources = Sources {
             is_sampled: shared.live.is_some() && shared.replay.is_none(),
             view: &self.snapshot.view,
             events: &self.snapshot.events,
@@ -207,7 +207,15 @@ impl Feed {
             simulation,
             is_notable: &|event| cluster.is_notable(event),
             position_at: &|time| Cluster::position_at(cluster, time),
-        });
+        };
+        let mut lines = match shared
+            .driver
+            .story()
+            .filter(|_| sources.simulation.is_some())
+        {
+            Some(story) => story.lines(&sources, self.position.current),
+            None => narration::narrate(&sources),
+        };
         self.takeover = None;
         if let Some(live) = shared.live.as_ref().filter(|_| shared.replay.is_none()) {
             self.takeover = live.poll_takeover(&self.snapshot.view);
@@ -235,12 +243,17 @@ impl Feed {
     }
 }
 
-/// Removes the actions that drop, hold or release one message during a lesson. A lesson's script
+/// Removes the actions that deliver, drop, hold or release one message during a lesson. Its script
 /// uses them to reach a state, and they would distract the reader.
 fn hide_scripted_messages(shared: &Shared, actions: &mut Vec<TimelineMarker>) {
-    use raftwerk_sim::Action::{Drop, Hold, Release};
+    use raftwerk_sim::Action::{Deliver, Drop, Hold, Release};
     if shared.driver.lesson().is_some() || shared.driver.has_decision() {
-        actions.retain(|action| !matches!(action.action, Some(Drop(_) | Hold(_) | Release(_))));
+        actions.retain(|action| {
+            !matches!(
+                action.action,
+                Some(Deliver(_) | Drop(_) | Hold(_) | Release(_))
+            )
+        });
     }
 }
 

@@ -3,11 +3,14 @@
 //! A run is played twice. The first pass collects the claims of the headline, the feed and the log
 //! marks, each under the position that it is about. The second pass replays the run on a bare
 //! `World`, and checks facts against the nodes, and predictions and advice by continuing a clone.
+//! `omissions` checks the converse: that the feed explains every surprise.
 
+mod causes;
 mod feed;
 mod future;
 mod headline;
 mod marks;
+mod omissions;
 mod random;
 mod truth;
 
@@ -29,8 +32,9 @@ use truth::Truth;
 const LISTED_EVENTS: usize = 400;
 const LISTED_ACTIONS: usize = 60;
 const DEFAULT_SEEDS: u64 = 300;
-/// These found false claims about a stale pre-vote, and during membership changes.
-const REGRESSION_SEEDS: [u64; 6] = [406, 1877, 2027, 3031, 5993, 8653];
+/// These found false claims about a stale pre-vote, and during membership changes, and an
+/// unexplained election.
+const REGRESSION_SEEDS: [u64; 8] = [406, 689, 700, 1877, 2027, 3031, 5993, 8653];
 
 #[derive(Debug, PartialEq)]
 enum Said {
@@ -113,10 +117,10 @@ impl Run {
         self.said.entry(position).or_default().extend(said);
     }
 
-    fn read_feed(&mut self) {
+    fn with_sources<T>(&self, read: impl FnOnce(&Sources) -> T) -> T {
         let history = &self.history;
         let requests = history.requests(history.position(), LISTED_ACTIONS);
-        let feed = statements(&Sources {
+        read(&Sources {
             view: &history.view(history.now()),
             events: self.listed_events(),
             is_sampled: false,
@@ -124,7 +128,11 @@ impl Run {
             simulation: Simulation::of(history),
             is_notable: &|view| is_narrated(&view.event.kind),
             position_at: &|time| history.position_of_time(time).min(history.position()),
-        });
+        })
+    }
+
+    fn read_feed(&mut self) {
+        let feed = self.with_sources(statements);
         // Each claim is checked at its own position, so this proves the order of the feed.
         assert!(feed.is_sorted_by(|newer, older| newer.position >= older.position));
         for statement in feed {
@@ -200,6 +208,8 @@ struct Report {
     kinds: BTreeSet<String>,
     /// The number of false claims of each kind, and the first.
     false_claims: BTreeMap<String, (u64, String)>,
+    /// The same for surprises that the feed does not explain.
+    omissions: BTreeMap<String, (u64, String)>,
 }
 
 impl Report {
@@ -211,9 +221,10 @@ impl Report {
             self.kinds
         );
         assert!(
-            self.false_claims.is_empty(),
-            "false claims: {:#?}",
-            self.false_claims
+            self.false_claims.is_empty() && self.omissions.is_empty(),
+            "false claims: {:#?}, omissions: {:#?}",
+            self.false_claims,
+            self.omissions
         );
     }
 }
@@ -282,7 +293,8 @@ fn scripts_are_narrated_truthfully() {
 #[cfg(feature = "mutants")]
 #[test]
 fn decisions_are_narrated_truthfully() {
-    use crate::model::decisions::{Question, Quiz, Round};
+    use crate::model::decisions::{Outcome, Question, Quiz, Round};
+    const MAX_STORY_ROWS: usize = 6;
     let mut report = Report::default();
     for round in Round::ALL {
         for seed in 0..2 {
@@ -290,7 +302,7 @@ fn decisions_are_narrated_truthfully() {
             while let Some(id) = quiz.current() {
                 let question = Question::new(id).unwrap();
                 for choice in [0, 1] {
-                    let history = question.answer(choice).unwrap().history;
+                    let Outcome { history, story, .. } = question.answer(choice).unwrap();
                     let decision = history.position();
                     let run = replay(history, |run| {
                         if run.history.position() >= decision {
@@ -298,7 +310,19 @@ fn decisions_are_narrated_truthfully() {
                             run.read_feed();
                         }
                     });
-                    run.check(&format!("{id}, choice {choice}"), &mut report);
+                    let name = format!("{id}, choice {choice}");
+                    run.check(&name, &mut report);
+                    let lines =
+                        run.with_sources(|sources| story.lines(sources, run.history.position()));
+                    let rows = Vec::from_iter(lines.iter().rev().map(|line| line.text.as_str()));
+
+                    assert!(
+                        rows.len() <= MAX_STORY_ROWS
+                            && rows[0].starts_with("You ")
+                            && !rows.concat().contains("no-op"),
+                        "{name}: {rows:#?}"
+                    );
+                    omissions::check(run.history, decision, Some(&story), &name, &mut report);
                 }
                 quiz.advance();
             }
@@ -321,7 +345,10 @@ fn random_runs_are_narrated_truthfully() {
     );
     let mut report = Report::default();
     for seed in seeds.clone().chain(REGRESSION_SEEDS) {
-        random::play(seed, &scripts).check(&format!("seed {seed}"), &mut report);
+        let name = format!("seed {seed}");
+        let run = random::play(seed, &scripts);
+        run.check(&name, &mut report);
+        omissions::check(run.history, 0, None, &name, &mut report);
     }
     report.assert_all_true();
     // A narrator that says nothing would be truthful too.
@@ -340,8 +367,24 @@ fn random_runs_are_narrated_truthfully() {
             "Headline Unanswered",
             "Headline WillOverwrite",
             "Mark Conflicting",
+            "Surprise Deleted",
+            "Surprise Failed",
+            "Surprise Forgot",
+            "Surprise NoWinner",
+            "Surprise Retried",
+            "Surprise Waits",
         ] {
             assert!(report.kinds.contains(kind), "never said: {kind}");
         }
     }
+}
+
+#[test]
+fn opening_headline_does_not_mention_the_no_op() {
+    let mut run = Run::new(History::new(crate::model::setup::default_setup()));
+    while run.history.world().main().committed() == 0 && run.history.forward() {
+        run.read_headline_and_marks(Tried::default());
+    }
+    let kinds = BTreeSet::from_iter(run.said.values().flatten().map(Said::kind));
+    assert!(kinds.contains("Headline Leads") && !kinds.contains("Headline CommittingNoOp"));
 }

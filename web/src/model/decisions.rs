@@ -18,6 +18,7 @@
 //! | `decision` | the kinds of decision, their choices, and the one that a core made |
 //! | `prompt`, `explanation` | the text before and after an answer |
 //! | `harm` | what a mistake destroyed |
+//! | `story` | the feed after an answer |
 
 mod decision;
 mod explanation;
@@ -27,17 +28,20 @@ mod prompt;
 mod quiz;
 mod script;
 mod situations;
+mod story;
 #[cfg(all(test, feature = "mutants"))]
 mod tests;
 
 pub use quiz::{QuestionId, Quiz, Round};
+pub use story::Story;
 
 use crate::base::text::{UserError, t};
-use decision::Answer;
+use decision::{Answer, Decision};
 use facts::Facts;
 use harm::Harm;
 use raftwerk_sim::History;
 use script::Script;
+use std::rc::Rc;
 
 /// The student's node.
 pub const YOU: u64 = 3;
@@ -99,6 +103,7 @@ pub struct Outcome {
     pub explanation: RuleText,
     /// The whole run, positioned at the decision. S3 runs a mutant if the answer was unsafe.
     pub history: History,
+    pub story: Rc<Story>,
 }
 
 /// A run that has reached a decision of S3.
@@ -165,8 +170,8 @@ impl Question {
         let answer = *answers.get(choice).ok_or_else(cannot_play)?;
         let (key, mut history) = self.play_on()?;
         let choice = decision.label(key, &self.facts);
-        let (verdict, title, detail);
-        let mut harmed_write = None;
+        let (verdict, title, mut detail);
+        let mut harm = None;
         if answer == key {
             verdict = Verdict::Correct;
             title = t!("round.correct", choice);
@@ -177,8 +182,12 @@ impl Question {
                 "round.correct",
                 choice = decision.label(answer, &self.facts)
             );
-            detail = t!("round.correct.alternative", choice);
-        } else if self.script.mutant.is_none() {
+            detail = if decision == Decision::Repair {
+                t!("round.correct.alternative", choice)
+            } else {
+                t!("round.correct.extra_write", choice)
+            };
+        } else if self.script.mutant.is_none() || answer.commits_less_than(key) {
             verdict = Verdict::Costly;
             title = explanation::cost(decision, answer, &self.facts);
             detail = t!("round.costly", choice);
@@ -186,17 +195,36 @@ impl Question {
             verdict = Verdict::Unsafe;
             let mistake;
             (mistake, history) = Question::with_mutant(self.id, self.script.mutant)?.play_on()?;
-            let harm = Harm::find(&history).filter(|_| mistake == answer);
-            let harm = harm.ok_or_else(cannot_play)?;
-            (title, detail) = harm.describe();
-            harmed_write = harm.into_write();
+            harm = Harm::find(&history).filter(|_| mistake == answer);
+            (title, detail) = harm.as_ref().ok_or_else(cannot_play)?.describe();
         }
-        history.seek(history.position_of_time(self.script.decision_time()));
+        let start = history.position_of_time(self.script.decision_time());
+        if harm.is_none()
+            && let Some(loss) = harm::harmless_loss(&history, start)
+        {
+            detail = if answer == key {
+                loss
+            } else {
+                format!("{detail} {loss}")
+            };
+        }
+        let end = (history.position(), history.now());
+        history.seek(start);
+        let story = Story {
+            decision,
+            facts: self.facts.clone(),
+            chosen: answer,
+            played: if harm.is_some() { answer } else { key },
+            start: (start, history.now()),
+            end,
+            harm: harm.clone(),
+        };
         Ok(Outcome {
             verdict,
             title,
             detail,
-            harmed_write,
+            harmed_write: harm.and_then(Harm::into_write),
+            story: Rc::new(story),
             explanation: explanation::of(decision, key, &self.facts),
             history,
         })

@@ -422,7 +422,10 @@ impl<'a> Situation<'a> {
         let mut details = self.down_nodes();
         let broken_links = self.broken_links(node);
         let title = match self.last_committed_write(leader) {
-            _ if self.is_committing_no_op(leader) => Claim::CommittingNoOp { node, term },
+            // The no-op matters only once there is a write before it.
+            _ if self.is_committing_no_op(leader) && self.writes(leader).next().is_some() => {
+                Claim::CommittingNoOp { node, term }
+            }
             Some(write) => {
                 let index = write.index;
                 let is_unaware = |other: &&NodeView| {

@@ -7,10 +7,15 @@
 
 mod claim;
 mod deviation;
+mod elections;
 mod entries;
+mod losses;
+mod requests;
 
 pub use claim::{Claim, Entries, NamedEntry};
 pub use deviation::Deviation;
+pub use losses::Removed;
+pub use requests::{Request, Setback, obstacle_text};
 
 use crate::base::text::t;
 use crate::model::entry::Copies;
@@ -19,7 +24,7 @@ use raftwerk_core::trace::{
     Cause, CommitReason, Event, FollowerReason, IgnoreReason, Kind, ReadProof, Role,
 };
 use raftwerk_sim::{Action as SimAction, History, Observation, Observed, Setup, TimelineMarker};
-use raftwerk_wire::view::{ClientView, ClusterView, EntryView, EventView, NodeView, OperationView};
+use raftwerk_wire::view::{ClientView, ClusterView, EntryView, EventView, NodeView};
 use std::collections::BTreeSet;
 
 const MAX_LINES: usize = 40;
@@ -108,23 +113,38 @@ pub struct Statement {
 /// The latest sentences, newest first.
 #[must_use]
 pub fn narrate(sources: &Sources) -> Vec<Line> {
-    let is_used = |client: &&ClientView| client.current.is_some() || !client.done.is_empty();
-    let mut used = sources.view.clients.iter().filter(is_used);
-    let has_one_client = used.all(|client| client.id == 1);
-    let events = sources.events;
-    let line = |statement: Statement| Line {
-        position: statement.position,
-        time: statement.time,
-        text: statement.claim.text(has_one_client),
-        event: statement.event_index.map(|index| events[index].clone()),
-        steps: Vec::new(),
-        reason: None,
-        rule: statement
-            .event_index
-            .and_then(|index| fired_rules::rule_of(&events[index], &events[..index])),
-        is_fault: statement.claim.is_fault(),
+    let line = |statement: Statement| {
+        let mut line = statement.line(sources);
+        let is_win = |view: &EventView| matches!(view.event.kind, Kind::BecameLeader { .. });
+        // Figure 2 has no no-op, and the following sentences name it.
+        if sources.simulation.is_some() && line.event.as_ref().is_some_and(is_win) {
+            line.text = format!("{} {}", line.text, t!("narration.appends_no_op"));
+        }
+        line
     };
     statements(sources).into_iter().map(line).collect()
+}
+
+impl Statement {
+    #[must_use]
+    pub fn line(&self, sources: &Sources) -> Line {
+        let is_used = |client: &&ClientView| client.current.is_some() || !client.done.is_empty();
+        let mut used = sources.view.clients.iter().filter(is_used);
+        let has_one_client = used.all(|client| client.id == 1);
+        let events = sources.events;
+        Line {
+            position: self.position,
+            time: self.time,
+            text: self.claim.text(has_one_client),
+            event: self.event_index.map(|index| events[index].clone()),
+            steps: Vec::new(),
+            reason: None,
+            rule: self
+                .event_index
+                .and_then(|index| fired_rules::rule_of(&events[index], &events[..index])),
+            is_fault: self.claim.is_fault(),
+        }
+    }
 }
 
 /// Adds lines that summarize several events, oldest first, to the result of [`narrate`]. They replace
@@ -151,6 +171,13 @@ pub fn statements(sources: &Sources) -> Vec<Statement> {
     // Collect the items with their positions in the run. Within a position, they keep this order.
     let actions = sources.actions.iter();
     let mut items = Vec::from_iter(actions.map(|action| (action.position, Item::Action(action))));
+    for (seen, election) in narrator.failed_elections() {
+        let claim = Claim::FailedElection {
+            node: seen.node,
+            election: election.clone(),
+        };
+        items.push((seen.position, Item::Claim(seen.time, claim)));
+    }
     for (index, event) in sources.events.iter().enumerate() {
         if narrator.has_own_sentence(index) {
             items.push((event.step, Item::Event(index)));
@@ -164,17 +191,8 @@ pub fn statements(sources: &Sources) -> Vec<Statement> {
         }));
     }
     for seen in narrator.observations {
-        let node = seen.node;
-        let claim = match seen.kind {
-            Observed::Redirected { client, to } => Claim::Redirected { client, node, to },
-            Observed::LostEntries {
-                cause: raftwerk_sim::LossCause::Unsynced,
-                ..
-            } => Claim::Lost {
-                node,
-                entries: Entries::of(seen.kind.lost_entries()),
-            },
-            _ => continue,
+        let Some(claim) = narrator.loss(seen) else {
+            continue;
         };
         items.push((seen.position, Item::Claim(seen.time, claim)));
         let deviation = narrator.lost_acknowledged_entry(seen);
@@ -186,24 +204,8 @@ pub fn statements(sources: &Sources) -> Vec<Statement> {
         }));
     }
     for client in &sources.view.clients {
-        // Several events can share a time, so only the simulator's observations give an exact position.
-        let finished = Observed::Finished { client: client.id };
-        let mut ends = narrator
-            .observations
-            .iter()
-            .rev()
-            .filter(|seen| seen.kind == finished);
-        for (op, ended) in client
-            .done
-            .iter()
-            .rev()
-            .filter_map(|op| Some((op, op.ended?)))
-        {
-            let position = ends
-                .next()
-                .map_or_else(|| (sources.position_at)(ended), |seen| seen.position);
-            items.push((position, Item::Result(client.id, op)));
-        }
+        let claims = narrator.operations(client).into_iter();
+        items.extend(claims.map(|(position, time, claim)| (position, Item::Claim(time, claim))));
     }
     // `events` holds only recent events, so an oldest ID above 1 means that earlier ones are
     // missing. An action or result from that period would appear without its events. Drop those
@@ -246,7 +248,9 @@ pub fn node_list(nodes: &[u64]) -> String {
     join(nodes.iter().map(|node| format!("S{node}")).collect())
 }
 
-fn join(mut names: Vec<String>) -> String {
+/// "a", "a and b", or "a, b and c".
+#[must_use]
+pub fn join(mut names: Vec<String>) -> String {
     match names.pop() {
         Some(last) if !names.is_empty() => t!("common.and", first = names.join(", "), last),
         only => only.unwrap_or_default(),
@@ -258,8 +262,7 @@ enum Item<'a> {
     Action(&'a TimelineMarker),
     /// An index into [`Sources::events`].
     Event(usize),
-    /// A client's ID and its finished operation.
-    Result(u64, &'a OperationView),
+
     /// A claim with its time.
     Claim(u64, Claim),
 }
@@ -405,13 +408,7 @@ impl<'a> Narrator<'a> {
         let events = self.sources.events;
         let (time, claim, event_index) = match last {
             Item::Action(action) => (action.time, self.action(action), None),
-            Item::Result(client, op) => {
-                let claim = Claim::Result {
-                    client: *client,
-                    op: Box::new(OperationView::clone(op)),
-                };
-                (op.ended.unwrap_or(op.started), claim, None)
-            }
+
             Item::Claim(time, claim) => (*time, claim.clone(), None),
             Item::Event(index) => {
                 let node = |(_, item): &(u64, Item)| match item {
@@ -573,27 +570,31 @@ impl<'a> Narrator<'a> {
                 at, mine, removed, ..
             } => {
                 // The same step appends the entries that replace the deleted ones.
-                let last = self
+                let leader = self
                     .sibling_events(event_index)
                     .find_map(|kind| match kind {
-                        Kind::AcceptedAppend { last, .. } => Some(last.0),
+                        Kind::AcceptedAppend { leader, last, .. } if last >= at => Some(leader.0),
                         _ => None,
                     });
-                let Some(last) = last.filter(|last| *last >= at.0) else {
-                    return Some(Claim::Truncated {
-                        node,
-                        index: at.0,
-                        count: *removed,
+                let index = at.0;
+                let deleted = self
+                    .deleted_entries(event_index)
+                    .unwrap_or_else(|| Removed {
+                        named: vec![NamedEntry {
+                            index,
+                            contents: self.known_entry(index, mine.0),
+                        }],
+                        more: removed.saturating_sub(1),
+                        committed: None,
                     });
-                };
-                Claim::Overwritten {
-                    node,
-                    first: NamedEntry {
-                        index: at.0,
-                        contents: self.known_entry(at.0, mine.0),
+                match leader {
+                    Some(leader) => Claim::Overwritten {
+                        node,
+                        leader,
+                        index,
+                        deleted,
                     },
-                    count: *removed,
-                    entries: self.entries(event_index, at.0, last),
+                    None => Claim::Truncated { node, deleted },
                 }
             }
             Kind::Committed { from, to, reason } => match reason {

@@ -13,6 +13,7 @@ pub const DEFAULT_CLIENTS: u64 = 2;
 pub fn default_setup() -> Setup {
     let mut setup = Setup::playground(DEFAULT_NODES, DEFAULT_SEED);
     setup.clients = DEFAULT_CLIENTS;
+    setup.atomic_steps = true;
     setup.with_paper_rules()
 }
 
@@ -42,6 +43,7 @@ mod tests {
         let production = Setup {
             switches: preset(paper.switches, true),
             paper_log: false,
+            atomic_steps: false,
             ..paper.clone()
         };
         for setup in [paper, production] {

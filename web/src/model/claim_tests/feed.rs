@@ -5,7 +5,7 @@ use crate::model::narration::{Claim, Deviation, Entries, NamedEntry};
 use raftwerk_core::View;
 use raftwerk_core::trace::{Cause, Kind, ReadProof, Role};
 use raftwerk_core::{Index, NodeId};
-use raftwerk_sim::{Action, OperationOutcome, World};
+use raftwerk_sim::{Action, LossCause, Obstacle, OperationOutcome, World};
 use raftwerk_wire::view::{CommandView, EntryView, OperationView};
 
 fn core(world: &World, node: u64) -> Option<View<'_>> {
@@ -19,6 +19,16 @@ fn is_named_correctly(world: &World, node: u64, entry: &NamedEntry) -> bool {
         (Some(_), None) => true,
         (None, _) => false,
     }
+}
+
+/// The node of a client's operation, and the leader that the client knows.
+fn target(world: &World, client: u64) -> (Option<u64>, Option<u64>) {
+    let view = world
+        .main()
+        .stage(world.now(), None)
+        .clients
+        .swap_remove(client as usize - 1);
+    (view.current.map(|op| op.node), view.leader)
 }
 
 fn first_and_last(entries: &Entries) -> (u64, u64) {
@@ -66,18 +76,43 @@ impl Truth {
                     })
             }
             Claim::Redirected { client, node, to } => {
-                let target = |world: &World| {
-                    let view = world
-                        .main()
-                        .stage(world.now(), None)
-                        .clients
-                        .swap_remove(*client as usize - 1);
-                    (view.current.map(|op| op.node), view.leader)
-                };
-                target(&self.before).0 == Some(*node)
-                    && target(&self.world) == (Some(*to), Some(*to))
+                target(&self.before, *client).0 == Some(*node)
+                    && target(&self.world, *client) == (Some(*to), Some(*to))
             }
-            Claim::Result { client, op } => self.result_holds(*client, op),
+            Claim::Waiting {
+                client,
+                request,
+                cause,
+            } => {
+                group
+                    .pending_operation(*client)
+                    .is_some_and(|(op, _)| op.label() == request.label)
+                    && target(&self.world, *client).0 == Some(cause.0)
+                    && self.obstacle_holds(*cause)
+            }
+            Claim::Retry {
+                client,
+                cause,
+                next,
+                ..
+            } => {
+                target(&self.before, *client).0 == Some(cause.0)
+                    && target(&self.world, *client).0 == Some(*next)
+                    && self.attempt_failed_for(*client, *cause)
+            }
+            Claim::Result { client, op, cause } => {
+                self.result_holds(*client, op)
+                    && cause.is_none_or(|cause| {
+                        // A response is checked in the sentence about its retry.
+                        let is_response = matches!(
+                            cause.1,
+                            Obstacle::NoResponse | Obstacle::Rejected(_) | Obstacle::Deposed
+                        );
+                        group.last_had_no_response(*client)
+                            && (is_response || self.has_met(*client, cause))
+                    })
+            }
+            Claim::FailedElection { node, election } => self.defeat_holds(*node, election),
             Claim::Partition { sides } => {
                 let side_of = |node: u64| sides.iter().position(|side| side.contains(&node));
                 let cuts = group.stage(0, None).cuts;
@@ -89,14 +124,49 @@ impl Truth {
             }
             Claim::Healed => self.action.is_some() && group.stage(0, None).cuts.is_empty(),
             Claim::Fault(marker) => self.action.is_some() && marker.action == self.action,
-            Claim::Lost { node, entries } => {
-                let is_lost = |entry: &NamedEntry| {
-                    entry.contents.as_ref().is_some_and(|entry| {
-                        has(&self.before, *node, entry) && !self.has(*node, entry)
-                    })
+            Claim::Lost {
+                node,
+                entries,
+                cause,
+            } => {
+                self.removal_holds(*node, entries)
+                    && (*cause != LossCause::Unsynced
+                        || before(node).durable().0 < entries.named[0].index)
+            }
+            Claim::Restored { node, entries } => entries
+                .named
+                .iter()
+                .flat_map(|entry| &entry.contents)
+                .all(|entry| !has(&self.before, *node, entry) && self.has(*node, entry)),
+            Claim::Forgot {
+                node,
+                term,
+                vote,
+                kept_term,
+                was_never_counted,
+                ..
+            } => {
+                let [old, new] = [&self.before, &self.world].map(|world| {
+                    let view = world
+                        .main()
+                        .view(0)
+                        .nodes
+                        .swap_remove(*node as usize - 1)
+                        .view;
+                    view.map_or((0, None), |view| (view.term, view.vote))
+                });
+                let has_counted = |view: View| {
+                    view.term().0 == *term
+                        && view.role() != Role::PreCandidate
+                        && view.votes().contains(&(NodeId(*node), true))
                 };
-                before(node).durable().0 < first_and_last(entries).0
-                    && entries.named.iter().all(is_lost)
+                let is_counted = vote
+                    .and_then(|to| core(&self.before, to))
+                    .is_some_and(has_counted);
+                old == (*term, *vote)
+                    && new.0 == *kept_term
+                    && new < old
+                    && !(*was_never_counted && is_counted)
             }
             // Simulated crashes close no connections.
             Claim::EarlyPreVote { .. } => false,
@@ -197,19 +267,17 @@ impl Truth {
             }
             Claim::Overwritten {
                 node,
-                first,
-                count,
-                entries,
+                leader,
+                index,
+                deleted,
             } => {
-                let index = Index(first.index);
-                is_named_correctly(&self.before, *node, first)
-                    && before(node).term_at(index) != after(node).term_at(index)
-                    && before(node).last().index.0 + 1 == first.index + count
-                    && self.has_entries(*node, entries)
+                is_from(leader)
+                    && before(node).term_at(Index(*index)) != after(node).term_at(Index(*index))
+                    && self.removal_holds(*node, deleted)
             }
-            Claim::Truncated { node, index, count } => {
-                before(node).last().index.0 + 1 == index + count
-                    && after(node).last().index.0 + 1 == *index
+            Claim::Truncated { node, deleted } => {
+                after(node).last().index.0 < deleted.named[0].index
+                    && self.removal_holds(*node, deleted)
             }
             Claim::Committed {
                 node,

@@ -45,8 +45,20 @@ pub fn play(seed: u64, scripts: &[History]) -> Run {
             run.read_feed();
         }
     }
+    // Some users wait until their requests have ended.
+    let is_waiting = |history: &History| {
+        let group = history.world().main();
+        group.violation().is_none()
+            && (1..=group.setup().clients).any(|client| !group.is_idle(client))
+    };
     run.read_headline_and_marks(tried);
     run.read_feed();
+    if seed % 4 == 2 {
+        while is_waiting(&run.history) && run.history.forward() {
+            run.record_events();
+        }
+        run.read_feed();
+    }
     run
 }
 
@@ -60,6 +72,8 @@ fn start(seed: u64, random: &mut Stream, scripts: &[History]) -> History {
     let mut setup = Setup::playground([1, 2, 3, 3, 3, 4, 5, 5, 5][random.below(9) as usize], seed);
     if random.below(2) == 0 {
         setup = setup.with_paper_rules();
+        // Released links and lessons have disk delay.
+        setup.atomic_steps = !seed.is_multiple_of(3);
     } else {
         setup.switches = preset(setup.switches, true);
         setup.switches.lease_reads = random.below(3) == 0;

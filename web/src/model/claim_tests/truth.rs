@@ -3,7 +3,7 @@
 use raftwerk_core::View;
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_core::{Index, Members, NodeId};
-use raftwerk_sim::{Action, GroupView, History, Setup, World};
+use raftwerk_sim::{Action, GroupView, History, Obstacle, Setup, World};
 use raftwerk_wire::view::{EntryView, NodeCondition};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,6 +25,8 @@ pub struct Truth {
     pub highest: BTreeMap<u64, (u64, u64)>,
     /// Every entry that a leader's commitIndex has passed, as (index, term).
     pub committed: BTreeSet<(u64, u64)>,
+    /// The obstacles that each client's latest operation has really met, each with its node.
+    pub obstacles: BTreeMap<u64, Vec<(u64, Obstacle)>>,
 }
 
 impl Truth {
@@ -40,6 +42,7 @@ impl Truth {
             led: BTreeSet::new(),
             highest: BTreeMap::new(),
             committed: BTreeSet::new(),
+            obstacles: BTreeMap::new(),
         }
     }
 
@@ -56,6 +59,7 @@ impl Truth {
             self.action = recorded.map(|(_, action)| action);
             self.actions += u64::from(self.action.is_some());
             self.remember();
+            self.remember_obstacles();
         }
     }
 

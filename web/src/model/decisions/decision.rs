@@ -49,6 +49,13 @@ pub enum Answer {
     Cell(u64),
 }
 
+impl Answer {
+    /// Whether a follower stops short of the commitIndex that `key` selects, which is always safe.
+    pub fn commits_less_than(self, key: Answer) -> bool {
+        matches!(key, Answer::Cell(_)) && self < key
+    }
+}
+
 impl Decision {
     /// The choices, in the order of the prompt.
     pub fn answers(self, facts: &Facts) -> Vec<Answer> {
@@ -98,10 +105,15 @@ impl Decision {
     }
 
     /// Whether the paper allows an answer besides the core's. It leaves open how far a leader
-    /// lowers nextIndex (5.3).
+    /// lowers nextIndex (5.3), and forbids no extra write to disk.
     pub fn is_alternative(self, answer: Answer, key: Answer, facts: &Facts) -> bool {
         let is_lower = |answer| matches!(answer, Answer::Cell(index) if index < facts.next_index());
-        self == Decision::Repair && is_lower(key) && is_lower(answer)
+        match self {
+            Decision::Repair => is_lower(key) && is_lower(answer),
+            Decision::PersistCommit => answer == Answer::Yes,
+            Decision::SendVote | Decision::Acknowledge => answer == Answer::No,
+            _ => false,
+        }
     }
 
     /// What S3 decided in the last event. `None` until it has received the message or restarted.

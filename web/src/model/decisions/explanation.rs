@@ -218,7 +218,9 @@ pub fn cost(decision: Decision, answer: Answer, facts: &Facts) -> String {
             "round.cost.commit",
             entry = facts.label_at(facts.last_write())
         ),
-        PersistVote | PersistCommit | SendVote | Acknowledge => t!("round.cost.write").into(),
+        PersistVote | PersistCommit | SendVote | Acknowledge => {
+            unreachable!("a safe choice about the disk is correct")
+        }
         LeaderRead | FollowerRead => t!("round.cost.read").into(),
     }
 }

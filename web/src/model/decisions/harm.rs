@@ -4,9 +4,11 @@ use super::YOU;
 use super::facts::{entry_at, your_node};
 use crate::base::text::t;
 use crate::model::entry::{is_write, label};
+use crate::model::narration::join;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::History;
 use raftwerk_wire::view::{ClusterView, EntryView, NodeView, OperationView};
+use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Harm {
@@ -97,6 +99,25 @@ impl Harm {
             ),
         }
     }
+}
+
+/// Says why it is harmless that uncommitted writes have left a log after position `start`.
+pub fn harmless_loss(history: &History, start: u64) -> Option<String> {
+    let group = history.world().main();
+    let observations = history.recent_observations(usize::MAX);
+    let later = observations.iter().filter(|seen| seen.position > start);
+    let lost = later
+        .flat_map(|seen| seen.kind.lost_entries())
+        .filter(|entry| is_write(entry) && group.committed_term(entry.index) != Some(entry.term));
+    let writes = BTreeSet::from_iter(lost.map(|entry| label(&entry).to_string()));
+    let count = writes.len();
+    (count > 0).then(|| {
+        t!(
+            "round.harmless",
+            writes = join(Vec::from_iter(writes)),
+            count
+        )
+    })
 }
 
 fn nodes(view: &ClusterView) -> impl Iterator<Item = &NodeView> {

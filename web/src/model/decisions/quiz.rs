@@ -2,6 +2,7 @@
 
 use super::Verdict;
 use super::script::Script;
+use super::situations::entries::{NEW_COMMIT_RULE, OLD_COMMIT_RULE};
 use super::situations::{self, Rule};
 use crate::base::text::t;
 use raftwerk_core::rng::Rng;
@@ -72,7 +73,16 @@ impl Round {
 
     /// The number of questions without repetitions.
     fn length(self) -> usize {
-        self.rules().len() + OPPOSITES
+        self.asked_rules(None).count() + OPPOSITES
+    }
+
+    /// The rules of one quiz, which may begin with a linked question on `linked_rule`.
+    fn asked_rules(self, linked_rule: Option<usize>) -> impl Iterator<Item = usize> {
+        let skipped = match linked_rule {
+            None | Some(NEW_COMMIT_RULE) => OLD_COMMIT_RULE,
+            Some(_) => NEW_COMMIT_RULE,
+        };
+        (0..self.rules().len()).filter(move |rule| self != Round::Entries || *rule != skipped)
     }
 
     pub(super) fn rules(self) -> &'static [Rule] {
@@ -150,9 +160,13 @@ pub struct Quiz {
 impl Quiz {
     #[must_use]
     pub fn new(round: Round, seed: u32) -> Quiz {
+        Quiz::generate(round, seed, None)
+    }
+
+    fn generate(round: Round, seed: u32, linked_rule: Option<usize>) -> Quiz {
         let mut random = Rng::new(seed.into());
         let [mut ids, mut opposites] = [0, 1].map(|situation| {
-            let rules = 0..round.rules().len();
+            let rules = round.asked_rules(linked_rule);
             Vec::from_iter(
                 rules.map(|rule| QuestionId::random(round, rule, situation, &mut random)),
             )
@@ -172,7 +186,7 @@ impl Quiz {
     /// A whole round that begins with a linked question.
     #[must_use]
     pub fn starting_with(first: QuestionId) -> Quiz {
-        let mut quiz = Quiz::new(first.round, first.seed);
+        let mut quiz = Quiz::generate(first.round, first.seed, Some(first.rule));
         let is_same = |id: QuestionId| id.rule == first.rule && id.situation() == first.situation();
         let replaced = (0..quiz.total()).max_by_key(|at| {
             let (id, _) = quiz.questions[*at];
@@ -276,6 +290,13 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn released_link_keeps_the_rules_of_its_round() {
+        let quiz = Quiz::starting_with(QuestionId::parse("entries-1-0").unwrap());
+        let asks = |rule| quiz.questions.iter().any(|(id, _)| id.rule == rule);
+        assert!(asks(OLD_COMMIT_RULE) && !asks(NEW_COMMIT_RULE));
     }
 
     #[test]

@@ -143,7 +143,9 @@ fn grade(question: &Question, choice: usize) -> Verdict {
             }))
         }
         Decision::PersistVote => must(true),
-        Decision::PersistCommit => pointless,
+        // An extra write to disk is always allowed.
+        Decision::PersistCommit => Correct,
+        Decision::SendVote | Decision::Acknowledge if !is_yes => Correct,
         Decision::SendVote => may(yours("votedFor") == this_vote),
         Decision::Acknowledge => may(theirs("entry") == yours("entry")),
         Decision::Replay => may(false),
@@ -285,10 +287,18 @@ fn no_fixed_strategy_passes_a_round() {
                 ));
                 quiz.advance();
             }
+            // An extra write to disk is no miss, so one question alone defeats the second choice.
+            let min_misses = |position| {
+                if round == Round::Restart && position > 0 {
+                    1
+                } else {
+                    2
+                }
+            };
             for position in 0..7 {
                 let misses = keys.iter().filter(|key| !key[position.min(key.len() - 1)]);
                 assert!(
-                    misses.count() >= 2,
+                    misses.count() >= min_misses(position),
                     "{round:?}, seed {seed}, choice {position}"
                 );
             }
@@ -298,5 +308,37 @@ fn no_fixed_strategy_passes_a_round() {
             sequences.len() >= 6,
             "{round:?} repeats its order: {sequences:?}"
         );
+    }
+}
+
+fn question(link: &str) -> Question {
+    Question::new(QuestionId::parse(link).unwrap()).unwrap()
+}
+
+#[test]
+fn correct_answer_says_why_its_loss_is_harmless() {
+    for link in ["leading-3-4101", "leading-1-4101", "restart-3-4101"] {
+        let outcome = question(link).answer(1).unwrap();
+        assert_eq!(outcome.verdict, Verdict::Correct);
+        assert!(
+            outcome.detail.contains("harmless: it was never committed"),
+            "{link}: {}",
+            outcome.detail
+        );
+    }
+}
+
+#[test]
+fn new_entries_round_commits_a_part_of_the_log() {
+    let mut quiz = Quiz::new(Round::Entries, 1);
+    loop {
+        let question = Question::new(quiz.current().expect("no such question")).unwrap();
+        if let (Answer::Cell(index), _) = question.play_on().unwrap() {
+            assert!(
+                index < question.facts.you.log.last && index < question.facts.field("leaderCommit")
+            );
+            return;
+        }
+        quiz.advance();
     }
 }

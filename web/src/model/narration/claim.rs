@@ -1,11 +1,14 @@
 //! What a sentence of the feed can claim, and its wording.
 
-use super::{Deviation, join, node_list};
+use super::requests::failure_text;
+use super::{
+    Deviation, Removed, Request, Setback, elections, join, losses, node_list, obstacle_text,
+};
 use crate::base::text::{sentence, t};
 use crate::model::display::truncate;
 use crate::model::entry::{self, Copies};
 use raftwerk_core::trace::Event;
-use raftwerk_sim::{Op, TimelineMarker};
+use raftwerk_sim::{FailedElection, LossCause, Op, TimelineMarker};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::{CommandView, EntryView, OperationView};
 
@@ -58,15 +61,6 @@ impl Entries {
         }
     }
 
-    pub(super) fn of(entries: Vec<EntryView>) -> Entries {
-        let first = entries.first().map_or(1, |entry| entry.index);
-        let last = entries.last().map_or(0, |entry| entry.index);
-        Entries::new(first, last, |index| NamedEntry {
-            index,
-            contents: entries.iter().find(|entry| entry.index == index).cloned(),
-        })
-    }
-
     fn text(&self) -> String {
         let names = join(self.named.iter().map(NamedEntry::text).collect());
         if self.count > MAX_NAMED_ENTRIES {
@@ -92,9 +86,24 @@ pub enum Claim {
         node: u64,
         to: u64,
     },
+    /// The request has arrived, and is stuck.
+    Waiting {
+        client: u64,
+        request: Request,
+        cause: Setback,
+    },
+    /// An attempt has failed, and the client turns to `next`.
+    Retry {
+        client: u64,
+        request: Request,
+        cause: Setback,
+        next: u64,
+    },
     Result {
         client: u64,
         op: Box<OperationView>,
+        /// Why the client has given up, if it has.
+        cause: Option<Setback>,
     },
     Partition {
         sides: Vec<Vec<u64>>,
@@ -102,10 +111,29 @@ pub enum Claim {
     Healed,
     /// Any other fault or recovery, in its own words.
     Fault(TimelineMarker),
-    /// The node crashed before it had synced these entries.
+    /// The node loses entries other than by AppendEntries.
     Lost {
         node: u64,
-        entries: Entries,
+        entries: Removed,
+        cause: LossCause,
+    },
+    /// A crash undoes the deletion of these entries.
+    Restored {
+        node: u64,
+        entries: Removed,
+    },
+    /// The node had this term and vote, and is now in `kept_term`.
+    Forgot {
+        node: u64,
+        term: u64,
+        vote: Option<u64>,
+        kept_term: u64,
+        cause: LossCause,
+        was_never_counted: bool,
+    },
+    FailedElection {
+        node: u64,
+        election: FailedElection,
     },
     EarlyPreVote {
         node: u64,
@@ -155,18 +183,17 @@ pub enum Claim {
         entries: Entries,
         copies: Option<Copies>,
     },
-    /// The node deletes `count` conflicting entries, and appends `entries`.
+    /// The node replaces its entries from `index` on with the leader's.
     Overwritten {
         node: u64,
-        first: NamedEntry,
-        count: u64,
-        entries: Entries,
+        leader: u64,
+        index: u64,
+        deleted: Removed,
     },
     /// The node deletes entries, and appends none.
     Truncated {
         node: u64,
-        index: u64,
-        count: u64,
+        deleted: Removed,
     },
     /// A leader commits with acknowledgments from some of `all` voters.
     Committed {
@@ -201,6 +228,8 @@ impl Claim {
                 | Claim::Healed
                 | Claim::Fault(_)
                 | Claim::Lost { .. }
+                | Claim::Restored { .. }
+                | Claim::Forgot { .. }
                 | Claim::Deviation(_)
         )
     }
@@ -232,7 +261,35 @@ impl Claim {
             Claim::Redirected { client, node, to } => {
                 t!("narration.redirected", client = name(client), node, to)
             }
-            Claim::Result { client, op } => result(&name(client), op),
+            Claim::Waiting {
+                client,
+                request,
+                cause: (node, obstacle),
+            } => t!(
+                "narration.waiting",
+                client = name(client),
+                request = request.text(),
+                reason = obstacle_text(*node, *obstacle, request.is_read)
+            ),
+            Claim::Retry {
+                client,
+                request,
+                cause,
+                next,
+            } => t!(
+                "narration.retry",
+                client = name(client),
+                request = request.text(),
+                next,
+                reason = failure_text(*cause, request.is_read)
+            ),
+            Claim::Result { client, op, cause } => {
+                let result = result(&name(client), op);
+                match cause {
+                    Some(cause) => format!("{result} {}.", failure_text(*cause, op.mode.is_some())),
+                    None => result,
+                }
+            }
             Claim::Partition { sides } => match &sides[..] {
                 [first, second] => t!(
                     "narration.partition",
@@ -243,12 +300,30 @@ impl Claim {
             },
             Claim::Healed => t!("narration.heal").to_string(),
             Claim::Fault(marker) => sentence(&marker.text),
-            Claim::Lost { node, entries } => t!(
-                "narration.lost",
+            Claim::Lost {
                 node,
-                entries = entries.text(),
-                count = entries.count
-            ),
+                entries,
+                cause,
+            } => losses::lost_text(*node, entries, *cause),
+            Claim::Restored { node, entries } => {
+                t!("narration.restored", node, entries = entries.text())
+            }
+            Claim::Forgot {
+                node,
+                term,
+                vote,
+                kept_term,
+                cause,
+                was_never_counted,
+            } => {
+                let forgot = losses::forgot_text(*node, *term, *vote, *kept_term, *cause);
+                if *was_never_counted {
+                    format!("{forgot} {}", t!("narration.never_counted", node))
+                } else {
+                    forgot
+                }
+            }
+            Claim::FailedElection { node, election } => elections::text(*node, election),
             Claim::EarlyPreVote { node, leader } => t!("narration.early_pre_vote", node, leader),
             Claim::Election {
                 node,
@@ -323,29 +398,21 @@ impl Claim {
             }
             Claim::Overwritten {
                 node,
-                first,
-                count,
-                entries,
-            } => {
-                let entry = match count {
-                    0 | 1 => first.text(),
-                    _ => t!(
-                        "narration.and_later",
-                        entry = first.text(),
-                        count = count - 1
-                    ),
-                };
-                t!(
-                    "narration.overwritten",
-                    node,
-                    entry,
-                    index = first.index,
-                    entries = entries.text()
-                )
-            }
-            Claim::Truncated { node, index, count } => {
-                t!("narration.truncated", node, index, count)
-            }
+                leader,
+                index,
+                deleted,
+            } => deleted.with_commit_status(t!(
+                "narration.overwritten",
+                node,
+                entries = deleted.text(),
+                leader,
+                index
+            )),
+            Claim::Truncated { node, deleted } => deleted.with_commit_status(t!(
+                "narration.truncated",
+                node,
+                entries = deleted.text()
+            )),
             Claim::Committed {
                 node,
                 entries,
@@ -401,6 +468,7 @@ fn result(client: &str, op: &OperationView) -> String {
         // The response may be a sentence, such as "x is not set".
         (Some("ok"), true) => t!("narration.response", client, result, node),
         (Some("unknown"), false) => t!("narration.unknown", client, label),
+        (_, true) => t!("narration.read_failed", client, label, result),
         _ => t!("narration.failed", client, label, result),
     }
 }

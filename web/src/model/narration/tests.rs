@@ -1,6 +1,7 @@
 //! Checks the narration against simulated runs.
 
 use super::*;
+use crate::model::setup::default_setup;
 use raftwerk_sim::{History, Op, Setup};
 
 /// A simulated run whose narration the tests read.
@@ -12,6 +13,10 @@ impl Run {
         let mut setup = Setup::playground(5, 1);
         let production = false;
         setup.switches = crate::model::setup::preset(setup.switches, production);
+        Run::of(setup)
+    }
+
+    fn of(setup: Setup) -> Run {
         let mut run = Run(History::new(setup));
         run.play_until("wins term 1");
         run.write("1");
@@ -97,7 +102,11 @@ fn an_overwritten_entry_keeps_its_name() {
     run.act(SimAction::Heal);
     run.play_until(&format!("S{old} deletes x=2"));
     assert!(run.has(&format!("S{old} appends x=2")) && run.has("steps down"));
-    assert!(run.has("and adds the term 3 no-op"), "{:#?}", run.lines());
+    assert!(
+        run.has("That write was not committed."),
+        "{:#?}",
+        run.lines()
+    );
 }
 
 #[test]
@@ -149,7 +158,7 @@ fn an_unsynced_entry_is_lost_and_no_longer_counted() {
     run.play_until("appends x=2");
     run.act(SimAction::Crash(leader));
     let lost = format!("S{leader} loses x=2, which was not yet synced to its disk.");
-    assert_eq!(run.lines()[0].text, lost);
+    assert!(run.has(&lost), "{:#?}", run.lines());
     run.play_until("x=2 to its log. So far 1 of 5 nodes has it");
 }
 
@@ -185,4 +194,90 @@ fn follower_read_is_not_attributed_to_the_leader() {
     run.act(SimAction::parse(&format!("ask 1 at {follower}: get x follower")).unwrap());
     run.play_until("considers its leadership confirmed");
     assert!(run.has("1 read can be served at index"));
+}
+
+/// Crashes the leader, and restarts the first voter in the step after its vote.
+fn restart_voter(mut run: Run) -> (Run, u64) {
+    run.act(SimAction::Crash(run.leader()));
+    let candidate = run.leader() % 5 + 1;
+    run.act(SimAction::TimeOut(candidate));
+    run.play_until(&format!("votes for S{candidate} in term 2"));
+    let voter = run.0.world().last_step_events()[0].event.node.0;
+    run.act(SimAction::Crash(voter));
+    run.act(SimAction::Restart(voter));
+    (run, voter)
+}
+
+#[test]
+fn vote_survives_an_immediate_crash_in_a_new_paper_run() {
+    let (run, voter) = restart_voter(Run::of(default_setup()));
+    let view = run.0.world().main().raft(voter).unwrap().view();
+    assert!(view.term().0 == 2 && view.vote().is_some() && !run.has("forgets"));
+}
+
+#[test]
+fn vote_that_a_slow_disk_loses_is_explained() {
+    let (run, voter) = restart_voter(Run::new());
+    assert!(run.has(&format!("S{voter} forgets the vote")) && run.has("can safely vote again"));
+}
+
+#[test]
+fn follower_replies_once_in_a_new_paper_run() {
+    use raftwerk_core::{AppendResult, Body};
+    let mut history = History::new(default_setup());
+    while history.world().main().committed() == 0 {
+        assert!(history.forward());
+        for (_, _, message) in history.world().main().messages() {
+            if let Body::AppendReply {
+                result: AppendResult::Accepted { durable, received },
+                ..
+            } = message.body
+            {
+                assert_eq!(durable, received);
+            }
+        }
+    }
+}
+
+#[test]
+fn read_without_a_majority_is_explained_in_a_few_rows() {
+    let mut run = Run::of(default_setup());
+    let leader = run.leader();
+    for node in (1..=5).filter(|node| *node != leader).take(3) {
+        run.act(SimAction::Crash(node));
+    }
+    let follower = (1..=5).rfind(|node| *node != leader).unwrap();
+    run.act(SimAction::parse(&format!("ask 1 at {follower}: get x")).unwrap());
+    run.play_until("was down");
+    assert!(run.has("needs a majority"));
+    run.play_until("gives up its read of x");
+    let lines = run.lines();
+    assert!(
+        lines[0].text.contains("reached only 2 of 5 nodes"),
+        "{lines:#?}"
+    );
+    assert!(
+        lines[..6]
+            .iter()
+            .any(|line| line.text.contains("sends a read")),
+        "{lines:#?}"
+    );
+}
+
+#[test]
+fn split_vote_is_called_one() {
+    let mut run = Run::new();
+    run.act(SimAction::Isolate(run.leader()));
+    run.play_until("Term 2 has a split vote");
+    assert!(run.has("it already voted for itself"));
+}
+
+#[test]
+fn no_op_is_explained_before_it_is_named() {
+    let lines = Run::of(default_setup()).lines();
+    let first = lines
+        .iter()
+        .rfind(|line| line.text.contains("no-op"))
+        .unwrap();
+    assert!(first.text.contains("an empty entry"), "{first:?}");
 }

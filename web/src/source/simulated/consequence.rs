@@ -3,9 +3,11 @@
 
 use super::Driver;
 use crate::base::text::t;
+use crate::model::decisions::Story;
 use crate::model::setup;
 use raftwerk_sim::{History, TimelineMarker, TimelineMarkerKind};
 use std::mem::{replace, take};
+use std::rc::Rc;
 
 /// 1:80, so that a message takes most of a second.
 const SPEED: i32 = -3;
@@ -38,7 +40,7 @@ impl Decision {
 
 impl Driver {
     /// Opens a run that is positioned at a decision, and plays whatever is recorded after it.
-    pub fn open_decision(&mut self, history: History) {
+    pub fn open_decision(&mut self, history: History, story: Option<Rc<Story>>) {
         let (playground_speed, playground_skips_idle) = match self.model.decision {
             Some(previous) => (previous.playground_speed, previous.playground_skips_idle),
             // A crash and a restart would flash by if the time between them were skipped.
@@ -52,6 +54,7 @@ impl Driver {
             playground_speed,
             playground_skips_idle,
         });
+        self.model.story = story;
         self.history = history;
         self.play(!self.has_consequence_ended());
         self.sync_playhead();
@@ -73,6 +76,11 @@ impl Driver {
             decision.reveal_span -= span;
             decision.reveal_span > 0.0 && self.history.position() == decision.position
         })
+    }
+
+    #[must_use]
+    pub fn story(&self) -> Option<&Story> {
+        self.model.story.as_deref()
     }
 
     #[must_use]

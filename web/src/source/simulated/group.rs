@@ -4,6 +4,7 @@ use super::consequence::Decision;
 use super::{Driver, Model};
 use crate::base::text::{UserError, t};
 use crate::model::cluster::Undo;
+use crate::model::decisions::Story;
 use crate::model::setup::preset;
 use raftwerk_core::Switches;
 use raftwerk_sim::scenario::{Advance, Lesson};
@@ -11,6 +12,7 @@ use raftwerk_sim::{
     Action as SimAction, Claim, History, MAX_POSITION, Setup, Timeline, TimelineMarker, World,
 };
 use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
+use std::rc::Rc;
 
 /// Bounds the search for a first leader.
 const MAX_ELECTION_EVENTS: u64 = 1_000;
@@ -20,6 +22,8 @@ const MAX_ELECTION_EVENTS: u64 = 1_000;
 pub struct Group {
     pub(super) lesson: Option<Lesson>,
     pub(super) decision: Option<Decision>,
+    /// Narrates the run once the decision is made.
+    pub(super) story: Option<Rc<Story>>,
     /// The message whose fields are shown.
     selected_message: Option<u64>,
     /// The violation that a command-line tool stored in this run's recording. It applies only to
@@ -120,8 +124,8 @@ impl Driver {
     }
 
     /// The setup of this run with other optional Raft rules. The paper's preset also selects the
-    /// paper's simpler log, which has no client sessions. The production preset selects the
-    /// production log, and a custom mix keeps the current log.
+    /// paper's simpler log, which has no client sessions, and atomic steps. The production preset
+    /// selects the production log and disk delay, and a custom mix keeps the current log.
     #[must_use]
     pub fn setup_with(&self, switches: Switches) -> Setup {
         let mut setup = self.history.setup().clone();
@@ -133,6 +137,7 @@ impl Driver {
         } else if switches == production_rules {
             setup.paper_log = false;
         }
+        setup.atomic_steps = setup.paper_log;
         setup
     }
 

@@ -8,7 +8,12 @@ pub const RULES: &[Rule] = &[
     [conflicting_entry, delayed_request],
     [unconfirmed_entry, confirmed_entry],
     [previous_entry_missing, missing_entry_resent],
+    [partly_confirmed_log, unconfirmed_entry],
 ];
+
+/// Two rules are about commitIndex, and a round asks one of them. Released links use the first.
+pub const OLD_COMMIT_RULE: usize = 3;
+pub const NEW_COMMIT_RULE: usize = 5;
 
 /// Elects a leader while S3 is cut off, and lets its first AppendEntries through.
 fn elect_without_you(script: &mut Script, leader: u64) {
@@ -116,4 +121,27 @@ fn confirmed_entry(script: &mut Script, [a, ..]: Peers) {
     let writes = script.pick(0, 2);
     script.start(a).commit(a, writes).put(a).wait(35);
     script.decide(Decision::FollowCommit).wait(10);
+}
+
+/// The leader learns how far S3's log matches. A crash then brings back the conflicting entry after
+/// that index, so the next heartbeat confirms only a part of the log.
+fn partly_confirmed_log(script: &mut Script, [a, b, ..]: Peers) {
+    let writes = script.pick(0, 1);
+    script
+        .start(a)
+        .commit(a, 1)
+        .write_in_minority(a, YOU, 1)
+        .crash(a);
+    script.run("heal").time_out(b).wait(25);
+    script
+        .run("stall 3")
+        .wait(30)
+        .commit(b, writes)
+        .reboot(YOU)
+        .run("resume 3");
+    script
+        .run(format!("beat {b}"))
+        .decide(Decision::FollowCommit)
+        .mistake("r5-commit")
+        .wait(12);
 }

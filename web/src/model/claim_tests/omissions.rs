@@ -1,0 +1,310 @@
+//! Checks that the feed leaves out no surprise. Surprises come from comparing the simulator's state
+//! before and after each event, and never from the observations that the narrator reads.
+
+use super::{Report, Run};
+use crate::model::decisions::Story;
+use crate::model::entry::{is_write, label};
+use crate::model::narration::{Claim, Statement, statements};
+use raftwerk_core::Refusal;
+use raftwerk_core::trace::Role;
+use raftwerk_sim::{GroupView, History, Obstacle, Op};
+use raftwerk_wire::view::{EntryView, NodeCondition};
+use std::collections::BTreeSet;
+
+/// The rows that fit the feed without scrolling.
+const VISIBLE_ROWS: usize = 6;
+
+/// Something that a reader who knows only Figure 2 would ask about.
+#[derive(Debug)]
+enum Surprise {
+    /// The request is at a node that is not running, or that leads without a majority.
+    Waits {
+        client: u64,
+        node: u64,
+    },
+    Retried {
+        client: u64,
+        node: u64,
+    },
+    Failed {
+        client: u64,
+    },
+    Deleted {
+        node: u64,
+        entry: EntryView,
+    },
+    Forgot {
+        node: u64,
+        term: u64,
+        vote: Option<u64>,
+    },
+    /// The last candidate of a term has given up, and no node leads that term now.
+    NoWinner {
+        term: u64,
+    },
+}
+
+/// The surprises between two states of a group.
+fn surprises(before: GroupView, after: GroupView) -> Vec<Surprise> {
+    let clients = 1..=before.setup().clients;
+    let mut all = Vec::from_iter(clients.filter_map(|client| of_client(before, after, client)));
+    all.extend((1..=before.setup().nodes).flat_map(|node| of_node(before, after, node)));
+    let contested = &terms(after, Role::Candidate) | &terms(after, Role::Leader);
+    let ended = &terms(before, Role::Candidate) - &contested;
+    all.extend(ended.into_iter().map(|term| Surprise::NoWinner { term }));
+    all
+}
+
+fn terms(group: GroupView, role: Role) -> BTreeSet<u64> {
+    let views = (1..=group.setup().nodes).filter_map(|node| Some(group.raft(node)?.view()));
+    views
+        .filter(|view| view.role() == role)
+        .map(|view| view.term().0)
+        .collect()
+}
+
+fn of_client(before: GroupView, after: GroupView, client: u64) -> Option<Surprise> {
+    let (op, _) = before.pending_operation(client)?;
+    if after.is_idle(client) {
+        return after
+            .last_had_no_response(client)
+            .then_some(Surprise::Failed { client });
+    }
+    let [(node, sent), (next, in_flight)] = [before, after].map(|group| {
+        let mut stage = group.stage(group.world.now(), None);
+        stage
+            .client_flights
+            .retain(|flight| flight.client == client);
+        let current = stage.clients.swap_remove(client as usize - 1).current;
+        (current.unwrap().node, stage.client_flights)
+    });
+    if next != node || before.last_failure(client) != after.last_failure(client) {
+        return Some(Surprise::Retried { client, node });
+    }
+    let has_arrived = in_flight.is_empty()
+        && sent.iter().any(|flight| {
+            !flight.content.reply
+                && !flight.lost
+                && flight.node == node
+                && flight.due == Some(after.world.now())
+        });
+    let is_replicating = || {
+        before
+            .raft(node)
+            .map(|raft| raft.view())
+            .is_some_and(|view| {
+                view.role() == Role::Leader
+                    && view.tail(usize::MAX).iter().any(|entry| {
+                        entry.id.index > view.commit()
+                            && entry.id.term == view.term()
+                            && label(&EntryView::from(entry)) == op.label()
+                    })
+            })
+    };
+    let was_progressing = || in_flight.is_empty() && !is_stuck(before, node) && is_replicating();
+    (is_stuck(after, node) && (has_arrived || was_progressing()))
+        .then_some(Surprise::Waits { client, node })
+}
+
+fn is_stuck(group: GroupView, node: u64) -> bool {
+    let is_up = |id| matches!(group.node_status(id), Some((_, _, NodeCondition::Up)));
+    let Some(raft) = group.raft(node).filter(|_| is_up(node)) else {
+        return true;
+    };
+    raft.view().role() == Role::Leader && {
+        let voters = &raft.view().membership().unwrap().members.voters;
+        let reached = voters
+            .iter()
+            .filter(|id| is_up(id.0) && group.reaches(node, id.0) && group.reaches(id.0, node));
+        2 * reached.count() <= voters.len()
+    }
+}
+
+fn of_node(before: GroupView, after: GroupView, node: u64) -> Vec<Surprise> {
+    // Full views are slow, so skip a node that has plainly lost nothing.
+    let is_intact = match [before, after].map(|group| Some(group.raft(node)?.view())) {
+        [Some(old), Some(new)] => {
+            (new.term(), new.vote()) >= (old.term(), old.vote())
+                && new.term_at(old.last().index) == Some(old.last().term)
+        }
+        [None, None] => true,
+        _ => false,
+    };
+    if is_intact {
+        return Vec::new();
+    }
+    let [Some(old), Some(new)] =
+        [before, after].map(|group| group.view(0).nodes.swap_remove(node as usize - 1).view)
+    else {
+        return Vec::new();
+    };
+    let is_kept = |entry: &EntryView| {
+        new.log.entries.contains(entry)
+            || (entry.index < new.log.first_shown
+                && after.committed_term(entry.index) == Some(entry.term))
+    };
+    let deleted = old
+        .log
+        .entries
+        .into_iter()
+        .filter(|entry| is_write(entry) && !is_kept(entry));
+    let mut all = Vec::from_iter(deleted.map(|entry| Surprise::Deleted { node, entry }));
+    if (new.term, new.vote.is_some()) < (old.term, old.vote.is_some()) {
+        all.push(Surprise::Forgot {
+            node,
+            term: old.term,
+            vote: old.vote,
+        });
+    }
+    all
+}
+
+/// A word that a sentence must have to name this cause.
+fn keyword(obstacle: Obstacle) -> &'static str {
+    match obstacle {
+        Obstacle::Down => "down",
+        Obstacle::Frozen => "frozen",
+        Obstacle::NoMajority { .. } => "majority",
+        Obstacle::StalledDisk => "stalled",
+        Obstacle::NewLeader => "own term",
+        Obstacle::Behind => "applied",
+        Obstacle::NoResponse => "in time",
+        Obstacle::Discarded => "discarded",
+        Obstacle::NoLeader | Obstacle::Deposed | Obstacle::Rejected(Refusal::NotLeader { .. }) => {
+            "leader"
+        }
+        Obstacle::Rejected(_) | Obstacle::KeyMoving => "rejected",
+    }
+}
+
+impl Surprise {
+    /// Whether a claim is about this surprise and carries its cause, and `text` names the subject.
+    fn is_explained_by(&self, claim: &Claim, text: &str, before: GroupView) -> bool {
+        let names_request = |client: &u64, node: &u64| {
+            let (op, _) = before.pending_operation(*client).unwrap();
+            text.contains(&op.label())
+                && text.contains(&format!("S{node}"))
+                && text.contains("read of") == matches!(op, Op::Get { .. })
+        };
+        let cause = match claim {
+            Claim::Waiting { cause, .. } | Claim::Retry { cause, .. } => Some(*cause),
+            Claim::Result { cause, .. } => *cause,
+            _ => None,
+        };
+        if cause.is_some_and(|(_, obstacle)| !text.contains(keyword(obstacle))) {
+            return false;
+        }
+        match (self, claim) {
+            (Surprise::Waits { client, node }, Claim::Waiting { client: id, .. })
+            | (Surprise::Retried { client, node }, Claim::Retry { client: id, .. })
+            | (
+                Surprise::Failed { client },
+                Claim::Result {
+                    client: id,
+                    cause: Some((node, _)),
+                    ..
+                },
+            ) => client == id && names_request(client, node),
+            (
+                Surprise::Retried { client, node },
+                Claim::Redirected {
+                    client: id,
+                    node: from,
+                    ..
+                },
+            ) => (client, node) == (id, from),
+            (
+                Surprise::Deleted { node, entry },
+                Claim::Lost { node: id, .. }
+                | Claim::Overwritten { node: id, .. }
+                | Claim::Truncated { node: id, .. },
+            ) => node == id && text.contains(label(entry)),
+            (Surprise::Forgot { node, term, vote }, Claim::Forgot { node: id, .. }) => {
+                node == id
+                    && text.contains(&format!("term {term}"))
+                    && text.contains("disk")
+                    && text.contains("vote") == vote.is_some()
+            }
+            (Surprise::NoWinner { term }, Claim::FailedElection { election, .. }) => {
+                election.term == *term && text.contains(&format!("erm {term}"))
+            }
+            _ => false,
+        }
+    }
+}
+
+/// The feed's claims with their sentences, newest first.
+fn feed(run: &Run, story: Option<&Story>) -> Vec<(Statement, String)> {
+    run.with_sources(|sources| match story {
+        None => statements(sources)
+            .into_iter()
+            .map(|statement| {
+                let text = statement.line(sources).text;
+                (statement, text)
+            })
+            .collect(),
+        Some(story) => {
+            let lines = story.lines(sources, run.history.position());
+            let with_text = |statement: Statement| {
+                let own = lines
+                    .iter()
+                    .filter(|line| line.position == statement.position);
+                let text = String::from_iter(own.map(|line| line.text.as_str()));
+                (statement, text)
+            };
+            story
+                .statements(sources)
+                .into_iter()
+                .rev()
+                .map(with_text)
+                .collect()
+        }
+    })
+}
+
+/// Replays a run, and reports each surprise after position `start` that the feed does not explain.
+pub(super) fn check(
+    mut history: History,
+    start: u64,
+    story: Option<&Story>,
+    name: &str,
+    report: &mut Report,
+) {
+    history.seek(0);
+    let mut run = Run::new(history);
+    let mut won = BTreeSet::new();
+    while run.history.position() < run.history.end() {
+        let before = run.history.world().clone();
+        run.history.forward();
+        run.record_events();
+        let position = run.history.position();
+        let after = run.history.world().main();
+        won.extend(terms(after, Role::Leader));
+        if position <= start {
+            continue;
+        }
+        for surprise in surprises(before.main(), after) {
+            let rows = match surprise {
+                Surprise::NoWinner { term } if won.contains(&term) => continue,
+                // A split vote is reported earlier, when its first candidate gives up.
+                Surprise::NoWinner { .. } => usize::MAX,
+                _ => VISIBLE_ROWS,
+            };
+            let description = format!("{surprise:?}");
+            let kind = format!("Surprise {}", description.split(' ').next().unwrap());
+            let feed = feed(&run, story);
+            let mut visible = feed
+                .iter()
+                .enumerate()
+                .filter(|(row, (statement, _))| *row < rows || statement.position == position);
+            if !visible.any(|(_, (statement, text))| {
+                surprise.is_explained_by(&statement.claim, text, before.main())
+            }) {
+                let newest = Vec::from_iter(feed.iter().take(VISIBLE_ROWS).map(|(_, text)| text));
+                let first = format!("{name}, event {position}: {description}, with {newest:?}");
+                report.omissions.entry(kind.clone()).or_insert((0, first)).0 += 1;
+            }
+            report.kinds.insert(kind);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Why an election has no winner.
+
+use super::{Narrator, node_list};
+use crate::base::text::t;
+use raftwerk_core::trace::Kind;
+use raftwerk_sim::{Defeat, FailedElection, Observation, Observed};
+
+/// A rival that gives up this many microseconds after a split vote gets its own sentence.
+const RIVAL_DELAY: u64 = 100_000;
+
+impl<'a> Narrator<'a> {
+    /// The failed elections that get a sentence, oldest first.
+    pub(super) fn failed_elections(&self) -> Vec<(&'a Observation, &'a FailedElection)> {
+        let mut kept: Vec<(&Observation, &FailedElection)> = Vec::new();
+        for seen in self.observations {
+            let Observed::FailedElection(election) = &seen.kind else {
+                continue;
+            };
+            let is_same_election =
+                |other: &FailedElection| other.term == election.term && !other.is_pre_vote;
+            match election.reason {
+                // A late vote has broken the tie.
+                Defeat::SplitVote(_) if self.has_winner(election.term) => continue,
+                // A node that is cut off fails again and again.
+                Defeat::NoMajority { .. } => kept.retain(|(earlier, other)| {
+                    earlier.node != seen.node || other.reason != election.reason
+                }),
+                // The first candidate's sentence covers its rivals.
+                Defeat::SplitVote(_) | Defeat::LaterTerm | Defeat::TooFewVotes
+                    if kept.iter().any(|(earlier, other)| {
+                        seen.time - earlier.time <= RIVAL_DELAY
+                            && is_same_election(other)
+                            && matches!(other.reason, Defeat::SplitVote(_))
+                    }) =>
+                {
+                    continue;
+                }
+                _ => {}
+            }
+            kept.push((seen, election));
+        }
+        kept
+    }
+
+    fn has_winner(&self, term: u64) -> bool {
+        let mut events = self.sources.events.iter().map(|view| &view.event);
+        events.any(|event| event.term.0 == term && matches!(event.kind, Kind::BecameLeader { .. }))
+    }
+}
+
+pub(super) fn text(node: u64, election: &FailedElection) -> String {
+    let term = election.term;
+    let reason = match &election.reason {
+        Defeat::SplitVote(nodes) => {
+            return t!("narration.split_vote", term, nodes = node_list(nodes));
+        }
+        Defeat::NoMajority { reached, all } => t!("defeat.minority", reached, all),
+        Defeat::Crashed => t!("defeat.crashed").into(),
+        Defeat::LogBehind => t!("defeat.log_behind").into(),
+        Defeat::StalledDisk => t!("defeat.stalled").into(),
+        Defeat::TooFewVotes => t!("defeat.too_few_votes").into(),
+        Defeat::LaterTerm => t!("defeat.later_term").into(),
+    };
+    if election.is_pre_vote {
+        t!("narration.failed_pre_vote", node, reason)
+    } else {
+        t!("narration.failed_election", node, term, reason)
+    }
+}
