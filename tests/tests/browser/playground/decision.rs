@@ -38,7 +38,15 @@ async fn unsafe_vote_reveals_the_cluster_and_plays_out() -> Result<()> {
     browser
         .wait_for_text("#decision-heading", "is lost")
         .await?;
-    browser.wait_for_text(".feed", "S3 deletes").await?;
+    for row in ["replaces x=4 in your log", "You grant"] {
+        browser.wait_for_text(".feed", row).await?;
+    }
+    ensure!(
+        browser
+            .script("return document.querySelectorAll('.feed li').length <= 6")
+            .await?
+            == true
+    );
     browser.wait_for_text(".cell.named", "x=4").await?;
     ensure!(
         script_text(&browser, "return location.search + location.hash").await? == STALE_CANDIDATE
