@@ -20,6 +20,7 @@ use crate::model::{answers, broken_rules, lessons};
 use crate::source::host::Host;
 use crate::source::ranges::link::{self, Link};
 use crate::source::ranges::script::lesson_named;
+use crate::source::ranges::start::Preset;
 use crate::stage::layout::Layout;
 use gloo_events::EventListener;
 use raftwerk_sim::{MAX_NODES, Recording, Setup, URL_FRAGMENT};
@@ -159,9 +160,13 @@ impl UrlState {
         let live = !is_decision && get("mode").map_or(defaults_to_live, |mode| mode == "live");
         // The Ranges view shows the run in the fragment, or else starts a new run. The value of
         // `?ranges=` is a lesson ID, or empty for a run without a lesson.
-        let new_sharded_run = ranges_lesson
-            .or(get("ranges"))
-            .map(|lesson| Link::start(&lesson));
+        let new_sharded_run = ranges_lesson.or(get("ranges")).map(|lesson| {
+            let mut link = Link::start(&lesson);
+            if get(display_mode::PARAMETER).is_some_and(|view| view == "embed") {
+                link.preset = Preset::FiveNodes;
+            }
+            link
+        });
         let ranges = sharded_run
             .and_then(Result::ok)
             .or(new_sharded_run)

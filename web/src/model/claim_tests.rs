@@ -331,13 +331,18 @@ fn decisions_are_narrated_truthfully() {
     report.assert_all_true();
 }
 
-/// `RAFTWERK_SEEDS` is a number of seeds, or a range such as `17..18`. The regression seeds always run.
-#[test]
-fn random_runs_are_narrated_truthfully() {
-    let seeds = std::env::var("RAFTWERK_SEEDS").map_or(0..DEFAULT_SEEDS, |text| {
+/// `RAFTWERK_SEEDS` is a number of seeds, or a range such as `17..18`.
+pub(crate) fn seeds(default: u64) -> std::ops::Range<u64> {
+    std::env::var("RAFTWERK_SEEDS").map_or(0..default, |text| {
         let (first, end) = text.split_once("..").unwrap_or(("0", &text));
         first.parse().unwrap()..end.parse().unwrap()
-    });
+    })
+}
+
+/// The regression seeds always run.
+#[test]
+fn random_runs_are_narrated_truthfully() {
+    let seeds = seeds(DEFAULT_SEEDS);
     let scripts = Vec::from_iter(
         scenarios()
             .iter()

@@ -14,8 +14,9 @@ mod requests;
 
 pub use claim::{Claim, Entries, NamedEntry};
 pub use deviation::Deviation;
+pub use elections::text as failed_election_text;
 pub use losses::Removed;
-pub use requests::{Request, Setback, obstacle_text};
+pub use requests::{Request, Setback, failure_text, obstacle_text};
 
 use crate::base::text::t;
 use crate::model::entry::Copies;

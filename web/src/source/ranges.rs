@@ -2,24 +2,30 @@
 //!
 //! | Module | Role |
 //! |---|---|
-//! | `state`, `simulation`, `views` | The simulated cluster at one tick, as `History` records it, and as the UI shows it |
-//! | `requests` | Follows simulated reads and writes through their Raft group |
+//! | `start`, `state`, `simulation`, `views` | The simulated cluster at one tick, as `History` records it, and as the UI shows it |
+//! | `requests`, `attempts` | Follow simulated reads and writes through their Raft group |
+//! | `observer`, `surprises` | Find what goes wrong in a simulated group, and word it |
 //! | `link`, `link_v1` | `#ranges=` links, saved files, and the conversion of version 1 |
 //! | `remote` | The ranges of a live cluster |
-//! | `group`, `facts` | What both kinds of cluster report: Raft groups, and the events of the feed |
+//! | `group`, `facts`, `decision` | What both kinds of cluster report: Raft groups, and the events of the feed |
 //! | `script`, `labels` | The lessons, and sentences in the reader's language |
 
+mod attempts;
 pub mod changes;
+mod decision;
 pub mod facts;
 pub mod group;
 pub mod labels;
 pub mod link;
 mod link_v1;
+mod observer;
 pub mod remote;
 pub mod requests;
 pub mod script;
 mod simulation;
+pub mod start;
 pub mod state;
+mod surprises;
 mod views;
 
 use crate::model::entry;

@@ -213,6 +213,13 @@ async fn write_drops_onto_the_axis_and_replicates_within_its_column() -> Result<
             "return {copies} === {replicas} && {copies}.length === 5"
         ))
         .await?;
+    browser.click(".feed .newest .ask-why").await?;
+    browser
+        .wait_for_text(".feed .reason.open", "a majority of its own voters")
+        .await?;
+    browser
+        .wait_for_text(".feed .reason.open", "matchIndex")
+        .await?;
     browser.click("[data-action=read]").await?;
     press_until(
         &browser,
@@ -276,8 +283,7 @@ async fn split_divides_a_column_and_merge_undoes_it() -> Result<()> {
         .screenshot(&artifact("playground-split.png"))
         .await?;
     press_until(&browser, "]", "!document.querySelector('#hand-over')").await?;
-    browser.click("[data-group=items-2] .frame").await?;
-    browser.find("[data-group=items-2].selected").await?;
+    browser.find("[data-group=items].selected").await?;
     browser.click("[data-do=Merge]").await?;
     press_until(&browser, "]", "document.querySelector('#hand-over')").await?;
     press_until(&browser, "]", "!document.querySelector('#hand-over')").await?;

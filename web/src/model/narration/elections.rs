@@ -48,7 +48,7 @@ impl<'a> Narrator<'a> {
     }
 }
 
-pub(super) fn text(node: u64, election: &FailedElection) -> String {
+pub fn text(node: u64, election: &FailedElection) -> String {
     let term = election.term;
     let reason = match &election.reason {
         Defeat::SplitVote(nodes) => {

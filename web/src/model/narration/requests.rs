@@ -191,7 +191,7 @@ pub fn obstacle_text(node: u64, obstacle: Obstacle, is_read: bool) -> String {
 }
 
 /// Why an attempt failed. This uses the past tense, because the obstacle may be gone.
-pub(super) fn failure_text((node, obstacle): Setback, is_read: bool) -> String {
+pub fn failure_text((node, obstacle): Setback, is_read: bool) -> String {
     match obstacle {
         Obstacle::Down => t!("setback.down", node),
         Obstacle::Frozen => t!("setback.frozen", node),

@@ -6,7 +6,7 @@ use crate::base::text::t;
 use crate::base::units::format_size;
 use crate::model::action::Action;
 use crate::model::display::truncate;
-use crate::source::ranges::changes::{merge, split};
+use crate::source::ranges::changes::{merge_with_neighbor, split};
 use crate::source::ranges::group::Group;
 use crate::source::ranges::labels::action_label;
 use raftwerk_sim::ranges::Event;
@@ -97,16 +97,10 @@ impl RangesProps {
         facts.join(" \u{b7} ")
     }
 
-    /// A range's Split, Merge and Remove buttons. Merge targets the preceding range, or else the
-    /// following one.
+    /// A range's Split, Merge and Remove buttons.
     fn range_buttons(&self, range: &KeyRange) -> Option<Html> {
         let map = &self.scene.view.map;
         let name = &range.name;
-        // An empty `to` means that the range has no upper bound, so nothing follows it.
-        let is_adjacent =
-            |first: &KeyRange, next: &KeyRange| !first.to.is_empty() && first.to == next.from;
-        let mut others = map.ranges.iter();
-        let neighbor = others.find(|other| is_adjacent(other, range) || is_adjacent(range, other));
         // Splitting "carts" gives "carts-2", or the next number that is free.
         let stem = name.split('-').next()?;
         let mut names = (2..=map.ranges.len() + 2).map(|number| format!("{stem}-{number}"));
@@ -114,8 +108,8 @@ impl RangesProps {
         let remove = Event::Change(RangeChange::Remove { name: name.clone() });
         let mut buttons =
             vec![self.change_button("Split", t!("ranges.split"), split(name, None, &new_name))];
-        if let Some(other) = neighbor {
-            buttons.push(self.change_button("Merge", t!("ranges.merge"), merge(name, &other.name)));
+        if let Some(merge) = merge_with_neighbor(map, name) {
+            buttons.push(self.change_button("Merge", t!("ranges.merge"), merge));
         }
         buttons.push(self.change_button("Remove", t!("ranges.remove"), remove));
         Some(Html::from_iter(buttons))

@@ -98,7 +98,10 @@ fn situation(scene: &Scene, can_crash: bool) -> (String, String) {
         0 => t!("ranges.headline-main").to_string(),
         count => t!("ranges.headline", count),
     };
+    let mut members = scene.groups.iter().flat_map(|group| &group.members);
+    let has_learner = members.any(|member| !member.is_voter && !member.is_leaving);
     let detail = match critical_node(scene).filter(|_| can_crash && !down.is_empty()) {
+        _ if has_learner => t!("ranges.detail-learner").to_string(),
         Some(node) => t!("ranges.detail-crash", node),
         None if map.ranges.is_empty() => t!("ranges.detail-main").to_string(),
         None => t!("ranges.detail").to_string(),

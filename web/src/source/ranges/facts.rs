@@ -1,13 +1,16 @@
 //! The events that the feed of the Ranges view reports. They become text last, because the language
 //! can change during a run.
 
+use super::decision::Decision;
 use super::labels::{action_label, name_list};
+use super::surprises::{Surprise, request_name};
 use crate::base::text::t;
 use crate::model::display::truncate;
+use crate::model::fired_rules::RuleHighlight;
 use crate::model::narration::{Line, node_list};
-use raftwerk_sim::ranges::Event;
-use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::ranges::{RangeMap, Reason};
+use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_wire::ids::{GroupId, NodeId};
+use raftwerk_wire::ranges::RangeMap;
 use raftwerk_wire::view::OperationView;
 
 /// The number of facts that a feed shows.
@@ -20,8 +23,11 @@ pub enum Fact {
     /// The user asked for a change that takes the cluster some time.
     Requested(Event),
     Rejected(String),
-    /// An entry of the range map's list of decisions, with its stored English sentence.
-    Decided(Option<Reason>, String),
+    Decided(Decision),
+    /// With the name of its group.
+    Surprise(String, Surprise),
+    MajorityLost(Vec<String>),
+    MajorityRegained(Vec<String>),
     Elected {
         node: NodeId,
         group: String,
@@ -45,12 +51,14 @@ pub enum Fact {
         key: String,
         group: String,
         bounds: Option<(String, String)>,
+        operation: OperationView,
     },
     Appended {
         label: String,
         group: String,
         nodes: Vec<u64>,
     },
+    /// The request has succeeded.
     Answered {
         group: String,
         operation: OperationView,
@@ -66,30 +74,46 @@ pub fn read_result(operation: &OperationView) -> Option<&str> {
 }
 
 impl Fact {
+    pub fn surprise(cluster: &Cluster, group: GroupId, surprise: Surprise) -> Fact {
+        Fact::Surprise(cluster.map().name_of(group).to_string(), surprise)
+    }
+
     /// The decisions that followed a generation of the map, oldest first.
     pub fn decisions(map: &RangeMap, since: u64) -> Vec<Fact> {
         let mut reasons = map.reasons.iter().rev();
         let count = map.generation.saturating_sub(since) as usize;
         let newest_first = map.decisions.iter().rev().take(count);
+        let decisions = newest_first.map(|stored| Decision::new(reasons.next(), stored));
         let mut facts = Vec::from_iter(
-            newest_first.map(|stored| Fact::Decided(reasons.next().cloned(), stored.clone())),
+            decisions
+                .filter(|decision| !decision.is_progress())
+                .map(Fact::Decided),
         );
         facts.reverse();
         facts
     }
 
     pub fn line(&self, position: u64, time: u64) -> Line {
+        let (reason, rule) = self.explanation().unzip();
         Line {
             position,
             time,
             text: self.text(),
             event: None,
             steps: Vec::new(),
-            reason: None,
-            rule: None,
+            reason: reason.map(String::from),
+            rule: rule.flatten().map(|rule| RuleHighlight {
+                rule: rule.to_string(),
+                detail: String::new(),
+                broken: false,
+            }),
             is_fault: matches!(
                 self,
-                Fact::Crashed { .. } | Fact::Frozen(_) | Fact::Partitioned(..)
+                Fact::Crashed { .. }
+                    | Fact::Frozen(_)
+                    | Fact::Partitioned(..)
+                    | Fact::MajorityLost(_)
+                    | Fact::Surprise(_, Surprise::Deleted { .. } | Surprise::Forgot { .. })
             ),
         }
     }
@@ -99,13 +123,18 @@ impl Fact {
         match self {
             Fact::Requested(event) => t!("ranges.requested", action = action_label(event)),
             Fact::Rejected(why) => t!("ranges.rejected", why),
-            Fact::Decided(reason, stored) => {
-                let localized = reason.as_ref().and_then(Reason::localized);
-                t!(
-                    "ranges.decided",
-                    decision = localized.unwrap_or_else(|| stored.clone())
-                )
-            }
+            Fact::Decided(decision) => decision.text(),
+            Fact::Surprise(group, surprise) => surprise.text(group),
+            Fact::MajorityLost(groups) => t!(
+                "ranges.majority-lost",
+                groups = name_list(groups),
+                count = groups.len()
+            ),
+            Fact::MajorityRegained(groups) => t!(
+                "ranges.majority-regained",
+                groups = name_list(groups),
+                count = groups.len()
+            ),
             Fact::Elected { node, group, term } => t!("ranges.elected", node, group, term),
             Fact::Crashed { node, led } if led.is_empty() => t!("ranges.crashes", node),
             Fact::Crashed { node, led } => {
@@ -125,15 +154,26 @@ impl Fact {
             }
             Fact::AlsoWritten(key) => t!("ranges.also-written", key),
             Fact::Healed => t!("narration.heal").to_string(),
-            Fact::Routed { key, group, bounds } => {
+            Fact::Routed {
+                key,
+                group,
+                bounds,
+                operation,
+            } => {
                 let key = short(key);
-                match bounds.as_ref().map(|(from, to)| (short(from), short(to))) {
+                let owner = match bounds.as_ref().map(|(from, to)| (short(from), short(to))) {
                     None => t!("ranges.routed-main", key),
                     Some((from, to)) if from.is_empty() || to.is_empty() => {
                         t!("ranges.routed", key, group)
                     }
                     Some((from, to)) => t!("ranges.routed-between", key, from, to, group),
-                }
+                };
+                t!(
+                    "ranges.sends",
+                    owner,
+                    request = request_name(operation),
+                    node = operation.node
+                )
             }
             Fact::Appended {
                 label,
@@ -151,14 +191,39 @@ impl Fact {
             }
             Fact::Answered { group, operation } => {
                 let label = short(&operation.label);
-                match (operation.outcome.as_deref(), read_result(operation)) {
-                    (Some("ok"), Some(read)) => t!("ranges.was-read", group, result = short(read)),
-                    (Some("ok"), None) => t!("ranges.was-written", group, label),
-                    _ if operation.mode.is_some() => t!("ranges.not-read", group, label),
-                    (Some("failed"), _) => t!("ranges.not-written", group, label),
-                    _ => t!("ranges.unacknowledged", group, label),
+                match read_result(operation) {
+                    Some(read) => t!("ranges.was-read", group, result = short(read)),
+                    None => t!("ranges.was-written", group, label),
                 }
             }
         }
+    }
+
+    /// The answer to "Why?", and the rule of Figure 2 behind it.
+    fn explanation(&self) -> Option<(&'static str, Option<&'static str>)> {
+        Some(match self {
+            Fact::Decided(decision) => (decision.explanation(), None),
+            Fact::Surprise(_, surprise) => surprise.explanation(),
+            Fact::Requested(_) => (t!("ranges.why-map"), None),
+            Fact::Joined(_) => (t!("ranges.why-join"), None),
+            Fact::Elected { .. } => (t!("ranges.why-election"), Some("Candidates 2")),
+            Fact::Crashed { .. }
+            | Fact::Frozen(_)
+            | Fact::Partitioned(..)
+            | Fact::MajorityLost(_)
+            | Fact::MajorityRegained(_) => (t!("ranges.why-majority"), None),
+            Fact::Routed { .. } => (t!("ranges.why-route"), None),
+            Fact::Appended { .. } => (t!("ranges.why-append"), Some("Leaders 3")),
+            Fact::Answered { operation, .. } if operation.mode.is_some() => {
+                (t!("ranges.why-read"), None)
+            }
+            Fact::Answered { .. } => (t!("ranges.why-majority"), Some("Leaders 4")),
+            Fact::Rejected(_)
+            | Fact::Stopped(_)
+            | Fact::Restarted(_)
+            | Fact::Thawed(_)
+            | Fact::Healed
+            | Fact::AlsoWritten(_) => return None,
+        })
     }
 }

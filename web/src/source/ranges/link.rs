@@ -4,6 +4,7 @@ use super::link_v1;
 use super::requests::client_request;
 use super::script::{Lesson, lesson_named};
 use super::simulation::MAX_TICKS;
+use super::start::Preset;
 use super::state::{State, client_write};
 use crate::base::text::{UserError, t};
 use crate::source::ranges::changes::{merge, split, split_main};
@@ -30,17 +31,10 @@ const FILE_VERSION: u64 = 2;
 /// Separates the fields of an action. The UI accepts no control characters.
 const FIELD_SEPARATOR: &str = "\t";
 
-/// The number of nodes without a lesson: in a new run, and in one from release 0.5.0 or earlier.
-const NEW_RUN_NODES: u64 = 5;
-pub(super) const OLDER_RUN_NODES: u64 = 3;
-/// Stands in [`Origin::lesson`] for a run that began with [`NEW_RUN_NODES`]. A link stores its fields
-/// by position, so it cannot gain one.
-const NEW_RUN: &str = "five-nodes";
-
 /// The stored form of [`Link::initial_lesson`] and [`Link::in_lesson`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Origin {
-    /// The ID of the lesson that the run began with, or else [`NEW_RUN`] or an empty string.
+    /// The ID of the lesson that the run began with, or else that of its [`Preset`].
     pub lesson: String,
     /// Whether the reader still follows that lesson.
     pub guided: bool,
@@ -53,6 +47,8 @@ pub struct Link {
     pub initial_lesson: Option<&'static Lesson>,
     /// Whether the reader still follows that lesson.
     pub in_lesson: bool,
+    /// How the run began, unless it has a lesson.
+    pub preset: Preset,
     /// The recorded run, or `None` for a link to an initial state.
     pub run: Option<Recording<Origin, Operation>>,
     /// Whether the run was converted from a version 1 link.
@@ -73,6 +69,7 @@ impl Link {
         Link {
             initial_lesson,
             in_lesson: initial_lesson.is_some(),
+            preset: Preset::default(),
             run: None,
             is_from_version_1: false,
         }
@@ -83,8 +80,7 @@ impl Link {
     pub fn to(history: &History<State>, in_lesson: bool) -> Link {
         let lesson = match history.world().lesson {
             Some(lesson) => lesson.id,
-            None if history.world().initial_nodes == NEW_RUN_NODES => NEW_RUN,
-            None => "",
+            None => history.world().preset.id(),
         };
         let run = Some(history.recording_with(Origin {
             lesson: lesson.to_string(),
@@ -93,6 +89,7 @@ impl Link {
         Link {
             in_lesson,
             run,
+            preset: Preset::named(lesson).unwrap_or_default(),
             ..Link::start(lesson)
         }
     }
@@ -100,11 +97,7 @@ impl Link {
     /// The state in which the run began.
     #[must_use]
     pub fn initial_state(&self) -> State {
-        let nodes = match &self.run {
-            Some(run) if run.setup.lesson != NEW_RUN => OLDER_RUN_NODES,
-            _ => NEW_RUN_NODES,
-        };
-        State::new(self.initial_lesson, nodes)
+        State::new(self.initial_lesson, self.preset)
     }
 
     /// The ID of the active lesson, or an empty string.
@@ -196,12 +189,13 @@ impl Link {
         }
         let Origin { lesson, guided } = &run.setup;
         let initial_lesson = lesson_named(lesson);
-        if initial_lesson.is_none() && !lesson.is_empty() && lesson != NEW_RUN {
+        if initial_lesson.is_none() && Preset::named(lesson).is_none() {
             return Err(UserError::new(t!("ranges.unknown-lesson", lesson)));
         }
         Ok(Link {
             initial_lesson,
             in_lesson: *guided && initial_lesson.is_some(),
+            preset: Preset::named(lesson).unwrap_or_default(),
             run: Some(run),
             is_from_version_1,
         })

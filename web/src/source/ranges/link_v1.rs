@@ -4,9 +4,10 @@
 //! that wrote it ordered events differently, so an action may now come before the cluster is ready
 //! for it. Such an action is delayed, together with everything after it.
 
-use super::link::{MAX_ACTIONS, OLDER_RUN_NODES, Operation, Origin, decode_action, number};
+use super::link::{MAX_ACTIONS, Operation, Origin, decode_action, number};
 use super::script::lesson_named;
 use super::simulation::MAX_TICKS;
+use super::start::Preset;
 use super::state::State;
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_sim::{History, Recording, Simulation};
@@ -40,7 +41,7 @@ pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
     // Replay the actions in order. The simulator has changed since version 1, so an action may have
     // to wait until the cluster is ready for it. `total_delay` sums these waits. For example, if an
     // action at tick 12 waits 5 ticks, an action at tick 40 runs at tick 45.
-    let mut history = History::starting_at(State::new(lesson_named(lesson), OLDER_RUN_NODES));
+    let mut history = History::starting_at(State::new(lesson_named(lesson), Preset::ThreeNodes));
     let mut total_delay = 0;
     for (tick, action) in actions {
         history.run_until((tick + total_delay) * TICK, MAX_TICKS);

@@ -1,10 +1,12 @@
 //! Follows the simulated reads and writes from their client into the logs, and to their result.
 
 use super::EntryCopy;
+use super::attempts::Attempts;
 use super::facts::Fact;
+use super::surprises::{Cause, Surprise};
 use super::views::logs;
 use raftwerk_sim::ranges::{Cluster, Event, WRITER_CLIENTS};
-use raftwerk_sim::{Action as SimAction, Op};
+use raftwerk_sim::{Action as SimAction, Obstacle, Op};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::view::OperationView;
 
@@ -42,8 +44,12 @@ pub struct Request {
     after: u64,
     /// The nodes that the feed has reported to hold the entry.
     reported: Vec<NodeId>,
-    /// The request as its client reports it.
+    /// The request as its client reports it, but with a node ID.
     pub operation: OperationView,
+    attempts: Attempts,
+    /// If the client has given up on a write that may still commit: the commit index up to which it
+    /// has not.
+    pub undecided_at: Option<u64>,
     /// The ticks at which it began and ended.
     pub started_at: u64,
     pub ended_at: Option<u64>,
@@ -78,15 +84,18 @@ impl Request {
         tick: u64,
     ) -> Option<Request> {
         let view = cluster.group(group);
-        let mut clients = view.stage(cluster.now(), None).clients.into_iter();
+        let (op, started) = view.pending_operation(client)?;
+        let operation = find_operation(cluster, group, client, started)?;
         Some(Request {
-            op: view.pending_operation(client)?.0.clone(),
+            op: op.clone(),
             sender,
             group,
             client,
             after: view.committed(),
             reported: Vec::new(),
-            operation: clients.find(|other| other.id == client)?.current?,
+            attempts: Attempts::new(cluster, group, client, operation.node),
+            operation,
+            undecided_at: None,
             started_at: tick,
             ended_at: None,
         })
@@ -101,6 +110,7 @@ impl Request {
         Fact::Routed {
             key: self.op.key().to_string(),
             group: cluster.map().name_of(self.group).to_string(),
+            operation: self.operation.clone(),
             bounds: range.map(|range| (range.from.clone(), range.to.clone())),
         }
     }
@@ -116,8 +126,9 @@ impl Request {
         )
     }
 
-    /// Catches up with a tick, and returns what has happened to the request.
-    pub fn update(&mut self, cluster: &mut Cluster, tick: u64) -> Vec<Fact> {
+    /// Catches up with a tick, and returns what has happened to the request. The `stuck` groups have no
+    /// majority.
+    pub fn update(&mut self, cluster: &mut Cluster, tick: u64, stuck: &[GroupId]) -> Vec<Fact> {
         let mut facts = Vec::from_iter(self.appended(cluster));
         if self.ended_at.is_some() {
             return facts;
@@ -125,12 +136,9 @@ impl Request {
         let view = cluster.group(self.group);
         let pending = view.pending_operation(self.client);
         let is_pending = pending.is_some_and(|(_, started)| started == self.operation.started);
-        if !is_pending {
-            let clients = view.stage(cluster.now(), None).clients.into_iter();
-            let mut done = clients
-                .filter(|client| client.id == self.client)
-                .flat_map(|client| client.done);
-            match done.find(|other| other.started == self.operation.started) {
+        // Only the user's requests have their attempts narrated.
+        if !is_pending || self.sender != Sender::Background {
+            match find_operation(cluster, self.group, self.client, self.operation.started) {
                 Some(operation) => self.operation = operation,
                 None => self.operation.outcome = Some("unknown".to_string()),
             }
@@ -143,19 +151,57 @@ impl Request {
                 sender => Request::find(cluster, self.op.key(), sender, self.started_at),
             };
             if let Some(resent) = resent {
+                let retried = Surprise::Retried(resent.operation.clone(), Cause::Moved);
+                facts.push(Fact::surprise(cluster, self.group, retried));
                 *self = resent;
-                facts.push(self.routed(cluster));
                 return facts;
             }
         }
-        if !is_pending {
-            self.ended_at = Some(tick);
-            facts.push(Fact::Answered {
+        let mut surprises = self.attempts.update(cluster, &self.operation);
+        self.ended_at = (!is_pending).then_some(tick);
+        match self.operation.outcome.as_deref() {
+            None => {}
+            Some("ok") => facts.push(Fact::Answered {
                 group: cluster.map().name_of(self.group).to_string(),
                 operation: self.operation.clone(),
-            });
+            }),
+            Some(outcome) => {
+                let cause = match self.attempts.cause {
+                    _ if has_moved => Cause::Moved,
+                    _ if stuck.contains(&self.group) => Cause::NoMajority,
+                    cause => cause.unwrap_or(Cause::At(self.operation.node, Obstacle::NoResponse)),
+                };
+                surprises.push(Surprise::GivenUp(self.operation.clone(), cause));
+                let may_commit = outcome == "unknown" && self.sender != Sender::Background;
+                self.undecided_at = may_commit.then_some(self.after);
+            }
         }
+        facts.extend(
+            surprises
+                .into_iter()
+                .map(|surprise| Fact::surprise(cluster, self.group, surprise)),
+        );
         facts
+    }
+
+    /// Reports that the write is committed although its client has given up.
+    pub fn late_commit(&mut self, cluster: &Cluster) -> Option<Fact> {
+        let checked = self.undecided_at?;
+        let view = cluster.group(self.group);
+        let committed = view.committed();
+        if committed == checked {
+            return None;
+        }
+        let copies = self.copies(cluster);
+        self.undecided_at = (!copies.is_empty()).then_some(committed);
+        if !copies.iter().any(|copy| copy.is_committed) {
+            return None;
+        }
+        self.undecided_at = None;
+        // The entry may have had no effect if its key is sealed.
+        let surprise = Surprise::CommittedLate(self.operation.label.clone());
+        view.serves(self.op.key().as_bytes(), committed)
+            .then(|| Fact::surprise(cluster, self.group, surprise))
     }
 
     /// Reports the logs that have gained the entry since the last call.
@@ -173,4 +219,23 @@ impl Request {
             nodes: new.iter().map(|node| node.0).collect(),
         })
     }
+}
+
+/// A client's pending or last operation, if it began at this time. Its `node` is a node ID.
+fn find_operation(
+    cluster: &Cluster,
+    group: GroupId,
+    client: u64,
+    started: u64,
+) -> Option<OperationView> {
+    let mut clients = cluster
+        .group(group)
+        .stage(cluster.now(), None)
+        .clients
+        .into_iter();
+    let client = clients.find(|other| other.id == client)?;
+    let mut operations = client.current.into_iter().chain(client.done);
+    let mut operation = operations.find(|other| other.started == started)?;
+    operation.node = cluster.node_of(group, ReplicaId(operation.node)).0;
+    Some(operation)
 }

@@ -5,7 +5,7 @@ use super::facts::{Fact, MAX_FACTS};
 use super::labels::action_label;
 use super::link::Operation;
 use super::state::State;
-use super::views::leader_node;
+use super::views::{group_ids, leader_node};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::TimelineMarkerKind::{Commit, Fault};
 use raftwerk_sim::ranges::{Cluster, Event, TICK};
@@ -98,11 +98,6 @@ pub fn timeline_of(group: GroupId, mut timeline: Timeline) -> Timeline {
     timeline
 }
 
-fn group_ids(cluster: &Cluster) -> impl Iterator<Item = GroupId> {
-    let ranges = cluster.map().groups().map(|range| range.group);
-    ranges.chain([MAIN_GROUP])
-}
-
 impl State {
     /// Whether no further tick can run.
     pub fn has_ended(&self) -> bool {
@@ -137,6 +132,9 @@ impl State {
         }
         facts.extend(self.rejection.clone().map(Fact::Rejected));
         facts.extend(before.changes(&self.cluster, action));
+        let stuck = self.groups_without_majority();
+        facts.extend(self.observer.majorities(&self.cluster, stuck, action));
+        facts.extend(self.observer.surprises(&self.cluster));
         facts.extend(self.update_requests());
         // `main` commits the decisions.
         let decisions = facts

@@ -2,8 +2,10 @@
 //! from the initial state and the actions, so rewinding restores all of it.
 
 use super::facts::Fact;
+use super::observer::Observer;
 use super::requests::{Request, Sender};
 use super::script::Lesson;
+use super::start::{self, Preset, initial_cluster};
 use crate::base::text::t;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Action as SimAction, ActionError, MarkSubject};
@@ -28,8 +30,6 @@ const MAX_WRITE_TICKS: u64 = 210;
 /// the next step.
 const MIN_STEP_TICKS: u64 = 14;
 const MIN_COPYING_TICKS: u64 = 2;
-/// Ticks that a new cluster runs before it is shown, so that its writes in flight can finish.
-const SETTLING_TICKS: u64 = 10;
 /// Ticks for which a write stays on the stage after it has ended.
 pub const USER_WRITE_SHOWN_TICKS: u64 = 40;
 const BACKGROUND_WRITE_SHOWN_TICKS: u64 = 12;
@@ -71,8 +71,9 @@ impl Progress {
 pub struct State {
     pub cluster: Cluster,
     pub tick: u64,
-    /// The number of nodes that the run began with.
-    pub initial_nodes: u64,
+    /// How the run began, unless it has a lesson.
+    pub preset: Preset,
+    pub(super) observer: Observer,
     recent_writes: Vec<RecentWrite>,
     /// The background clients' keys that the user has written since they last did.
     shared_keys: BTreeSet<&'static str>,
@@ -92,18 +93,16 @@ pub struct State {
 }
 
 impl State {
-    /// A lesson has its own number of nodes.
-    pub fn new(lesson: Option<&'static Lesson>, nodes: u64) -> State {
-        let nodes = lesson.map_or(nodes, |lesson| lesson.initial_nodes);
-        let ranges = lesson.map_or(4, |lesson| lesson.initial_ranges);
-        let mut cluster = Cluster::playground(nodes, ranges);
-        // Turn off the simulator's random writes, which would not be drawn.
-        cluster.act_when_idle(vec![Event::Load(0)]);
-        (0..SETTLING_TICKS).for_each(|_| cluster.tick());
+    pub fn new(lesson: Option<&'static Lesson>, preset: Preset) -> State {
+        let cluster = initial_cluster(lesson, preset);
+        let mut observer = Observer::default();
+        // The first tick is compared with this state.
+        observer.surprises(&cluster);
         State {
             cluster,
             tick: 0,
-            initial_nodes: nodes,
+            preset,
+            observer,
             recent_writes: Vec::new(),
             shared_keys: BTreeSet::new(),
             requests: Vec::new(),
@@ -124,6 +123,10 @@ impl State {
                 let group = map.name_of(map.group_of(op.key().as_bytes()));
                 ActionError::Custom(t!("ranges.client-busy", group))
             })?;
+            // The logs cannot tell a repeated write from the one that the client gave up.
+            for earlier in &mut self.requests {
+                earlier.undecided_at.take_if(|_| earlier.op == *op);
+            }
             self.requests.push(request);
             return Ok(());
         }
@@ -190,10 +193,12 @@ impl State {
                     .get_or_insert(self.tick);
             }
             outcome = self.apply(action);
-        } else if lesson.is_none_or(|lesson| step >= lesson.background_writes_from_step) {
+        } else if lesson.map_or(self.preset != Preset::Quiet, |lesson| {
+            step >= lesson.background_writes_from_step
+        }) {
             self.start_background_write();
         }
-        self.cluster.tick();
+        start::tick(&mut self.cluster);
         self.rejection = self.cluster.take_rejection();
         self.tick += 1;
         self.age_writes();
@@ -281,10 +286,11 @@ impl State {
             }
             let is_recent = request.ended_at.is_none_or(|at| tick < at + shown_for);
             if is_recent {
-                let news = request.update(&mut self.cluster, tick);
+                let news = request.update(&mut self.cluster, tick, &self.observer.stuck);
                 facts.extend(news.into_iter().filter(|_| is_users));
             }
-            is_recent || latest == Some(request.started_at)
+            facts.extend(request.late_commit(&self.cluster));
+            is_recent || request.undecided_at.is_some() || latest == Some(request.started_at)
         });
         facts
     }

@@ -1,6 +1,6 @@
 //! Converts the simulated cluster into the UI's view types.
 
-use super::group::Group;
+use super::group::{Availability, Group};
 use super::labels::action_label;
 use super::requests::{Request, Sender};
 use super::state::{State, USER_WRITE_SHOWN_TICKS};
@@ -46,24 +46,41 @@ impl State {
             label: (request.sender != Sender::Background).then(|| request.operation.label.clone()),
             copies: request.copies(cluster),
         };
-        let ranges = view.map.groups().map(Some).chain([None]);
         let request = self.latest_request();
         Scene {
-            nodes: cluster.nodes().collect(),
-            cuts: self.minimal_view().cuts,
             sides: [first, second]
                 .into_iter()
                 .filter(|side| !side.is_empty())
                 .collect(),
-            groups: ranges.map(|range| group(cluster, range)).collect(),
             selected: focus.resolve(&view.map),
             request: request
                 .map(|request| (request.op.key().to_string(), request.operation.clone())),
             writes: self.requests.iter().filter(is_shown).map(write).collect(),
             status: self.status(cannot_continue),
             view: Rc::new(view),
+            ..self.topology()
+        }
+    }
+
+    /// A scene with only the nodes, the cut links and the groups.
+    fn topology(&self) -> Scene {
+        let cluster = &self.cluster;
+        let ranges = cluster.map().groups().map(Some).chain([None]);
+        Scene {
+            nodes: cluster.nodes().collect(),
+            cuts: self.minimal_view().cuts,
+            groups: ranges.map(|range| group(cluster, range)).collect(),
             ..Scene::default()
         }
+    }
+
+    pub(super) fn groups_without_majority(&self) -> Vec<GroupId> {
+        let scene = self.topology();
+        let stuck = scene
+            .groups
+            .iter()
+            .filter(|group| scene.availability(group) == Availability::NoMajority);
+        stuck.map(|group| group.id).collect()
     }
 
     /// The logs of the group in focus, by node.
@@ -172,6 +189,12 @@ impl State {
         let group = Focus::Group(name.to_string()).resolve(cluster.map());
         (cluster.run_of(group).into(), replicas(cluster, group))
     }
+}
+
+/// The ranges, and then `main`.
+pub(super) fn group_ids(cluster: &Cluster) -> impl Iterator<Item = GroupId> {
+    let ranges = cluster.map().groups().map(|range| range.group);
+    ranges.chain([MAIN_GROUP])
 }
 
 /// The mapping from a group's replica IDs to nodes.

@@ -1,7 +1,9 @@
 //! Tests of seeking, branching and links in the Ranges view.
 
 use super::*;
+use crate::source::ranges::changes::{merge_with_neighbor, split};
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::ranges::MAIN_GROUP;
 
 fn wait(driver: &mut Driver<Sharded>, ticks: u64) {
     (0..ticks).for_each(|_| assert!(driver.forward()));
@@ -85,7 +87,8 @@ fn stepping_visits_every_sentence_in_both_directions() {
 
 #[test]
 fn the_feed_reports_a_background_write_to_the_users_key_once() {
-    let mut driver = Driver::of_link(&Link::free_play());
+    let mut driver = Driver::of_link(&Link::start("scaling"));
+    driver.handle_lesson_command(&LessonCommand::Leave).unwrap();
     let write = crate::source::ranges::state::client_write("pen");
     driver.change(write).unwrap();
     // The background clients cycle through their keys twice.
@@ -196,11 +199,11 @@ fn a_write_is_narrated_read_back_and_replayed() {
     assert_eq!(driver.focused_name(), "main");
     let text = feed(&reopen_from_link(&driver));
     for sentence in [
-        "“nut” sorts between m and s, so the client asks orders.",
+        "“nut” sorts between m and s, so it belongs to orders.",
         "nut=7 to the log of orders.",
         "The client learns that orders has committed nut=7.",
         "The client reads from orders: nut=7.",
-        "No range covers “zoo”, so the client asks main.",
+        "No range covers “zoo”, so it belongs to main.",
     ] {
         assert!(text.contains(sentence), "{sentence} is not in:\n{text}");
     }
@@ -253,11 +256,16 @@ fn the_feed_reports_crashes_restarts_and_partitions() {
 }
 
 #[test]
-fn links_with_three_nodes_or_a_lesson_keep_their_state_hash() {
+fn released_links_keep_their_state_hash() {
     for (token, hash) in [
         (
             "2AAABAAMIwJoMA3gJMjGo4koBajLQpUwGdwlraXdpAJQBAAGUAaDq4QGF1fDdAwAAbYm8jw",
             0x7407_a4bc_3bbc_2a85,
+        ),
+        // Five nodes with background writes, and a crash and a write during a split.
+        (
+            "2CmZpdmUtbm9kZXMAAgAAAAQBAAAEAajDAQd2CXBpbgkxBvCTCRJwCW9yZGVycwkJb3JkZXJzLTIQgLUYB3YJcGluCTIRqPgZA3gJMgB-AQF-sKHAAa_C0pgMAABxixeY",
+            0x00c7_e560_c314_a12f,
         ),
         (
             "2EXBhcnRpdGlvbmVkLXN0b3JlAQEABwGowwEHdwl6ZWJyYQ_Y8RYLYQljYXJ0cwlhCWcdiKAsBXcJY3VwK7jOQQxhCW9yZGVycwltCXM56PxWA2QJMWGogZQBD3AJY2FydHMJYwlnb29kc3CA86oBA3gJMgCNAgABjQKIu5oDx86BxAEAACvcv8o",
@@ -268,4 +276,103 @@ fn links_with_three_nodes_or_a_lesson_keep_their_state_hash() {
         assert_eq!(driver.history.hash(), hash);
         assert_eq!(driver.link().to_token().unwrap(), token);
     }
+}
+
+#[test]
+fn a_new_run_logs_only_its_initial_keys() {
+    let mut driver = Driver::of_link(&Link::free_play());
+    wait(&mut driver, 100);
+    assert_eq!(feed(&driver), "");
+    for card in &driver.state().logs(driver.focus()).nodes {
+        let entries = card.view.iter().flat_map(|node| &node.log.entries);
+        let labels = entries
+            .map(crate::model::entry::label)
+            .filter(|label| *label != "no-op");
+        assert_eq!(Vec::from_iter(labels), ["nut=0", "pen=0"]);
+    }
+}
+
+#[test]
+fn only_a_node_that_leaves_loses_its_vote_in_main() {
+    for (event, voters) in [(Event::Crash(NodeId(2)), 5), (Event::Stop(NodeId(2)), 4)] {
+        let mut driver = Driver::of_link(&Link::free_play());
+        driver.change(event).unwrap();
+        wait(&mut driver, 300);
+        let cluster = &driver.state().cluster;
+        assert!(cluster.is_idle());
+        assert_eq!(cluster.group(MAIN_GROUP).members().voters.len(), voters);
+    }
+}
+
+#[test]
+fn merge_undoes_a_split_from_either_half() {
+    let mut driver = Driver::of_link(&Link::free_play());
+    let bounds = |driver: &Driver<Sharded>| {
+        let ranges = driver.state().cluster.map().ranges.iter();
+        Vec::from_iter(ranges.map(|range| (range.name.clone(), range.to.clone())))
+    };
+    let original = bounds(&driver);
+    for selected in ["orders", "orders-2"] {
+        driver.change(split("orders", None, "orders-2")).unwrap();
+        wait(&mut driver, 120);
+        assert_ne!(bounds(&driver), original);
+        let merge = merge_with_neighbor(driver.state().cluster.map(), selected);
+        driver.change(merge.unwrap()).unwrap();
+        wait(&mut driver, 120);
+        assert_eq!(bounds(&driver), original);
+    }
+    assert!(
+        feed(&driver).contains("The keys between p and s start moving from orders to orders-2.")
+    );
+    assert!(
+        driver
+            .state()
+            .lines()
+            .iter()
+            .all(|line| line.reason.is_some())
+    );
+}
+
+#[test]
+fn the_feed_follows_a_write_and_a_split_through_a_lost_majority() {
+    let mut driver = Driver::of_link(&Link::free_play());
+    let scene = driver.scene();
+    let orders = scene.group(scene.selected).unwrap();
+    let leader = scene.leader(orders).unwrap().node;
+    let members = orders.members.iter().map(|member| member.node);
+    let followers = Vec::from_iter(members.filter(|node| *node != leader));
+    for node in &followers {
+        driver.change(Event::Crash(*node)).unwrap();
+    }
+    request(&mut driver, "v\tnut\t7");
+    wait(&mut driver, 30);
+    driver.change(Event::Start(followers[0])).unwrap();
+    wait(&mut driver, 30);
+    driver.change(split("orders", None, "orders-2")).unwrap();
+    driver.change(Event::Crash(followers[0])).unwrap();
+    wait(&mut driver, 40);
+    let text = feed(&driver);
+    for sentence in [
+        &format!("waits for nut=7 in orders: S{leader}"),
+        &format!("S{leader} steps down as leader of orders"),
+        "gives up on nut=7: too few nodes of orders",
+        "orders has committed nut=7 after all",
+        "The requested change waits: it needs orders",
+    ] {
+        assert!(text.contains(sentence), "{sentence} is not in:\n{text}");
+    }
+}
+
+#[test]
+fn an_added_node_gets_replicas() {
+    let mut driver = Driver::of_link(&Link::free_play());
+    // Each range was created complete, with one decision.
+    let map = driver.state().cluster.map();
+    assert!(
+        !map.decisions.concat().contains("gets a replica"),
+        "{map:?}"
+    );
+    driver.change(Event::Join).unwrap();
+    wait(&mut driver, 120);
+    assert_eq!(driver.state().cluster.map().groups_on(NodeId(6)).count(), 2);
 }
