@@ -5,11 +5,12 @@
 
 use crate::read::{Found, get_batch};
 use crate::requests::{self, decode, send};
+use crate::space::Budget;
 use crate::transport::Meter;
-use crate::{Change, Error, Phase, Plan, Transport};
+use crate::{Bytes, Change, Error, Phase, Plan, Stored, Transport};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::transaction::{Txn, TxnResult};
-use std::collections::BTreeSet;
+use raftwerk_wire::transaction::{StepResult, Txn, TxnResult};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How much of a plan was applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,13 +21,21 @@ pub struct Outcome {
     pub unknown: usize,
     /// Why the plan was not completed.
     pub error: Option<Error>,
+    /// The values that forced deletions removed.
+    deleted: BTreeMap<Bytes, Stored>,
 }
 
 impl Outcome {
     /// The changes to pass to [`crate::Operation::Undo`].
     #[must_use]
-    pub fn undoable<'a>(&self, plan: &'a Plan) -> &'a [Change] {
-        &plan.changes[..self.applied + self.unknown]
+    pub fn undoable(&self, plan: &Plan) -> Vec<Change> {
+        let mut changes = plan.changes[..self.applied + self.unknown].to_vec();
+        for change in &mut changes {
+            if let Some(stored) = self.deleted.get(&change.key) {
+                change.before = Some(stored.clone());
+            }
+        }
+        changes
     }
 }
 
@@ -41,17 +50,34 @@ pub async fn apply(transport: &impl Transport, plan: &Plan) -> Outcome {
 }
 
 async fn run(transport: &impl Transport, plan: &Plan, outcome: &mut Outcome) -> Result<(), Error> {
-    if let Some(problem) = &plan.denied {
-        return Err(problem.clone().into());
+    if let Some(err) = plan.rejection() {
+        return Err(err.clone());
     }
+    let mut budgets = BTreeMap::<_, Budget>::new();
     let mut meter = Meter::new(transport, Phase::Writing, Some(plan.changes.len()));
     for batch in &plan.batches {
-        let changes = &plan.changes[batch.clone()];
+        let changes = &plan.changes[batch.changes.clone()];
         meter.report(outcome.applied).await?;
+        let budget = budgets.entry(&batch.range).or_default();
+        if batch.is_limited {
+            budget
+                .reserve(transport, batch.range.as_deref(), changes)
+                .await?;
+        }
         check_copies(transport, changes).await?;
-        commit(transport, changes, &mut outcome.unknown).await?;
-        outcome.applied = batch.end;
+        let result = commit(transport, changes, &mut outcome.unknown).await?;
+        outcome.applied = batch.changes.end;
         outcome.unknown = 0;
+        budget.revision = result.revision;
+        let mut deleted = Found::default();
+        for step in &result.results {
+            if let StepResult::Read { items, .. } = step {
+                items
+                    .iter()
+                    .try_for_each(|item| deleted.insert_item(item))?;
+            }
+        }
+        outcome.deleted.extend(deleted.keys);
     }
     Ok(())
 }
@@ -59,6 +85,9 @@ async fn run(transport: &impl Transport, plan: &Plan, outcome: &mut Outcome) -> 
 /// Confirms the copies of the sources that `changes` discard. A condition cannot do that, because a
 /// copy may be in another group.
 async fn check_copies(transport: &impl Transport, changes: &[Change]) -> Result<(), Error> {
+    if changes.iter().all(|change| change.moved_to.is_none()) {
+        return Ok(());
+    }
     let written = BTreeSet::from_iter(changes.iter().map(|change| &change.key));
     let copies = changes
         .iter()
@@ -81,14 +110,22 @@ async fn commit(
     transport: &impl Transport,
     changes: &[Change],
     unknown: &mut usize,
-) -> Result<(), Error> {
+) -> Result<TxnResult, Error> {
     let mut txn = Txn::default();
     for Change {
-        key, before, after, ..
+        key,
+        before,
+        after,
+        is_forced,
+        ..
     } in changes
     {
         let revision = before.as_ref().map_or(0, |stored| stored.revision);
-        txn.conditions.push(requests::has_revision(key, revision));
+        if *is_forced {
+            txn.then.push(requests::get(key));
+        } else {
+            txn.conditions.push(requests::has_revision(key, revision));
+        }
         txn.then.push(match after {
             Some(value) => requests::put(key, value),
             None => requests::delete(key),
@@ -100,7 +137,7 @@ async fn commit(
     }
     let result: TxnResult = decode(&sent.result?).inspect_err(|_| *unknown = changes.len())?;
     if result.succeeded {
-        return Ok(());
+        return Ok(result);
     }
 
     let keys = Vec::from_iter(changes.iter().map(|change| change.key.clone()));
@@ -120,7 +157,7 @@ async fn commit(
     let may_be_ours =
         |change: &Change| *unknown > 0 && found.holds(&change.key, change.after.as_ref());
     if changes.iter().all(may_be_ours) {
-        return Ok(());
+        return Ok(result);
     }
     let conflicts = changes
         .iter()

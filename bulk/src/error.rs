@@ -1,14 +1,23 @@
 //! The errors of all operations.
 
-use crate::escape::quoted;
+use crate::escape::{quoted, quoted_list};
 use crate::text::t;
-use crate::{Bytes, MAX_FILE_BYTES, MAX_KEYS};
+use crate::{Ambiguity, Bytes, MAX_FILE_BYTES, MAX_KEYS};
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::metrics::format_size;
 use raftwerk_wire::problem::ErrorKind;
 use std::fmt;
 
-/// The number of conflicting keys that a message names.
-const NAMED_KEYS: usize = 3;
+/// What a user tried to do with a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// Read it.
+    Read,
+    /// Read all keys that start with it.
+    List,
+    /// Write or delete it.
+    Write,
+}
 
 /// Why an operation failed. The message is translated. It gives only the cause, because the caller
 /// knows whether anything was changed.
@@ -29,6 +38,21 @@ pub enum Error {
     Conflict(Vec<Bytes>),
     /// A split or merge interfered.
     RangesChanged,
+    /// The destination has two meanings.
+    Ambiguous(Box<Ambiguity>),
+    /// The user lacks a permission.
+    Denied(Access, Bytes),
+    /// The changes would exceed a group's quota.
+    OverQuota {
+        /// The group's name.
+        range: String,
+        /// The estimated need in bytes.
+        needed: u64,
+        /// The free space in bytes.
+        free: u64,
+    },
+    /// A response cannot be decoded.
+    BadResponse,
     /// A request failed.
     Request(Box<Problem>),
     /// [`crate::Transport::progress`] returned false.
@@ -41,8 +65,25 @@ impl Error {
         matches!(self, Error::Request(problem) if kinds.contains(&problem.error_kind()))
     }
 
-    pub(crate) fn bad_response() -> Error {
-        Problem::new(ErrorKind::Internal, t!("batch.bad_response")).into()
+    /// The closest error kind of the HTTP API.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Error::Request(problem) => problem.error_kind(),
+            Error::Conflict(_) => ErrorKind::PreconditionFailed,
+            Error::Denied(..) => ErrorKind::Denied,
+            Error::OverQuota { .. } => ErrorKind::NoSpace,
+            Error::TooLarge => ErrorKind::TooLarge,
+            _ => ErrorKind::NotPossible,
+        }
+    }
+
+    /// Names the missing permission, if a request was denied.
+    pub(crate) fn during(self, access: Access, key: &[u8]) -> Error {
+        if self.is_any(&[ErrorKind::Denied]) {
+            return Error::Denied(access, key.into());
+        }
+        self
     }
 
     pub(crate) fn value_size(key: &[u8], bytes: usize) -> Error {
@@ -56,6 +97,35 @@ impl From<Problem> for Error {
     }
 }
 
+impl From<ErrorKind> for Error {
+    fn from(kind: ErrorKind) -> Error {
+        Problem::new(kind, kind.description()).into()
+    }
+}
+
+/// Describes a failed request by its kind. The server's own message may say that nothing was changed,
+/// which holds only for that request.
+fn cause(problem: &Problem) -> String {
+    use ErrorKind::*;
+    let text = match problem.error_kind() {
+        Unauthenticated => t!("batch.unauthenticated"),
+        Denied => t!("batch.denied"),
+        NoSpace => t!("batch.no_space"),
+        NoSuchRange => t!("batch.no_such_range"),
+        Compacted => t!("batch.interrupted"),
+        NoLeader | LeaderLost | Lost | NoMajority | Transferring => t!("batch.no_leader"),
+        Unreachable | NoNode | NodeDown => t!("batch.unreachable"),
+        OutcomeUnknown | Timeout | NoAnswer => t!("batch.no_response"),
+        OtherCluster => t!("batch.other_cluster"),
+        Unrecognized(status) => return t!("batch.status", status),
+        kind => {
+            let description = kind.description().trim_end_matches('.').replace('`', "");
+            return t!("batch.rejected", kind = kind.name(), description);
+        }
+    };
+    text.into()
+}
+
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&match self {
@@ -66,24 +136,44 @@ impl fmt::Display for Error {
                 thousands = MAX_KEYS / 1_000
             ),
             Error::Invalid(reason) => reason.clone(),
-            Error::Conflict(keys) => {
-                let mut names = Vec::from_iter(keys.iter().take(NAMED_KEYS).map(|key| quoted(key)));
-                match keys.len() {
-                    0 => names.push(t!("batch.some_key").into()),
-                    1..=NAMED_KEYS => {}
-                    _ => names.push("\u{2026}".into()),
-                }
-                t!("batch.conflict", keys = names.join(", "))
+            Error::Conflict(keys) if keys.is_empty() => {
+                t!("batch.conflict", keys = t!("batch.some_key"))
             }
+            Error::Conflict(keys) => t!("batch.conflict", keys = quoted_list(keys)),
             Error::RangesChanged => t!("batch.ranges_changed").into(),
-            // The server describes one request, but earlier ones may have changed keys.
-            Error::Request(problem) => problem
-                .detail
-                .trim_end_matches('.')
-                .replace(". Nothing was done", "")
-                .replace(". Nothing was changed", "")
-                .replace(", or accept a stale value with ?read=stale", "")
-                .replace("nothing was done", "that request had no effect"),
+            Error::Ambiguous(found) if found.key == found.literal_key => t!(
+                "batch.file_prefix",
+                prefix = quoted(&found.folder.from),
+                key = quoted(&found.key)
+            ),
+            Error::Ambiguous(found) if found.doubles_slash() => t!(
+                "batch.doubled_slash",
+                key = quoted(&found.key),
+                target = quoted(&found.literal_key)
+            ),
+            Error::Ambiguous(found) => t!(
+                "batch.ambiguous",
+                key = quoted(&found.key),
+                target = quoted(&found.literal_key)
+            ),
+            Error::Denied(Access::List, prefix) if prefix.is_empty() => {
+                t!("batch.denied_all").into()
+            }
+            Error::Denied(Access::List, prefix) => t!("batch.denied_list", prefix = quoted(prefix)),
+            Error::Denied(Access::Read, key) => t!("batch.denied_read", key = quoted(key)),
+            Error::Denied(Access::Write, key) => t!("batch.denied_write", key = quoted(key)),
+            Error::OverQuota {
+                range,
+                needed,
+                free,
+            } => t!(
+                "batch.over_quota",
+                range,
+                needed = format_size(*needed),
+                free = format_size(*free)
+            ),
+            Error::BadResponse => t!("batch.bad_response").into(),
+            Error::Request(problem) => cause(problem),
             Error::Cancelled => t!("batch.cancelled").into(),
         })
     }
@@ -100,6 +190,6 @@ mod tests {
         let detail = "the read timed out. Nothing was changed; try again, or accept a stale value \
                       with ?read=stale";
         let err = Error::from(Problem::new(ErrorKind::Timeout, detail));
-        assert_eq!(err.to_string(), "the read timed out; try again");
+        assert_eq!(err.to_string(), "the cluster did not respond in time");
     }
 }

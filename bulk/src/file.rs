@@ -6,9 +6,12 @@ mod reader;
 
 pub use parser::parse;
 
+use crate::destination::terminated;
+use crate::escape::escape_for_file;
 use crate::transport::Meter;
 use crate::{
-    Bytes, Error, Phase, Stored, Transport, check_size, common_prefix, escape_key, is_binary, read,
+    Bytes, Error, Phase, Plan, Stored, Transport, check_size, common_prefix, is_binary,
+    parent_folder, read,
 };
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::collections::BTreeMap;
@@ -41,20 +44,30 @@ impl Document {
     /// The longest prefix of all keys that ends in a slash, or the empty prefix.
     #[must_use]
     pub fn common_folder(&self) -> Bytes {
-        let ends = self
-            .entries
-            .keys()
-            .next()
-            .zip(self.entries.keys().next_back());
-        let prefix = ends.map_or(&[][..], |(first, last)| common_prefix(first, last));
-        let slash = prefix.iter().rposition(|byte| *byte == b'/');
-        prefix[..slash.map_or(0, |at| at + 1)].into()
+        let mut keys = self.entries.keys();
+        let ends = keys.next().into_iter().chain(keys.next_back());
+        parent_folder(common_prefix(ends)).into()
+    }
+
+    /// The exported prefix, or the common folder if the format records none.
+    #[must_use]
+    pub fn folder(&self) -> Bytes {
+        let common = self.common_folder();
+        let with_slash = terminated(&self.prefix, b'/');
+        match self.format {
+            Format::Etcd | Format::Consul => common,
+            // The folder was exported without its slash.
+            Format::Raftwerk if common.starts_with(&with_slash) => with_slash,
+            Format::Raftwerk => self.prefix.clone(),
+        }
     }
 }
 
 /// An exported prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Export {
+    /// The prefix that the file records.
+    pub prefix: Bytes,
     /// The contents of the file.
     pub text: String,
     /// The number of keys in the file.
@@ -72,17 +85,35 @@ pub async fn export(transport: &impl Transport, prefix: &[u8]) -> Result<Export,
     write(transport, prefix, found.keys).await
 }
 
+/// Exports the values that a plan replaces or deletes. Importing the file brings them back.
+///
+/// # Errors
+/// The file would be too large to import.
+pub async fn export_old_values(transport: &impl Transport, plan: &Plan) -> Result<Export, Error> {
+    let mut meter = Meter::new(transport, Phase::Formatting, Some(plan.changes.len()));
+    let mut keys = BTreeMap::new();
+    for change in &plan.changes {
+        keys.extend(change.before.clone().map(|old| (change.key.clone(), old)));
+        meter.count(0).await?;
+    }
+    let prefix = parent_folder(common_prefix(keys.keys())).to_vec();
+    write(transport, &prefix, keys).await
+}
+
 async fn write(
     transport: &impl Transport,
     prefix: &[u8],
     keys: BTreeMap<Bytes, Stored>,
 ) -> Result<Export, Error> {
     let mut meter = Meter::new(transport, Phase::Formatting, Some(keys.len()));
-    let mut export = Export::default();
+    let mut export = Export {
+        prefix: prefix.into(),
+        ..Export::default()
+    };
     let text = &mut export.text;
     *text += &format!(
         "{{\n  \"prefix\": {},\n  \"keys\": {{",
-        string(&escape_key(prefix))
+        string(&escape_for_file(prefix))
     );
     for (key, stored) in keys {
         meter.count(key.len() + stored.value.len()).await?;
@@ -90,13 +121,13 @@ async fn write(
             export.leased += 1;
             continue;
         }
-        let name = key.strip_prefix(prefix).ok_or_else(Error::bad_response)?;
+        let name = key.strip_prefix(prefix).ok_or(Error::BadResponse)?;
         *text += if export.keys == 0 {
             "\n    "
         } else {
             ",\n    "
         };
-        *text += &string(&escape_key(name));
+        *text += &string(&escape_for_file(name));
         *text += ": ";
         *text += &value(&stored.value);
         export.keys += 1;

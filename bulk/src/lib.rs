@@ -8,31 +8,38 @@
 //!
 //! A [`Plan`] records the revision of every key that it changes, and its transactions compare those
 //! revisions. It omits keys that already have the wanted value, so planning the same [`Operation`]
-//! again resumes it after a failure.
+//! again resumes it after a failure. [`verify`] then reports what other clients did in the meantime.
 //!
 //! The caller's [`Transport`] performs all I/O. Only root may read the range map, so this crate
 //! finds range boundaries from the responses to ordinary requests.
 
 mod apply;
 mod batches;
+mod destination;
 mod diff;
 mod error;
 mod escape;
 mod file;
 mod plan;
+mod preflight;
 mod read;
 mod requests;
+mod space;
 pub mod text;
 mod transport;
+mod undo;
+mod verify;
 
 pub use apply::{Outcome, apply};
-pub use diff::unchanged;
-pub use error::Error;
-pub use escape::{escape_key, is_binary, unescape_key};
-pub use file::{Document, Export, Format, export, parse};
+pub use destination::{Ambiguity, Destination};
+pub use diff::{Diff, Hunk, unchanged};
+pub use error::{Access, Error};
+pub use escape::{escape_key, escape_line, is_binary, unescape_key};
+pub use file::{Document, Export, Format, export, export_old_values, parse};
 pub use plan::{Change, Kind, Operation, Plan, Selection, plan};
 pub use read::Stored;
 pub use transport::{Phase, Progress, Request, Response, Transport};
+pub use verify::{Drift, verify};
 
 /// A key or value.
 pub type Bytes = std::sync::Arc<[u8]>;
@@ -50,6 +57,19 @@ fn check_size(keys: usize, bytes: usize) -> Result<(), Error> {
     Ok(())
 }
 
-fn common_prefix<'a>(a: &'a [u8], b: &[u8]) -> &'a [u8] {
-    &a[..a.iter().zip(b).take_while(|(a, b)| a == b).count()]
+fn common_prefix<'a>(keys: impl IntoIterator<Item = &'a Bytes>) -> &'a [u8] {
+    let common = keys.into_iter().map(|key| &key[..]).reduce(|prefix, key| {
+        if key.starts_with(prefix) {
+            return prefix;
+        }
+        &prefix[..prefix.iter().zip(key).take_while(|(a, b)| a == b).count()]
+    });
+    common.unwrap_or_default()
+}
+
+/// A path up to and including its last slash.
+#[must_use]
+pub fn parent_folder(path: &[u8]) -> &[u8] {
+    let slash = path.iter().rposition(|byte| *byte == b'/');
+    &path[..slash.map_or(0, |at| at + 1)]
 }

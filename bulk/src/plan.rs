@@ -1,14 +1,14 @@
 //! Compares an operation with the cluster's keys, and lists the changes that it needs.
 
+use crate::batches::{self, Batch};
+use crate::destination::{continues_name, terminated};
 use crate::escape::quoted;
 use crate::read::{self, Found};
 use crate::text::t;
 use crate::transport::Meter;
-use crate::{Bytes, Document, Error, Format, Phase, Stored, Transport, batches, check_size};
-use raftwerk_kv::MAX_KEY_BYTES;
-use raftwerk_wire::client::Problem;
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use crate::undo::undo;
+use crate::verify::{Baseline, Summary};
+use crate::{Bytes, Destination, Document, Error, Format, Phase, Stored, Transport, check_size};
 use std::sync::Arc;
 
 /// The source of a copy, rename or delete.
@@ -24,34 +24,15 @@ pub struct Selection {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Writes the keys of a file, and leaves all other keys alone.
-    Import {
-        /// The parsed file.
-        document: Arc<Document>,
-        /// The prefix to remove from every key.
-        from: Bytes,
-        /// The prefix to add instead.
-        to: Bytes,
-    },
+    Import(Arc<Document>, Destination),
     /// Copies keys, except leased ones.
-    Copy {
-        /// The source keys.
-        selection: Selection,
-        /// The prefix to remove from every key.
-        from: Bytes,
-        /// The prefix to add instead.
-        to: Bytes,
-    },
+    Copy(Selection, Destination),
     /// Copies keys, and deletes the source of each copy.
-    Rename {
-        /// The source keys.
-        selection: Selection,
-        /// The prefix to remove from every key.
-        from: Bytes,
-        /// The prefix to add instead.
-        to: Bytes,
-    },
+    Rename(Selection, Destination),
     /// Deletes keys, including leased ones.
     Delete(Selection),
+    /// Deletes the keys of the preview even if they are written in the meantime.
+    ForceDelete(Selection),
     /// Reverts these changes, which are in the order of their application.
     Undo(Vec<Change>),
 }
@@ -79,7 +60,9 @@ pub struct Change {
     /// The key that must hold the old value before this change may discard it.
     pub(crate) moved_to: Option<Bytes>,
     /// The source, if this change writes the copy of a rename.
-    moved_from: Option<Bytes>,
+    pub(crate) moved_from: Option<Bytes>,
+    /// Whether this deletion applies to any revision of the key.
+    pub(crate) is_forced: bool,
 }
 
 impl Change {
@@ -101,7 +84,7 @@ impl Change {
 /// The preview of an operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// The changes in the order of application: by key, but with the sources of a rename last.
+    /// The changes in the order of application.
     pub changes: Vec<Change>,
     /// The number of keys that already have the wanted value.
     pub unchanged: usize,
@@ -109,13 +92,28 @@ pub struct Plan {
     pub leased: usize,
     /// The keys that an undo skips because of later changes.
     pub modified: Vec<Bytes>,
-    /// Set if the user may not write some of the keys. No part of the plan can then be applied.
-    pub denied: Option<Problem>,
-    /// The changes of each transaction.
-    pub(crate) batches: Vec<Range<usize>>,
+    /// The number of other keys in the destination folder, if there is one and they can be counted.
+    pub only_at_destination: Option<usize>,
+    /// Translated clauses about possible mistakes.
+    pub warnings: Vec<String>,
+    /// Set if the changes do not fit.
+    pub shortage: Option<Error>,
+    /// Set if the user may not write some of the keys.
+    denied: Option<Error>,
+    /// Whether this is an undo that starts with deletions, which are useful even if the rest does not fit.
+    frees_space_first: bool,
+    pub(crate) batches: Vec<Batch>,
+    pub(crate) baseline: Baseline,
 }
 
 impl Plan {
+    /// Why the plan cannot be applied.
+    #[must_use]
+    pub fn rejection(&self) -> Option<&Error> {
+        let shortage = self.shortage.as_ref().filter(|_| !self.frees_space_first);
+        self.denied.as_ref().or(shortage)
+    }
+
     /// The number of changes of one kind.
     #[must_use]
     pub fn count(&self, kind: Kind) -> usize {
@@ -138,85 +136,179 @@ impl Plan {
 /// The operation is invalid or too large, or its keys cannot be read.
 pub async fn plan(transport: &impl Transport, operation: &Operation) -> Result<Plan, Error> {
     let mut plan = Plan::default();
-    let mut meter = Meter::new(transport, Phase::Planning, None);
-    let mut writes = Writes::default();
     match operation {
-        Operation::Import { document, from, to } => {
-            plan.leased = document.leased;
-            for (key, value) in &document.entries {
-                // Consul exports a folder as an empty value. The top level has no such key.
-                if document.format == Format::Consul
-                    && key == from
-                    && to.is_empty()
-                    && value.is_empty()
-                {
-                    continue;
-                }
-                writes.push(replace_prefix(key, from, to)?, value.clone(), None)?;
-                meter.count(key.len()).await?;
-            }
+        Operation::Import(document, destination) => {
+            import(transport, document, destination, &mut plan).await?;
+            check_file_prefix(transport, document, destination, &mut plan).await?;
+            check_keys_only(document, &mut plan)?;
         }
-        Operation::Copy {
-            selection,
-            from,
-            to,
-        }
-        | Operation::Rename {
-            selection,
-            from,
-            to,
-        } => {
-            let is_rename = matches!(operation, Operation::Rename { .. });
+        Operation::Copy(selection, destination) => {
+            plan.baseline.source = Summary::read(transport, &destination.from).await?;
             let selection = selection.normalized();
-            for (key, stored) in selection.read(transport).await?.keys {
-                meter.count(key.len()).await?;
-                let target = replace_prefix(&key, from, to)?;
-                // Repeating such an operation would treat its own copies as sources.
-                if selection.contains(&target) {
-                    return Err(Error::Invalid(t!("batch.overlap", key = quoted(&target))));
-                }
-                if stored.is_leased {
-                    plan.leased += 1;
-                    continue;
-                }
-                let value = stored.value.clone();
-                let source = is_rename.then(|| deletion(key, stored, Some(target.clone())));
-                writes.push(target, value, source)?;
-            }
+            let found = copy(transport, &selection, destination, Sources::Keep, &mut plan).await?;
+            plan.baseline.copied = Some((selection, found));
         }
-        Operation::Delete(selection) => {
-            for (key, stored) in selection.normalized().read(transport).await?.keys {
-                plan.changes.push(deletion(key, stored, None));
+        Operation::Rename(selection, destination) => {
+            let selection = selection.normalized();
+            copy(
+                transport,
+                &selection,
+                destination,
+                Sources::Delete,
+                &mut plan,
+            )
+            .await?;
+            plan.baseline.removed = selection;
+        }
+        Operation::Delete(selection) | Operation::ForceDelete(selection) => {
+            let mut meter = Meter::new(transport, Phase::Planning, None);
+            plan.baseline.removed = selection.normalized();
+            for (key, stored) in plan.baseline.removed.read(transport).await?.keys {
+                plan.changes.push(Change {
+                    is_forced: matches!(operation, Operation::ForceDelete(_)),
+                    ..deletion(key, stored, None)
+                });
                 meter.count(0).await?;
             }
         }
         Operation::Undo(changes) => undo(transport, changes, &mut plan).await?,
     }
-    writes.compare(transport, &mut plan).await?;
-    if let Operation::Import { document, .. } = operation {
-        reject_keys_only(document, &plan)?;
+    match batches::split(transport, &mut plan).await {
+        Err(err) if err.kind().status() == 403 => plan.denied = Some(err),
+        result => result?,
     }
-    match batches::split(transport, &plan.changes).await {
-        Err(Error::Request(problem)) if problem.status == 403 => plan.denied = Some(*problem),
-        batches => plan.batches = batches?,
-    }
+    plan.frees_space_first = matches!(operation, Operation::Undo(_))
+        && plan.changes.first().map(Change::kind) == Some(Kind::Delete);
     Ok(plan)
 }
 
+async fn import(
+    transport: &impl Transport,
+    document: &Document,
+    destination: &Destination,
+    plan: &mut Plan,
+) -> Result<(), Error> {
+    destination.check(document.entries.keys())?;
+    let Destination { from, to, .. } = destination;
+    let mut meter = Meter::new(transport, Phase::Planning, None);
+    let mut writes = Writes::default();
+    plan.leased = document.leased;
+    for (key, value) in &document.entries {
+        // Consul exports a folder as an empty value. The top level has no such key.
+        if document.format == Format::Consul && key == from && to.is_empty() && value.is_empty() {
+            continue;
+        }
+        writes.push(destination.map(key)?, value.clone(), None)?;
+        meter.count(key.len()).await?;
+    }
+    let folder = destination
+        .map(&document.folder())
+        .unwrap_or_else(|_| to.clone());
+    writes.compare(transport, &folder, plan).await
+}
+
+/// What happens to the keys that were copied.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sources {
+    Keep,
+    Delete,
+}
+
+/// Plans a copy or rename, and returns its source keys.
+async fn copy(
+    transport: &impl Transport,
+    selection: &Selection,
+    destination: &Destination,
+    sources: Sources,
+    plan: &mut Plan,
+) -> Result<Found, Error> {
+    let found = selection.read(transport).await?;
+    destination.check(found.keys.keys())?;
+    let mut meter = Meter::new(transport, Phase::Planning, None);
+    let mut writes = Writes::default();
+    let mut within_destination = 0;
+    for (key, stored) in &found.keys {
+        meter.count(key.len()).await?;
+        let target = destination.map(key)?;
+        // Repeating such an operation would treat its own copies as sources.
+        if selection.contains(&target) {
+            return Err(Error::Invalid(t!("batch.overlap", key = quoted(&target))));
+        }
+        within_destination += usize::from(key.starts_with(&destination.to));
+        if stored.is_leased {
+            plan.leased += 1;
+            continue;
+        }
+        let source = (sources == Sources::Delete)
+            .then(|| deletion(key.clone(), stored.clone(), Some(target.clone())));
+        writes.push(target, stored.value.clone(), source)?;
+    }
+    writes.compare(transport, &destination.to, plan).await?;
+    let is_single_key =
+        selection.folders.is_empty() && selection.keys == [destination.from.clone()];
+    plan.only_at_destination = plan
+        .only_at_destination
+        .filter(|_| !is_single_key)
+        .map(|count| count.saturating_sub(within_destination));
+    Ok(found)
+}
+
+/// A file whose prefix has lost its slash in an editor looks like the export of a partial name, such as
+/// `user` for `user1`. It is rejected only if `user/1` exists, which that export would contain.
+async fn check_file_prefix(
+    transport: &impl Transport,
+    document: &Document,
+    destination: &Destination,
+    plan: &mut Plan,
+) -> Result<(), Error> {
+    let prefix = &document.prefix;
+    let folder = terminated(prefix, b'/');
+    if destination.is_literal || destination.from != destination.to {
+        return Ok(());
+    }
+    let created = plan.changes.iter().filter(|change| change.before.is_none());
+    let joined = created
+        .map(|change| &change.key)
+        .filter(|key| continues_name(prefix, key));
+    let Some(key) = joined.clone().next() else {
+        return Ok(());
+    };
+    if document.entries.keys().any(|key| key.starts_with(&folder)) {
+        return Ok(());
+    }
+    let with_slash = Destination {
+        is_literal: true,
+        ..Destination::new(prefix, &folder)
+    };
+    let intended = Vec::from_iter(joined.filter_map(|key| with_slash.map(key).ok()));
+    let existing = match read::lookup(transport, &intended).await {
+        Err(Error::Denied(..)) => Found::default(),
+        result => result?,
+    };
+    if intended.iter().any(|key| existing.keys.contains_key(key)) {
+        return destination.reject(key, with_slash);
+    }
+    plan.warnings.push(t!(
+        "batch.file_prefix",
+        prefix = quoted(prefix),
+        key = quoted(key)
+    ));
+    Ok(())
+}
+
 /// `etcdctl get --keys-only` prints the same as for empty values, so its output would erase them all.
-fn reject_keys_only(document: &Document, plan: &Plan) -> Result<(), Error> {
-    if document.format == Format::Etcd
-        && document.entries.values().all(|value| value.is_empty())
-        && let Some(change) = plan
-            .changes
-            .iter()
-            .find(|change| change.kind() == Kind::Update)
-    {
+fn check_keys_only(document: &Document, plan: &mut Plan) -> Result<(), Error> {
+    let has_values = document.entries.values().any(|value| !value.is_empty());
+    if document.format != Format::Etcd || has_values || plan.changes.is_empty() {
+        return Ok(());
+    }
+    if let Some(change) = plan.changes.iter().find(|change| change.before.is_some()) {
         return Err(Error::Invalid(t!(
             "batch.keys_only",
             key = quoted(&change.key)
         )));
     }
+    plan.warnings.push(t!("batch.empty_values").into());
     Ok(())
 }
 
@@ -227,31 +319,8 @@ fn deletion(key: Bytes, stored: Stored, moved_to: Option<Bytes>) -> Change {
         after: None,
         moved_to,
         moved_from: None,
+        is_forced: false,
     }
-}
-
-fn replace_prefix(key: &[u8], from: &[u8], to: &[u8]) -> Result<Bytes, Error> {
-    let outside = || {
-        Error::Invalid(t!(
-            "batch.outside",
-            key = quoted(key),
-            prefix = quoted(from)
-        ))
-    };
-    join_key(to, key.strip_prefix(from).ok_or_else(outside)?)
-}
-
-/// Builds a key and checks its length.
-pub(crate) fn join_key(prefix: &[u8], rest: &[u8]) -> Result<Bytes, Error> {
-    let key = [prefix, rest].concat();
-    if key.is_empty() || key.len() > MAX_KEY_BYTES {
-        return Err(Error::Invalid(t!(
-            "batch.key_size",
-            key = quoted(&key),
-            max = MAX_KEY_BYTES
-        )));
-    }
-    Ok(key.into())
 }
 
 impl Selection {
@@ -273,7 +342,7 @@ impl Selection {
             || self.keys.binary_search(key).is_ok()
     }
 
-    async fn read(&self, transport: &impl Transport) -> Result<Found, Error> {
+    pub(crate) async fn read(&self, transport: &impl Transport) -> Result<Found, Error> {
         let mut found = Found::default();
         let mut meter = Meter::new(transport, Phase::Reading, None);
         let mut candidates = read::lookup(transport, &self.keys).await?.keys;
@@ -312,13 +381,22 @@ impl Writes {
         check_size(self.keys.len(), self.bytes)
     }
 
-    async fn compare(self, transport: &impl Transport, plan: &mut Plan) -> Result<(), Error> {
+    async fn compare(
+        self,
+        transport: &impl Transport,
+        folder: &[u8],
+        plan: &mut Plan,
+    ) -> Result<(), Error> {
+        let summary = Summary::read(transport, folder).await?;
+        let mut existing = 0;
         let mut current = read::lookup(transport, &self.keys).await?.keys;
         let mut meter = Meter::new(transport, Phase::Planning, Some(self.keys.len()));
         let mut sources = Vec::new();
         for (key, (value, source)) in self.keys.into_iter().zip(self.values) {
             meter.count(value.len()).await?;
-            match current.remove(&key) {
+            let before = current.remove(&key);
+            existing += usize::from(before.is_some());
+            match before {
                 // A put would detach the key from its lease.
                 Some(stored) if stored.is_leased => {
                     plan.leased += 1;
@@ -326,116 +404,25 @@ impl Writes {
                 }
                 Some(stored) if stored.value == value => plan.unchanged += 1,
                 before => plan.changes.push(Change {
-                    key,
+                    key: key.clone(),
                     before,
-                    after: Some(value),
+                    after: Some(value.clone()),
+                    is_forced: false,
                     moved_to: None,
                     moved_from: source.as_ref().map(|source| source.key.clone()),
                 }),
             }
+            plan.baseline.values.push((key, value));
             sources.extend(source);
         }
         plan.changes.append(&mut sources);
+        plan.only_at_destination = summary
+            .as_ref()
+            .map(|summary| summary.keys.saturating_sub(existing));
+        if summary.is_none() {
+            plan.warnings.push(t!("batch.uncounted").into());
+        }
+        plan.baseline.destination = summary;
         Ok(())
     }
-}
-
-/// The sources that an interrupted rename copied and left in place, but that have since lost their
-/// value, for example to a second rename.
-async fn lost_sources(
-    transport: &impl Transport,
-    changes: &BTreeMap<&Bytes, Change>,
-) -> Result<BTreeSet<Bytes>, Error> {
-    let mut meter = Meter::new(transport, Phase::Planning, None);
-    let mut copied = BTreeMap::new();
-    for change in changes.values() {
-        if let Some(source) = &change.moved_from
-            && !changes.contains_key(source)
-        {
-            copied.insert(source.clone(), change.after.as_ref());
-        }
-        meter.count(0).await?;
-    }
-    let sources = Vec::from_iter(copied.keys().cloned());
-    let current = read::lookup(transport, &sources).await?;
-    let mut lost = BTreeSet::new();
-    for (source, value) in copied {
-        if !current.holds(&source, value) {
-            lost.insert(source);
-        }
-        meter.count(0).await?;
-    }
-    Ok(lost)
-}
-
-/// Reverts each key that still has the value that `changes` gave it.
-async fn undo(
-    transport: &impl Transport,
-    changes: &[Change],
-    plan: &mut Plan,
-) -> Result<(), Error> {
-    let mut meter = Meter::new(transport, Phase::Planning, Some(changes.len()));
-    let mut net_changes = BTreeMap::<&Bytes, Change>::new();
-    let mut source_of = BTreeMap::new();
-    for change in changes {
-        // A repeated operation can change a key twice. If another client wrote the key in between,
-        // its value is the one to restore.
-        let mut net = change.clone();
-        if let Some(earlier) = net_changes.get(&change.key)
-            && earlier.after.as_ref() == change.old_value()
-        {
-            net.before.clone_from(&earlier.before);
-        }
-        net_changes.insert(&change.key, net);
-        source_of.extend(change.moved_to.iter().map(|copy| (copy, &change.key)));
-        source_of.extend(change.moved_from.iter().map(|source| (&change.key, source)));
-        meter.count(0).await?;
-    }
-    let mut unrestored = lost_sources(transport, &net_changes).await?;
-    // Undoing a rename is a rename in the other direction, so its copies are reverted last.
-    let mut copies = Vec::new();
-    let mut others = Vec::new();
-    meter.report(0).await?;
-    for (key, change) in net_changes {
-        if source_of.contains_key(key) {
-            copies.push(change);
-        } else {
-            others.push(change);
-        }
-        meter.count(0).await?;
-    }
-    for part in [others, copies] {
-        let keys = Vec::from_iter(part.iter().map(|change| change.key.clone()));
-        let mut current = read::lookup(transport, &keys).await?.keys;
-        let mut meter = Meter::new(transport, Phase::Planning, Some(keys.len()));
-        unrestored.extend(plan.modified.iter().cloned());
-        for change in part {
-            meter.count(0).await?;
-            let reverse = Change {
-                before: current.remove(&change.key),
-                after: change.old_value().cloned(),
-                moved_to: source_of.get(&change.key).copied().cloned(),
-                moved_from: None,
-                key: change.key,
-            };
-            let is_leased =
-                |state: &Option<Stored>| state.as_ref().is_some_and(|stored| stored.is_leased);
-            let is_only_copy = reverse
-                .moved_to
-                .as_ref()
-                .is_some_and(|source| unrestored.contains(source));
-            if is_leased(&change.before) {
-                plan.leased += 1;
-            } else if is_leased(&reverse.before) {
-                plan.modified.push(reverse.key);
-            } else if reverse.old_value() == reverse.after.as_ref() {
-                plan.unchanged += 1;
-            } else if reverse.old_value() != change.after.as_ref() || is_only_copy {
-                plan.modified.push(reverse.key);
-            } else {
-                plan.changes.push(reverse);
-            }
-        }
-    }
-    Ok(())
 }

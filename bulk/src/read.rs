@@ -1,12 +1,11 @@
 //! Reads all keys with a prefix, or a given set of keys.
 
-use crate::requests::{self, decode, probe, send};
-use crate::text::t;
+use crate::requests::{self, decode, percent_encode, probe, send};
 use crate::transport::Meter;
-use crate::{Bytes, Error, MAX_KEYS, Phase, Request, Transport, check_size, common_prefix};
+use crate::{Access, Bytes, Error, MAX_KEYS, Phase, Request, Transport, check_size, common_prefix};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use raftwerk_kv::MAX_OPERATIONS;
-use raftwerk_wire::client::{Item, ListPage, Problem, RangeRevision};
+use raftwerk_wire::client::{Item, ListPage, RangeRevision};
 use raftwerk_wire::problem::ErrorKind::{
     AcrossRanges, Compacted, Denied, FutureRevision, NoSuchRange, Timeout, UriTooLong, WrongRange,
 };
@@ -33,7 +32,7 @@ pub struct Stored {
 }
 
 /// Keys that were read, within the size limits.
-#[derive(Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Found {
     pub keys: BTreeMap<Bytes, Stored>,
     bytes: usize,
@@ -56,12 +55,12 @@ impl Found {
         }
     }
 
-    fn insert_item(&mut self, item: &Item) -> Result<(), Error> {
+    pub fn insert_item(&mut self, item: &Item) -> Result<(), Error> {
         let bytes = |text: &str, base64: &Option<String>| match base64 {
             Some(base64) => BASE64_STANDARD
                 .decode(base64)
                 .map(Bytes::from)
-                .map_err(|_| Error::bad_response()),
+                .map_err(|_| Error::BadResponse),
             None => Ok(text.as_bytes().into()),
         };
         let stored = Stored {
@@ -93,7 +92,7 @@ impl<'a> Cursor<'a> {
 
     async fn page(&self, transport: &impl Transport, limit: usize) -> Result<ListPage, Error> {
         let mut path = format!("v1/kv?limit={limit}&revision={}&prefix=", self.revision);
-        path.extend(self.prefix.iter().map(|byte| format!("%{byte:02X}")));
+        path += &percent_encode(self.prefix);
         path.extend(self.next.iter().map(|next| format!("&next={next}")));
         let request = Request {
             path,
@@ -135,7 +134,7 @@ impl<'a> Cursor<'a> {
                 return Err(Error::TooLarge);
             }
             if page.next <= self.next {
-                return Err(Error::bad_response());
+                return Err(Error::BadResponse);
             }
             self.next = page.next;
             self.revision = page.revision;
@@ -169,14 +168,10 @@ pub async fn scan(transport: &impl Transport, prefix: &[u8]) -> Result<Found, Er
     loop {
         let err = match scan_once(transport, prefix).await {
             Err(err) if needs_restart(&err) => err,
-            result => return result,
+            result => return result.map_err(|err| err.during(Access::List, prefix)),
         };
         failures += 1;
         if failures > MAX_RESTARTS || !transport.backoff(failures).await {
-            // The user chose no revision, so the server's message would not help.
-            if err.is_any(&[Compacted]) {
-                return Err(Problem::new(Compacted, t!("batch.interrupted")).into());
-            }
             return Err(err);
         }
     }
@@ -254,7 +249,7 @@ pub async fn lookup(transport: &impl Transport, keys: &[Bytes]) -> Result<Found,
     if let [first, .., last] = keys
         && keys.len() > MAX_OPERATIONS
     {
-        let prefix = common_prefix(first, last);
+        let prefix = common_prefix([first, last]);
         match Cursor::new(&prefix[..prefix.len().min(MAX_LOOKUP_PREFIX_BYTES)])
             .list(transport, 2 * keys.len())
             .await
@@ -286,11 +281,11 @@ pub async fn get_batch(
             ..Txn::default()
         };
         let response: TxnResult = match send(transport, &requests::transaction(&txn)).await.result {
-            Err(err) if err.is_any(&[AcrossRanges]) && keys.len() > 1 => {
+            Err(err) if err.is_any(&[AcrossRanges, Denied]) && keys.len() > 1 => {
                 pending.extend(keys.chunks(keys.len().div_ceil(2)));
                 continue;
             }
-            result => decode(&result?)?,
+            result => decode(&result.map_err(|err| err.during(Access::Read, &keys[0]))?)?,
         };
         let mut done = 0;
         while let Some(StepResult::Read { items, more: false }) = response.results.get(done) {

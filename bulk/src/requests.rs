@@ -13,6 +13,10 @@ fn encode(bytes: &[u8]) -> Option<String> {
     Some(BASE64_STANDARD.encode(bytes))
 }
 
+pub fn percent_encode(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("%{byte:02X}")).collect()
+}
+
 pub fn get(key: &[u8]) -> Step {
     Step::Get {
         key: String::new(),
@@ -110,5 +114,5 @@ pub async fn send(transport: &impl Transport, request: &Request) -> Sent {
 }
 
 pub fn decode<T: DeserializeOwned>(response: &Response) -> Result<T, Error> {
-    serde_json::from_slice(&response.body).map_err(|_| Error::bad_response())
+    serde_json::from_slice(&response.body).map_err(|_| Error::BadResponse)
 }

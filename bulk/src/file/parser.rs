@@ -2,8 +2,8 @@
 
 use super::encoding;
 use super::reader::Reader;
+use crate::destination::join_key;
 use crate::escape::quoted;
-use crate::plan::join_key;
 use crate::text::t;
 use crate::transport::Meter;
 use crate::{Bytes, Document, Error, Format, Phase, Transport, check_size, unescape_key};
@@ -17,7 +17,7 @@ const EXAMPLE: &str = r#"{"prefix": "app/", "keys": {"port": "80"}}"#;
 
 /// Unknown fields are errors, because a misspelled `value` would otherwise empty the key.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an entry of `etcdctl get -w json`")]
+#[serde(deny_unknown_fields, expecting = "an entry of an etcd export")]
 struct EtcdEntry {
     key: String,
     #[serde(default)]
@@ -32,7 +32,7 @@ struct EtcdEntry {
 }
 
 #[derive(Deserialize)]
-#[serde(expecting = "an entry of `consul kv export`")]
+#[serde(expecting = "an entry of a Consul export")]
 struct ConsulEntry {
     key: String,
     value: String,
@@ -73,11 +73,11 @@ pub async fn parse(transport: &impl Transport, file: &[u8]) -> Result<Document, 
             parser.entries(Format::Consul).await?;
             Format::Consul
         }
-        Some(_) => return Err(parser.reader.error(expected_format())),
+        Some(_) => return Err(parser.reader.unexpected(expected_format())),
         None => return Err(parser.reader.error_at(0, t!("file.empty"))),
     };
     if parser.reader.peek().is_some() {
-        return Err(parser.reader.error(t!("file.trailing_text")));
+        return Err(parser.reader.unexpected(t!("file.trailing_text")));
     }
     parser.finish(format).await
 }
@@ -162,7 +162,7 @@ impl<T: Transport> Parser<'_, T> {
                     let entry: ConsulEntry = self.reader.value()?;
                     // Any other list of keys and values is unlikely to use base64.
                     if entry.flags.is_none() {
-                        return Err(self.reader.error_at(offset, expected_format()));
+                        return Err(self.reader.error_at(offset, t!("file.no_flags")));
                     }
                     (entry.key.into_bytes(), self.base64(offset, &entry.value)?)
                 }
@@ -187,7 +187,7 @@ impl<T: Transport> Parser<'_, T> {
     /// Parses a string, `{"lines": [...]}` or `{"base64": "..."}`.
     async fn value(&mut self, key: &[u8]) -> Result<Vec<u8>, Error> {
         const REPORT_LINES: usize = 1_024;
-        let invalid = |reader: &Reader| reader.error(t!("file.value", key = quoted(key)));
+        let invalid = |reader: &Reader| reader.unexpected(t!("file.value", key = quoted(key)));
         match self.reader.peek() {
             Some('"') | None => return self.reader.value().map(String::into_bytes),
             Some('{') => self.reader.consume('{')?,

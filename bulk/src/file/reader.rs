@@ -12,6 +12,12 @@ pub fn line_after(text: &[u8]) -> usize {
     1 + String::from_utf8_lossy(text).matches('\n').count()
 }
 
+fn starts_comment(text: &str) -> bool {
+    ["//", "/*", "#"]
+        .iter()
+        .any(|start| text.starts_with(start))
+}
+
 pub struct Reader<'a> {
     text: &'a str,
     pub offset: usize,
@@ -43,6 +49,14 @@ impl<'a> Reader<'a> {
         self.error_at(self.offset, cause)
     }
 
+    /// The error for unexpected text at the current position.
+    pub fn unexpected(&self, cause: impl ToString) -> Error {
+        if starts_comment(&self.text[self.offset..]) {
+            return self.error(t!("file.comment"));
+        }
+        self.error(cause)
+    }
+
     /// Skips whitespace, and returns the next character.
     pub fn peek(&mut self) -> Option<char> {
         let rest = self.text[self.offset..].trim_ascii_start();
@@ -53,7 +67,7 @@ impl<'a> Reader<'a> {
     fn check(&mut self, token: char) -> Result<(), Error> {
         match self.peek() {
             Some(found) if found == token => Ok(()),
-            Some(found) => Err(self.error(t!(
+            Some(found) => Err(self.unexpected(t!(
                 "file.expected",
                 token = format!("{token:?}"),
                 found = format!("{found:?}")
@@ -110,9 +124,15 @@ impl<'a> Reader<'a> {
                 let cause = message
                     .rsplit_once(" at line ")
                     .map_or(&*message, |(cause, _)| cause);
+                let line = self.text[self.offset..].split('\n').nth(lines);
+                let rest = line.and_then(|line| line.get(err.column().checked_sub(1)?..));
                 Err(Error::File {
                     line: self.line_at(self.offset) + lines,
-                    cause: shortened(cause.as_bytes()),
+                    cause: if rest.is_some_and(starts_comment) {
+                        t!("file.comment").into()
+                    } else {
+                        shortened(cause.replace('`', "\"").as_bytes())
+                    },
                 })
             }
             _ => Err(self.error_at(self.text.len(), t!("file.truncated"))),

@@ -74,6 +74,8 @@ fn format_is_stable() {
     assert_eq!(*entries[&b"app/db.yaml"[..]], *b"host: a\r\nport: 1\n");
     assert_eq!(*entries[&b"app/\xff"[..]], [0, 1]);
     assert_eq!(written(b"app/", entries), OWN);
+    let spaces = OWN.replace("city", "city\u{a0} ");
+    assert_eq!(written(b"app/", parsed(&spaces).unwrap().entries), spaces);
     let sorted_fields = parsed(r#"{"keys":{"b":""},"prefix":"a/"}"#).unwrap();
     assert!(sorted_fields.entries.contains_key(&b"a/b"[..]));
 }
@@ -139,11 +141,20 @@ fn errors_name_the_line_and_cause() {
             ETCD.replace("\"count\":3", "\"more\":true"),
             "3: the export is incomplete",
         ),
-        (ETCD.replace("value", "valeu"), "2: unknown field `valeu`"),
+        (ETCD.replace("value", "valeu"), "2: unknown field \"valeu\""),
         (ETCD.replace("bA==", "YS9i"), "3: duplicate key \"a/b\""),
         (
             r#"[{"key":"a","value":"true"}]"#.into(),
-            "1: expected JSON from",
+            "1: this entry has no \"flags\"",
+        ),
+        (format!("# staging\n{OWN}"), "1: JSON allows no comments"),
+        (
+            OWN.replace("\"city", "// \"city"),
+            "4: JSON allows no comments",
+        ),
+        (
+            OWN.replace("\"port", "// \"port"),
+            "7: JSON allows no comments",
         ),
         (
             format!("{{\"header\":{}", "[".repeat(100_000)),

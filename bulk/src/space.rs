@@ -1,0 +1,223 @@
+//! Keeps an operation within `--quota-bytes`. One write beyond it raises an alarm that stops all writers.
+//!
+//! Replaced and deleted values count toward the quota until the leader compacts them, which it does
+//! once they take half of the free space. An operation that needs this space again therefore uses
+//! small transactions, and waits for the compactions.
+
+use crate::requests::{decode, send};
+use crate::{Change, Error, Request, Transport};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::MAIN;
+use serde::Deserialize;
+
+/// An upper bound on the encoding of one change and its request, without the key and value.
+const OVERHEAD_BYTES: usize = 96;
+/// The leader never compacts the history below this fraction of the quota.
+const MIN_HISTORY_DIVISOR: i64 = 32;
+/// Stands for a missing quota, and cannot overflow.
+const UNLIMITED: i64 = i64::MAX / 2;
+/// How often a transaction checks whether a compaction has made space for it.
+const MAX_POLLS: u32 = 30;
+
+/// The response of etcd's `Status`, which needs no permission.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Status {
+    header: Header,
+    db_size: String,
+    db_size_quota: Option<String>,
+    #[serde(default)]
+    errors: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct Header {
+    revision: String,
+}
+
+/// The space of one group.
+#[derive(Clone, Copy, Debug)]
+pub struct Space {
+    pub quota: i64,
+    /// Negative above the quota.
+    pub free: i64,
+    pub has_alarm: bool,
+    pub revision: u64,
+}
+
+impl Default for Space {
+    fn default() -> Space {
+        Space {
+            quota: UNLIMITED,
+            free: UNLIMITED,
+            has_alarm: false,
+            revision: u64::MAX,
+        }
+    }
+}
+
+impl Space {
+    /// Returns `None` if the endpoint does not serve the status, for example behind a proxy.
+    pub async fn read(
+        transport: &impl Transport,
+        range: Option<&str>,
+    ) -> Result<Option<Space>, Error> {
+        let request = Request {
+            path: "v3/maintenance/status".into(),
+            range: range.map(String::from),
+            body: Some("{}".into()),
+            is_write: false,
+        };
+        let status: Status = match send(transport, &request).await.result {
+            Err(Error::Request(problem)) if problem.status < 500 => return Ok(None),
+            result => decode(&result?)?,
+        };
+        let number = |text: &str| text.parse::<u64>().map_err(|_| Error::BadResponse);
+        let size = |text| number(text).map(|size| size.min(UNLIMITED as u64) as i64);
+        let quota = status
+            .db_size_quota
+            .as_deref()
+            .map_or(Ok(UNLIMITED), size)?;
+        Ok(Some(Space {
+            quota,
+            free: quota - size(&status.db_size)?,
+            has_alarm: status
+                .errors
+                .iter()
+                .any(|error| error.contains("alarm:NOSPACE")),
+            revision: number(&status.header.revision)?,
+        }))
+    }
+
+    fn check(self, range: Option<&str>, needed: i64) -> Result<(), Error> {
+        if self.has_alarm {
+            return Err(ErrorKind::NoSpace.into());
+        }
+        if needed > self.free {
+            return Err(Error::OverQuota {
+                range: range.unwrap_or(MAIN).into(),
+                needed: needed.unsigned_abs(),
+                free: self.free.max(0).unsigned_abs(),
+            });
+        }
+        Ok(())
+    }
+}
+
+impl Change {
+    /// The space that the server requires before it accepts this change along with a put.
+    pub(crate) fn request_bytes(&self) -> i64 {
+        (self.key.len() + OVERHEAD_BYTES) as i64 + self.added_bytes().max(self.key.len() as i64)
+    }
+
+    pub(crate) fn added_bytes(&self) -> i64 {
+        self.after
+            .as_ref()
+            .map_or(0, |value| self.key.len() + value.len()) as i64
+    }
+
+    pub(crate) fn freed_bytes(&self) -> i64 {
+        self.old_value()
+            .map_or(0, |value| self.key.len() + value.len()) as i64
+    }
+}
+
+/// The space that a transaction needs. Deletions alone need none.
+fn needed_bytes(changes: &[Change]) -> Option<i64> {
+    let has_put = changes.iter().any(|change| change.after.is_some());
+    has_put.then(|| changes.iter().map(Change::request_bytes).sum())
+}
+
+/// Predicts a group's space while its transactions are planned.
+pub struct Forecast {
+    pub start: Space,
+    /// Whether the operation relies on the space that it frees.
+    pub is_tight: bool,
+    /// The free space if all new history were compacted.
+    free: i64,
+    history: i64,
+    /// The history of the last transaction, which the leader does not compact.
+    newest_history: i64,
+    /// The free space that the transactions so far need at the start, if any.
+    needed: Option<i64>,
+}
+
+impl Forecast {
+    pub fn new(start: Space, request_bytes: i64) -> Forecast {
+        Forecast {
+            start,
+            is_tight: start.has_alarm || request_bytes > start.free,
+            free: start.free,
+            history: 0,
+            newest_history: 0,
+            needed: None,
+        }
+    }
+
+    /// How much the next transaction should write or free at most.
+    pub fn batch_bytes(&self) -> i64 {
+        if self.is_tight {
+            self.free / 3
+        } else {
+            UNLIMITED
+        }
+    }
+
+    pub fn add(&mut self, changes: &[Change]) {
+        let history_limit = (self.free / 2).max(self.start.quota / MIN_HISTORY_DIVISOR);
+        let retained = self.history.min(history_limit).max(self.newest_history);
+        let growth = self.start.free - self.free + retained;
+        self.needed = self
+            .needed
+            .max(needed_bytes(changes).map(|bytes| growth + bytes));
+        self.newest_history = changes.iter().map(Change::freed_bytes).sum();
+        self.history += self.newest_history;
+        self.free += self.newest_history - changes.iter().map(Change::added_bytes).sum::<i64>();
+    }
+
+    pub fn check(&self, range: Option<&str>) -> Result<(), Error> {
+        self.needed
+            .map_or(Ok(()), |needed| self.start.check(range, needed))
+    }
+}
+
+/// How much an operation may write to a group before it reads the group's size again.
+#[derive(Default)]
+pub struct Budget {
+    bytes: i64,
+    /// The revision of the operation's last write. A follower's size may not include it yet.
+    pub revision: u64,
+}
+
+impl Budget {
+    /// Waits until the group has space for a transaction.
+    pub async fn reserve(
+        &mut self,
+        transport: &impl Transport,
+        range: Option<&str>,
+        changes: &[Change],
+    ) -> Result<(), Error> {
+        let Some(needed) = needed_bytes(changes) else {
+            return Ok(());
+        };
+        let mut polls = 0;
+        while self.bytes < needed {
+            let space = Space::read(transport, range).await?.unwrap_or_default();
+            let err = match space.check(range, needed) {
+                Ok(()) if space.revision >= self.revision => {
+                    // The other half is for concurrent writers.
+                    self.bytes = needed.max(space.free / 2);
+                    break;
+                }
+                Ok(()) => ErrorKind::NotReady.into(),
+                Err(err) => err,
+            };
+            polls += 1;
+            if space.has_alarm || polls == MAX_POLLS || !transport.backoff(1).await {
+                return Err(err);
+            }
+        }
+        self.bytes -= needed;
+        Ok(())
+    }
+}
