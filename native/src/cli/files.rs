@@ -2,13 +2,19 @@
 
 mod connection;
 mod preview;
+mod save;
+mod write;
 
+use super::encoding::shell_quote;
 use super::endpoints::Endpoints;
-use super::output::{self, CommandKind, Failure, Output, print_stderr};
+use super::output::{self, CommandKind, Failure, Output, print_stderr, warn};
 use super::{ClientFlags, execute};
 use clap::Args;
 use connection::Connection;
-use raftwerk_bulk::{Bytes, Document, Kind, MAX_FILE_BYTES, Operation, Outcome, Plan, escape_key};
+use raftwerk_bulk::{
+    Ambiguity, Bytes, Destination, Document, Error, Kind, MAX_FILE_BYTES, Operation, Plan,
+    Selection, escape_key,
+};
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::{Value, json};
 use std::ffi::OsString;
@@ -20,7 +26,7 @@ use std::process::ExitCode;
 
 pub const EXPORT_HELP: &str = "\
 Example:
-  raftwerk export config/staging/ > staging.json
+  raftwerk export config/staging/ --output staging.json
 
 Each range is read at one revision. Keys with a lease are skipped, and counted on standard error.
 The limit is 64 MiB or 500,000 keys. See docs/use/files.md.";
@@ -41,6 +47,9 @@ The limit is 64 MiB or 500,000 keys. See docs/use/files.md.";
 pub struct ExportFlags {
     /// Key prefix [default: all keys].
     prefix: Option<OsString>,
+    /// Write to this file instead of standard output. It is replaced only if the export succeeds.
+    #[arg(long, value_name = "FILE")]
+    output: Option<PathBuf>,
     #[command(flatten)]
     client_flags: ClientFlags,
 }
@@ -56,6 +65,12 @@ pub struct ImportFlags {
     /// Remove this prefix from every key, before --prefix is added. Files from etcd and Consul do not record their prefix.
     #[arg(long, value_name = "PREFIX")]
     strip_prefix: Option<OsString>,
+    /// Accept a prefix that ends in the middle of a name, and join it to the keys as it is.
+    #[arg(long)]
+    literal_prefix: bool,
+    /// First export the values that the import replaces to this new file. --dry-run does not write it.
+    #[arg(long, value_name = "FILE")]
+    save_old: Option<PathBuf>,
     /// Print the differences without changing anything.
     #[arg(long)]
     dry_run: bool,
@@ -72,7 +87,14 @@ pub fn export(flags: &ExportFlags) -> ExitCode {
         let connection = Connection::new(endpoints);
         let prefix = flags.prefix.as_deref().unwrap_or_default();
         let export = raftwerk_bulk::export(&connection, prefix.as_bytes()).await;
-        let export = export.map_err(|err| connection.failure(&err))?;
+        let mut export = export.map_err(|err| connection.failure(&err))?;
+        if let Some(path) = flags
+            .output
+            .as_deref()
+            .filter(|path| *path != Path::new("-"))
+        {
+            save::replace(path, &std::mem::take(&mut export.text))?;
+        }
         Ok(Output {
             json: Value::Null,
             plain: export.text.into_bytes(),
@@ -102,7 +124,18 @@ pub fn import(flags: &ImportFlags) -> ExitCode {
 
 async fn run_import(endpoints: &Endpoints, flags: &ImportFlags) -> Result<Output, Failure> {
     let connection = Connection::new(endpoints);
-    let plan = prepare(&connection, flags).await.map_err(nothing_changed)?;
+    write::check_save_old(flags.save_old.as_deref())?;
+    let operation = prepare(&connection, flags).await.map_err(nothing_changed)?;
+    let plan = raftwerk_bulk::plan(&connection, &operation)
+        .await
+        .map_err(|err| {
+            let mut failure = nothing_changed(connection.failure(&err));
+            if let Error::Ambiguous(ambiguity) = &err {
+                failure.detail += &format!("\n{}", alternatives(ambiguity));
+            }
+            failure
+        })?;
+    drop(operation);
     if flags
         .if_preview
         .as_ref()
@@ -115,42 +148,68 @@ async fn run_import(endpoints: &Endpoints, flags: &ImportFlags) -> Result<Output
             ..Failure::new(kind.name(), detail)
         });
     }
+    plan.warnings.iter().for_each(|warning| warn(warning));
     let transactions = plan.transactions();
-    if transactions > 1 {
+    if transactions > 1 && plan.rejection().is_none() {
         print_stderr(&format!(
             "this import needs {transactions} transactions, so it is not atomic"
         ));
     }
+    let mut warnings = plan.warnings.clone();
     if !flags.dry_run {
-        let outcome = raftwerk_bulk::apply(&connection, &plan).await;
-        if let Some(err) = &outcome.error {
-            return Err(incomplete(connection.failure(err), &outcome, &plan));
-        }
+        warnings.extend(write::apply(&connection, &plan, flags.save_old.as_deref()).await?);
     }
-    let output = report(&plan, flags);
-    if let Some(problem) = plan.denied {
-        // The differences are still useful to a user who may only read.
+    let mut output = report(&plan, flags);
+    output.json["warnings"] = warnings.into();
+    if let Some(err) = plan.rejection() {
+        // The differences are still useful, for example to a user who may only read.
         if !flags.client_flags.json {
             output::emit(&output, flags.client_flags.json)?;
         }
-        return Err(nothing_changed(connection.failure(&problem.into())));
+        return Err(nothing_changed(connection.failure(err)));
     }
     Ok(output)
 }
 
-async fn prepare(connection: &Connection<'_>, flags: &ImportFlags) -> Result<Plan, Failure> {
+/// `del --prefix --save-old FILE`. It deletes only the revisions that it has saved.
+pub async fn save_and_delete(
+    endpoints: &Endpoints,
+    prefix: &[u8],
+    file: &Path,
+) -> Result<Output, Failure> {
+    write::check_save_old(Some(file))?;
+    let connection = Connection::new(endpoints);
+    let operation = Operation::Delete(Selection {
+        keys: Vec::new(),
+        folders: vec![prefix.into()],
+    });
+    let plan = raftwerk_bulk::plan(&connection, &operation).await;
+    let plan = plan.map_err(|err| nothing_changed(connection.failure(&err)))?;
+    let warnings = write::apply(&connection, &plan, Some(file)).await?;
+    let count = plan.changes.len();
+    Ok(Output::line(
+        json!({"deleted": count, "warnings": warnings}),
+        format!("deleted {}", keys(count)),
+    ))
+}
+
+/// A file name without terminal escapes.
+fn display(path: &Path) -> String {
+    escape_key(path.as_os_str().as_bytes())
+}
+
+async fn prepare(connection: &Connection<'_>, flags: &ImportFlags) -> Result<Operation, Failure> {
     let name = if flags.file == Path::new("-") {
         "standard input".into()
     } else {
-        flags.file.to_string_lossy()
+        display(&flags.file)
     };
     let file = read(&flags.file)
         .map_err(|err| Failure::new("input", format!("cannot read {name}: {err}")))?;
     let document = raftwerk_bulk::parse(connection, &file).await;
     let document = document.map_err(|err| Failure::new("bad_file", format!("{name}: {err}")))?;
     drop(file);
-    let plan = raftwerk_bulk::plan(connection, &operation(document, flags)?).await;
-    plan.map_err(|err| connection.failure(&err))
+    operation(document, flags)
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {
@@ -171,65 +230,56 @@ fn operation(document: Document, flags: &ImportFlags) -> Result<Operation, Failu
     let bytes = |arg: &OsString| Bytes::from(arg.as_bytes());
     let stripped = flags.strip_prefix.as_ref().map(bytes);
     let (from, to) = match flags.prefix.as_ref().map(bytes) {
-        Some(to) => {
-            let from = stripped.unwrap_or_else(|| document.prefix.clone());
-            check_prefix(&document, &from, &to)?;
-            (from, to)
+        // This catches an unset shell variable.
+        Some(to) if to.is_empty() => {
+            let detail = "--prefix \"\" is empty; to remove a prefix, use --strip-prefix alone";
+            return Err(Failure::new("usage", detail));
         }
+        Some(to) => (stripped.unwrap_or_else(|| document.prefix.clone()), to),
         None => (stripped.unwrap_or_default(), Bytes::default()),
     };
-    Ok(Operation::Import {
-        document: document.into(),
+    let destination = Destination {
         from,
         to,
-    })
+        is_literal: flags.literal_prefix,
+    };
+    Ok(Operation::Import(document.into(), destination))
 }
 
-/// Catches an unset shell variable, and a slash that would be lost or doubled.
-fn check_prefix(document: &Document, from: &[u8], to: &[u8]) -> Result<(), Failure> {
-    let advice = if to.is_empty() {
-        "is empty; to remove a prefix, use --strip-prefix alone"
-    } else if from.ends_with(b"/") && !to.ends_with(b"/") {
-        "must end in a slash, like the prefix that it replaces"
-    } else if from.is_empty()
-        && to.contains(&b'/')
-        && !to.ends_with(b"/")
-        && !document.common_folder().starts_with(b"/")
-    {
-        "must end in a slash, to separate it from the keys"
-    } else if to.ends_with(b"/")
-        && !from.ends_with(b"/")
-        && document.common_folder().get(from.len()) == Some(&b'/')
-    {
-        "must not end in a slash, because the rest of each key starts with one"
-    } else {
-        return Ok(());
+/// Explains how to request either meaning of an ambiguous prefix.
+fn alternatives(ambiguity: &Ambiguity) -> String {
+    let Destination {
+        from,
+        to,
+        is_literal,
+    } = &ambiguity.folder;
+    let mut flags = format!("--strip-prefix {}", argument(from));
+    if !to.is_empty() {
+        flags += &format!(" --prefix {}", argument(to));
+    }
+    if *is_literal {
+        flags += " --literal-prefix";
+    }
+    let folder = match &ambiguity.folder_key {
+        Some(key) => format!("To write \"{}\", use {flags}", escape_key(key)),
+        None => format!(
+            "To leave it out, export only {} and use {flags}",
+            argument(from)
+        ),
     };
-    Err(Failure::new(
-        "usage",
-        format!("--prefix \"{}\" {advice}", escape_key(to)),
-    ))
+    format!(
+        "{folder}\nTo write \"{}\", add --literal-prefix",
+        escape_key(&ambiguity.literal_key)
+    )
+}
+
+/// Quotes a prefix for a shell.
+fn argument(prefix: &[u8]) -> String {
+    shell_quote(prefix).unwrap_or_else(|| format!("$'{}'", prefix.escape_ascii()))
 }
 
 fn nothing_changed(mut failure: Failure) -> Failure {
     failure.detail += ". Nothing was changed";
-    failure
-}
-
-fn incomplete(mut failure: Failure, outcome: &Outcome, plan: &Plan) -> Failure {
-    if outcome.applied + outcome.unknown == 0 {
-        return nothing_changed(failure);
-    }
-    failure.outcome_unknown = true;
-    failure.detail += &format!(
-        "\nThe import has written {} of {}",
-        outcome.applied,
-        keys(plan.changes.len())
-    );
-    if outcome.unknown > 0 {
-        failure.detail += &format!(", and possibly {} more", outcome.unknown);
-    }
-    failure.detail += ". Review the rest with --dry-run, and repeat the command to finish";
     failure
 }
 
@@ -241,6 +291,7 @@ fn report(plan: &Plan, flags: &ImportFlags) -> Output {
         "changed": changed,
         "unchanged": plan.unchanged,
         "leased": plan.leased,
+        "only_at_destination": plan.only_at_destination,
         "transactions": plan.transactions(),
         "dry_run": flags.dry_run,
     });
@@ -254,14 +305,21 @@ fn report(plan: &Plan, flags: &ImportFlags) -> Output {
         text += &format!("would create {} and change {changed}", keys(created));
     }
     text += &format!("; {} unchanged{}", plan.unchanged, skipped(plan.leased));
-    if flags.dry_run && plan.denied.is_none() {
+    if flags.dry_run && plan.rejection().is_none() {
         let id = preview::id(plan);
         if !plan.changes.is_empty() {
             text += &format!("\nto apply exactly this, replace --dry-run with --if-preview {id}");
         }
         json["preview"] = id.into();
     }
-    Output::line(json, text)
+    let others = plan
+        .only_at_destination
+        .filter(|count| flags.dry_run && *count > 0);
+    Output {
+        note: others
+            .map(|count| format!("would keep {} found only at the destination", keys(count))),
+        ..Output::line(json, text)
+    }
 }
 
 fn keys(count: usize) -> String {

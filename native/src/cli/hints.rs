@@ -10,6 +10,7 @@ const HINTS: &[(&str, &[&str], &str)] = &[
     ("get", &["--print-value-only"], "`raftwerk get KEY`, which prints only the value"),
     ("get", &["--consistency"], "--read"),
     ("list", &["--prefix"], "`raftwerk list PREFIX`"),
+    ("export", &["-o"], "--output FILE; an export is always JSON"),
     ("watch", &["--rev"], "--from"),
     ("lease", &["keep-alive"], "`raftwerk lease keep ID`"),
     ("lease", &["timetolive"], "`raftwerk lease show ID`"),

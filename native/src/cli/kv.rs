@@ -22,6 +22,7 @@ use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::ffi::OsString;
 use std::io::{IsTerminal, Read};
+use std::path::PathBuf;
 
 /// The maximum URL-encoded length of `--if-value`. Nodes limit the size of request headers.
 const MAX_IF_VALUE: usize = 48 << 10;
@@ -91,6 +92,9 @@ pub struct DelFlags {
     /// With --prefix, allow an empty KEY, which matches every key.
     #[arg(long, requires = "prefix")]
     all: bool,
+    /// With --prefix, first export the keys to this new file, and stop if one of them changes.
+    #[arg(long, value_name = "FILE", requires = "prefix", conflicts_with_all = ["condition", "prev"])]
+    save_old: Option<PathBuf>,
     /// Decode KEY and --if-value as base64.
     #[arg(long)]
     base64: bool,
@@ -165,6 +169,11 @@ pub async fn del(endpoints: &Endpoints, flags: &DelFlags) -> Result<Output, Fail
         if key.is_empty() && !flags.all {
             let message = "an empty KEY matches every key; add --all to delete all keys";
             return Err(Failure::new("usage", message));
+        }
+        if let Some(file) = &flags.save_old
+            && !flags.dry_run
+        {
+            return super::files::save_and_delete(endpoints, &key, file).await;
         }
         return delete_prefix(endpoints, &key, flags.dry_run).await;
     }

@@ -43,7 +43,7 @@ async fn edited_export_is_imported_under_another_prefix() {
         .strip_suffix("exported 3 keys; skipped 1 key with a lease\n")
         .unwrap();
     save(&cluster, file);
-    assert!(run(&cluster, 1, "import f --prefix b").contains("must end in a slash"));
+    assert!(run(&cluster, 1, "import f --prefix b").contains("--strip-prefix a/ --prefix b/"));
     assert!(run(&cluster, 1, "import f --prefix=").contains("is empty"));
     assert!(run(&cluster, 1, "import f --strip-prefix x").contains("does not start"));
     assert_eq!(
@@ -67,6 +67,7 @@ async fn edited_export_is_imported_under_another_prefix() {
         .parse()
         .unwrap();
     assert_eq!(preview["changes"][0]["key"], "a/text");
+    assert_eq!(preview["only_at_destination"], 1);
     save(&cluster, file.replace("owner", "text"));
     assert!(run(&cluster, 1, "import f").contains("f: line 5: duplicate key"));
     save(
@@ -78,7 +79,7 @@ async fn edited_export_is_imported_under_another_prefix() {
 
     let mut etcdctl = cluster.command_line("etcdctl", "--endpoints @1 get --prefix a/ -w json");
     save(&cluster, etcdctl.output().unwrap().stdout);
-    assert!(run(&cluster, 1, "import f --prefix c/d").contains("must end in a slash"));
+    assert!(run(&cluster, 1, "import f --prefix c/d").contains("--prefix c/d/"));
     run(&cluster, 0, "import f --strip-prefix a/ --prefix c/");
     assert_eq!(
         run(&cluster, 0, "export c/"),
@@ -114,7 +115,7 @@ fn etcd_file_without_values_erases_nothing() {
     let mut etcdctl = cluster.command_line("etcdctl", "--endpoints @1 get a --keys-only -w json");
     save(&cluster, etcdctl.output().unwrap().stdout);
     assert!(run(&cluster, 1, "import f").contains("without --keys-only"));
-    run(&cluster, 0, "import f --prefix b/");
+    assert!(run(&cluster, 0, "import f --prefix b/").contains("values in the file are empty"));
     assert_eq!(run(&cluster, 0, "list"), "a\tv\nb/a\t\n");
 }
 
@@ -172,6 +173,7 @@ fn import_changes_nothing_unless_the_user_may_write_every_changed_key() {
     assert!(run(&cluster, 0, "import f --user ada:pw").contains("created 200 keys"));
     assert!(run(&cluster, 0, "export a/01 --user ada:pw").contains("exported 100 keys"));
     run(&cluster, 1, "export a/ --user ada:pw");
+    assert!(run(&cluster, 1, "export --user ada:pw").contains("may not read all keys"));
 }
 
 #[tokio::test]
@@ -196,4 +198,66 @@ async fn import_survives_a_killed_leader() {
     assert!(output.status.success(), "{output:?}");
     let keys = cluster.all_keys(leader % 3 + 1).await;
     assert_eq!(keys.values().filter(|item| item.version == 1).count(), KEYS);
+}
+
+#[test]
+fn prefix_without_its_slash_needs_a_confirmation() {
+    let cluster = Cluster::start(1, &[]);
+    for line in [
+        "put a/x 1",
+        "put a-eu/x 2",
+        "export a --output f",
+        "import f",
+    ] {
+        run(&cluster, 0, line);
+    }
+    assert!(run(&cluster, 1, "import f --prefix b").contains("would become \"b-eu/x\""));
+    assert!(run(&cluster, 0, "import f --prefix b --literal-prefix").contains("created 2"));
+    run(&cluster, 0, "put b/0000 old");
+    run(&cluster, 0, "put user/other v");
+    save(&cluster, numbered(1).replace("a/", "b"));
+    assert!(run(&cluster, 1, "import f").contains("To write \"b/0000\""));
+    save(&cluster, numbered(1).replace("a/", "user"));
+    assert!(run(&cluster, 0, "import f").contains("such as \"user0000\""));
+}
+
+#[test]
+fn saved_values_bring_back_an_overwritten_or_deleted_folder() {
+    let cluster = Cluster::start(1, &[]);
+    run(&cluster, 0, "put a/0000 old");
+    save(&cluster, numbered(2));
+    run(&cluster, 1, "import f --save-old missing/replaced");
+    run(&cluster, 0, "import f --save-old replaced");
+    assert!(run(&cluster, 1, "del a/ --prefix --save-old replaced").contains("already exists"));
+    assert!(run(&cluster, 0, "del a/ --prefix --save-old deleted").contains("deleted 2 keys"));
+    for line in ["compact", "import deleted", "import replaced"] {
+        run(&cluster, 0, line);
+    }
+    assert_eq!(run(&cluster, 0, "list"), "a/0000\told\na/0001\tv\n");
+}
+
+#[test]
+fn export_replaces_its_output_only_on_success() {
+    let cluster = Cluster::start(1, &[]);
+    let contents = || std::fs::read_to_string(cluster.directory().join("f")).unwrap();
+    save(&cluster, "earlier");
+    run(&cluster, 1, "export --range missing --output f");
+    assert_eq!(contents(), "earlier");
+    let note = run(&cluster, 0, "export --output f");
+    assert_eq!(contents() + &note, run(&cluster, 0, "export"));
+    assert!(run(&cluster, 1, "import \x1b[2J").contains(r"cannot read \x1b[2J"));
+}
+
+#[test]
+fn import_beyond_the_quota_changes_nothing() {
+    let cluster = Cluster::start(1, &["--quota-bytes", "100000"]);
+    run(&cluster, 0, "range add r a..b");
+    for (count, bytes) in [(600, 300), (1, 1_600_000)] {
+        save(&cluster, numbered(count).replace('v', &"v".repeat(bytes)));
+        for line in ["import f --dry-run", "import f"] {
+            assert!(run(&cluster, 1, line).contains("the quota of r leaves"));
+        }
+    }
+    run(&cluster, 0, "put a v");
+    assert_eq!(run(&cluster, 0, "list"), "a\tv\n");
 }

@@ -30,19 +30,31 @@ impl<'a> Connection<'a> {
 
     /// Converts an operation's error. The caller adds whether anything was changed.
     pub fn failure(&self, err: &Error) -> Failure {
-        let (kind, server_error) = match (err, self.last_result.take()) {
-            (Error::Request(_), Some(Err(last))) => (last.kind, last.server_error),
-            (Error::Request(_), _) => ("bad_answer".into(), None),
-            (Error::Conflict(_), _) => {
-                let kind = ErrorKind::PreconditionFailed;
-                (kind.name().into(), Some(kind))
+        let kind = err.kind();
+        let (name, server_error) = match (err, self.last_result.take()) {
+            // Only this client knows why a connection or TLS handshake failed.
+            (Error::Request(_), Some(Err(last))) if last.server_error.is_none() => {
+                return Failure::new(&last.kind, last.detail.trim_end_matches('.'));
             }
-            (Error::TooLarge, _) => (ErrorKind::TooLarge.name().into(), None),
-            _ => (ErrorKind::NotPossible.name().into(), None),
+            (Error::Request(_), Some(Err(last))) => (last.kind, last.server_error),
+            (Error::BadResponse, _) => ("bad_answer".into(), None),
+            (Error::Ambiguous(_), _) => ("usage".into(), None),
+            (
+                Error::Request(_)
+                | Error::Conflict(_)
+                | Error::Denied(..)
+                | Error::OverQuota { .. },
+                _,
+            ) => (kind.name().into(), Some(kind)),
+            _ => (kind.name().into(), None),
         };
+        let mut detail = err.to_string();
+        if kind == ErrorKind::Unauthenticated {
+            detail += "; sign in with --user";
+        }
         Failure {
             server_error,
-            ..Failure::new(&kind, err.to_string())
+            ..Failure::new(&name, detail)
         }
     }
 }
@@ -103,7 +115,7 @@ impl Transport for Connection<'_> {
         if let (Phase::Writing, Some(total)) = (progress.phase, progress.total) {
             self.indicator
                 .borrow_mut()
-                .get_or_insert_with(|| Indicator::new("importing", "keys", total as u64))
+                .get_or_insert_with(|| Indicator::new("writing", "keys", total as u64))
                 .update(progress.done as u64);
         }
         true

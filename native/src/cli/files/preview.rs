@@ -1,12 +1,11 @@
 //! Formats the changes of `import --dry-run`.
 
 use crate::cli::encoding::base64_if_binary;
-use raftwerk_bulk::{Change, Plan, escape_key, is_binary, unchanged};
+use raftwerk_bulk::{Change, Diff, Plan, escape_key, escape_line, is_binary};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-/// Unchanged lines around a change.
-const CONTEXT_LINES: usize = 2;
+const HEX_LINE_BYTES: usize = 32;
 
 fn old_value(change: &Change) -> Option<&[u8]> {
     change.before.as_ref().map(|stored| &*stored.value)
@@ -15,7 +14,10 @@ fn old_value(change: &Change) -> Option<&[u8]> {
 /// Identifies a plan's changes and the revisions that they replace, for `--if-preview`.
 pub fn id(plan: &Plan) -> String {
     let mut hash = Sha256::new();
-    for change in &plan.changes {
+    // The order of the writes depends on the free space.
+    let mut changes = Vec::from_iter(&plan.changes);
+    changes.sort_by_key(|change| &change.key);
+    for change in changes {
         let revision = change.before.as_ref().map_or(0, |stored| stored.revision);
         hash.update(revision.to_le_bytes());
         for bytes in [
@@ -54,58 +56,69 @@ pub fn text(change: &Change) -> String {
     } else {
         "create"
     };
-    let diff = diff(old_value(change), change.after.as_deref());
+    let diff = diff(
+        old_value(change),
+        change.after.as_deref().unwrap_or_default(),
+    );
     format!("{verb} {}\n{diff}", escape_key(&change.key))
 }
 
-fn lines(value: Option<&[u8]>) -> Vec<&str> {
-    let text = value.and_then(|value| str::from_utf8(value).ok());
-    text.into_iter().flat_map(|text| text.split('\n')).collect()
+/// A value as text. A binary value becomes its size, followed by lines of hexadecimal digits.
+fn readable(value: &[u8]) -> String {
+    if !is_binary(value) {
+        return String::from_utf8_lossy(value).into_owned();
+    }
+    let mut text = format!("({}-byte binary value)", value.len());
+    for line in value.chunks(HEX_LINE_BYTES) {
+        text.push('\n');
+        text.extend(line.iter().map(|byte| format!("{byte:02x}")));
+    }
+    text
 }
 
-fn diff(old: Option<&[u8]>, new: Option<&[u8]>) -> String {
+fn diff(old: Option<&[u8]>, new: &[u8]) -> String {
     let mut text = String::new();
     let mut print = |sign: char, lines: &[&str]| {
         for line in lines {
-            let parts = Vec::from_iter(line.split('\t').map(|part| escape_key(part.as_bytes())));
-            text += &format!("  {sign} {}\n", parts.join("\t"));
+            text += &format!("  {sign} {}\n", escape_line(line));
         }
     };
-    if old.into_iter().chain(new).any(is_binary) {
-        for (sign, value) in [('-', old), ('+', new)] {
-            match value.filter(|value| is_binary(value)) {
-                Some(value) => print(sign, &[&format!("({}-byte binary value)", value.len())]),
-                None => print(sign, &lines(value)),
-            }
-        }
+    let new = readable(new);
+    let Some(old) = old.map(readable) else {
+        print('+', &Vec::from_iter(new.split('\n')));
         return text;
+    };
+    let diff = Diff::new(&old, &new);
+    for note in &diff.endings {
+        print('!', &[note]);
     }
-    let old = lines(old);
-    let new = lines(new);
-    let mut rows = Vec::new();
-    let mut old_next = 0;
-    let mut new_next = 0;
-    for (old_at, new_at) in unchanged(&old, &new)
-        .into_iter()
-        .chain([(old.len(), new.len())])
-    {
-        rows.extend(old[old_next..old_at].iter().map(|line| ('-', *line)));
-        rows.extend(new[new_next..new_at].iter().map(|line| ('+', *line)));
-        rows.extend(old.get(old_at).map(|line| (' ', *line)));
-        old_next = old_at + 1;
-        new_next = new_at + 1;
-    }
-    let mut was_shown = true;
-    for (at, (sign, line)) in rows.iter().enumerate() {
-        let nearby =
-            &rows[at.saturating_sub(CONTEXT_LINES)..rows.len().min(at + CONTEXT_LINES + 1)];
-        let is_shown = nearby.iter().any(|(sign, _)| *sign != ' ');
-        if is_shown {
-            print(*sign, &[line]);
-        } else if was_shown {
+    for (index, hunk) in diff.hunks.iter().enumerate() {
+        let [head, hidden, tail] = diff.split_context(index);
+        print(' ', head);
+        if !hidden.is_empty() {
             print(' ', &["..."]);
         }
-        was_shown = is_shown;
+        print(' ', tail);
+        print('-', &hunk.removed);
+        print('+', &hunk.added);
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invisible_and_binary_differences_are_printed() {
+        assert_eq!(diff(Some(b"a"), b"a "), "  - a\n  + a\\x20\n");
+        assert_eq!(
+            diff(Some(b"\0a"), b"\0b"),
+            "    (2-byte binary value)\n  - 0061\n  + 0062\n"
+        );
+        assert_eq!(
+            diff(Some(b"a\r\nb"), b"a\nc"),
+            "  ! line endings change to LF in line 1\n    a\n  - b\n  + c\n"
+        );
+    }
 }

@@ -3,8 +3,8 @@
 use super::{numbered, run, save};
 use crate::common::{Client, Cluster, problem};
 use raftwerk_bulk::{
-    Bytes, Change, Error, Operation, Progress, Request, Response, Selection, Transport, apply,
-    export, plan,
+    Bytes, Change, Destination, Drift, Error, Operation, Progress, Request, Response, Selection,
+    Transport, apply, export, parse, plan, verify,
 };
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
@@ -67,8 +67,18 @@ impl Transport for Fixture {
 
 impl Fixture {
     fn new(keys: usize, setup: &[&str]) -> Fixture {
-        let cluster = Cluster::start(1, &[]);
-        save(&cluster, numbered(keys));
+        Fixture::start(&[], &numbered(keys), setup)
+    }
+
+    /// Fills 60% of the quota.
+    fn with_quota() -> Fixture {
+        let file = numbered(200).replace('v', &"v".repeat(3_000));
+        Fixture::start(&["--quota-bytes", "1000000"], &file, &[])
+    }
+
+    fn start(flags: &[&str], file: &str, setup: &[&str]) -> Fixture {
+        let cluster = Cluster::start(1, flags);
+        save(&cluster, file);
         let fixture = Fixture {
             client: cluster.client(1),
             cluster,
@@ -114,11 +124,7 @@ fn folder() -> Selection {
 }
 
 fn rename_to(to: &str) -> Operation {
-    Operation::Rename {
-        selection: folder(),
-        from: bytes("a/"),
-        to: bytes(to),
-    }
+    Operation::Rename(folder(), Destination::new(b"a/", to.as_bytes()))
 }
 
 fn conflict(key: &str) -> Option<Error> {
@@ -142,6 +148,8 @@ async fn export_reads_each_group_at_one_revision() {
 async fn export_stays_complete_during_compaction_and_migration() {
     let fixture = Fixture::new(1_200, &[]);
     let before = export(&fixture, b"a/").await.unwrap();
+    // The commands run after this many requests. The first two read the pages of the whole prefix.
+    // Writes to `z` between those make the export read each group again, which later requests do.
     for (requests, lines) in [
         (1, &["put z 1", "compact"][..]),
         (1, &["range add r a/0500..a/1150"]),
@@ -204,7 +212,7 @@ async fn small_rename_is_atomic_and_keeps_concurrent_writes() {
 
 #[tokio::test]
 async fn rename_across_ranges_keeps_sources_without_a_copy_and_can_be_repeated_and_undone() {
-    let fixture = Fixture::new(300, &["range add r b/0100..c", "put b/0007 old"]);
+    let fixture = Fixture::new(300, &["range add r b..b/0100", "put b/0007 old"]);
     let before = export(&fixture, b"").await.unwrap();
     let first = plan(&fixture, &rename_to("b/")).await.unwrap();
     fixture.queue(Event::Run(&["del b/0050"]));
@@ -212,7 +220,7 @@ async fn rename_across_ranges_keeps_sources_without_a_copy_and_can_be_repeated_a
     assert_eq!(outcome.error, conflict("b/0050"));
     assert_eq!(export(&fixture, b"a/").await.unwrap().keys, 300);
 
-    let mut changes = outcome.undoable(&first).to_vec();
+    let mut changes = outcome.undoable(&first);
     changes.extend(fixture.complete(&rename_to("b/")).await);
     assert_eq!(export(&fixture, b"a/").await.unwrap().keys, 0);
     assert_eq!(export(&fixture, b"b/").await.unwrap().keys, 300);
@@ -240,7 +248,7 @@ async fn undo_of_an_interrupted_rename_keeps_copies_whose_source_is_gone() {
     let outcome = apply(&fixture, &rename).await;
     assert_eq!(outcome.applied, 2);
     fixture
-        .complete(&Operation::Undo(outcome.undoable(&rename).to_vec()))
+        .complete(&Operation::Undo(outcome.undoable(&rename)))
         .await;
     assert_eq!(fixture.list(), "a/0001=v b/0000=v ");
 }
@@ -271,4 +279,80 @@ async fn lost_response_is_resolved_or_reported_as_unknown() {
     let outcome = apply(&fixture, &undo).await;
     assert_eq!((outcome.unknown, outcome.error), (4, conflict("a/0000")));
     assert_eq!(fixture.list(), "a/0000=x a/0001=v ");
+}
+
+#[tokio::test]
+async fn rename_and_its_undo_need_no_space_for_a_second_copy() {
+    let fixture = Fixture::with_quota();
+    let before = export(&fixture, b"").await.unwrap();
+    let copy = Operation::Copy(folder(), Destination::new(b"a/", b"b/"));
+    let copy = plan(&fixture, &copy).await.unwrap();
+    assert!(matches!(copy.rejection(), Some(Error::OverQuota { .. })));
+    let changes = fixture.complete(&rename_to("b/")).await;
+    fixture.complete(&Operation::Undo(changes)).await;
+    assert!(export(&fixture, b"").await.unwrap() == before);
+}
+
+#[tokio::test]
+async fn undo_frees_space_despite_the_alarm() {
+    let fixture = Fixture::with_quota();
+    let file = numbered(50).replace('v', &"w".repeat(3_000));
+    let document = parse(&fixture, file.as_bytes()).await.unwrap();
+    fixture.run(&["put b/0000 old"]);
+    let import = Operation::Import(document.into(), Destination::new(b"a/", b"b/"));
+    let undo = Operation::Undo(fixture.complete(&import).await);
+    assert_eq!(
+        fixture
+            .cluster
+            .put(1, "large", &vec![0; 500_000])
+            .await
+            .status,
+        503
+    );
+
+    let first = plan(&fixture, &undo).await.unwrap();
+    let outcome = apply(&fixture, &first).await;
+    assert_eq!((outcome.applied, outcome.error), (49, first.shortage));
+    fixture.run(&["alarm disarm"]);
+    fixture.complete(&undo).await;
+    assert_eq!(run(&fixture.cluster, 0, "list b/"), "b/0000\told\n");
+}
+
+#[tokio::test]
+async fn writes_since_the_preview_are_reported() {
+    let fixture = Fixture::new(2, &["range add r b..c", "put b/0000 v"]);
+    let drift = async |operation: &Operation, lines: &[&str]| {
+        let plan = plan(&fixture, operation).await.unwrap();
+        fixture.run(lines);
+        assert_eq!(apply(&fixture, &plan).await.error, None);
+        verify(&fixture, &plan).await.unwrap()
+    };
+    let copy = Operation::Copy(folder(), Destination::new(b"a/", b"b/"));
+    let found = drift(&copy, &["put a/0001 x", "del b/0000", "put b/new x"]).await;
+    assert_eq!(found.changed, [bytes("a/0001"), bytes("b/0000")]);
+    assert_eq!(found.added, 1);
+    assert_eq!(
+        drift(&copy, &["put z 1", "put bz 1"]).await,
+        Drift::default()
+    );
+    let found = drift(&rename_to("c/"), &["put a/late x"]).await;
+    assert_eq!(
+        found.messages(),
+        ["1 key remains in the source: \"a/late\""]
+    );
+}
+
+#[tokio::test]
+async fn forced_delete_spares_new_keys_and_its_undo_restores_the_last_value() {
+    let fixture = Fixture::new(100, &[]);
+    let delete = plan(&fixture, &Operation::ForceDelete(folder()))
+        .await
+        .unwrap();
+    fixture.run(&["put a/0000 last", "put a/new x"]);
+    let outcome = apply(&fixture, &delete).await;
+    assert_eq!(fixture.list(), "a/new=x ");
+    fixture
+        .complete(&Operation::Undo(outcome.undoable(&delete)))
+        .await;
+    assert!(fixture.list().starts_with("a/0000=last a/0001=v "));
 }
