@@ -8,6 +8,7 @@ use crate::history::leader;
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Signal, Viewport, artifact, cli, cluster, until};
 use serde_json::{Map, Value, json};
+use std::path::Path;
 
 async fn press(browser: &Browser, id: &str) -> Result<()> {
     browser.click(&format!("#bulk-{id}:enabled")).await
@@ -28,6 +29,21 @@ async fn apply(browser: &Browser, counts: &[&str]) -> Result<()> {
     wait_for_texts(browser, "#bulk-counts button", counts).await?;
     press(browser, "apply").await?;
     wait_for_texts(browser, "#bulk", &[]).await
+}
+
+/// Presses a button that downloads this file, and returns its contents.
+async fn download(browser: &mut Browser, id: &str, file: &Path) -> Result<String> {
+    let behavior = json!({"behavior": "allow", "downloadPath": file.parent()});
+    browser
+        .devtools("Browser.setDownloadBehavior", behavior)
+        .await?;
+    press(browser, id).await?;
+    until("the download", async || {
+        Ok(std::fs::read_to_string(file)
+            .ok()
+            .filter(|text| !text.is_empty()))
+    })
+    .await
 }
 
 fn ensure_stored(url: &str, prefix: &str, expected: &Value) -> Result<()> {
@@ -71,20 +87,16 @@ async fn edited_export_is_imported_elsewhere_and_undone() -> Result<()> {
         &url,
         &["put", "config/staging/lock", "x", "--lease", &lease],
     )?;
-    let downloads = json!({"behavior": "allow", "downloadPath": node.dir()});
-    browser
-        .devtools("Browser.setDownloadBehavior", downloads)
-        .await?;
     open_row(&browser, "config/").await?;
     open_row(&browser, "config/staging/").await?;
-    press(&browser, "export").await?;
+    let file = download(
+        &mut browser,
+        "export",
+        &node.dir().join("config-staging.json"),
+    )
+    .await?;
     let summary = "Exported 3 keys to config-staging.json. 1 leased key is skipped.";
     wait_for_texts(&browser, "#bulk-exported", &[summary]).await?;
-    let file = until("the download", async || {
-        let text = std::fs::read_to_string(node.dir().join("config-staging.json"));
-        Ok(text.ok().filter(|text| !text.is_empty()))
-    })
-    .await?;
     ensure!(file.trim() == cli(&url, &["export", "config/staging/"])?);
 
     choose_file(
@@ -94,6 +106,13 @@ async fn edited_export_is_imported_elsewhere_and_undone() -> Result<()> {
     )
     .await?;
     preview_at(&browser, "config/prod").await?;
+    wait_for_texts(
+        &browser,
+        "#bulk-choices span",
+        &["config/prod/db", "config/proddb"],
+    )
+    .await?;
+    press(&browser, "as-folder").await?;
     wait_for_texts(&browser, "#bulk :is(del, ins)", &["old", "beta"]).await?;
     wait_for_texts(
         &browser,
@@ -229,9 +248,12 @@ async fn locking_on_another_tab_stops_an_import() -> Result<()> {
     browser.script("deliver()").await?;
     browser.click("#tab-data").await?;
     browser.wait_for_text("#bulk-error", "256 of 500.").await?;
+    let warns = "return !dispatchEvent(new Event('beforeunload', {cancelable: true}))";
+    ensure!(browser.script(warns).await? == true);
     press(&browser, "undo").await?;
     press(&browser, "unlock").await?;
     apply(&browser, &["256 to delete"]).await?;
+    ensure!(browser.script(warns).await? == false);
     ensure_stored(&url, "a/", &json!({}))
 }
 
@@ -319,4 +341,33 @@ async fn bad_file_names_its_line_and_can_be_replaced() -> Result<()> {
     press(&browser, "unlock").await?;
     apply(&browser, &["2 to create"]).await?;
     ensure_stored(&url, "c/", &json!({"ä": "1", "<b>": "2"}))
+}
+
+#[tokio::test]
+async fn busy_folder_is_deleted_and_brought_back_after_a_reload() -> Result<()> {
+    let (node, url, mut browser) = open_single_node().await?;
+    cli(&url, &["put", "a/busy", "1"])?;
+    open_row(&browser, "a/").await?;
+    press(&browser, "delete").await?;
+    press(&browser, "unlock").await?;
+    cli(&url, &["put", "a/busy", "2"])?;
+    press(&browser, "apply").await?;
+    press(&browser, "force").await?;
+    let file = download(&mut browser, "save", &node.dir().join("a.old.json")).await?;
+    cli(&url, &["put", "a/busy", "3"])?;
+    cli(&url, &["put", "a/late", "x"])?;
+    apply(&browser, &["1 to delete"]).await?;
+    browser.wait_for_text("#bulk-last", "1 key remains").await?;
+
+    browser
+        .goto(&format!("{url}/?mode=live&data=other/"))
+        .await?;
+    choose_file(&browser, "bulk-import", file.as_bytes()).await?;
+    press(&browser, "file-folder").await?;
+    browser
+        .wait_for_text("#bulk-notes", "1 key exists only at the destination")
+        .await?;
+    press(&browser, "unlock").await?;
+    apply(&browser, &["1 to create"]).await?;
+    ensure_stored(&url, "a/", &json!({"busy": "2", "late": "x"}))
 }

@@ -26,6 +26,8 @@ async fn edits_detect_concurrent_writes() -> Result<()> {
     press(&browser, "arm").await?;
     press(&browser, "edit").await?;
     fill(&browser, "data-value", "Biel").await?;
+    browser.click(".item .close").await?;
+    browser.click("#data-keys .unsaved").await?;
     browser.click("#tab-cluster").await?;
     browser.click("#tab-data").await?;
     cli(&url, &["put", "city", "Chur"])?;

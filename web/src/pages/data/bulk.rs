@@ -12,6 +12,7 @@ mod changes;
 mod client;
 mod history;
 pub mod panel;
+mod question;
 mod task;
 mod toolbar;
 mod writer;
@@ -26,10 +27,14 @@ use crate::base::units::grouped;
 use crate::model::page::DataLocation;
 use crate::pages::export::save;
 use client::Client;
+use gloo_events::EventListener;
 use history::History;
-use raftwerk_bulk::{Bytes, Document, Error, Export, MAX_FILE_BYTES, Outcome, Plan, escape_key};
+use question::Question;
+use raftwerk_bulk::{
+    Bytes, Destination, Document, Error, Export, MAX_FILE_BYTES, Outcome, Plan, escape_key,
+};
 use std::rc::Rc;
-use task::{Command, Stage, Task};
+use task::{Command, OldValues, Stage, Task};
 use yew::prelude::*;
 
 pub type Bulk = Handle<Session>;
@@ -39,6 +44,7 @@ pub type Bulk = Handle<Session>;
 pub struct Session {
     task: Option<Task>,
     history: History,
+    unload_warning: Option<EventListener>,
     /// Notifies the Data tab, while it is shown.
     pub on_update: Callback<Update>,
 }
@@ -59,26 +65,28 @@ enum Msg {
     DismissUndo,
     SetFrom(String),
     SetTo(String),
+    Choose(Destination),
     Preview,
+    /// Previews a delete that ignores later writes.
+    PreviewForced,
+    SaveOldValues,
     Apply,
     Stop,
     Close,
-    Exported(Bytes, Export),
+    Exported(Export),
+    OldValuesExported(Result<Export, Error>),
     Parsed(Document),
-    Planned(Plan),
-    Applied(Rc<Plan>, Outcome),
-    /// Reading a file or the cluster has failed.
-    Failed(String),
-}
-
-impl From<Error> for Msg {
-    fn from(err: Error) -> Msg {
-        Msg::Failed(t!("bulk.failed", cause = err))
-    }
+    Planned(Rc<Plan>),
+    /// The writes have ended, with these warnings about their result.
+    Applied(Rc<Plan>, Outcome, Vec<String>),
+    /// Planning or exporting has failed.
+    Failed(Error),
+    BadFile(String),
 }
 
 fn send(bulk: &Bulk, msg: Msg) {
     let update = bulk.borrow_mut().update(bulk, msg);
+    bulk.borrow_mut().update_unload_warning();
     // Yew may render at once, so the session must not be borrowed here.
     let on_update = bulk.borrow().on_update.clone();
     on_update.emit(update);
@@ -115,6 +123,13 @@ fn format_count(count: usize) -> String {
     grouped(count as u64)
 }
 
+/// Turns a clause from `raftwerk-bulk` into a sentence.
+fn sentence(clause: &str) -> String {
+    let (first, rest) = clause.split_at(clause.ceil_char_boundary(1));
+    let end = if rest.ends_with('\u{2026}') { "" } else { "." };
+    format!("{}{rest}{end}", first.to_uppercase())
+}
+
 impl Session {
     pub fn is_open(&self) -> bool {
         self.task.is_some()
@@ -145,17 +160,29 @@ impl Session {
         }
     }
 
+    /// Leaving the page would lose the only way to undo a half-applied change.
+    fn update_unload_warning(&mut self) {
+        let is_unfinished = self.is_writing() || self.history.has_interrupted();
+        self.unload_warning = is_unfinished.then(unload::warn).flatten();
+    }
+
     fn update(&mut self, bulk: &Bulk, msg: Msg) -> Update {
         let is_writing = self.is_writing();
         let update = match msg {
             Msg::Open(_) => Update::Focus("#bulk-to"),
-            Msg::OpenUndo | Msg::Preview | Msg::Apply | Msg::Close | Msg::DismissUndo => {
-                Update::Focus("#data-title")
-            }
+            Msg::OpenUndo
+            | Msg::Choose(_)
+            | Msg::PreviewForced
+            | Msg::Preview
+            | Msg::Apply
+            | Msg::Close
+            | Msg::DismissUndo => Update::Focus("#data-title"),
             _ => Update::Redraw,
         };
         match (msg, &mut self.task) {
-            (Msg::Applied(plan, outcome), _) => return self.on_applied(&plan, &outcome),
+            (Msg::Applied(plan, outcome, warnings), _) => {
+                return self.on_applied(&plan, &outcome, warnings);
+            }
             (Msg::Stop, _) => self.stop(),
             // Replacing the task now would lose the outcome of its writes.
             _ if is_writing => {}
@@ -171,17 +198,44 @@ impl Session {
             (Msg::SetTo(to), Some(task)) => task.edit().to = to,
             (Msg::Preview, Some(task)) => task.stage = start_reading(bulk, task),
             (Msg::Parsed(document), Some(task)) => {
-                task.set_document(document);
+                let folder = document.folder();
+                task.set_destination(&Destination::new(&folder, &folder));
+                let question = match &task.command {
+                    Command::Import(_, open) => Question::about_folder(&document, open),
+                    _ => None,
+                };
+                task.document = Some(document.into());
+                task.stage = question.map_or_else(|| start_reading(bulk, task), Stage::Choosing);
+            }
+            (Msg::Choose(destination), Some(task)) => {
+                task.edit().set_destination(&destination);
                 task.stage = start_reading(bulk, task);
             }
-            (Msg::Planned(plan), Some(task)) => task.stage = Stage::Preview(Rc::new(plan)),
+            (Msg::PreviewForced, Some(task)) => {
+                task.is_forced = true;
+                task.stage = start_reading(bulk, task);
+            }
+            (Msg::SaveOldValues, Some(task)) => {
+                if let Stage::Preview(plan) = &task.stage {
+                    task.old_values = start_saving(bulk, plan.clone());
+                }
+            }
+            (Msg::OldValuesExported(export), Some(task)) => {
+                let export = export.map_err(|cause| t!("bulk.failed", cause));
+                task.old_values =
+                    OldValues::Done(export.and_then(|export| download(&export, "old.json")));
+            }
+            (Msg::Planned(plan), Some(task)) => task.stage = Stage::Preview(plan),
             (Msg::Apply, Some(task)) => {
                 if let Stage::Preview(plan) = &task.stage {
                     task.stage = start_writing(bulk, plan.clone());
                 }
             }
-            (Msg::Exported(prefix, export), Some(task)) => task.stage = download(&prefix, &export),
-            (Msg::Failed(message), Some(task)) => task.stage = Stage::Failed(message),
+            (Msg::Exported(export), Some(task)) => {
+                task.stage = download(&export, "json").map_or_else(Stage::Failed, Stage::Exported)
+            }
+            (Msg::Failed(cause), Some(task)) => task.stage = task.stage_after(&cause),
+            (Msg::BadFile(message), Some(task)) => task.stage = Stage::Failed(message),
         }
         update
     }
@@ -193,17 +247,20 @@ impl Session {
         }
     }
 
-    fn on_applied(&mut self, plan: &Plan, outcome: &Outcome) -> Update {
+    fn on_applied(&mut self, plan: &Plan, outcome: &Outcome, warnings: Vec<String>) -> Update {
         let mut task = self.task.take().expect("a task stays open while it writes");
-        let changes = outcome.undoable(plan);
+        let has_written = outcome.applied + outcome.unknown > 0;
         if !matches!(task.command, Command::Undo(_)) {
-            self.history.record(&task, changes, outcome);
+            self.history
+                .record(&task, outcome.undoable(plan), outcome, warnings);
         } else if outcome.error.is_none() {
             let origin = self.history.last().and_then(|entry| entry.origin.clone());
             self.history.pop();
             return Update::Undone(origin);
+        } else if has_written {
+            self.history.interrupt();
         }
-        task.has_written |= !changes.is_empty();
+        task.has_written |= has_written;
         let Some(cause) = &outcome.error else {
             return Update::Applied(task.destination());
         };
@@ -219,7 +276,11 @@ impl Session {
                 count = format_count(unknown)
             ),
         };
-        task.stage = Stage::Failed(format!("{} {extent}", t!("bulk.failed", cause)));
+        let message = format!("{}\n{extent}", t!("bulk.failed", cause));
+        task.stage = match (&task.command, cause) {
+            (Command::Delete(_), Error::Conflict(_)) => Stage::Contended(message),
+            _ => Stage::Failed(message),
+        };
         self.task = Some(task);
         Update::Focus("#bulk-again")
     }
@@ -228,24 +289,25 @@ impl Session {
 /// Starts the task's next step that changes nothing: planning, parsing its file, or exporting.
 fn start_reading(bulk: &Bulk, task: &mut Task) -> Stage {
     task.complete_destination();
+    task.old_values = OldValues::NotSaved;
     Stage::Reading(match (task.operation(), task.command.clone()) {
         (Some(operation), _) => spawn(bulk, async move |client| {
             raftwerk_bulk::plan(client, &operation)
                 .await
-                .map_or_else(Msg::from, Msg::Planned)
+                .map_or_else(Msg::Failed, |plan| Msg::Planned(Rc::new(plan)))
         }),
         (None, Command::Import(file, _)) => spawn(bulk, async move |client| {
             match upload::read(&file, MAX_FILE_BYTES).await {
                 Ok(bytes) => match raftwerk_bulk::parse(client, &bytes).await {
                     Ok(document) => Msg::Parsed(document),
-                    Err(cause) => Msg::Failed(t!("bulk.bad_file", cause)),
+                    Err(cause) => Msg::BadFile(t!("bulk.bad_file", cause)),
                 },
-                Err(message) => Msg::Failed(message),
+                Err(message) => Msg::BadFile(message),
             }
         }),
         (None, Command::Export(prefix)) => spawn(bulk, async move |client| {
             let result = raftwerk_bulk::export(client, &prefix).await;
-            result.map_or_else(Msg::from, |export| Msg::Exported(prefix, export))
+            result.map_or_else(Msg::Failed, Msg::Exported)
         }),
         (None, _) => unreachable!("the other commands always have an operation"),
     })
@@ -253,23 +315,35 @@ fn start_reading(bulk: &Bulk, task: &mut Task) -> Stage {
 
 fn start_writing(bulk: &Bulk, plan: Rc<Plan>) -> Stage {
     Stage::Writing(spawn(bulk, async move |client| {
-        let _warning = unload::warn();
         let outcome = raftwerk_bulk::apply(client, &plan).await;
-        Msg::Applied(plan, outcome)
+        let mut warnings = Vec::new();
+        if outcome.error.is_none() {
+            warnings = match raftwerk_bulk::verify(client, &plan).await {
+                Ok(drift) => drift.messages(),
+                Err(cause) => vec![t!("bulk.unchecked", cause)],
+            };
+        }
+        Msg::Applied(plan, outcome, warnings)
     }))
 }
 
-fn download(prefix: &[u8], export: &Export) -> Stage {
-    let name = match escape_key(prefix).trim_matches('/') {
-        "" => "keys.json".to_string(),
-        folder => format!("{:.60}.json", folder.replace(['/', '\\'], "-")),
+fn start_saving(bulk: &Bulk, plan: Rc<Plan>) -> OldValues {
+    OldValues::Saving(spawn(bulk, async move |client| {
+        Msg::OldValuesExported(raftwerk_bulk::export_old_values(client, &plan).await)
+    }))
+}
+
+/// Downloads a file that is named after its prefix, and describes the result.
+fn download(export: &Export, extension: &str) -> Result<String, String> {
+    let name = match escape_key(&export.prefix).trim_matches('/') {
+        "" => format!("keys.{extension}"),
+        folder => format!("{:.60}.{extension}", folder.replace(['/', '\\'], "-")),
     };
-    match save::text(&name, "application/json", &export.text) {
-        Ok(()) => Stage::Exported {
-            name,
-            keys: export.keys,
-            leased: export.leased,
-        },
-        Err(err) => Stage::Failed(err.into()),
+    save::text(&name, "application/json", &export.text)?;
+    let mut message = t!("bulk.exported", count = format_count(export.keys), name);
+    if export.leased > 0 {
+        message += " ";
+        message += &t!("bulk.leased", count = format_count(export.leased));
     }
+    Ok(message)
 }

@@ -3,124 +3,163 @@
 use super::value::ValueFormat;
 use crate::base::text::t;
 use crate::base::units::grouped;
-use raftwerk_bulk::unchanged;
+use raftwerk_bulk::{Diff, escape_line};
+use std::rc::Rc;
 use yew::prelude::*;
 
-/// Unchanged lines around a change.
-const CONTEXT_LINES: usize = 2;
-/// The maximum number of removed lines, and of added lines, shown for one change.
-const MAX_BLOCK_LINES: usize = 100;
-/// No further change is shown once the diff has this many lines.
-const MAX_LINES: usize = 400;
-/// The maximum length shown of a change within a line.
-const MAX_CHANGE_BYTES: usize = 2_000;
+/// The number of removed lines, and of added lines, shown at first for one change.
+const BLOCK_LINES: usize = 100;
+/// At first, no further change is shown once the diff has this many lines.
+const TOTAL_LINES: usize = 400;
+/// The length shown at first of a change within a line.
+const CHANGE_BYTES: usize = 2_000;
+/// Each **Show more** multiplies those limits. Half a million lines at once would freeze the page.
+const GROWTH: usize = 10;
 /// The maximum length shown on each side of a change within a line.
 const CONTEXT_BYTES: usize = 160;
+/// A highlight is not extended to the edge of a longer word, such as a base64 string.
+const MAX_WORD_CHARS: usize = 40;
 
 /// A line of the diff.
 struct Line {
-    /// `-`, `+`, a space, or `?` for a note such as "2 unchanged lines".
+    /// `-`, `+`, a space, `!` for changed line endings, or `?` for a note such as "2 unchanged lines".
     sign: char,
     /// The text before the change, the change, and the text after it.
     parts: [String; 3],
 }
 
-fn note(text: String) -> Line {
-    let parts = [text, String::new(), String::new()];
-    Line { sign: '?', parts }
-}
-
 fn truncate(text: &str, max_bytes: usize) -> String {
     let end = text.floor_char_boundary(max_bytes);
-    // Show carriage returns, or a changed line ending would be invisible.
-    text[..end].replace('\r', "\u{240d}") + if end < text.len() { "\u{2026}" } else { "" }
+    text[..end].to_string() + if end < text.len() { "\u{2026}" } else { "" }
 }
 
-/// Builds a diff line, and marks where it differs from its counterpart in the other value, if any.
-fn line(sign: char, text: &str, other: Option<&&str>) -> Line {
-    let Some(other) = other else {
-        let parts = [
-            truncate(text, MAX_CHANGE_BYTES),
-            String::new(),
-            String::new(),
-        ];
-        return Line { sign, parts };
-    };
-    // The change lies between the lines' common prefix and common suffix.
+/// The length of the word with which `chars` start. A backslash belongs to its escape sequence.
+fn word_bytes(chars: impl Iterator<Item = char>) -> usize {
+    let word = chars.take_while(|ch| ch.is_alphanumeric() || matches!(ch, '_' | '\\'));
+    let word = String::from_iter(word.take(MAX_WORD_CHARS + 1));
+    if word.chars().count() > MAX_WORD_CHARS {
+        0
+    } else {
+        word.len()
+    }
+}
+
+/// Splits a line into the words that differ from `other`, and the text before and after them.
+fn split_at_change<'a>(text: &'a str, other: &str) -> [&'a str; 3] {
     let same = |(a, b): &(u8, u8)| a == b;
     let head = text.bytes().zip(other.bytes()).take_while(same).count();
-    let head = text.floor_char_boundary(head);
-    let rest = &text[head..];
-    let other_rest = &other[head..];
-    let tail = rest.bytes().rev().zip(other_rest.bytes().rev());
-    let end = rest.ceil_char_boundary(rest.len() - tail.take_while(same).count());
-    let start = text.floor_char_boundary(head.saturating_sub(CONTEXT_BYTES));
-    let dots = if start > 0 { "\u{2026}" } else { "" };
-    let parts = [
-        dots.to_string() + &text[start..head],
-        truncate(&rest[..end], MAX_CHANGE_BYTES),
-        truncate(&rest[end..], CONTEXT_BYTES),
-    ];
-    Line { sign, parts }
+    let mut head = text.floor_char_boundary(head);
+    let tail = text[head..].bytes().rev().zip(other[head..].bytes().rev());
+    let mut end = text.ceil_char_boundary(text.len() - tail.take_while(same).count());
+    let other_end = other.len() - (text.len() - end);
+    if word_bytes(text[head..].chars()) + word_bytes(other[head..].chars()) > 0 {
+        head -= word_bytes(text[..head].chars().rev());
+    }
+    if word_bytes(text[..end].chars().rev()) + word_bytes(other[..other_end].chars().rev()) > 0 {
+        end += word_bytes(text[end..].chars());
+    }
+    [&text[..head], &text[head..end], &text[end..]]
 }
 
-/// Builds the diff. Long runs of unchanged lines and oversized changes are replaced by notes.
-fn lines(old: &str, new: &str) -> Vec<Line> {
-    let old = Vec::from_iter(old.split('\n'));
-    let new = Vec::from_iter(new.split('\n'));
-    let mut shown = Vec::new();
-    // The first unchanged line that has not been emitted yet.
-    let mut context_start = 0;
-    // The line after the previous match, in each text.
-    let mut old_next = 0;
-    let mut new_next = 0;
-    let end = (old.len(), new.len());
-    // Walk the matching lines as `(old, new)` indexes. Anything between two matches is a change.
-    for (old_match, new_match) in unchanged(&old, &new).into_iter().chain([end]) {
-        let removed = &old[old_next..old_match];
-        let added = &new[new_next..new_match];
-        let has_changed = !removed.is_empty() || !added.is_empty();
-        if has_changed || (old_match, new_match) == end {
-            // Emit context after the previous change and before this one, and a note for the lines
-            // between.
-            let context = |is_wanted: bool| if is_wanted { CONTEXT_LINES } else { 0 };
-            let after_previous = context(!shown.is_empty());
-            let before_next = context(has_changed);
-            let hidden = (old_next - context_start).saturating_sub(after_previous + before_next);
-            for (index, text) in old[context_start..old_next].iter().enumerate() {
-                // A note takes a line itself, so a single line is never hidden.
-                if hidden < 2 || index < after_previous || index >= after_previous + hidden {
-                    shown.push(line(' ', text, None));
-                } else if index == after_previous {
-                    shown.push(note(t!(
-                        "data.unchanged_lines",
-                        count = grouped(hidden as u64)
-                    )));
-                }
-            }
-            if has_changed && shown.len() > MAX_LINES {
-                shown.push(note(t!("data.more_differences").to_string()));
+/// The visible part of a diff.
+struct Excerpt {
+    lines: Vec<Line>,
+    /// The factor for the limits.
+    scale: usize,
+    hides_changes: bool,
+}
+
+impl Excerpt {
+    fn new(old: &str, new: &str, scale: usize) -> Excerpt {
+        let diff = Diff::new(old, new);
+        let mut excerpt = Excerpt {
+            lines: Vec::new(),
+            scale,
+            hides_changes: false,
+        };
+        for note in &diff.endings {
+            excerpt.push('!', note);
+        }
+        for (index, hunk) in diff.hunks.iter().enumerate() {
+            if excerpt.lines.len() > TOTAL_LINES * scale && index + 1 < diff.hunks.len() {
+                excerpt.hides_changes = true;
                 break;
             }
-            // Lines are compared pairwise only if equally many were removed and added.
-            for (sign, block, other) in [('-', removed, added), ('+', added, removed)] {
-                for (index, text) in block.iter().enumerate().take(MAX_BLOCK_LINES) {
-                    let other = other.get(index).filter(|_| block.len() == other.len());
-                    shown.push(line(sign, text, other));
-                }
-                if block.len() > MAX_BLOCK_LINES {
-                    shown.push(note(t!(
-                        "data.more_lines",
-                        count = grouped((block.len() - MAX_BLOCK_LINES) as u64)
-                    )));
-                }
+            let [head, hidden, tail] = diff.split_context(index);
+            excerpt.push_context(head);
+            match hidden.len() {
+                // A note would take a line itself.
+                0 | 1 => excerpt.push_context(hidden),
+                count => excerpt.push(
+                    '?',
+                    &t!("data.unchanged_lines", count = grouped(count as u64)),
+                ),
             }
-            context_start = old_match;
+            excerpt.push_context(tail);
+            excerpt.push_block('-', &hunk.removed, &hunk.added);
+            excerpt.push_block('+', &hunk.added, &hunk.removed);
         }
-        old_next = old_match + 1;
-        new_next = new_match + 1;
+        excerpt
     }
-    shown
+
+    fn limited(&mut self, text: &str) -> String {
+        self.hides_changes |= text.len() > CHANGE_BYTES * self.scale;
+        truncate(text, CHANGE_BYTES * self.scale)
+    }
+
+    fn push(&mut self, sign: char, text: &str) {
+        let text = if sign == ' ' {
+            truncate(text, CHANGE_BYTES)
+        } else {
+            self.limited(text)
+        };
+        let parts = [text, String::new(), String::new()];
+        self.lines.push(Line { sign, parts });
+    }
+
+    fn push_context(&mut self, lines: &[&str]) {
+        for line in lines {
+            self.push(' ', &escape_line(line));
+        }
+    }
+
+    fn push_block(&mut self, sign: char, block: &[&str], other: &[&str]) {
+        let max_lines = BLOCK_LINES * self.scale;
+        for (index, text) in block.iter().enumerate().take(max_lines) {
+            let text = escape_line(text);
+            // Lines are compared pairwise only if equally many were removed and added.
+            if block.len() != other.len() {
+                self.push(sign, &text);
+                continue;
+            }
+            let [head, change, tail] = split_at_change(&text, &escape_line(other[index]));
+            let start = head.floor_char_boundary(head.len().saturating_sub(CONTEXT_BYTES));
+            let dots = if start > 0 { "\u{2026}" } else { "" };
+            let parts = [
+                dots.to_string() + &head[start..],
+                self.limited(change),
+                truncate(tail, CONTEXT_BYTES),
+            ];
+            self.lines.push(Line { sign, parts });
+        }
+        if block.len() > max_lines {
+            self.hides_changes = true;
+            let count = grouped((block.len() - max_lines) as u64);
+            self.push('?', &t!("data.more_lines", count));
+        }
+    }
+}
+
+fn common_format(old: &[u8], new: &[u8]) -> ValueFormat {
+    use ValueFormat::{Hex, Json, Text};
+    let [old_spaces, new_spaces] =
+        [old, new].map(|value| value.iter().filter(|byte| byte.is_ascii_whitespace()));
+    match [old, new].map(|value| ValueFormat::available_for(value)[0]) {
+        [Hex, _] | [_, Hex] => Hex,
+        // Indenting would hide a change to whitespace.
+        [Json, Json] if old_spaces.eq(new_spaces) && Json.write(old) != Json.write(new) => Json,
+        _ => Text,
+    }
 }
 
 /// Renders the diff from `old` to `new`.
@@ -128,37 +167,40 @@ pub fn view(old: &[u8], new: &[u8]) -> Html {
     if old == new {
         return html! { <p class="value soft">{ t!("data.same_values") }</p> };
     }
-    // Indenting hides a change to whitespace alone, so such JSON values are compared as text.
-    let format = match (
-        ValueFormat::available_for(old)[0],
-        ValueFormat::available_for(new)[0],
-    ) {
-        (ValueFormat::Hex, _) | (_, ValueFormat::Hex) => ValueFormat::Hex,
-        (ValueFormat::Json, ValueFormat::Json)
-            if ValueFormat::Json.write(old) != ValueFormat::Json.write(new) =>
-        {
-            ValueFormat::Json
-        }
-        _ => ValueFormat::Text,
-    };
-    let render_line = |Line {
-                           sign,
-                           parts: [head, change, tail],
-                       }| {
-        let tag = match sign {
+    html! { <DiffView old={Rc::<[u8]>::from(old)} new={Rc::<[u8]>::from(new)} /> }
+}
+
+#[derive(PartialEq, Properties)]
+struct DiffProps {
+    old: Rc<[u8]>,
+    new: Rc<[u8]>,
+}
+
+#[function_component]
+fn DiffView(DiffProps { old, new }: &DiffProps) -> Html {
+    let scale = use_state(|| 1);
+    let format = common_format(old, new);
+    let excerpt = Excerpt::new(&format.write(old), &format.write(new), *scale);
+    let render_line = |line: Line| {
+        let [head, change, tail] = line.parts;
+        let tag = match line.sign {
             '-' => "del",
             '+' => "ins",
             '?' => "i",
+            '!' => "b",
             _ => "span",
         };
         html! { <@{tag}>{ head }if !change.is_empty() { <mark>{ change }</mark> }{ tail }</@> }
     };
-    let lines = lines(&format.write(old), &format.write(new));
-    html! {
+    html! { <>
         <pre class={classes!("value", "diff", (format == ValueFormat::Hex).then_some("dump"))} tabindex="0">
-            { for lines.into_iter().map(render_line) }
+            { for excerpt.lines.into_iter().map(render_line) }
         </pre>
-    }
+        if excerpt.hides_changes {
+            <p class="more">{ t!("data.more_differences") }{ " " }
+                <button onclick={move |_| scale.set(*scale * GROWTH)}>{ t!("data.show_more") }</button></p>
+        }
+    </> }
 }
 
 #[cfg(test)]
@@ -172,14 +214,21 @@ mod tests {
             [head, change, tail] if change.is_empty() => format!("{}{head}{tail}", line.sign),
             [head, change, tail] => format!("{}{head}[{change}]{tail}", line.sign),
         };
-        Vec::from_iter(lines(old, new).iter().map(line_text)).join("|")
+        Vec::from_iter(Excerpt::new(old, new, 1).lines.iter().map(line_text)).join("|")
     }
 
     #[test]
     fn changes_are_shown_with_context() {
-        assert_eq!(diff_text("Basel", "Biel"), "-B[as]el|+B[i]el");
-        assert_eq!(diff_text("aä", "aö"), "-a[ä]|+a[ö]");
-        assert_eq!(diff_text("a\nb", "a\r\nb"), "-a|+a[␍]|b");
+        assert_eq!(
+            diff_text("on: false", "on: true"),
+            "-on: [false]|+on: [true]"
+        );
+        assert_eq!(diff_text("aä", "aö"), "-[aä]|+[aö]");
+        assert_eq!(diff_text("a.", "a. "), r"-a.|+a.[\x20]");
+        assert_eq!(
+            diff_text("a\nb", "a\r\nb"),
+            "!line endings change to CRLF in line 1|?2 unchanged lines"
+        );
         assert_eq!(diff_text("a\nb", "a\nb\nc"), "a|b|+c");
         assert_eq!(
             diff_text("1\n2\n3\n4\n5\n6\n7\n8\n9", "1\n2\n3\n4\n6\n7\n8\n9"),
@@ -198,6 +247,29 @@ mod tests {
             diff_text(&numbers(1), &edited),
             "+new|0|1|?49,995 unchanged lines|49997|49998|-[49999]|+[end]|"
         );
-        assert!(lines(&numbers(1), &numbers(-3)).len() < MAX_LINES + 2 * MAX_BLOCK_LINES + 10);
+        assert!(
+            Excerpt::new(&numbers(1), &numbers(-3), 1).lines.len()
+                < TOTAL_LINES + 2 * BLOCK_LINES + 10
+        );
+    }
+
+    #[test]
+    fn every_limit_can_be_lifted() {
+        for part in ["old old old ", "old\n", "old\nsame\n"] {
+            let old = part.repeat(300);
+            let new = old.replace("old", "new") + "last";
+            for (scale, is_complete) in [(1, false), (GROWTH, true)] {
+                let excerpt = Excerpt::new(&old, &new, scale);
+                let last = excerpt.lines.last().unwrap().parts.concat();
+                assert_eq!(last.ends_with("last"), is_complete, "{part}");
+                assert_eq!(excerpt.hides_changes, !is_complete);
+            }
+        }
+    }
+
+    #[test]
+    fn reformatted_json_is_compared_as_text() {
+        assert!(common_format(b"[1, 2]", b"[1, 3]") == ValueFormat::Json);
+        assert!(common_format(b"[1, 2]", b"[1,\r\n3]") == ValueFormat::Text);
     }
 }

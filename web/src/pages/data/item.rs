@@ -132,6 +132,9 @@ impl Component for KeyDetails {
     fn destroy(&mut self, ctx: &Context<KeyDetails>) {
         if let Some(draft) = self.draft.take() {
             draft.stash(&ctx.props().drafts, &self.key);
+            // The list marks stashed drafts, but has already been rendered.
+            let on_update = ctx.props().bulk.borrow().on_update.clone();
+            on_update.emit(super::bulk::Update::Redraw);
         }
     }
 

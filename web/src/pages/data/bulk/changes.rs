@@ -1,10 +1,11 @@
 //! Lists a plan's changes with their diffs, one page at a time.
 
 use super::format_count;
+use crate::base::browser::find;
 use crate::base::text::t;
 use crate::pages::data::list::{shortened, value_preview};
 use crate::pages::data::{button, diff, value};
-use raftwerk_bulk::{Change, Kind, Plan, escape_key};
+use raftwerk_bulk::{Change, Kind, Plan, escape_key, escape_line, is_binary};
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -34,7 +35,13 @@ pub fn Changes(props: &ChangesProps) -> Html {
     let (filter, start) = *position;
     let go_to = |filter, start| {
         let position = position.setter();
-        Callback::from(move |_| position.set((filter, start)))
+        Callback::from(move |_| {
+            position.set((filter, start));
+            // On a phone, the panel scrolls instead of the list.
+            if let Some(panel) = find("#bulk") {
+                panel.set_scroll_top(0);
+            }
+        })
     };
     let filter_button = |kind| {
         let count = format_count(Some(plan.count(kind)).filter(|count| *count > 0)?);
@@ -79,6 +86,19 @@ pub fn Changes(props: &ChangesProps) -> Html {
     </> }
 }
 
+/// Makes the invisible characters of a text visible, including a final line feed.
+fn revealed(value: &[u8]) -> Vec<u8> {
+    if is_binary(value) {
+        return value.to_vec();
+    }
+    let lines = Vec::from_iter(String::from_utf8_lossy(value).split('\n').map(escape_line));
+    let mut text = lines.join("\n");
+    if text.ends_with('\n') {
+        text.insert(text.len() - 1, '\u{21b5}');
+    }
+    text.into_bytes()
+}
+
 #[derive(PartialEq, Properties)]
 struct ChangeRowProps {
     change: Change,
@@ -102,6 +122,11 @@ fn ChangeRow(ChangeRowProps { change }: &ChangeRowProps) -> Html {
         Kind::Update => ("update", t!("bulk.change")),
         Kind::Delete => ("delete", t!("data.delete")),
     };
+    let summary = if shown.len() <= MAX_OPEN_DIFF_BYTES {
+        value_preview(&revealed(shown), None)
+    } else {
+        value_preview(shown, None)
+    };
     let key = escape_key(&change.key);
     html! {
         <li {class}>
@@ -111,13 +136,13 @@ fn ChangeRow(ChangeRowProps { change }: &ChangeRowProps) -> Html {
                     { if *is_open { key } else { shortened(&key) } }
                     if change.before.as_ref().is_some_and(|stored| stored.is_leased) { <span class="badge">{ "lease" }</span> }
                 </span>
-                if !*is_open { { value_preview(shown, None) } }
+                if !*is_open { { summary } }
             </button>
             if *is_open {
                 if let Some((old, new)) = both {
                     { diff::view(old, new) }
                 } else {
-                    { value::view(shown, None, (!*shows_all).then(|| toggle(&shows_all))) }
+                    { value::view(&revealed(shown), None, (!*shows_all).then(|| toggle(&shows_all))) }
                 }
             }
         </li>

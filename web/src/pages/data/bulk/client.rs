@@ -79,8 +79,7 @@ impl Transport for Client {
             send_large(&http, range.as_slice()).await
         };
         self.0.slice_start.set(real_now());
-        let reply =
-            reply.map_err(|_| Problem::new(ErrorKind::OutcomeUnknown, t!("bulk.no_response")))?;
+        let reply = reply.map_err(|err| Problem::new(ErrorKind::OutcomeUnknown, err))?;
         if reply.status == 200 {
             self.0.failing_since.set(None);
             return Ok(Response {
@@ -91,10 +90,12 @@ impl Transport for Client {
         let problem = problem(&reply);
         // A proxy's error page does not say whether the node received the request.
         if problem.kind.is_empty() {
-            return Err(Problem::new(
-                ErrorKind::OutcomeUnknown,
-                describe_problem(&reply),
-            ));
+            let kind = if request.is_write {
+                ErrorKind::OutcomeUnknown
+            } else {
+                ErrorKind::Unrecognized(reply.status)
+            };
+            return Err(Problem::new(kind, describe_problem(&reply)));
         }
         Err(problem)
     }

@@ -1,7 +1,7 @@
 //! The operations that can be undone. They keep the old values, and so outlast a compaction.
 
 use super::task::Task;
-use super::{Bulk, Msg, callback};
+use super::{Bulk, Msg, callback, sentence};
 use crate::base::text::t;
 use crate::model::page::DataLocation;
 use crate::pages::data::button;
@@ -21,6 +21,8 @@ pub struct Entry {
     pub changes: Vec<Change>,
     bytes: usize,
     is_complete: bool,
+    /// How the result differs from the preview.
+    warnings: Vec<String>,
 }
 
 /// A stack of operations, oldest first.
@@ -45,8 +47,25 @@ impl History {
         self.0.pop();
     }
 
+    pub fn has_interrupted(&self) -> bool {
+        self.0.iter().any(|entry| !entry.is_complete)
+    }
+
+    /// Records that the last operation was undone only in part.
+    pub fn interrupt(&mut self) {
+        if let Some(entry) = self.0.last_mut() {
+            Rc::make_mut(entry).is_complete = false;
+        }
+    }
+
     /// Records an attempt. All attempts of a task share one entry, and are undone together.
-    pub fn record(&mut self, task: &Task, changes: &[Change], outcome: &Outcome) {
+    pub fn record(
+        &mut self,
+        task: &Task,
+        changes: Vec<Change>,
+        outcome: &Outcome,
+        warnings: Vec<String>,
+    ) {
         if changes.is_empty() {
             return;
         }
@@ -54,8 +73,9 @@ impl History {
         let mut entry = earlier.map(Rc::unwrap_or_clone).unwrap_or_default();
         entry.title = task.title_with_destination();
         entry.origin = task.origin();
-        entry.changes.extend_from_slice(changes);
         entry.bytes += changes.iter().map(size).sum::<usize>();
+        entry.changes.extend(changes);
+        entry.warnings = warnings;
         entry.is_complete = outcome.error.is_none();
         self.push(entry);
     }
@@ -89,8 +109,10 @@ pub fn undo_bar(bulk: &Bulk) -> Html {
         t!("bulk.interrupted")
     };
     html! {
-        <div id="bulk-last" class="row" tabindex="-1">
-            <p class="grow" role="status"><b>{ state }</b>{ " " }{ &entry.title }</p>
+        <div id="bulk-last" class={classes!("row", (!entry.is_complete).then_some("interrupted"))} tabindex="-1">
+            <p class="grow" role="status"><b>{ state }</b>{ " " }{ &entry.title }
+                { for entry.warnings.iter().map(|warning| html! { <strong>{ sentence(warning) }</strong> }) }
+            </p>
             { button("bulk-undo", t!("bulk.undo"), Some(callback(bulk, |_| Msg::OpenUndo))) }
             <button id="bulk-dismiss" class="quiet" aria-label={t!("bulk.dismiss")} title={t!("bulk.dismiss")}
                 onclick={callback(bulk, |_| Msg::DismissUndo)}>{ "\u{d7}" }</button>

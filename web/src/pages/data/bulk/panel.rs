@@ -1,12 +1,12 @@
 //! The open task beside the key list: its destination, preview, progress or failure.
 
 use super::changes::{Changes, SharedPlan};
-use super::task::{Command, Stage, Task};
-use super::{Bulk, Msg, callback, format_count, import, send};
+use super::task::{Command, OldValues, Stage, Task};
+use super::{Bulk, Msg, callback, format_count, import, send, sentence};
 use crate::base::text::t;
 use crate::pages::data::list::shortened;
 use crate::pages::data::{DataProps, button, upload};
-use raftwerk_bulk::{Change, Error, Kind, Plan, escape_key};
+use raftwerk_bulk::{Change, Kind, Plan, escape_key};
 use std::rc::Rc;
 use web_sys::HtmlInputElement;
 use yew::prelude::*;
@@ -27,19 +27,15 @@ pub fn view(props: &DataProps) -> Option<Html> {
     };
     let body = match &task.stage {
         Stage::Editing => html! { <p class="soft">{ t!("bulk.enter_destination") }</p> },
+        Stage::Choosing(question) => question.view(bulk),
         Stage::Reading(client) => client.progress_bar(),
         Stage::Preview(plan) => preview(props, task, plan),
         Stage::Writing(client) => html! { <>
             { client.progress_bar() }
             <p>{ button("bulk-stop", t!("bulk.stop"), Some(callback(bulk, |_| Msg::Stop))) }</p>
         </> },
-        Stage::Failed(message) => failure(bulk, task, message),
-        Stage::Exported { name, keys, leased } => html! {
-            <p id="bulk-exported" role="status">
-                { t!("bulk.exported", count = format_count(*keys), name) }
-                if *leased > 0 { { " " }{ t!("bulk.leased", count = format_count(*leased)) } }
-            </p>
-        },
+        Stage::Failed(message) | Stage::Contended(message) => failure(bulk, task, message),
+        Stage::Exported(message) => html! { <p id="bulk-exported" role="status">{ message }</p> },
     };
     Some(html! {
         <section id="bulk" class="item" aria-labelledby="data-title" {onkeydown}>
@@ -99,6 +95,9 @@ fn failure(bulk: &Bulk, task: &Task, message: &str) -> Html {
         <p id="bulk-error" class="wrong" role="alert">{ message }</p>
         <div class="row">
             { retry }
+            if matches!(task.stage, Stage::Contended(_)) {
+                { button("bulk-force", t!("bulk.force"), Some(callback(bulk, |_| Msg::PreviewForced))) }
+            }
             if task.has_written && !matches!(task.command, Command::Undo(_)) {
                 { button("bulk-undo", t!("bulk.undo"), Some(callback(bulk, |_| Msg::OpenUndo))) }
             }
@@ -114,6 +113,9 @@ fn notes(task: &Task, plan: &Plan) -> Vec<String> {
     }
     if plan.unchanged > 0 {
         notes.push(t!("bulk.unchanged", count = format_count(plan.unchanged)));
+    }
+    if let Some(count @ 1..) = plan.only_at_destination {
+        notes.push(t!("bulk.only_at_destination", count = format_count(count)));
     }
     if plan.leased > 0 {
         notes.push(t!("bulk.leased", count = format_count(plan.leased)));
@@ -153,21 +155,44 @@ fn preview(props: &DataProps, task: &Task, plan: &Rc<Plan>) -> Html {
     } else {
         ("primary", t!("bulk.apply", count))
     };
-    let disabled = !props.unlocked || props.past;
+    let disabled = !props.unlocked || props.past || matches!(task.old_values, OldValues::Saving(_));
+    let has_old_values = plan
+        .changes
+        .iter()
+        .any(|change| change.before.as_ref().is_some_and(|old| !old.is_leased));
+    let old_values = match &task.old_values {
+        OldValues::NotSaved => html! {},
+        OldValues::Saving(client) => client.progress_bar(),
+        OldValues::Done(Ok(message)) => {
+            html! { <p id="bulk-saved" role="status">{ message }{ " " }{ t!("bulk.import_to_restore") }</p> }
+        }
+        OldValues::Done(Err(message)) => html! { <p class="wrong" role="alert">{ message }</p> },
+    };
     html! { <>
-        if !plan.changes.is_empty() { <Changes plan={SharedPlan(plan.clone())} /> }
+        if let Some(cause) = plan.rejection() {
+            <p id="bulk-error" class="wrong" role="alert">{ t!("bulk.denied", cause) }</p>
+        } else if let Some(cause) = &plan.shortage {
+            <p id="bulk-error" class="wrong" role="alert">{ t!("bulk.only_deletes", cause) }</p>
+        }
+        <>{ for plan.warnings.iter().map(|warning| html! { <p class="note" role="alert">{ sentence(warning) }</p> }) }</>
+        if task.is_forced { <p id="bulk-forced" class="note" role="alert">{ t!("bulk.forced") }</p> }
         <p id="bulk-notes" class="soft" role="status">{ notes(task, plan).join(" ") }</p>
-        if let Some(problem) = &plan.denied {
-            <p id="bulk-error" class="wrong" role="alert">{ t!("bulk.denied", cause = Error::from(problem.clone())) }</p>
-        } else if !plan.changes.is_empty() {
-            if plan.transactions() > 1 {
-                <p id="bulk-atomicity" tabindex="-1" class="note">{ t!("bulk.not_atomic", count = format_count(plan.transactions())) }</p>
-            } else {
-                <p id="bulk-atomicity" tabindex="-1" class="soft">{ t!("bulk.atomic") }</p>
-            }
-            <div class="row">
-                <button id="bulk-apply" {class} {disabled} onclick={callback(&props.bulk, |_| Msg::Apply)}>{ label }</button>
-                { props.if_unlocked("bulk-unlock", "", Html::default()) }
+        if !plan.changes.is_empty() { <Changes plan={SharedPlan(plan.clone())} /> }
+        if plan.rejection().is_none() && !plan.changes.is_empty() {
+            <div id="bulk-actions">
+                if plan.transactions() > 1 {
+                    <p id="bulk-atomicity" tabindex="-1">{ t!("bulk.not_atomic", count = format_count(plan.transactions())) }</p>
+                } else {
+                    <p id="bulk-atomicity" tabindex="-1" class="soft">{ t!("bulk.atomic") }</p>
+                }
+                { old_values }
+                <div class="row">
+                    <button id="bulk-apply" {class} {disabled} onclick={callback(&props.bulk, |_| Msg::Apply)}>{ label }</button>
+                    if has_old_values {
+                        { button("bulk-save", t!("bulk.save_old"), Some(callback(&props.bulk, |_| Msg::SaveOldValues))) }
+                    }
+                    { props.if_unlocked("bulk-unlock", "", Html::default()) }
+                </div>
             </div>
         }
     </> }

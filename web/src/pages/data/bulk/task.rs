@@ -1,12 +1,14 @@
 //! One command of the user, with its destination and its current stage.
 
 use super::client::Client;
+use super::question::Question;
 use super::{format_count, history};
 use crate::base::text::t;
 use crate::model::page::DataLocation;
 use crate::pages::data::list::shortened;
 use raftwerk_bulk::{
-    Bytes, Document, Format, Operation, Plan, Selection, escape_key, unescape_key,
+    Bytes, Destination, Document, Error, Operation, Plan, Selection, escape_key, parent_folder,
+    unescape_key,
 };
 use std::rc::Rc;
 use std::sync::Arc;
@@ -34,15 +36,22 @@ pub enum Source {
 pub enum Stage {
     /// The user is entering the destination.
     Editing,
+    Choosing(Question),
     Reading(Client),
     Preview(Rc<Plan>),
     Writing(Client),
     Failed(String),
-    Exported {
-        name: String,
-        keys: usize,
-        leased: usize,
-    },
+    /// A delete has failed because another client wrote one of its keys.
+    Contended(String),
+    Exported(String),
+}
+
+/// The download of the values that the preview replaces or deletes.
+pub enum OldValues {
+    NotSaved,
+    Saving(Client),
+    /// A message with the result.
+    Done(Result<String, String>),
 }
 
 pub struct Task {
@@ -52,42 +61,20 @@ pub struct Task {
     /// The escaped prefix that `to` replaces in each key.
     pub from: String,
     pub to: String,
+    is_literal: bool,
+    /// Whether a delete ignores writes since its preview.
+    pub is_forced: bool,
     pub stage: Stage,
+    pub old_values: OldValues,
     /// Whether an earlier attempt with this destination may have changed keys.
     pub has_written: bool,
 }
 
-fn display(path: &[u8]) -> String {
+pub fn display(path: &[u8]) -> String {
     match path {
         [] => t!("bulk.top_level").to_string(),
         path => shortened(&escape_key(path)),
     }
-}
-
-/// The `from` and `to` that import a file into the open folder. Keys that already lie within it keep
-/// their names.
-fn propose_folders(document: &Document, open: &[u8]) -> [String; 2] {
-    let common = document.common_folder();
-    let prefix = &document.prefix[..];
-    let from = match document.format {
-        Format::Etcd | Format::Consul => &common[..],
-        Format::Raftwerk if is_folder(prefix) => prefix,
-        // The folder was exported without its slash.
-        Format::Raftwerk if common.get(prefix.len()) == Some(&b'/') => &common[..=prefix.len()],
-        Format::Raftwerk => parent(prefix),
-    };
-    let to = if common.starts_with(open) { from } else { open };
-    [from, to].map(escape_key)
-}
-
-fn is_folder(path: &[u8]) -> bool {
-    path.is_empty() || path.ends_with(b"/")
-}
-
-/// The path up to its last slash.
-fn parent(path: &[u8]) -> &[u8] {
-    let slash = path.iter().rposition(|byte| *byte == b'/');
-    &path[..slash.map_or(0, |at| at + 1)]
 }
 
 impl Source {
@@ -134,7 +121,10 @@ impl Task {
             document: None,
             to: from.clone(),
             from,
+            is_literal: false,
+            is_forced: false,
             stage: Stage::Editing,
+            old_values: OldValues::NotSaved,
             has_written: false,
         }
     }
@@ -143,14 +133,32 @@ impl Task {
     pub fn edit(&mut self) -> &mut Task {
         self.stage = Stage::Editing;
         self.has_written = false;
+        self.is_literal = false;
         self
     }
 
-    pub fn set_document(&mut self, document: Document) {
-        if let Command::Import(_, folder) = &self.command {
-            [self.from, self.to] = propose_folders(&document, folder);
+    pub fn set_destination(&mut self, destination: &Destination) {
+        self.from = escape_key(&destination.from);
+        self.to = escape_key(&destination.to);
+        self.is_literal = destination.is_literal;
+    }
+
+    fn mapping(&self) -> Destination {
+        Destination {
+            from: unescape_key(&self.from).into(),
+            to: unescape_key(&self.to).into(),
+            is_literal: self.is_literal,
         }
-        self.document = Some(Arc::new(document));
+    }
+
+    /// The stage after planning has failed.
+    pub fn stage_after(&self, cause: &Error) -> Stage {
+        match cause {
+            Error::Ambiguous(ambiguity) => {
+                Stage::Choosing(Question::about_prefix(ambiguity, self.mapping()))
+            }
+            _ => Stage::Failed(t!("bulk.failed", cause)),
+        }
     }
 
     pub fn has_destination(&self) -> bool {
@@ -164,15 +172,10 @@ impl Task {
         )
     }
 
-    /// Adds a folder's missing slash, so that `staging/port` does not become `prodport`. A key that
-    /// goes to a folder keeps its name.
+    /// A key that goes to a folder keeps its name.
     pub fn complete_destination(&mut self) {
-        if self.has_key_destination() {
-            if self.to.ends_with('/') {
-                self.to += &self.from[parent(self.from.as_bytes()).len()..];
-            }
-        } else if is_folder(self.from.as_bytes()) && !is_folder(self.to.as_bytes()) {
-            self.to.push('/');
+        if self.has_key_destination() && self.to.ends_with('/') {
+            self.to += &self.from[parent_folder(self.from.as_bytes()).len()..];
         }
     }
 
@@ -189,30 +192,17 @@ impl Task {
     fn location(&self, path: &str) -> DataLocation {
         let path = unescape_key(path);
         let key = self.has_key_destination().then_some(&path[..]);
-        DataLocation::of(parent(&path)).with(key)
+        DataLocation::of(parent_folder(&path)).with(key)
     }
 
     /// The operation to plan. An export has none, and neither has an import before parsing.
     pub fn operation(&self) -> Option<Operation> {
-        let from = unescape_key(&self.from).into();
-        let to = unescape_key(&self.to).into();
         Some(match &self.command {
             Command::Export(_) => return None,
-            Command::Import(..) => Operation::Import {
-                document: self.document.clone()?,
-                from,
-                to,
-            },
-            Command::Copy(source) => Operation::Copy {
-                selection: source.selection(),
-                from,
-                to,
-            },
-            Command::Rename(source) => Operation::Rename {
-                selection: source.selection(),
-                from,
-                to,
-            },
+            Command::Import(..) => Operation::Import(self.document.clone()?, self.mapping()),
+            Command::Copy(source) => Operation::Copy(source.selection(), self.mapping()),
+            Command::Rename(source) => Operation::Rename(source.selection(), self.mapping()),
+            Command::Delete(source) if self.is_forced => Operation::ForceDelete(source.selection()),
             Command::Delete(source) => Operation::Delete(source.selection()),
             Command::Undo(entry) => Operation::Undo(entry.changes.clone()),
         })
@@ -222,7 +212,10 @@ impl Task {
         match &self.command {
             Command::Export(prefix) if prefix.is_empty() => t!("bulk.export_all").to_string(),
             Command::Export(prefix) => t!("bulk.export_title", name = display(prefix)),
-            Command::Import(file, _) => t!("bulk.import_title", name = file.name()),
+            Command::Import(file, _) => t!(
+                "bulk.import_title",
+                name = escape_key(file.name().as_bytes())
+            ),
             Command::Copy(source) => t!("bulk.copy_title", name = source.name()),
             Command::Rename(source) => t!("bulk.rename_title", name = source.name()),
             Command::Delete(source) => t!("bulk.delete_title", name = source.name()),
@@ -247,30 +240,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn import_goes_to_the_open_folder_without_doubling_a_part_of_the_path() {
-        for (prefix, open, expected) in [
-            ("a/b/", "c/", ["a/b/", "c/"]),
-            ("a/b", "c/", ["a/b/", "c/"]),
-            ("a/b/po", "c/", ["a/b/", "c/"]),
-            ("", "c/", ["", "c/"]),
-            ("", "a/b/", ["", ""]),
-            ("a/b/", "a/", ["a/b/", "a/b/"]),
-        ] {
-            let document = Document {
-                format: Format::Raftwerk,
-                prefix: prefix.as_bytes().into(),
-                entries: [(Bytes::from(&b"a/b/port"[..]), Bytes::default())].into(),
-                leased: 0,
-            };
-            assert_eq!(propose_folders(&document, open.as_bytes()), expected);
-        }
-    }
-
-    #[test]
-    fn destination_gets_a_missing_slash_or_key_name() {
+    fn only_a_key_that_goes_to_a_folder_gets_its_name() {
         let path = |text: &str| Bytes::from(text.as_bytes());
         for (source, typed, expected) in [
-            (Source::Folder(path("a/")), "b", "b/"),
+            (Source::Folder(path("a/")), "b/", "b/"),
             (Source::Folder(path("a/")), "", ""),
             (Source::Folder(path("a-")), "b-", "b-"),
             (Source::Key(path("a/")), "b", "b"),

@@ -70,6 +70,15 @@ impl KeyDetails {
         });
         let on_file = link.callback(Msg::ReadFile);
         let text = AttrValue::from(line_endings::normalize(&draft.text));
+        let lines = text.split('\n').count();
+        // A wrapped line would push the following ones away from their numbers.
+        let wrap = if lines > 1 { "off" } else { "soft" };
+        let onscroll = |event: Event| {
+            let field = event.target_unchecked_into::<HtmlTextAreaElement>();
+            if let Some(numbers) = field.previous_element_sibling() {
+                numbers.set_scroll_top(field.scroll_top());
+            }
+        };
         html! {
             <div class="editor" ondrop={upload::drop_handler(on_file.clone())}>
                 if self.is_new_key() {
@@ -79,8 +88,11 @@ impl KeyDetails {
                 if let Some(binary) = &draft.binary {
                     <p id="data-binary" class="value soft">{ t!("data.binary_draft", count = grouped(binary.len() as u64)) }</p>
                 } else {
-                    <textarea id="data-value" aria-label={t!("data.value")} placeholder={t!("data.value")} rows="10" spellcheck="false"
-                        readonly={self.busy} value={text.clone()} {oninput} />
+                    <div class="numbered">
+                        <LineNumbers {lines} />
+                        <textarea id="data-value" aria-label={t!("data.value")} placeholder={t!("data.value")} spellcheck="false"
+                            {wrap} readonly={self.busy} value={text.clone()} {oninput} {onscroll} />
+                    </div>
                     if let Some(syntax) = draft.syntax(&self.key) { <SyntaxCheck {syntax} {text} /> }
                 }
                 <div class="row">
@@ -191,6 +203,17 @@ impl KeyDetails {
             </div>
         }
     }
+}
+
+#[derive(PartialEq, Properties)]
+struct LineNumbersProps {
+    lines: usize,
+}
+
+#[function_component]
+fn LineNumbers(props: &LineNumbersProps) -> Html {
+    let numbers = String::from_iter((1..=props.lines).map(|line| format!("{line}\n")));
+    html! { <pre aria-hidden="true">{ numbers }</pre> }
 }
 
 /// Buttons that copy or download the stored value, regardless of its display format.

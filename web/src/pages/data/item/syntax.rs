@@ -5,7 +5,9 @@ use crate::base::text::t;
 use crate::base::units::format_size;
 use crate::pages::data::button;
 use gloo_timers::callback::Timeout;
+use saphyr_parser::{Marker, Parser};
 use serde::de::IgnoredAny;
+use std::collections::BTreeMap;
 use wasm_bindgen::JsCast;
 use web_sys::HtmlTextAreaElement;
 use yew::prelude::*;
@@ -73,16 +75,57 @@ impl Syntax {
                     cause: err.to_string().split(" at line ").next()?.to_string(),
                 })
             }
-            Syntax::Yaml => {
-                let err = saphyr_parser::Parser::new_from_str(text).find_map(Result::err)?;
-                Some(SyntaxError {
-                    line: err.marker().line(),
-                    column: err.marker().col() + 1,
-                    cause: err.info().to_string(),
-                })
-            }
+            Syntax::Yaml => first_yaml_error(text),
         }
     }
+}
+
+/// A YAML mapping whose end has not been read yet.
+#[derive(Default)]
+struct Mapping {
+    /// The line of each key.
+    keys: BTreeMap<String, usize>,
+    expects_value: bool,
+}
+
+/// Also finds duplicate keys, which the parser accepts.
+fn first_yaml_error(text: &str) -> Option<SyntaxError> {
+    use saphyr_parser::Event::{
+        Alias, MappingEnd, MappingStart, Scalar, SequenceEnd, SequenceStart,
+    };
+    let error_at = |marker: &Marker, cause| SyntaxError {
+        line: marker.line(),
+        column: marker.col() + 1,
+        cause,
+    };
+    // `None` stands for a sequence.
+    let mut open = Vec::<Option<Mapping>>::new();
+    for result in Parser::new_from_str(text) {
+        let (event, span) = match result {
+            Ok(next) => next,
+            Err(err) => return Some(error_at(err.marker(), err.info().to_string())),
+        };
+        if matches!(
+            event,
+            Alias(_) | Scalar(..) | MappingStart(..) | SequenceStart(..)
+        ) && let Some(Some(mapping)) = open.last_mut()
+        {
+            if let Scalar(key, ..) = &event
+                && !mapping.expects_value
+                && let Some(line) = mapping.keys.insert(key.to_string(), span.start.line())
+            {
+                return Some(error_at(&span.start, t!("data.duplicate_key", line)));
+            }
+            mapping.expects_value = !mapping.expects_value;
+        }
+        match event {
+            MappingStart(..) => open.push(Some(Mapping::default())),
+            SequenceStart(..) => open.push(None),
+            MappingEnd | SequenceEnd => drop(open.pop()),
+            _ => {}
+        }
+    }
+    None
 }
 
 /// Converts a position to the UTF-16 offset that a text field uses.
@@ -182,6 +225,7 @@ mod tests {
         for (syntax, text, line, rest) in [
             (Syntax::Json, "{\n\"ä😀\": ?}", 2, "?}"),
             (Syntax::Yaml, "a: 😀\nb: 1\nä: x: y", 3, ": y"),
+            (Syntax::Yaml, "a: a\nb: [a, a, {a: 1}]\na: 2", 3, "a: 2"),
         ] {
             let err = syntax.first_error(text).unwrap();
             let start = offset(text, err.line, err.column) as usize;
