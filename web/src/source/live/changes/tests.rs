@@ -196,3 +196,29 @@ fn a_removed_leader_keeps_its_term_on_the_timeline() {
         (1, SpanState::Leader)
     );
 }
+
+#[test]
+fn a_crash_does_not_hide_a_failure_just_after_the_restart() {
+    let mut reports = Reports::new();
+    reports.aggregator.on_crash(1_000, 2);
+    let outages = [(100_000, Some(10_500_000)), (11_000_000, None)].map(|(start, end)| Outage {
+        node: 2,
+        peer: None,
+        start,
+        end,
+    });
+    reports.aggregator.set_health(Rc::new(HealthLog {
+        outages: Some(outages.into()),
+        ..HealthLog::default()
+    }));
+    let faults = last_faults(
+        reports.aggregator.history(),
+        &Replicas::default(),
+        u64::MAX,
+        9,
+    );
+    assert_eq!(
+        Vec::from_iter(faults.iter().map(|fault| fault.time)),
+        [1_000, 10_500_000, 11_000_000]
+    );
+}

@@ -7,7 +7,7 @@ use super::{Mark, MarkKind, injected_marks};
 use crate::base::text::t;
 use crate::model::replicas::Replicas;
 use crate::source::live::changes::Change;
-use crate::source::live::crashes::Crash;
+use crate::source::live::crashes::{CRASH_DOWNTIME, Crash};
 use crate::source::live::health_log::{ProblemPeriod, sentence};
 use crate::source::live::history::{LiveHistory, NodeHistory};
 use raftwerk_core::NodeId;
@@ -144,7 +144,7 @@ fn outage_marks(history: &LiveHistory, changes: &[Change], outage: Outage) -> Ve
     let is_explained = outage.peer.is_none()
         && history
             .crash_at(outage.node, outage.start.saturating_add(TOLERANCE))
-            .is_some()
+            .is_some_and(|crash| outage.start < crash.at + CRASH_DOWNTIME)
         || changes
             .iter()
             .any(|change| change.explains(&outage, history));
