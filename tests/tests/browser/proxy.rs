@@ -46,6 +46,10 @@ async fn documented_nginx_block_works_and_each_obstacle_is_named() -> Result<()>
         let broken = block.replace(&format!("proxy_set_header {header}"), "#");
         let _nginx = open(&browser, nodes.directory(), &broken).await?;
         browser.wait_for_text("#live-notice", advice).await?;
+        // Nothing remains of the playground, which the page starts with.
+        browser
+            .wait_for("return !document.querySelector('p.visually-hidden[aria-live]').textContent")
+            .await?;
     }
 
     let _nginx = open(&browser, nodes.directory(), &block).await?;

@@ -69,7 +69,8 @@ impl Layer {
     pub fn sync(&mut self, root: &Element, view: &ClusterView, geometry: &Geometry) {
         let scale = geometry.message_scale();
         // Sprites are built for one root element and one size, so discard them if either changes.
-        if scale != self.scale || self.root.as_ref() != Some(root) {
+        // An empty stage would keep those of the previous cluster.
+        if scale != self.scale || self.root.as_ref() != Some(root) || view.nodes.is_empty() {
             self.root = Some(root.clone());
             self.scale = scale;
             let sprites = std::mem::take(&mut self.sprites).into_values();
