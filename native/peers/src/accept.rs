@@ -9,7 +9,7 @@ use crate::handshake::{
     handshake_for, truncate_reason, validate_sender,
 };
 use crate::keepalive::silence_timeout;
-use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS};
+use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS, PROBE_HOLD};
 use crate::link_history::MEMBERS_CHANGED;
 use crate::{Peers, introduction, lock};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
@@ -103,6 +103,9 @@ async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket)
     if let Some(theirs) = &theirs {
         introduction::handle(peers, theirs);
         if theirs.is_probe {
+            if !theirs.knew_member {
+                let _ = timeout(PROBE_HOLD, socket.recv()).await;
+            }
             return;
         }
     }

@@ -3,7 +3,7 @@
 //! An introduction is a header of the connection request, so older versions ignore it. A probe is
 //! such a request without a handshake.
 
-use crate::limits::PEER_CONNECT;
+use crate::limits::{PEER_CONNECT, PROBE_HOLD};
 use crate::{Peers, handshake, lock};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -115,14 +115,14 @@ pub(crate) async fn probe_former_members(peers: &Peers) {
         probes.retain(|(url, _)| busy_urls.insert(url.clone()));
         for (url, introduction) in probes {
             running.push(async move {
-                let _ = timeout(PEER_CONNECT, probe(peers, &url, &introduction)).await;
+                probe(peers, &url, &introduction).await;
                 url
             });
         }
     }
 }
 
-/// Sends one probe. Failure is the normal case.
+/// Sends one probe, and waits until the receiver closes it. Failure is the normal case.
 async fn probe(peers: &Peers, url: &str, introduction: &Introduction) -> Option<()> {
     let mut url = PeerUrl::parse(url).ok()?;
     url.tls |= peers.requires_tls();
@@ -130,13 +130,14 @@ async fn probe(peers: &Peers, url: &str, introduction: &Introduction) -> Option<
         dns: PEER_CONNECT,
         connect: Duration::from_micros(PROBE_INTERVAL.0) * 2,
     };
-    let stream = peers.client.dial(&url, timeouts).await.ok()?;
     let mut request = format!("ws://{}/v1/peer", url.authority)
         .into_client_request()
         .ok()?;
     write(introduction, request.headers_mut());
-    tokio_tungstenite::client_async(request, stream)
-        .await
-        .ok()
-        .map(drop)
+    let connect = async {
+        let stream = peers.client.dial(&url, timeouts).await.ok()?;
+        tokio_tungstenite::client_async(request, stream).await.ok()
+    };
+    let (mut socket, _) = timeout(PEER_CONNECT, connect).await.ok()??;
+    timeout(PROBE_HOLD, socket.next()).await.ok().map(drop)
 }

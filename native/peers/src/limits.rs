@@ -23,6 +23,10 @@ pub(crate) const PEER_CONNECTIONS: usize = 64;
 /// The timeout for connecting to a peer, and for the handshake.
 pub const PEER_CONNECT: Duration = Duration::from_millis(1_000);
 
+/// How long a recovered cluster's probe stays open. The next one follows when it closes, so a test
+/// copy costs its original few TLS handshakes, and a new process is still probed at once.
+pub(crate) const PROBE_HOLD: Duration = Duration::from_secs(5);
+
 /// The retry delay after a peer has rejected this node.
 pub(crate) const PEER_REJECTED_BACKOFF: Duration = Duration::from_millis(1_000);
 
