@@ -166,8 +166,9 @@ fn success_output(
     let text = format!(
         "Node {node} is the only member of the new cluster {cluster}. Start it with\n\n    \
          {start}\n\n{port_note}For remote access, replace 127.0.0.1 with the host's address. If the \
-         cluster used TLS, add https:// and keep the certificate flags. Then add nodes with new IDs \
-         and empty directories. The old files are in {} (or its highest-numbered sibling). Delete \
+         cluster used TLS, add https:// and keep the certificate flags. Then add nodes with empty \
+         directories and --join with this node's address, also on a host that had --bootstrap. \
+         The old files are in {} (or its highest-numbered sibling). Delete \
          them once the new cluster is healthy.\n",
         dir.join("before-recovery").display()
     );

@@ -64,13 +64,14 @@ impl Origin {
         if claim.cluster == self.cluster || !may_be_wiped_member {
             return false;
         }
-        let is_outweighed = claim.leads || tenure.voters == 1 || (is_creator && tenure.is_new);
+        let is_unestablished = tenure.voters == 1 || (is_creator && tenure.is_new);
         if !claim.knew_member {
             let predecessor = claim.predecessor.as_ref().filter(|_| claim.is_probe);
             let is_younger = predecessor
                 .zip(creation_time(&self.cluster))
                 .is_some_and(|(theirs, ours)| u128::from(theirs.recovered_at) < ours);
-            return is_younger && is_outweighed;
+            // A leftover test copy leads too, so that carries no weight here.
+            return is_younger && is_unestablished;
         }
         // This process has held the address since it created its cluster, so the claimant's member
         // was here earlier, whatever the clocks say.
@@ -84,6 +85,6 @@ impl Origin {
             return is_creator && theirs.is_none() && claim.leads && tenure.voters <= 1;
         };
         let is_younger = was_created_here || theirs.is_none_or(|theirs| theirs < ours);
-        is_younger && is_outweighed
+        is_younger && (claim.leads || is_unestablished)
     }
 }

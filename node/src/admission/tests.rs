@@ -266,6 +266,12 @@ fn recovered_cluster_stops_only_clusters_that_were_created_later() {
             voters: 1,
         };
         assert_eq!(origin.yields_to(&probe, tenure), yields, "{cluster}");
+        let established = seniority::Tenure {
+            is_new: false,
+            voters: 3,
+            ..tenure
+        };
+        assert!(!origin.yields_to(&probe, established));
         let mut wiped = Discovery::default();
         wiped.on_introduction(probe);
         assert!(wiped.claim.is_none());
