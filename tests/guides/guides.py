@@ -90,7 +90,7 @@ GUIDES = [
             "member remove": "eventually 'raftwerk member list | grep learner'; stop_node n4",
             ":7882": "stop_node n2",
         },
-        replace={"--keep-size": "--keep-size &", "--join :7878": "--join :7878 &"},
+        replace={"--keep-size": "--keep-size &"},
         check="eventually 'raftwerk member list | grep :7882'\n" + THREE_VOTERS,
     ),
     Guide(

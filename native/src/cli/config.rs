@@ -16,7 +16,6 @@ use anyhow::{Result, anyhow, bail};
 use clap::parser::ValueSource;
 use clap::{Arg, Args, Command};
 use etcd::EtcdSettings;
-use raftwerk_server::options::placement::scaling_group;
 use serde_json::{Map, json};
 use std::error::Error;
 use std::ffi::{OsStr, OsString};
@@ -47,7 +46,7 @@ const CONFIG: &str = "config";
 
 /// Flags of `config`.
 #[derive(Debug, Args)]
-#[command(args = flags(), group = scaling_group())]
+#[command(args = flags())]
 pub struct ConfigFlags {
     /// Print JSON.
     #[arg(long)]

@@ -29,8 +29,8 @@ const MAX_ADDRESSES: usize = 64;
 
 /// Whether a node that is not a member stays out, because joining would grow a cluster of fixed size.
 #[must_use]
-pub fn stands_by(keep_size: bool, is_preemptible: bool) -> bool {
-    keep_size && is_preemptible
+pub fn stands_by(expect: Option<u8>, keep_size: bool, is_preemptible: bool) -> bool {
+    expect.is_some() && keep_size && is_preemptible
 }
 
 /// The responses from the `--join` addresses in one round.

@@ -151,6 +151,7 @@ enum ReserveError {
 impl Driver<'_> {
     async fn run(mut self) -> Result<Assignment, NodeError> {
         if stands_by(
+            self.options.placement.expect,
             self.options.placement.keep_size,
             self.options.placement.preemptible,
         ) {

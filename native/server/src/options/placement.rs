@@ -5,7 +5,7 @@ use crate::limits::{
     BOOTSTRAP_STABLE_AFTER, LEAVE_BLOCKED_TIMEOUT, LEAVE_MOVE_TIMEOUT, MAP_CONFIRMATION_ELECTIONS,
     MAP_CONFIRMATION_TTL, RANGE_REPORT_INTERVAL, TRANSFER_TIMEOUT,
 };
-use clap::{ArgGroup, Args};
+use clap::Args;
 use raftwerk_api::limits::{MIGRATION_CHUNK_BYTES, REQUEST_TIMEOUT};
 use raftwerk_core::Span;
 use raftwerk_node::admission::Admission;
@@ -14,17 +14,8 @@ use raftwerk_node::placement::{PlacementConfig, Timing};
 use raftwerk_wire::ranges::{InvalidName, REPLICAS, RangeChange, check_name};
 use std::time::Duration;
 
-/// The flags of which `--keep-size` needs one.
-#[must_use]
-pub fn scaling_group() -> ArgGroup {
-    ArgGroup::new("scaling")
-        .args(["bootstrap", "join", "expect"])
-        .multiple(true)
-}
-
 /// Scaling and replica placement flags.
 #[derive(Clone, Debug, Default, Args)]
-#[command(group(scaling_group()))]
 pub struct PlacementOptions {
     /// With --join, bootstrap a cluster once this many nodes have discovered each other, unless one
     /// already exists. Voters are then managed automatically, and dead nodes are removed, but the
@@ -35,7 +26,7 @@ pub struct PlacementOptions {
     /// does not shrink below its number of voters, and a new --preemptible node stands by instead of
     /// joining. A cluster that was created with --bootstrap instead keeps its unreachable members,
     /// except preemptible ones, as long as any member has this flag.
-    #[arg(long, requires = "scaling")]
+    #[arg(long)]
     pub keep_size: bool,
     /// On shutdown, drain this node and leave the cluster, provided that at least --expect nodes
     /// remain (3 without --expect).

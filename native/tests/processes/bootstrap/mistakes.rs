@@ -123,7 +123,7 @@ async fn recovered_cluster_stops_a_wiped_first_node_but_not_the_original() {
     cluster.expect_cli("get city --read stale --endpoint @2", "Basel");
     drop(learner);
     cluster.expect_cli("recover n2 --yes", SUCCESS);
-    let _recovered = node(&cluster, 2, "--listen @3");
+    let _recovered = node(&cluster, 2, "--listen @3 --keep-size");
     cluster.expect_cli("put city Bern --endpoint @3", SUCCESS);
     cluster.expect_cli("get city --endpoint @1", "Basel");
     drop(first);
@@ -133,6 +133,10 @@ async fn recovered_cluster_stops_a_wiped_first_node_but_not_the_original() {
     cluster.expect_log(1, "instead of --bootstrap");
     drop(wiped);
     wipe();
-    let _replaced = node(&cluster, 1, "--listen @1 --join @3");
+    let _replaced = node(
+        &cluster,
+        1,
+        "--listen @1 --join @3 --keep-size --preemptible",
+    );
     cluster.expect_cli("get city --endpoint @1", "Bern");
 }
