@@ -130,6 +130,8 @@ impl App {
     /// Applies a command and loads the run that results. Returns an error to show, if any.
     pub(super) fn apply_decision_command(&mut self, command: &DecisionCommand) -> Option<String> {
         let result = self.decisions.apply(command);
+        // A link to a round becomes a link to its question, which a reload then keeps.
+        self.router.is_url_stale |= self.decisions.question.is_some();
         self.decisions.moves_focus = true;
         self.stage.selection = Selection::Nothing;
         self.stage.layout = Rc::default();
