@@ -62,7 +62,7 @@ fn many_keys() -> Value {
 async fn apply_and_hold(browser: &Browser) -> Result<()> {
     browser.find("#bulk-apply").await?;
     let hold = "const real = fetch; let count = 0; window.deliver = null; \
-        window.fetch = (path, init) => !path.startsWith('v1/txn') || ++count != 2 ? real(path, init) : \
+        window.fetch = (path, init) => !path.endsWith('v1/txn') || ++count != 2 ? real(path, init) : \
             real(path, init).then(response => new Promise((resolve, reject) => { \
                 window.deliver = () => resolve(response); window.lose = () => reject(new TypeError()) }))";
     browser.script(hold).await?;
