@@ -34,6 +34,7 @@ use raftwerk_node::{AppliedWrite, ReplicaRequest};
 use raftwerk_peers::Peers;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -56,7 +57,7 @@ pub struct Forwarder {
     term: u64,
     /// A send queue for each peer and traffic class. The limits on requests in progress keep these
     /// queues bounded.
-    connections: BTreeMap<(NodeId, TrafficClass), mpsc::UnboundedSender<Queued>>,
+    connections: BTreeMap<(NodeId, TrafficClass), (PeerUrl, mpsc::UnboundedSender<Queued>)>,
     /// The envelope (forwarding options) for writes that the node itself issues.
     default_envelope: Arc<Envelope>,
 }
@@ -207,7 +208,10 @@ impl Forwarder {
         if std::mem::replace(&mut self.term, term) != term {
             self.connections.clear();
         }
-        if let Some(queue) = self.connections.get(&(node, traffic_class)) {
+        let is_current = |url: &PeerUrl| !self.peers.links.may_have_left(node, url);
+        if let Some((url, queue)) = self.connections.get(&(node, traffic_class))
+            && is_current(url)
+        {
             let Err(closed) = queue.send(queued) else {
                 return;
             };
@@ -217,15 +221,17 @@ impl Forwarder {
         let (queue, receiver) = mpsc::unbounded_channel();
         let _ = queue.send(queued);
         let client = self.peers.client.clone();
-        let url = self.peers.address(node);
+        let url = self.peers.address(node).filter(is_current);
         tokio::spawn(background::serve(connection::run(
             client,
-            url,
+            url.clone(),
             traffic_class,
             receiver,
         )));
-        self.connections.retain(|_, queue| !queue.is_closed());
-        self.connections.insert((node, traffic_class), queue);
+        self.connections.retain(|_, (_, queue)| !queue.is_closed());
+        if let Some(url) = url {
+            self.connections.insert((node, traffic_class), (url, queue));
+        }
     }
 }
 

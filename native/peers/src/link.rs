@@ -26,6 +26,8 @@ const RESTART_GRACE: Duration = Duration::from_secs(60);
 pub(crate) struct Link {
     pub id: NodeId,
     address: Mutex<PeerAddress>,
+    /// The peer's last handshake named another address than the known one.
+    may_have_moved: AtomicBool,
     queue: Mutex<Queue>,
     /// Snapshot chunks and their acknowledgments, which are sent only when no Raft message is
     /// waiting.
@@ -53,6 +55,7 @@ impl Link {
         Link {
             id,
             address: Mutex::new(address),
+            may_have_moved: AtomicBool::new(false),
             queue: Mutex::default(),
             bulk: Mutex::default(),
             snapshot_transfer_lock: tokio::sync::Mutex::default(),
@@ -86,6 +89,7 @@ impl Link {
             let mut address = self.address();
             (address.set_advertised(url), address.known.clone())
         };
+        self.may_have_moved.store(*url != known, SeqCst);
         if is_new {
             info!(parent: &self.span, "node {} advertises {url}, but its known address is \
                                        {known}; trying both", self.id);
@@ -123,6 +127,11 @@ impl Link {
     pub fn next_bulk(&self) -> (Option<Vec<u8>>, bool) {
         let mut bulk = self.bulk();
         (bulk.pop_front(), !bulk.is_empty())
+    }
+
+    /// Whether the peer is still at `url`, as far as its handshakes show.
+    pub fn is_at(&self, url: &PeerUrl) -> bool {
+        (self.is_up() || !self.may_have_moved.load(SeqCst)) && self.address().known == *url
     }
 
     pub fn is_up(&self) -> bool {

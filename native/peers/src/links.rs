@@ -103,6 +103,13 @@ impl Links {
         self.find(id).map(|link| link.url())
     }
 
+    /// Whether a peer may have left `url`. A forwarded request names neither its node nor its
+    /// cluster, so whoever has that address now would execute it.
+    #[must_use]
+    pub fn may_have_left(&self, id: NodeId, url: &PeerUrl) -> bool {
+        self.by_id().get(&id).is_some_and(|link| !link.is_at(url))
+    }
+
     /// The URL to show for a peer. It keeps its host name while [`Self::url`] is an IP address.
     #[must_use]
     pub fn published_url(&self, id: NodeId) -> Option<PeerUrl> {

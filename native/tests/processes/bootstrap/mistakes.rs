@@ -140,3 +140,24 @@ async fn recovered_cluster_stops_a_wiped_first_node_but_not_the_original() {
     );
     cluster.expect_cli("get city --endpoint @1", "Bern");
 }
+
+/// The leader advertises an unused port, so its learner follows it without ever reaching it.
+#[tokio::test]
+async fn request_is_not_forwarded_to_an_address_that_the_leader_has_left() {
+    let cluster = Cluster::reserve_addresses(4);
+    let nodes = [1, 2].map(|n| start(&cluster, n, ""));
+    wait_for_members(&cluster, 2, Voters(&[1]), Learners(&[2])).await;
+    cluster.expect_cli("put city Basel --endpoint @2", SUCCESS);
+    drop(nodes);
+    let _other = node(
+        &cluster,
+        3,
+        "--listen @1 --cluster ace --id 1 --initial-cluster 1=@1",
+    );
+    cluster.expect_cli("put city Bern --endpoint @1", SUCCESS);
+    let _moved = node(&cluster, 1, "--listen @3 --advertise @4");
+    let _learner = node(&cluster, 2, "--listen @2");
+    cluster.expect_log(2, "following node 1");
+    cluster.curl("-X PUT -d Chur @2/v1/kv/city");
+    cluster.expect_cli("get city --endpoint @1", "Bern");
+}

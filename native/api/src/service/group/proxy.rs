@@ -120,6 +120,9 @@ impl GroupHandle {
         mut headers: HeaderMap,
     ) -> Option<(PeerUrl, Request<()>)> {
         let url = self.node.address(node)?;
+        if self.node.peers.links.may_have_left(node, &url) {
+            return None;
+        }
         headers.insert(HEADER_FORWARDED, self.node.id.0.into());
         let mut request = Request::new(());
         *request.uri_mut() = format!("http://{}{target}", url.authority).parse().ok()?;
