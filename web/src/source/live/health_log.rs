@@ -11,13 +11,14 @@ use raftwerk_wire::metrics::{ClusterMetrics, MAX_LISTED, Outage};
 pub const NODE_UNREACHABLE: &str = "node_unreachable";
 /// For this long after an outage, a lagging follower is part of the recovery.
 const CATCH_UP_MS: u64 = 5_000;
-/// The problems that outages, elections and restarts already describe.
-const COVERED: [&str; 5] = [
+/// The problems that outages, elections, restarts and membership changes already describe.
+const COVERED: [&str; 6] = [
     NODE_UNREACHABLE,
     PEER_UNREACHABLE,
     "no_leader",
     "not_ready",
     "range_unavailable",
+    "too_few_voters",
 ];
 
 /// How far apart two responses may date the same outage (microseconds).
@@ -164,6 +165,20 @@ mod tests {
             let log = HealthLog::default().with_response(&metrics, 0);
             assert_eq!(log.problems.len(), count);
         }
+    }
+
+    #[test]
+    fn a_cluster_that_is_still_promoting_its_nodes_has_no_fault() {
+        let metrics = ClusterMetrics {
+            problems: vec![Severity::Degraded.problem("too_few_voters", "", "")],
+            ..ClusterMetrics::default()
+        };
+        assert!(
+            HealthLog::default()
+                .with_response(&metrics, 0)
+                .problems
+                .is_empty()
+        );
     }
 
     #[test]
