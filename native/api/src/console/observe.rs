@@ -25,6 +25,7 @@ use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::observe::{ItemsAfter, Observer};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
+use raftwerk_wire::client::HEADER_CLUSTER;
 use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::observe::{Report, ReportKind};
 use raftwerk_wire::problem::ErrorKind;
@@ -37,18 +38,29 @@ const PROTOCOL: u32 = 3;
 /// Ends a stream without giving the subscriber a reason.
 const NO_CLOSE_REASON: CloseReason = None;
 
-/// A browser cannot set a WebSocket's headers, so it offers this subprotocol and then its token.
+// A browser cannot set a WebSocket's headers, so it offers these subprotocols, each followed by a value.
 const BEARER_SUBPROTOCOL: &str = "bearer";
+const CLUSTER_SUBPROTOCOL: &str = "cluster";
 
-/// Copies a token from the stream's subprotocols to the `Authorization` header.
-pub fn restore_token(request: &mut Request<Body>) {
-    if request.uri().path() == "/v1/observe"
-        && let Some(offered) = request.headers().get(header::SEC_WEBSOCKET_PROTOCOL)
-        && let Ok(offered) = offered.to_str()
-        && let Some((BEARER_SUBPROTOCOL, token)) = offered.split_once(',')
-        && let Ok(value) = HeaderValue::try_from(format!("Bearer {}", token.trim()))
-    {
-        request.headers_mut().insert(header::AUTHORIZATION, value);
+/// Copies the token and the cluster ID from the stream's subprotocols to their headers.
+pub fn restore_headers(request: &mut Request<Body>) {
+    if request.uri().path() != "/v1/observe" {
+        return;
+    }
+    let headers = request.headers_mut();
+    let Some(offered) = headers.get(header::SEC_WEBSOCKET_PROTOCOL).cloned() else {
+        return;
+    };
+    let mut words = offered.to_str().unwrap_or("").split(',').map(str::trim);
+    while let (Some(name), Some(value)) = (words.next(), words.next()) {
+        let (name, value) = match name {
+            BEARER_SUBPROTOCOL => ("authorization", format!("Bearer {value}")),
+            CLUSTER_SUBPROTOCOL => (HEADER_CLUSTER, value.to_string()),
+            _ => continue,
+        };
+        if let Ok(value) = HeaderValue::try_from(value) {
+            headers.insert(name, value);
+        }
     }
 }
 
@@ -63,7 +75,7 @@ pub async fn observe(
 ) -> HttpResult {
     let Extension(caller) = caller.unwrap_or_default();
     let upgrade = websocket::open(upgrade)?
-        .protocols([BEARER_SUBPROTOCOL])
+        .protocols([BEARER_SUBPROTOCOL, CLUSTER_SUBPROTOCOL])
         .read_buffer_size(OBSERVE_INCOMING_BYTES)
         .max_message_size(OBSERVE_INCOMING_BYTES)
         .max_frame_size(OBSERVE_INCOMING_BYTES);

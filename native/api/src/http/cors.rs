@@ -4,8 +4,9 @@
 use crate::console::{poll, probe};
 use crate::service::local_node::LocalNode;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Request, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, Uri, header};
 use raftwerk_net::tls::Remote;
+use raftwerk_wire::client::HEADER_CLUSTER;
 use std::sync::Arc;
 
 /// The routes that the console uses besides those of the poll app. A final slash marks a prefix.
@@ -71,8 +72,12 @@ pub(crate) fn take_member_origin(
     let is_origin = |url: &String| Origin::parse(url).as_ref() == Some(&origin);
     let mut members = node.known_nodes().into_iter();
     let is_member = console_urls.contains(&origin) || members.any(|(_, url)| is_origin(&url));
-    // The cluster may remove a dead node while its page is still open.
-    let is_allowed = is_member || node.peers.former_urls().iter().any(is_origin);
+    // The cluster may remove a dead node while its page is still open. That page knows the cluster ID,
+    // unlike one from a later server at the same address. A preflight carries no such header.
+    let cluster = request.headers().get(HEADER_CLUSTER);
+    let may_be_console =
+        request.method() == Method::OPTIONS || cluster.is_some_and(|id| *id == *node.cluster);
+    let is_allowed = is_member || may_be_console && node.peers.former_urls().iter().any(is_origin);
     if !is_allowed || !is_used_by_pages(request.uri().path()) {
         return None;
     }

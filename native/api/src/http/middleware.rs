@@ -6,7 +6,7 @@ use crate::auth::checks;
 use crate::auth::checks::Users;
 use crate::auth::login::supervisor;
 use crate::auth::sign_in::{self, ErrorStyle, Visit};
-use crate::console::{observe, stats};
+use crate::console::{observe, probe, stats};
 use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_PER_CONNECTION};
 use crate::service::group::GroupHandle;
 use crate::service::local_node::LocalNode;
@@ -71,8 +71,8 @@ pub async fn handle(
     let is_preflight = request.method() == Method::OPTIONS;
     let is_timed = !is_preflight && stats::is_client_request(&state.node, &request);
     let started = is_timed.then(Instant::now);
+    observe::restore_headers(&mut request);
     let cors_origin = cors::take_member_origin(&state.node, &state.console_urls, &mut request);
-    observe::restore_token(&mut request);
     let error_style = ErrorStyle::of(&request);
     let host_check = check_host(&state.guard, &mut request);
     let wants_challenge = host_check.is_ok() && sign_in::wants_challenge(&request);
@@ -169,10 +169,11 @@ fn check_host(guard: &Guard, request: &mut Request<Body>) -> Result<(), ApiError
 
 /// Rejects a request for another cluster, whose revisions and leases are meaningless here.
 fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiError> {
+    // The CLI and the console use these routes to find a live endpoint, and after a rejection there
+    // they would only report that no endpoint responds.
+    let is_exempt = ["/v1/cluster", probe::PATH].contains(&request.uri().path());
     match request.headers().get(HEADER_CLUSTER) {
-        // `/v1/cluster` is exempt. The CLI uses that route to find a live endpoint, and after a
-        // rejection there it would only report that no endpoint responds.
-        Some(id) if *id != *node.cluster && request.uri().path() != "/v1/cluster" => {
+        Some(id) if *id != *node.cluster && !is_exempt => {
             let message = format!(
                 "this node belongs to cluster {}, but the client expected {}: the cluster was \
                  replaced, restored or recovered. Nothing was done; restart the client",

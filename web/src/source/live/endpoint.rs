@@ -226,6 +226,10 @@ async fn probe(base: &str) -> Probe {
         base: base.to_string(),
         ..Target::default()
     };
+    if base != HOME {
+        // The members require the ID once the page's own node has been removed.
+        target.cluster = SELECTION.with_borrow(|selection| selection.cluster.clone());
+    }
     let first = probe_once(&target).await;
     target.token = SELECTION.with_borrow(|selection| selection.token.clone());
     match first {

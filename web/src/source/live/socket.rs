@@ -61,14 +61,17 @@ impl Socket {
             url.push(if index == 0 { '?' } else { '&' });
             url.push_str(&text);
         }
-        let socket = match target.token {
-            // A WebSocket has no custom headers, and a token in the URL would end up in logs.
-            Some(token) => {
-                let protocols = js_sys::Array::of2(&"bearer".into(), &token.into());
-                WebSocket::new_with_str_sequence(&url, &protocols)
+        // A WebSocket has no custom headers, and a token in the URL would end up in logs.
+        // The page's own server needs neither value, and may not know these subprotocols.
+        let cluster = target.cluster.filter(|_| !target.base.is_empty());
+        let protocols = js_sys::Array::new();
+        for (name, value) in [("bearer", target.token), ("cluster", cluster)] {
+            if let Some(value) = value {
+                protocols.push(&name.into());
+                protocols.push(&value.into());
             }
-            None => WebSocket::new(&url),
-        };
+        }
+        let socket = WebSocket::new_with_str_sequence(&url, &protocols);
         let socket = socket.map_err(|_| t!("live.socket_blocked"))?;
         let reader = Rc::new(RefCell::new(Reader::default()));
         // For flow control, the server sends a batch of reports only when the browser requests it.
