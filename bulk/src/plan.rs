@@ -402,17 +402,19 @@ impl Writes {
                     plan.leased += 1;
                     continue;
                 }
-                Some(stored) if stored.value == value => plan.unchanged += 1,
+                Some(stored) if stored.value == value => {
+                    plan.unchanged += 1;
+                    plan.baseline.unchanged.push((key, value));
+                }
                 before => plan.changes.push(Change {
-                    key: key.clone(),
+                    key,
                     before,
-                    after: Some(value.clone()),
+                    after: Some(value),
                     is_forced: false,
                     moved_to: None,
                     moved_from: source.as_ref().map(|source| source.key.clone()),
                 }),
             }
-            plan.baseline.values.push((key, value));
             sources.extend(source);
         }
         plan.changes.append(&mut sources);

@@ -68,8 +68,8 @@ pub struct Baseline {
     /// Both summaries precede the preview's reads.
     pub source: Option<Summary>,
     pub destination: Option<Summary>,
-    /// The sorted destination keys, including those that needed no change.
-    pub values: Vec<(Bytes, Bytes)>,
+    /// The sorted destination keys that needed no change. The transactions check the others.
+    pub unchanged: Vec<(Bytes, Bytes)>,
     /// The source of a rename or delete.
     pub removed: Selection,
     /// The source of a copy, and its keys.
@@ -123,6 +123,9 @@ impl Drift {
 /// # Errors
 /// The keys cannot be read.
 pub async fn verify(transport: &impl Transport, plan: &Plan) -> Result<Drift, Error> {
+    if plan.changes.is_empty() {
+        return Ok(Drift::default());
+    }
     let baseline = &plan.baseline;
     let mut meter = Meter::new(transport, Phase::Reading, None);
     let mut drift = Drift::default();
@@ -144,9 +147,9 @@ pub async fn verify(transport: &impl Transport, plan: &Plan) -> Result<Drift, Er
         drift.changed.extend(now.into_keys());
     }
     if let Some(mut added) = activity(transport, plan, baseline.destination.as_ref()).await? {
-        let keys = Vec::from_iter(baseline.values.iter().map(|(key, _)| key.clone()));
+        let keys = Vec::from_iter(baseline.unchanged.iter().map(|(key, _)| key.clone()));
         let now = read::lookup(transport, &keys).await?;
-        for (key, value) in &baseline.values {
+        for (key, value) in &baseline.unchanged {
             if !now.holds(key, Some(value)) {
                 drift.changed.push(key.clone());
                 added += isize::from(!now.keys.contains_key(key));
