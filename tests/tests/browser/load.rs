@@ -25,9 +25,11 @@ const SPY: &str = "window.spy = {asked: 0, batches: 0, drawn: 0, lost: false, so
 /// Simulates an older server, which ignores requests for batches. Each message is delivered to the
 /// page `late` milliseconds after it arrives.
 const SIMULATE_OLDER_SERVER: &str = "window.late = 0; WebSocket.prototype.send = () => {}; \
-    Object.defineProperty(WebSocket.prototype, 'onmessage', {set(read) { \
-        if (read) this.addEventListener('message', event => setTimeout(() => read(event), late)); \
-    }});";
+    WebSocket.prototype.addEventListener = function (type, read, options) { \
+        const listener = type !== 'message' ? read \
+            : event => late ? setTimeout(() => read(event), late) : read(event); \
+        EventTarget.prototype.addEventListener.call(this, type, listener, options); \
+    };";
 
 /// Opens the Live page, running `init_script` before the app starts.
 async fn open(url: &str, init_script: &str) -> Result<Browser> {
@@ -130,7 +132,7 @@ async fn stale_view_shows_its_age() -> Result<()> {
     wait_until_current(&browser, &url).await?;
     // Reports keep arriving, but two seconds late.
     browser.script("late = 2000").await?;
-    cli(&url, &["bench", "--rate", "20", "--seconds", "3"])?;
+    cli(&url, &["put", "city", "Bern"])?;
     browser.wait_for(shows_age).await?;
     browser.screenshot(&artifact("live-behind.png")).await?;
     browser.script("late = 0").await?;
