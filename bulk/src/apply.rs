@@ -21,8 +21,8 @@ pub struct Outcome {
     pub unknown: usize,
     /// Why the plan was not completed.
     pub error: Option<Error>,
-    /// The values that forced deletions removed.
-    deleted: BTreeMap<Bytes, Stored>,
+    /// The values that forced deletions removed, or `None` if another client was first.
+    deleted: BTreeMap<Bytes, Option<Stored>>,
 }
 
 impl Outcome {
@@ -32,10 +32,42 @@ impl Outcome {
         let mut changes = plan.changes[..self.applied + self.unknown].to_vec();
         for change in &mut changes {
             if let Some(stored) = self.deleted.get(&change.key) {
-                change.before = Some(stored.clone());
+                change.before.clone_from(stored);
             }
         }
         changes
+    }
+
+    /// Records what a transaction of forced deletions removed. Each is a read and a delete.
+    fn record_deleted(&mut self, changes: &[Change], results: &[StepResult]) -> Result<(), Error> {
+        // After a lost response, a key may be missing because of the earlier attempt. One key that has
+        // survived since the preview rules that out. In doubt, the old value must stay restorable.
+        let mut is_first_execution = self.unknown == 0;
+        let mut found = Found::default();
+        let mut missing = Vec::new();
+        for (change, steps) in changes.iter().zip(results.chunks(2)) {
+            let [
+                StepResult::Read { items, .. },
+                StepResult::Delete { deleted },
+            ] = steps
+            else {
+                continue;
+            };
+            if *deleted == 0 {
+                missing.push((change.key.clone(), None));
+            }
+            for (item, before) in items.iter().zip(&change.before) {
+                is_first_execution |= item.create_revision <= before.revision;
+                found.insert_item(item)?;
+            }
+        }
+        if is_first_execution {
+            self.deleted.extend(missing);
+        }
+        let found = found.keys.into_iter();
+        self.deleted
+            .extend(found.map(|(key, stored)| (key, Some(stored))));
+        Ok(())
     }
 }
 
@@ -66,18 +98,11 @@ async fn run(transport: &impl Transport, plan: &Plan, outcome: &mut Outcome) -> 
         }
         check_copies(transport, changes).await?;
         let result = commit(transport, changes, &mut outcome.unknown).await?;
+        let recorded = outcome.record_deleted(changes, &result.results);
         outcome.applied = batch.changes.end;
         outcome.unknown = 0;
+        recorded?;
         budget.revision = result.revision;
-        let mut deleted = Found::default();
-        for step in &result.results {
-            if let StepResult::Read { items, .. } = step {
-                items
-                    .iter()
-                    .try_for_each(|item| deleted.insert_item(item))?;
-            }
-        }
-        outcome.deleted.extend(deleted.keys);
     }
     Ok(())
 }
