@@ -26,6 +26,7 @@ pub struct Batch {
     pub is_limited: bool,
 }
 
+#[derive(Clone)]
 struct Group {
     range: Option<String>,
     forecast: Forecast,
@@ -105,11 +106,32 @@ pub async fn split(transport: &impl Transport, plan: &mut Plan) -> Result<(), Er
         let index = groups.partition_point(|group| group.range < run.range);
         std::iter::repeat_n(index, run.length)
     });
-    let units = pair(transport, plan.changes.iter().zip(indexes)).await?;
-    (plan.changes, plan.batches) = schedule(transport, units, &mut groups).await?;
-    plan.shortage = groups
-        .iter()
-        .find_map(|group| group.forecast.check(group.range.as_deref()).err());
+    let mut units = pair(transport, plan.changes.iter().zip(indexes)).await?;
+    let mut estimates = groups.clone();
+    let mut scheduled = schedule(transport, &mut units, &mut estimates).await?;
+    let mut shortages = Vec::new();
+    for (index, Group { range, forecast }) in groups.iter_mut().enumerate() {
+        if let Err(err) = estimates[index].forecast.check(range.as_deref()) {
+            shortages.push((index, err));
+            // Measuring the history is expensive, so it is the last resort.
+            if !forecast.start.has_alarm {
+                forecast
+                    .include_history(transport, range.as_deref())
+                    .await?;
+            }
+        }
+    }
+    if !shortages.is_empty() {
+        scheduled = schedule(transport, &mut units, &mut groups).await?;
+    }
+    (plan.changes, plan.batches) = scheduled;
+    for (index, cause) in shortages {
+        if groups[index].forecast.may_fit() {
+            plan.warnings.push(t!("batch.may_not_fit", cause));
+        } else {
+            plan.shortage.get_or_insert(cause);
+        }
+    }
     if plan.shortage.is_none()
         && let Some(free) = groups.iter().map(|group| group.forecast.start.free).min()
     {
@@ -147,7 +169,7 @@ async fn pair<'a>(
 
 async fn schedule(
     transport: &impl Transport,
-    mut units: Vec<Unit<'_>>,
+    units: &mut [Unit<'_>],
     groups: &mut [Group],
 ) -> Result<(Vec<Change>, Vec<Batch>), Error> {
     let is_tight = groups.iter().any(|group| group.forecast.is_tight);

@@ -15,6 +15,7 @@
 
 mod apply;
 mod batches;
+mod browse;
 mod destination;
 mod diff;
 mod error;

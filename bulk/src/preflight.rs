@@ -7,6 +7,9 @@ use crate::{Access, Change, Error, Phase, Transport, common_prefix};
 use raftwerk_kv::{Limits, MAX_OPERATIONS};
 use raftwerk_wire::problem::ErrorKind::{AcrossRanges, BadTxn, Denied, TooLarge, WrongRange};
 
+/// An upper bound on the encoding of a read, without its key.
+const READ_BYTES: i64 = 64;
+
 /// Consecutive changes in one group.
 pub struct Run {
     /// `None` stands for `main`.
@@ -76,7 +79,7 @@ pub async fn check_largest_value(
         key,
         after: Some(value),
         ..
-    }) = largest.filter(|change| change.request_bytes() <= free)
+    }) = largest.filter(|change| change.request_bytes() + READ_BYTES <= free)
         && value.len() > Limits::DEFAULT.value_bytes
     {
         // The read takes the space of the real transaction's condition.

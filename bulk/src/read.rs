@@ -1,9 +1,8 @@
 //! Reads all keys with a prefix, or a given set of keys.
 
-use crate::requests::{self, decode, percent_encode, probe, send};
+use crate::requests::{self, decode, decode_bytes, percent_encode, probe, send};
 use crate::transport::Meter;
 use crate::{Access, Bytes, Error, MAX_KEYS, Phase, Request, Transport, check_size, common_prefix};
-use base64::prelude::{BASE64_STANDARD, Engine};
 use raftwerk_kv::MAX_OPERATIONS;
 use raftwerk_wire::client::{Item, ListPage, RangeRevision};
 use raftwerk_wire::problem::ErrorKind::{
@@ -56,19 +55,12 @@ impl Found {
     }
 
     pub fn insert_item(&mut self, item: &Item) -> Result<(), Error> {
-        let bytes = |text: &str, base64: &Option<String>| match base64 {
-            Some(base64) => BASE64_STANDARD
-                .decode(base64)
-                .map(Bytes::from)
-                .map_err(|_| Error::BadResponse),
-            None => Ok(text.as_bytes().into()),
-        };
         let stored = Stored {
-            value: bytes(&item.value, &item.value_base64)?,
+            value: decode_bytes(&item.value, item.value_base64.as_deref())?,
             revision: item.mod_revision,
             is_leased: item.lease.is_some(),
         };
-        self.insert(bytes(&item.key, &item.key_base64)?, stored)
+        self.insert(decode_bytes(&item.key, item.key_base64.as_deref())?, stored)
     }
 }
 

@@ -3,7 +3,7 @@
 //! Transactions carry all data in base64. Unlike JSON escapes, its overhead is fixed, so a
 //! transaction within the store's size limit also fits in a request body.
 
-use crate::{Error, Request, Response, Transport};
+use crate::{Bytes, Error, Request, Response, Transport};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::transaction::{Condition, Step, Txn};
@@ -11,6 +11,17 @@ use serde::de::DeserializeOwned;
 
 fn encode(bytes: &[u8]) -> Option<String> {
     Some(BASE64_STANDARD.encode(bytes))
+}
+
+/// A key or value of a response, which has a base64 form unless the text is exact.
+pub fn decode_bytes(text: &str, base64: Option<&str>) -> Result<Bytes, Error> {
+    match base64 {
+        Some(base64) => BASE64_STANDARD
+            .decode(base64)
+            .map(Bytes::from)
+            .map_err(|_| Error::BadResponse),
+        None => Ok(text.as_bytes().into()),
+    }
 }
 
 pub fn percent_encode(bytes: &[u8]) -> String {

@@ -2,16 +2,20 @@
 //!
 //! Replaced and deleted values count toward the quota until the leader compacts them, which it does
 //! once they take half of the free space. An operation that needs this space again therefore uses
-//! small transactions, and waits for the compactions.
+//! small transactions, and waits for the compactions. How much they free is only an estimate, so a plan
+//! is rejected only if it would not fit without any history. [`Budget`] stops the others in time.
 
 use crate::requests::{decode, send};
-use crate::{Change, Error, Request, Transport};
+use crate::{Change, Error, Request, Transport, browse};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use serde::Deserialize;
 
-/// An upper bound on the encoding of one change and its request, without the key and value.
-const OVERHEAD_BYTES: usize = 96;
+/// The encoding of a put and its condition, without the key and value. A deletion is smaller.
+const OVERHEAD_BYTES: usize = 35;
+/// The encoding of an empty transaction.
+const HEADER_BYTES: i64 = 32;
+const SESSION_BYTES: i64 = 16;
 /// The leader never compacts the history below this fraction of the quota.
 const MIN_HISTORY_DIVISOR: i64 = 32;
 /// Stands for a missing quota, and cannot overflow.
@@ -39,7 +43,8 @@ struct Header {
 #[derive(Clone, Copy, Debug)]
 pub struct Space {
     pub quota: i64,
-    /// Negative above the quota.
+    used: i64,
+    /// The space for the changes of one transaction. It is negative above the quota.
     pub free: i64,
     pub has_alarm: bool,
     pub revision: u64,
@@ -49,6 +54,7 @@ impl Default for Space {
     fn default() -> Space {
         Space {
             quota: UNLIMITED,
+            used: 0,
             free: UNLIMITED,
             has_alarm: false,
             revision: u64::MAX,
@@ -58,8 +64,8 @@ impl Default for Space {
 
 impl Space {
     /// Returns `None` if the endpoint does not serve the status, for example behind a proxy.
-    pub async fn read(
-        transport: &impl Transport,
+    pub async fn read<T: Transport>(
+        transport: &T,
         range: Option<&str>,
     ) -> Result<Option<Space>, Error> {
         let request = Request {
@@ -78,15 +84,30 @@ impl Space {
             .db_size_quota
             .as_deref()
             .map_or(Ok(UNLIMITED), size)?;
+        let used = size(&status.db_size)?;
         Ok(Some(Space {
             quota,
-            free: quota - size(&status.db_size)?,
+            used,
+            free: quota - used - HEADER_BYTES - SESSION_BYTES * i64::from(T::HAS_SESSION),
             has_alarm: status
                 .errors
                 .iter()
                 .any(|error| error.contains("alarm:NOSPACE")),
             revision: number(&status.header.revision)?,
         }))
+    }
+
+    /// An upper bound on the size of old versions. No response has it, so this lists the group's keys.
+    async fn history_bytes(self, transport: &impl Transport, range: &str) -> Result<i64, Error> {
+        let mut bytes = self.used;
+        let listed = browse::for_each(transport, range, &[], |key, entry| {
+            bytes -= key.len() as i64 + i64::from(entry.bytes);
+        });
+        match listed.await {
+            Err(Error::Cancelled) => Err(Error::Cancelled),
+            // A partial list still gives a bound.
+            _ => Ok(bytes.max(0)),
+        }
     }
 
     fn check(self, range: Option<&str>, needed: i64) -> Result<(), Error> {
@@ -129,17 +150,22 @@ fn needed_bytes(changes: &[Change]) -> Option<i64> {
 }
 
 /// Predicts a group's space while its transactions are planned.
+#[derive(Clone)]
 pub struct Forecast {
     pub start: Space,
     /// Whether the operation relies on the space that it frees.
     pub is_tight: bool,
-    /// The free space if all new history were compacted.
+    /// The free space if all of `history` were compacted.
     free: i64,
     history: i64,
     /// The history of the last transaction, which the leader does not compact.
     newest_history: i64,
     /// The free space that the transactions so far need at the start, if any.
     needed: Option<i64>,
+    /// The same, if each transaction were followed by a full compaction.
+    min_needed: Option<i64>,
+    /// The free space for the next transaction in that case.
+    max_free: i64,
 }
 
 impl Forecast {
@@ -151,28 +177,53 @@ impl Forecast {
             history: 0,
             newest_history: 0,
             needed: None,
+            min_needed: None,
+            max_free: start.free,
         }
+    }
+
+    /// Counts on the compaction of existing history too. Call it before the first transaction.
+    pub async fn include_history(
+        &mut self,
+        transport: &impl Transport,
+        range: Option<&str>,
+    ) -> Result<(), Error> {
+        self.history = self
+            .start
+            .history_bytes(transport, range.unwrap_or(MAIN))
+            .await?;
+        self.newest_history = self.history;
+        self.free += self.history;
+        Ok(())
+    }
+
+    /// The history that the leader may keep until the next transaction.
+    fn retained_bytes(&self) -> i64 {
+        let limit = (self.free / 2).max(self.start.quota / MIN_HISTORY_DIVISOR);
+        self.history.min(limit).max(self.newest_history)
     }
 
     /// How much the next transaction should write or free at most.
     pub fn batch_bytes(&self) -> i64 {
         if self.is_tight {
-            self.free / 3
+            (self.free / 3).min(self.free - self.retained_bytes())
         } else {
             UNLIMITED
         }
     }
 
     pub fn add(&mut self, changes: &[Change]) {
-        let history_limit = (self.free / 2).max(self.start.quota / MIN_HISTORY_DIVISOR);
-        let retained = self.history.min(history_limit).max(self.newest_history);
-        let growth = self.start.free - self.free + retained;
-        self.needed = self
-            .needed
-            .max(needed_bytes(changes).map(|bytes| growth + bytes));
+        let needed = |free: i64| needed_bytes(changes).map(|bytes| self.start.free - free + bytes);
+        self.needed = self.needed.max(needed(self.free - self.retained_bytes()));
+        self.min_needed = self.min_needed.max(needed(self.max_free));
         self.newest_history = changes.iter().map(Change::freed_bytes).sum();
         self.history += self.newest_history;
         self.free += self.newest_history - changes.iter().map(Change::added_bytes).sum::<i64>();
+        self.max_free = self.free;
+    }
+
+    pub fn may_fit(&self) -> bool {
+        !self.start.has_alarm && self.min_needed <= Some(self.start.free)
     }
 
     pub fn check(&self, range: Option<&str>) -> Result<(), Error> {

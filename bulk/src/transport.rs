@@ -11,6 +11,9 @@ const KEY_OVERHEAD_BYTES: usize = 256;
 /// Connects an operation to a cluster and to the user.
 #[allow(async_fn_in_trait, reason = "a browser's futures are not `Send`")]
 pub trait Transport {
+    /// Whether writes are sent in a client session, whose ID counts toward the quota.
+    const HAS_SESSION: bool = false;
+
     /// Sends a request. It must not resend a write that may have been executed.
     ///
     /// # Errors

@@ -105,6 +105,13 @@ impl Fixture {
             .replace('\n', " ")
     }
 
+    /// An import of keys with values of this size.
+    async fn import(&self, keys: usize, size: usize, to: &str) -> Operation {
+        let file = numbered(keys).replace('v', &"w".repeat(size));
+        let document = parse(self, file.as_bytes()).await.unwrap();
+        Operation::Import(document.into(), Destination::new(b"a/", to.as_bytes()))
+    }
+
     async fn complete(&self, operation: &Operation) -> Vec<Change> {
         let plan = plan(self, operation).await.unwrap();
         assert_eq!(apply(self, &plan).await.error, None);
@@ -296,10 +303,8 @@ async fn rename_and_its_undo_need_no_space_for_a_second_copy() {
 #[tokio::test]
 async fn undo_frees_space_despite_the_alarm() {
     let fixture = Fixture::with_quota();
-    let file = numbered(50).replace('v', &"w".repeat(3_000));
-    let document = parse(&fixture, file.as_bytes()).await.unwrap();
     fixture.run(&["put b/0000 old"]);
-    let import = Operation::Import(document.into(), Destination::new(b"a/", b"b/"));
+    let import = fixture.import(50, 3_000, "b/").await;
     let undo = Operation::Undo(fixture.complete(&import).await);
     assert_eq!(
         fixture
@@ -373,4 +378,35 @@ async fn undo_of_a_forced_delete_restores_only_what_it_deleted() {
         fixture.complete(&Operation::Undo(changes)).await;
         assert_eq!(fixture.list(), "a/0001=v ");
     }
+}
+
+#[tokio::test]
+async fn import_that_needs_a_compaction_warns_and_succeeds() {
+    let fixture = Fixture::with_quota();
+    fixture.run(&["del a/00 --prefix"]);
+    let import = fixture.import(240, 3_000, "b/").await;
+    assert!(plan(&fixture, &import).await.unwrap().rejection().is_some());
+    let import = fixture.import(180, 3_000, "b/").await;
+    let import = plan(&fixture, &import).await.unwrap();
+    assert_eq!(apply(&fixture, &import).await.error, None);
+    assert!(import.warnings[0].contains("automatic compaction"));
+}
+
+#[tokio::test]
+async fn import_is_rejected_at_the_same_size_as_by_the_server() {
+    const LARGEST: usize = 914;
+    let start = || Fixture::start(&["--quota-bytes", "1000"], &numbered(1), &[]);
+    let fixture = start();
+    let import = fixture.import(1, LARGEST + 1, "b/").await;
+    assert!(plan(&fixture, &import).await.unwrap().rejection().is_some());
+    fixture
+        .complete(&fixture.import(1, LARGEST, "b/").await)
+        .await;
+
+    let txn = serde_json::json!({
+        "if": [{"key": "b/0000", "mod_revision": 0}],
+        "then": [{"do": "put", "key": "b/0000", "value": "w".repeat(LARGEST + 1)}],
+    });
+    let response = start().client.post("/v1/txn", &txn.to_string()).await;
+    assert_eq!(problem(&response).error_kind(), ErrorKind::NoSpace);
 }

@@ -62,6 +62,8 @@ impl Client {
 }
 
 impl Transport for Client {
+    const HAS_SESSION: bool = true;
+
     async fn send(&self, request: &Request) -> Result<Response, Problem> {
         let http = requests::Request {
             method: if request.body.is_some() {

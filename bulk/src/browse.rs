@@ -1,0 +1,59 @@
+//! Lists the sizes and revisions of keys. Unlike a scan, it skips keys that the user may not read.
+
+use crate::requests::{decode, decode_bytes, percent_encode, send};
+use crate::transport::Meter;
+use crate::{Bytes, Error, MAX_KEYS, Phase, Request, Transport};
+use serde::Deserialize;
+
+const PAGE_KEYS: usize = 1_000;
+
+#[derive(Deserialize)]
+struct Page {
+    items: Vec<Entry>,
+    next: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct Entry {
+    key: String,
+    key_base64: Option<String>,
+    /// The size of the value.
+    pub bytes: u32,
+    pub create_revision: u64,
+    pub mod_revision: u64,
+}
+
+/// Visits one group's keys with a prefix. It fails after [`MAX_KEYS`].
+pub async fn for_each(
+    transport: &impl Transport,
+    range: &str,
+    prefix: &[u8],
+    mut visit: impl FnMut(Bytes, &Entry),
+) -> Result<(), Error> {
+    let mut meter = Meter::new(transport, Phase::Reading, None);
+    let path = format!(
+        "v1/browse?limit={PAGE_KEYS}&prefix={}",
+        percent_encode(prefix)
+    );
+    let mut request = Request {
+        path: path.clone(),
+        range: Some(range.into()),
+        body: None,
+        is_write: false,
+    };
+    for _ in 0..MAX_KEYS / PAGE_KEYS {
+        let page: Page = decode(&send(transport, &request).await.result?)?;
+        for entry in &page.items {
+            visit(
+                decode_bytes(&entry.key, entry.key_base64.as_deref())?,
+                entry,
+            );
+            meter.count(0).await?;
+        }
+        let Some(next) = page.next else {
+            return Ok(());
+        };
+        request.path = format!("{path}&next={next}");
+    }
+    Err(Error::TooLarge)
+}
