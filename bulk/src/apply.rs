@@ -21,6 +21,8 @@ pub struct Outcome {
     pub unknown: usize,
     /// Why the plan was not completed.
     pub error: Option<Error>,
+    /// The revision of each committed transaction, unless its response was lost.
+    pub(crate) revisions: Vec<Option<u64>>,
     /// The values that forced deletions removed, or `None` if another client was first.
     deleted: BTreeMap<Bytes, Option<Stored>>,
 }
@@ -102,6 +104,9 @@ async fn run(transport: &impl Transport, plan: &Plan, outcome: &mut Outcome) -> 
         outcome.applied = batch.changes.end;
         outcome.unknown = 0;
         recorded?;
+        outcome
+            .revisions
+            .push(result.succeeded.then_some(result.revision));
         budget.revision = result.revision;
     }
     Ok(())

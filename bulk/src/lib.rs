@@ -16,6 +16,7 @@
 mod apply;
 mod batches;
 mod browse;
+mod concurrent;
 mod destination;
 mod diff;
 mod error;

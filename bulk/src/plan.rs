@@ -391,6 +391,7 @@ impl Writes {
         let mut existing = 0;
         let mut current = read::lookup(transport, &self.keys).await?.keys;
         let mut meter = Meter::new(transport, Phase::Planning, Some(self.keys.len()));
+        let mut unchanged = Vec::new();
         let mut sources = Vec::new();
         for (key, (value, source)) in self.keys.into_iter().zip(self.values) {
             meter.count(value.len()).await?;
@@ -404,7 +405,7 @@ impl Writes {
                 }
                 Some(stored) if stored.value == value => {
                     plan.unchanged += 1;
-                    plan.baseline.unchanged.push((key, value));
+                    unchanged.push((key, value));
                 }
                 before => plan.changes.push(Change {
                     key,
@@ -424,6 +425,7 @@ impl Writes {
         if summary.is_none() {
             plan.warnings.push(t!("batch.uncounted").into());
         }
+        plan.baseline.unchanged = Some(unchanged);
         plan.baseline.destination = summary;
         Ok(())
     }

@@ -9,7 +9,7 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::transaction::{Condition, Step, Txn};
 use serde::de::DeserializeOwned;
 
-fn encode(bytes: &[u8]) -> Option<String> {
+pub fn encode(bytes: &[u8]) -> Option<String> {
     Some(BASE64_STANDARD.encode(bytes))
 }
 

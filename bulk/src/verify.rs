@@ -1,19 +1,21 @@
 //! Finds what other clients did between a preview and the end of its writes.
 //!
 //! Each transaction advances its group's revision by one. If the plan's own transactions explain the
-//! new revisions, no other client has written, and the values need not be read again.
+//! new revisions, no other client has written. Otherwise, a search finds the keys that others wrote,
+//! and the number of keys shows whether they deleted any. Only then are all values read again.
 
+use crate::concurrent::{Search, Written};
 use crate::escape::quoted_list;
 use crate::read::{self, Found};
 use crate::requests::{decode, percent_encode};
 use crate::text::t;
 use crate::transport::Meter;
-use crate::{Bytes, Error, Kind, Phase, Plan, Request, Selection, Transport};
+use crate::{Bytes, Error, Kind, Outcome, Phase, Plan, Request, Selection, Transport};
 use raftwerk_wire::client::RangeRevision;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use serde::Deserialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of readable keys with a prefix, and the revisions of their groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,8 +70,8 @@ pub struct Baseline {
     /// Both summaries precede the preview's reads.
     pub source: Option<Summary>,
     pub destination: Option<Summary>,
-    /// The sorted destination keys that needed no change. The transactions check the others.
-    pub unchanged: Vec<(Bytes, Bytes)>,
+    /// The destination keys that needed no change, or `None` if the operation has no destination.
+    pub unchanged: Option<Vec<(Bytes, Bytes)>>,
     /// The source of a rename or delete.
     pub removed: Selection,
     /// The source of a copy, and its keys.
@@ -83,8 +85,10 @@ pub struct Drift {
     pub remaining: Vec<Bytes>,
     /// The keys that other clients have added, changed or deleted.
     pub changed: Vec<Bytes>,
-    /// How many other keys the destination folder has gained.
-    pub added: usize,
+    /// How many other keys were deleted from the destination folder.
+    pub deleted: usize,
+    /// Whether the other keys in the destination folder could not be checked.
+    pub is_partial: bool,
 }
 
 impl Drift {
@@ -94,7 +98,8 @@ impl Drift {
         let Drift {
             remaining,
             changed,
-            added,
+            deleted,
+            is_partial,
         } = self;
         let mut messages = Vec::new();
         if !remaining.is_empty() {
@@ -111,8 +116,11 @@ impl Drift {
                 keys = quoted_list(changed)
             ));
         }
-        if *added > 0 {
-            messages.push(t!("batch.added", count = added));
+        if *deleted > 0 {
+            messages.push(t!("batch.others_deleted", count = deleted));
+        }
+        if *is_partial {
+            messages.push(t!("batch.others_unchecked").into());
         }
         messages
     }
@@ -122,7 +130,11 @@ impl Drift {
 ///
 /// # Errors
 /// The keys cannot be read.
-pub async fn verify(transport: &impl Transport, plan: &Plan) -> Result<Drift, Error> {
+pub async fn verify(
+    transport: &impl Transport,
+    plan: &Plan,
+    outcome: &Outcome,
+) -> Result<Drift, Error> {
     if plan.changes.is_empty() {
         return Ok(Drift::default());
     }
@@ -133,9 +145,8 @@ pub async fn verify(transport: &impl Transport, plan: &Plan) -> Result<Drift, Er
         .remaining
         .extend(baseline.removed.read(transport).await?.keys.into_keys());
     if let Some((selection, before)) = &baseline.copied
-        && activity(transport, plan, baseline.source.as_ref())
-            .await?
-            .is_some()
+        && activity(transport, plan, outcome, baseline.source.as_ref()).await?
+            != Some(Activity::default())
     {
         let mut now = selection.read(transport).await?.keys;
         for (key, stored) in &before.keys {
@@ -146,56 +157,121 @@ pub async fn verify(transport: &impl Transport, plan: &Plan) -> Result<Drift, Er
         }
         drift.changed.extend(now.into_keys());
     }
-    if let Some(mut added) = activity(transport, plan, baseline.destination.as_ref()).await? {
-        let keys = Vec::from_iter(baseline.unchanged.iter().map(|(key, _)| key.clone()));
-        let now = read::lookup(transport, &keys).await?;
-        for (key, value) in &baseline.unchanged {
-            if !now.holds(key, Some(value)) {
-                drift.changed.push(key.clone());
-                added += isize::from(!now.keys.contains_key(key));
-            }
-            meter.count(0).await?;
-        }
-        if plan.only_at_destination.is_some() {
-            drift.added = added.max(0).unsigned_abs();
+    if let Some(unchanged) = &baseline.unchanged {
+        let activity = activity(transport, plan, outcome, baseline.destination.as_ref()).await?;
+        if activity != Some(Activity::default()) {
+            check_destination(transport, plan, unchanged, activity, &mut drift).await?;
         }
     }
+    // A source can lie within the destination folder.
+    let changed = BTreeSet::from_iter(drift.changed).into_iter();
+    drift.changed = changed
+        .filter(|key| drift.remaining.binary_search(key).is_err())
+        .collect();
     Ok(drift)
 }
 
-/// Returns `None` if only the plan has written since `before`. Otherwise, returns a lower bound on the
-/// net number of keys that others have added.
+async fn check_destination(
+    transport: &impl Transport,
+    plan: &Plan,
+    unchanged: &[(Bytes, Bytes)],
+    activity: Option<Activity>,
+    drift: &mut Drift,
+) -> Result<(), Error> {
+    let mut meter = Meter::new(transport, Phase::Reading, None);
+    let is_known = activity.is_some();
+    let Activity { written, growth } = activity.unwrap_or_default();
+    let mut expected = BTreeMap::from_iter(
+        plan.changes
+            .iter()
+            .filter_map(|change| Some((&change.key, change.after.as_ref()?)))
+            .chain(unchanged.iter().map(|(key, value)| (key, value))),
+    );
+    let others = Vec::from_iter(
+        written
+            .iter()
+            .filter(|(key, _)| !expected.contains_key(key)),
+    );
+    let mut deleted = others.iter().filter(|(_, is_new)| **is_new).count() as isize - growth;
+    if is_known && deleted == 0 {
+        expected.retain(|key, _| written.contains_key(*key));
+    }
+    let keys = Vec::from_iter(expected.keys().copied().cloned());
+    let now = read::lookup(transport, &keys).await?;
+    for (key, value) in expected {
+        if !now.holds(key, Some(value)) {
+            drift.changed.push(key.clone());
+            deleted -= isize::from(!now.keys.contains_key(key));
+        }
+        meter.count(0).await?;
+    }
+    if plan.only_at_destination.is_some() {
+        drift
+            .changed
+            .extend(others.into_iter().map(|(key, _)| key.clone()));
+        drift.deleted = deleted.max(0).unsigned_abs();
+        drift.is_partial = !is_known;
+    }
+    Ok(())
+}
+
+/// What other clients have done to the keys with a prefix.
+#[derive(Default, PartialEq, Eq)]
+struct Activity {
+    written: Written,
+    /// The number of keys that they created, minus those that they deleted.
+    growth: isize,
+}
+
+/// Returns `None` if the node cannot tell, or the ranges have changed since `before`.
 async fn activity(
     transport: &impl Transport,
     plan: &Plan,
+    outcome: &Outcome,
     before: Option<&Summary>,
-) -> Result<Option<isize>, Error> {
-    const UNKNOWN: Option<isize> = Some(isize::MIN);
+) -> Result<Option<Activity>, Error> {
     let Some(before) = before else {
-        return Ok(UNKNOWN);
-    };
-    let Some(now) = Summary::read(transport, &before.prefix).await? else {
-        return Ok(UNKNOWN);
-    };
-    let mut expected = before.revisions.clone();
-    for batch in &plan.batches {
-        if let Some(revision) = expected.get_mut(batch.range.as_deref().unwrap_or(MAIN)) {
-            *revision += 1;
-        }
-    }
-    if now.revisions == expected {
         return Ok(None);
+    };
+    let prefix = &before.prefix[..];
+    let now = Summary::read(transport, prefix).await?;
+    let Some(now) = now.filter(|now| now.revisions.keys().eq(before.revisions.keys())) else {
+        return Ok(None);
+    };
+    let mut written = Written::new();
+    for ((range, start), end) in before.revisions.iter().zip(now.revisions.values()) {
+        let batches = plan.batches.iter().zip(&outcome.revisions);
+        let batches = batches.filter(|(batch, _)| batch.range.as_deref().unwrap_or(MAIN) == range);
+        if start + batches.clone().count() as u64 == *end {
+            continue;
+        }
+        let mut own = Vec::from_iter(batches.filter_map(|(batch, revision)| {
+            let mut changes = plan.changes[batch.changes.clone()].iter();
+            let first =
+                changes.find(|change| change.after.is_some() && change.key.starts_with(prefix))?;
+            Some((&first.key[..], (*revision)?))
+        }));
+        own.sort_unstable();
+        let search = Search {
+            range,
+            prefix,
+            revisions: start + 1..=*end,
+            own,
+        };
+        match search.run(transport).await {
+            Err(Error::TooLarge) => return Ok(None),
+            result => written.extend(result?),
+        }
     }
     let within = plan
         .changes
         .iter()
-        .filter(|change| change.key.starts_with(&before.prefix));
+        .filter(|change| change.key.starts_with(prefix));
     let own = within.map(|change| match change.kind() {
         Kind::Create => 1,
         Kind::Update => 0,
         Kind::Delete => -1,
     });
-    Ok(Some(
-        now.keys as isize - before.keys as isize - own.sum::<isize>(),
-    ))
+    let growth = now.keys as isize - before.keys as isize - own.sum::<isize>();
+    Ok(Some(Activity { written, growth }))
 }

@@ -55,7 +55,7 @@ pub async fn apply(
         }
         return Err(failure);
     }
-    let warnings = match raftwerk_bulk::verify(connection, plan).await {
+    let warnings = match raftwerk_bulk::verify(connection, plan, &outcome).await {
         Ok(drift) => drift.messages(),
         Err(err) => vec![format!(
             "all changes were applied, but the result could not be checked: {err}"

@@ -9,7 +9,7 @@ use raftwerk_bulk::{
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -26,6 +26,7 @@ struct Fixture {
     client: Client,
     /// One event for each of the next requests.
     events: RefCell<VecDeque<Event>>,
+    received_bytes: Cell<usize>,
 }
 
 impl Transport for Fixture {
@@ -38,8 +39,15 @@ impl Transport for Fixture {
             None => client.get(&path).await,
         };
         if !response.status.is_success() {
+            // The etcd gateway has its own error format.
+            if path.starts_with("/v3/") {
+                let kind = ErrorKind::Unrecognized(response.status.as_u16());
+                return Err(Problem::new(kind, "gateway error"));
+            }
             return Err(problem(&response));
         }
+        self.received_bytes
+            .update(|bytes| bytes + response.body.len());
         match self.events.borrow_mut().pop_front() {
             Some(Event::Run(lines)) => self.run(lines),
             Some(Event::LoseResponse(lines)) => {
@@ -83,6 +91,7 @@ impl Fixture {
             client: cluster.client(1),
             cluster,
             events: RefCell::default(),
+            received_bytes: Cell::default(),
         };
         fixture.run(setup);
         fixture.run(&["import f"]);
@@ -329,13 +338,14 @@ async fn writes_since_the_preview_are_reported() {
     let drift = async |operation: &Operation, lines: &[&str]| {
         let plan = plan(&fixture, operation).await.unwrap();
         fixture.run(lines);
-        assert_eq!(apply(&fixture, &plan).await.error, None);
-        verify(&fixture, &plan).await.unwrap()
+        let outcome = apply(&fixture, &plan).await;
+        assert_eq!(outcome.error, None);
+        verify(&fixture, &plan, &outcome).await.unwrap()
     };
     let copy = Operation::Copy(folder(), Destination::new(b"a/", b"b/"));
     let found = drift(&copy, &["put a/0001 x", "del b/0000", "put b/new x"]).await;
-    assert_eq!(found.changed, [bytes("a/0001"), bytes("b/0000")]);
-    assert_eq!(found.added, 1);
+    assert_eq!(found.changed, ["a/0001", "b/0000", "b/new"].map(bytes));
+    assert_eq!(found.deleted, 0);
     assert_eq!(
         drift(&copy, &["put z 1", "put bz 1"]).await,
         Drift::default()
@@ -409,4 +419,52 @@ async fn import_is_rejected_at_the_same_size_as_by_the_server() {
     });
     let response = start().client.post("/v1/txn", &txn.to_string()).await;
     assert_eq!(problem(&response).error_kind(), ErrorKind::NoSpace);
+}
+
+#[tokio::test]
+async fn writes_between_transactions_are_reported() {
+    for setup in [
+        &[][..],
+        &["range add r a/0100..c", "range split r a/0200 --new s"],
+    ] {
+        let fixture = Fixture::new(301, setup);
+        let mut size = 0;
+        let mut drift = async |event, during_check: &'static [&'static str]| {
+            size += 1;
+            let import = fixture.import(300, size, "a/").await;
+            let import = plan(&fixture, &import).await.unwrap();
+            fixture.queue(event);
+            let outcome = apply(&fixture, &import).await;
+            assert_eq!(outcome.error, None);
+            fixture.received_bytes.set(0);
+            fixture.queue(Event::Run(during_check));
+            let drift = verify(&fixture, &import, &outcome).await.unwrap();
+            (drift.changed, drift.deleted)
+        };
+        let keys = |keys: &[&str]| Vec::from_iter(keys.iter().copied().map(bytes));
+
+        let found = drift(
+            Event::Run(&["put a/0001 x", "put a/0150x x", "put b x"]),
+            &[],
+        )
+        .await;
+        assert_eq!(found, (keys(&["a/0001", "a/0150x"]), 0));
+        // A folder that spans ranges is listed once.
+        let max_bytes = if setup.is_empty() { 5_000 } else { 40_000 };
+        assert!(
+            fixture.received_bytes.get() < max_bytes,
+            "keys were read again"
+        );
+        // Neither of these changes the number of keys.
+        let found = drift(Event::Run(&["del a/0002", "put a/x x"]), &[]).await;
+        assert_eq!(found, (keys(&["a/0002", "a/x"]), 0));
+        let found = drift(Event::Run(&["del a/0300", "put a/y x"]), &[]).await;
+        assert_eq!(found, (keys(&["a/y"]), 1));
+
+        let found = drift(Event::LoseResponse(&["put a/0 x"]), &[]).await;
+        assert_eq!(found, (keys(&["a/0"]), 0));
+        let writes = Event::Run(&["put a/0003 x", "del a/0", "put a/00 x"]);
+        let found = drift(writes, &["put z x", "compact"]).await;
+        assert_eq!(found, (keys(&["a/00", "a/0003"]), 1));
+    }
 }

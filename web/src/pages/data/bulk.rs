@@ -318,7 +318,7 @@ fn start_writing(bulk: &Bulk, plan: Rc<Plan>) -> Stage {
         let outcome = raftwerk_bulk::apply(client, &plan).await;
         let mut warnings = Vec::new();
         if outcome.error.is_none() {
-            warnings = match raftwerk_bulk::verify(client, &plan).await {
+            warnings = match raftwerk_bulk::verify(client, &plan, &outcome).await {
                 Ok(drift) => drift.messages(),
                 Err(cause) => vec![t!("bulk.unchecked", cause)],
             };
