@@ -37,6 +37,7 @@ use crate::model::action::{Action, FaultSupport};
 use crate::model::cluster::{Capabilities, Cluster, Undo};
 use crate::model::page::Page;
 use crate::model::setup;
+use crate::panels::spacetime::Diagram;
 use crate::source::host::{self, Host};
 use crate::source::live::replay::{AtEnd, Replay, ReplayError};
 use crate::source::simulated::Driver;
@@ -66,8 +67,10 @@ pub enum Msg {
     Act(Action),
     /// A simulated event ran, or the live cluster's state changed.
     ClusterChanged,
-    /// The live connection has an update. The next frame renders it.
+    /// The live connection has an update.
     LiveStatusChanged,
+    /// The space-time diagram has received input, or its colors have changed.
+    DiagramChanged,
     /// A key was pressed.
     Key(KeyboardEvent),
     /// The user selected a tab of the side card.
@@ -129,7 +132,9 @@ impl Component for App {
         let mut driver = Driver::new(setup::default_setup());
         driver.skip_first_election();
         driver.set_reduced_motion(prefs.reduced_motion);
-        let shared = Rc::new(RefCell::new(Shared::new(driver)));
+        let diagram = Diagram::new(ctx.link().callback(|()| Msg::DiagramChanged));
+        let on_change = ctx.link().callback(|()| Msg::ClusterChanged);
+        let shared = Rc::new(RefCell::new(Shared::new(driver, diagram, on_change)));
         let mut app = App {
             callbacks: Callbacks::new(ctx, &shared),
             shared,
@@ -154,13 +159,41 @@ impl Component for App {
     }
 
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
+        let needs_render = self.handle_message(ctx, msg);
+        frame_loop::schedule(&self.shared);
+        needs_render
+    }
+
+    fn view(&self, ctx: &Context<Self>) -> Html {
+        self.render(ctx)
+    }
+
+    fn rendered(&mut self, _: &Context<Self>, _: bool) {
+        self.router.sync_document();
+        self.panels.rendered();
+        self.decisions.rendered();
+        self.shared.borrow_mut().on_rendered();
+        frame_loop::schedule(&self.shared);
+    }
+}
+
+impl App {
+    /// Returns whether to render.
+    fn handle_message(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
         // Almost any message may change the state that the URL encodes.
-        self.router.is_url_stale |= !matches!(msg, Msg::SyncUrl | Msg::LiveStatusChanged);
+        self.router.is_url_stale |= !matches!(
+            msg,
+            Msg::SyncUrl | Msg::LiveStatusChanged | Msg::DiagramChanged
+        );
         match msg {
             Msg::Act(action) => self.perform(ctx, action),
             Msg::ClusterChanged => self.refresh(),
             Msg::LiveStatusChanged => {
-                self.shared.borrow_mut().live_changed = true;
+                let renders_now = self.shared.borrow_mut().on_live_update();
+                return renders_now && self.handle_message(ctx, Msg::ClusterChanged);
+            }
+            Msg::DiagramChanged => {
+                self.shared.borrow_mut().is_diagram_stale = true;
                 return false;
             }
             Msg::Key(event) => return self.on_key(ctx, &event),
@@ -195,23 +228,10 @@ impl Component for App {
         true
     }
 
-    fn view(&self, ctx: &Context<Self>) -> Html {
-        self.render(ctx)
-    }
-
-    fn rendered(&mut self, _: &Context<Self>, _: bool) {
-        self.router.sync_document();
-        self.panels.rendered();
-        self.decisions.rendered();
-    }
-}
-
-impl App {
     /// Connects the app to its event sources for the lifetime of the page.
     fn subscribe(&self, ctx: &Context<Self>) {
         let link = ctx.link().clone();
         debug_api::install(&self.shared);
-        frame_loop::start(&self.shared, link.callback(|()| Msg::ClusterChanged));
         keyboard::watch(link.callback(Msg::Key));
         crate::pages::learn::decision::guard_double_clicks();
         url_state::watch(link.callback(|()| Msg::UrlChanged));
@@ -258,6 +278,7 @@ impl App {
     fn refresh(&mut self) {
         self.refresh_ranges();
         self.refresh_console();
+        self.shared.borrow().sync_layer_clock();
         self.feed.refresh(&mut self.shared.borrow_mut());
     }
 }

@@ -27,6 +27,8 @@ mod slide;
 mod sprite;
 mod tools;
 
+pub use layer::FrameRate;
+
 use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};

@@ -4,7 +4,7 @@
 //! `memory()` do not affect the run. `stress(nodes, messages)` starts a run with about that many
 //! messages in flight.
 
-use crate::app::frame_loop::Shared;
+use crate::app::frame_loop::{self, Shared};
 use js_sys::{Array, Object, Reflect};
 use raftwerk_core::Span;
 use raftwerk_sim::Setup;
@@ -61,11 +61,10 @@ pub fn install(shared: &Rc<RefCell<Shared>>) {
     let stress = {
         let shared = shared.clone();
         Closure::<dyn Fn(f64, f64)>::new(move |nodes: f64, messages: f64| {
-            let mut shared = shared.borrow_mut();
-            shared
-                .driver
-                .restart(stress_setup(nodes as u64, messages as u64));
-            shared.request_redraw();
+            let setup = stress_setup(nodes as u64, messages as u64);
+            shared.borrow_mut().driver.restart(setup);
+            shared.borrow_mut().request_redraw();
+            frame_loop::schedule(&shared);
         })
     };
     set_property(&object, "stress", &stress.into_js_value());

@@ -338,8 +338,6 @@ impl App {
             let mut shared = self.shared.borrow_mut();
             shared.shows_ranges = self.router.shows_ranges;
             shared.request_redraw();
-            let now = shared.now();
-            shared.layer.0.borrow_mut().set_now(now);
         }
         self.refresh();
     }

@@ -1,10 +1,12 @@
 //! The frame loop: advances the playhead, animates the stage and measures frame times.
 //!
-//! One `requestAnimationFrame` loop runs for the lifetime of the page. A frame without an event
-//! updates only the animated DOM elements. A frame with an event triggers a Yew render, which counts
-//! toward its frame time.
+//! A frame without an event updates only the animated DOM elements. A frame with an event triggers a
+//! Yew render, which counts toward its frame time.
+//!
+//! Frames run only while something moves. [`schedule`] derives that from the state after every
+//! message, render and frame, so an action never has to start or stop the loop.
 
-use crate::base::browser::real_now;
+use crate::base::browser::{document, real_now};
 use crate::model::action::Action;
 use crate::model::cluster::Cluster;
 use crate::model::replicas::Replicas;
@@ -15,7 +17,7 @@ use crate::source::ranges::link::Link;
 use crate::source::ranges::remote::Remote;
 use crate::source::simulated::cluster::Playback;
 use crate::source::simulated::{Driver, Sharded};
-use crate::stage::SharedLayer;
+use crate::stage::{FrameRate, SharedLayer};
 use crate::widgets::timeline::Axis;
 use gloo_render::{AnimationFrame, request_animation_frame};
 use gloo_timers::callback::Timeout;
@@ -24,8 +26,8 @@ use std::rc::Rc;
 use web_sys::{Element, HtmlElement, Node};
 use yew::{Callback, NodeRef};
 
-/// The polling interval while the page has nothing to animate.
-const TEXT_PAGE_POLL_MS: u32 = 200;
+/// The pause between frames at [`FrameRate::Low`]. It skips every other frame of a 60 Hz display.
+const LOW_RATE_PAUSE_MS: u32 = 22;
 /// A longer gap between two frames means that the machine is overloaded.
 const LATE_FRAME_MS: f64 = 45.0;
 /// How long the frame rate of a live cluster stays reduced after a late frame. Every frame costs a
@@ -96,6 +98,13 @@ pub struct AnimatedElements {
     pub skip: NodeRef,
 }
 
+/// The pending request for a frame. Dropping it cancels it.
+enum NextFrame {
+    None,
+    Delayed { _timer: Timeout },
+    Requested { _frame: AnimationFrame },
+}
+
 /// State shared by the app and the frame loop.
 pub struct Shared {
     /// The playground's simulation.
@@ -114,6 +123,8 @@ pub struct Shared {
     pub layer: SharedLayer,
     /// The space-time diagram.
     pub diagram: Diagram,
+    /// Whether the diagram has input to handle or work to finish.
+    pub is_diagram_stale: bool,
     pub stats: Stats,
     pub animated: AnimatedElements,
     /// The latest scrubbing target. It is applied once per frame.
@@ -122,29 +133,31 @@ pub struct Shared {
     pub timeline_start: u64,
     /// The timeline's scale, for times since `timeline_start`.
     pub timeline_axis: Axis,
-    /// Whether the live cluster has sent an update since the last frame.
-    pub live_changed: bool,
+    /// Whether the next frame must render an update of the live cluster.
+    live_changed: bool,
     /// When to refresh the panels even if no event happens, on the clock of `real_now`.
     pub refresh_at: f64,
-    /// Whether the page has no cluster to animate. The loop then idles instead of keeping the
-    /// browser awake.
+    /// Whether the page has no cluster to animate.
     pub is_text_page: bool,
     /// The cluster time that was last drawn, or [`NOT_DRAWN`].
     drawn_time: f64,
     /// The playhead that was last drawn. A change of view replaces it, even while time stands still.
     drawn_playhead: Option<Node>,
-    /// The timestamps of the last frame and of the last late frame, in milliseconds.
+    /// The timestamps of the last frame and of the last late frame, in milliseconds. The first is
+    /// `None` after a pause, which must not count as playback time.
     last_frame: Option<f64>,
     last_late_frame: f64,
     /// A buffer for formatting DOM values, which avoids an allocation per frame.
     text_buffer: String,
-    next_frame: Option<AnimationFrame>,
+    next_frame: NextFrame,
+    /// Makes the app refresh its views and render.
+    on_change: Callback<()>,
 }
 
 impl Shared {
     /// Creates the state for a playground that has not been drawn yet.
     #[must_use]
-    pub fn new(driver: Driver) -> Shared {
+    pub fn new(driver: Driver, diagram: Diagram, on_change: Callback<()>) -> Shared {
         Shared {
             driver,
             live: None,
@@ -153,7 +166,8 @@ impl Shared {
             remote: Remote::default(),
             shows_ranges: false,
             layer: SharedLayer::default(),
-            diagram: Diagram::default(),
+            diagram,
+            is_diagram_stale: false,
             stats: Stats::new(),
             animated: AnimatedElements::default(),
             pending_seek: None,
@@ -167,7 +181,8 @@ impl Shared {
             last_frame: None,
             last_late_frame: f64::MIN,
             text_buffer: String::new(),
-            next_frame: None,
+            next_frame: NextFrame::None,
+            on_change,
         }
     }
 
@@ -250,6 +265,57 @@ impl Shared {
         self.cluster().time()
     }
 
+    /// Gives the animation layer the time at which to place the messages of the next render.
+    pub fn sync_layer_clock(&self) {
+        let mut layer = self.layer.0.borrow_mut();
+        layer.set_live(self.cluster().capabilities().is_live());
+        layer.set_now(self.now());
+    }
+
+    /// Handles an update of a live connection. Returns whether to render it now.
+    pub fn on_live_update(&mut self) -> bool {
+        // A connection stays open behind the playground.
+        if self.live.is_none() {
+            return false;
+        }
+        // A hidden tab gets its frame, and so renders, once it is shown again.
+        self.live_changed =
+            self.is_frame_requested() || document().is_some_and(|document| document.hidden());
+        !self.live_changed
+    }
+
+    /// Updates what Yew does not render, since no frame may follow.
+    pub fn on_rendered(&mut self) {
+        self.is_diagram_stale = self.diagram.is_open();
+        if !self.is_frame_requested() {
+            self.draw();
+        }
+    }
+
+    fn is_frame_requested(&self) -> bool {
+        matches!(self.next_frame, NextFrame::Requested { .. })
+    }
+
+    /// The frame rate that the page needs now, or `None` if it is still.
+    fn frame_rate(&self) -> Option<FrameRate> {
+        let has_work = self.pending_seek.is_some()
+            || self.live_changed
+            || self.is_diagram_stale
+            || self.refresh_at.is_finite();
+        match &self.live {
+            _ if self.is_text_page => None,
+            _ if has_work => Some(FrameRate::Full),
+            _ if !self.cluster().is_running() => None,
+            // Between the reports of a live cluster, only its messages move. They stop in mid-flight
+            // when the connection is lost.
+            Some(live) if self.replay.is_none() && !live.is_recording() => {
+                let rate = self.layer.0.borrow().frame_rate();
+                rate.filter(|_| live.disconnected_for().is_none())
+            }
+            _ => Some(FrameRate::Full),
+        }
+    }
+
     /// Advances time by one frame. Returns true if Yew must render.
     fn advance(&mut self, timestamp: f64) -> bool {
         let elapsed = timestamp - self.last_frame.unwrap_or(timestamp);
@@ -257,18 +323,7 @@ impl Shared {
         if elapsed > LATE_FRAME_MS {
             self.last_late_frame = timestamp;
         }
-        self.layer
-            .0
-            .borrow_mut()
-            .set_live(self.cluster().capabilities().is_live());
-        // Poll the server's range map while the Ranges view or a single range is shown. A range
-        // needs the map to translate its replica IDs to nodes.
-        if let Some(live) = &self.live
-            && (self.shows_ranges || live.range().is_some())
-            && self.remote.frame(live)
-        {
-            return true;
-        }
+        let live_changed = std::mem::take(&mut self.live_changed);
         // Apply the latest position to which the user has dragged the timeline.
         if let Some(time) = self.pending_seek.take() {
             self.cluster_mut().navigate(&Action::SeekTime(time));
@@ -280,14 +335,14 @@ impl Shared {
                     .replay
                     .as_mut()
                     .is_some_and(|player| player.frame(elapsed));
-                std::mem::take(&mut self.live_changed) || has_moved
+                live_changed || has_moved
             }
             None => self.playback_mut().frame(elapsed),
         }
     }
 
     /// Updates the animated elements, unless they are up to date or drawing is throttled.
-    pub fn draw(&mut self) {
+    fn draw(&mut self) {
         let now = self.now();
         // After a late frame, draw a live cluster less often.
         let had_late_frame = self
@@ -342,31 +397,48 @@ impl Shared {
     /// Ends a frame that began at `start`: draws the space-time diagram and records the frame time.
     fn finish(&mut self, start: f64) {
         let frame_ms_used = real_now() - start;
-        self.diagram.frame(&self.driver, frame_ms_used);
+        self.is_diagram_stale = self.diagram.frame(&self.driver, frame_ms_used);
         self.stats.push(real_now() - start);
     }
 
-    /// Makes the next frame draw even if time stands still.
+    /// Makes the next frame or render draw even if time stands still.
     pub fn request_redraw(&mut self) {
         self.drawn_time = NOT_DRAWN;
     }
 }
 
-/// Starts the loop, which runs until the page closes.
-pub fn start(shared: &Rc<RefCell<Shared>>, on_change: Callback<()>) {
-    let state = shared.clone();
-    shared.borrow_mut().next_frame = Some(request_animation_frame(move |timestamp| {
-        if state.borrow().is_text_page {
-            Timeout::new(TEXT_PAGE_POLL_MS, move || start(&state, on_change)).forget();
-        } else {
-            start(&state, on_change.clone());
-            run_frame(&state, &on_change, timestamp);
+/// Requests the next frame, if the page needs one.
+pub fn schedule(shared: &Rc<RefCell<Shared>>) {
+    let state = &mut *shared.borrow_mut();
+    match (&state.next_frame, state.frame_rate()) {
+        (NextFrame::Requested { .. }, Some(_))
+        | (NextFrame::Delayed { .. }, Some(FrameRate::Low)) => {}
+        (_, Some(FrameRate::Full)) => state.next_frame = request_frame(shared),
+        (_, Some(FrameRate::Low)) => {
+            let shared = shared.clone();
+            let _timer = Timeout::new(LOW_RATE_PAUSE_MS, move || {
+                shared.borrow_mut().next_frame = request_frame(&shared);
+            });
+            state.next_frame = NextFrame::Delayed { _timer };
+            state.last_frame = None;
         }
-    }));
+        // A requested frame still runs, because a render may have left the drawing to it.
+        (_, None) => state.last_frame = None,
+    }
+}
+
+fn request_frame(shared: &Rc<RefCell<Shared>>) -> NextFrame {
+    let shared = shared.clone();
+    let _frame = request_animation_frame(move |timestamp| {
+        shared.borrow_mut().next_frame = NextFrame::None;
+        run_frame(&shared, timestamp);
+        schedule(&shared);
+    });
+    NextFrame::Requested { _frame }
 }
 
 /// Advances the cluster by one frame. Renders through Yew only if its state has changed.
-fn run_frame(shared: &Rc<RefCell<Shared>>, on_change: &Callback<()>, timestamp: f64) {
+fn run_frame(shared: &Rc<RefCell<Shared>>, timestamp: f64) {
     let start = real_now();
     let changed = {
         let mut shared = shared.borrow_mut();
@@ -380,22 +452,18 @@ fn run_frame(shared: &Rc<RefCell<Shared>>, on_change: &Callback<()>, timestamp: 
         shared.finish(start);
         return;
     }
-    {
-        // Yew is about to render the new Raft messages. The animation layer needs the current time
-        // to position them.
-        let shared = shared.borrow();
-        let now = shared.now();
-        shared.layer.0.borrow_mut().set_now(now);
-    }
+    let on_change = shared.borrow().on_change.clone();
     on_change.emit(());
     // Yew has already queued its render as a microtask, so this task runs after it.
     let shared = shared.clone();
     yew::platform::spawn_local(async move {
-        let mut shared = shared.borrow_mut();
-        let now = shared.now();
+        let mut state = shared.borrow_mut();
+        let now = state.now();
         // The stage positions the messages when it renders, so only the indicators are left to draw.
-        shared.drawn_time = now;
-        shared.draw_indicators(now);
-        shared.finish(start);
+        state.drawn_time = now;
+        state.draw_indicators(now);
+        state.finish(start);
+        drop(state);
+        schedule(&shared);
     });
 }

@@ -14,7 +14,7 @@ pub struct Preferences {
     pub character_keys: bool,
     /// Whether the window is as narrow as a phone.
     pub narrow: bool,
-    _queries: [Option<Media>; 2],
+    _queries: [Option<Media>; 3],
 }
 
 impl Preferences {
@@ -25,12 +25,17 @@ impl Preferences {
             "(prefers-reduced-motion: reduce)",
             ctx.link().callback(Msg::ReducedMotion),
         );
+        // A canvas does not follow the style sheet by itself.
+        let dark = Media::watch(
+            "(prefers-color-scheme: dark)",
+            ctx.link().callback(|_| Msg::DiagramChanged),
+        );
         let prefs = Preferences {
             theme: media::stored_theme(),
             reduced_motion: motion.as_ref().is_some_and(Media::matches),
             character_keys: media::character_keys(),
             narrow: narrow.as_ref().is_some_and(Media::matches),
-            _queries: [narrow, motion],
+            _queries: [narrow, motion, dark],
         };
         media::set_theme(prefs.theme);
         shortcuts::show_character_keys(prefs.character_keys);

@@ -260,6 +260,11 @@ impl Live {
             .map(|record| (*record.event).clone())
     }
 
+    /// Announces data about this cluster that arrived outside its event stream.
+    pub fn request_render(&self) {
+        self.0.changed.emit(());
+    }
+
     /// Sets the faults that the feed and the timeline show.
     pub fn set_health(&self, health: Rc<health_log::HealthLog>) {
         self.0.aggregator.borrow_mut().set_health(health);

@@ -30,6 +30,14 @@ const OVERDUE_FRACTION: f64 = 0.5;
 /// With more nodes than this, the links are too close together for long labels.
 const MAX_NODES_FOR_LONG_LABELS: usize = 5;
 
+/// How often an animation must be drawn.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FrameRate {
+    /// Enough for heartbeats, which have no text to read.
+    Low,
+    Full,
+}
+
 /// The ring that shows a node's election timer.
 struct Timer {
     node: u64,
@@ -282,6 +290,21 @@ impl Layer {
             }
         }
         occupied
+    }
+
+    /// The frame rate that the messages need. `None` if all have arrived, or the stage is closed.
+    #[must_use]
+    pub fn frame_rate(&self) -> Option<FrameRate> {
+        self.root.as_ref().filter(|root| root.is_connected())?;
+        let moving = self
+            .sprites
+            .values()
+            .filter(|sprite| !sprite.has_arrived(self.now));
+        let rates = moving.map(|sprite| match sprite.glyph.shape {
+            Shape::Dot => FrameRate::Low,
+            _ => FrameRate::Full,
+        });
+        rates.max()
     }
 
     /// The number of messages on the stage.

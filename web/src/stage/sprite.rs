@@ -174,11 +174,15 @@ impl Sprite {
         self.mover.remove();
     }
 
+    pub fn has_arrived(&self, now: f64) -> bool {
+        self.due.is_some_and(|due| now > due)
+    }
+
     /// Moves the sprite to its position at `now`.
     pub fn update_position(&mut self, now: f64, motion: Motion) {
         // Live views arrive too rarely to add or remove a sprite on time, so hide it outside its
         // flight.
-        if motion.live && (now < self.sent || self.due.is_some_and(|due| now > due)) {
+        if motion.live && (now < self.sent || self.has_arrived(now)) {
             return self.move_to(OFFSCREEN);
         }
         let mut t = self.progress(now);

@@ -86,8 +86,15 @@ impl App {
         self.console.demo_key.poll(demo_key);
         // A user without the root role may only see keys, and so stays on the Data tab.
         self.console.shows_data |= self.cached_metrics().access == Access::KeysOnly;
-        // Close an automatic slow-motion replay once it has ended.
         let mut shared = self.shared.borrow_mut();
+        // Poll the server's range map while the Ranges view or a single range is shown. A range
+        // needs the map to translate its replica IDs to nodes.
+        if let Some(live) = &shared.live
+            && (shared.shows_ranges || live.range().is_some())
+        {
+            shared.remote.poll(live);
+        }
+        // Close an automatic slow-motion replay once it has ended.
         if shared.replay.as_ref().is_some_and(Player::should_close) {
             shared.replay = None;
             shared.request_redraw();

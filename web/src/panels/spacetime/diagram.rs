@@ -64,12 +64,15 @@ pub struct Elements {
 }
 
 /// A handle shared by the component and the frame loop. It is empty while the diagram is closed.
-#[derive(Clone, Default)]
-pub struct Diagram(Rc<RefCell<Option<DiagramState>>>);
+#[derive(Clone)]
+pub struct Diagram {
+    state: Rc<RefCell<Option<DiagramState>>>,
+    request_frame: Callback<()>,
+}
 
 impl PartialEq for Diagram {
     fn eq(&self, other: &Diagram) -> bool {
-        Rc::ptr_eq(&self.0, &other.0)
+        Rc::ptr_eq(&self.state, &other.state)
     }
 }
 
@@ -184,12 +187,24 @@ pub fn unit((width, height): (f64, f64), large: bool) -> f64 {
 }
 
 impl Diagram {
+    /// Creates a closed diagram.
+    pub fn new(request_frame: Callback<()>) -> Diagram {
+        Diagram {
+            state: Rc::default(),
+            request_frame,
+        }
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.state.borrow().is_some()
+    }
+
     /// Mounts the diagram on these elements.
     pub fn open(&self, elements: Elements, list: Callback<Vec<Line>>) {
         let Some(painter) = Painter::new(elements.canvas.clone()) else {
             return;
         };
-        *self.0.borrow_mut() = Some(DiagramState {
+        *self.state.borrow_mut() = Some(DiagramState {
             elements,
             painter,
             list,
@@ -219,7 +234,7 @@ impl Diagram {
 
     /// Unmounts the diagram, unless it has since been mounted on another canvas.
     pub fn close(&self, canvas: &HtmlCanvasElement) {
-        let mut state = self.0.borrow_mut();
+        let mut state = self.state.borrow_mut();
         if state
             .as_ref()
             .is_some_and(|state| state.elements.canvas == *canvas)
@@ -230,11 +245,12 @@ impl Diagram {
     }
 
     /// Updates a mounted diagram. `frame_ms_used` is the milliseconds that this frame has already
-    /// used.
-    pub fn frame(&self, driver: &Driver, frame_ms_used: f64) {
-        if let Some(state) = self.0.borrow_mut().as_mut() {
-            state.frame(driver, frame_ms_used);
-        }
+    /// used. Returns whether it needs another frame.
+    pub fn frame(&self, driver: &Driver, frame_ms_used: f64) -> bool {
+        let mut state = self.state.borrow_mut();
+        state
+            .as_mut()
+            .is_some_and(|state| state.frame(driver, frame_ms_used))
     }
 
     /// The replica mapping of the run that is drawn.
@@ -243,9 +259,11 @@ impl Diagram {
         replicas.flatten().unwrap_or_default()
     }
 
-    /// Runs a closure on the state if the diagram is mounted.
+    /// Runs a closure on the state if the diagram is mounted, and requests a frame to show its effect.
     pub fn with<T>(&self, update: impl FnOnce(&mut DiagramState) -> T) -> Option<T> {
-        self.0.borrow_mut().as_mut().map(update)
+        let result = self.state.borrow_mut().as_mut().map(update)?;
+        self.request_frame.emit(());
+        Some(result)
     }
 }
 
@@ -259,13 +277,14 @@ impl DiagramState {
         self.needs_redraw = true;
     }
 
-    /// Lays out, scrolls, loads and redraws as needed for one animation frame.
-    fn frame(&mut self, driver: &Driver, frame_ms_used: f64) {
+    /// Lays out, scrolls, loads and redraws as needed for one animation frame. Returns whether work
+    /// remains.
+    fn frame(&mut self, driver: &Driver, frame_ms_used: f64) -> bool {
         let history = driver.history();
         let now = driver.playhead() as u64;
         // The diagram has no height until the browser has laid it out.
         if self.height < 1.0 {
-            return;
+            return false;
         }
         // Rebuild the cache if another run or branch is displayed.
         let branch = self.branch.take();
@@ -290,11 +309,11 @@ impl DiagramState {
             self.now = now;
             self.update_overlay(&branch, history);
             self.branch = Some(branch);
-            return;
+            return true;
         }
-        // Checking for a theme change is expensive, so do it only every 32 frames.
+        // Checking for a theme change is expensive, so playback does it only every 32 frames.
         self.frames = self.frames.wrapping_add(1);
-        if self.frames.is_multiple_of(32) {
+        if !driver.playing() || self.frames.is_multiple_of(32) {
             self.needs_redraw |= self.painter.reload_theme();
         }
         if now != self.now {
@@ -312,7 +331,7 @@ impl DiagramState {
         }
         self.lay_out(&mut branch, history, driver.playing());
         self.follow(&branch, driver.playing());
-        self.load_events(&mut branch, history);
+        let is_loading = self.load_events(&mut branch, history);
         self.update_highlight(&branch, history);
         if self.needs_redraw {
             self.draw(&branch);
@@ -326,6 +345,7 @@ impl DiagramState {
             self.list.emit(self.scene(&branch).lines(history));
         }
         self.branch = Some(branch);
+        is_loading || !self.is_list_current
     }
 
     fn ms_since_redraw(&self) -> f64 {
@@ -437,8 +457,9 @@ impl DiagramState {
         self.scroll_to(self.top + 0.8 * pages * self.height);
     }
 
-    /// Loads the visible messages and continues the search, within the frame's budget.
-    fn load_events(&mut self, branch: &mut BranchData, history: &History) {
+    /// Loads the visible messages and continues the search, within the frame's budget. Returns
+    /// whether the budget ran out.
+    fn load_events(&mut self, branch: &mut BranchData, history: &History) -> bool {
         let started_at = real_now();
         let top = self.top - LOAD_MARGIN;
         let bottom = self.top + self.height + LOAD_MARGIN;
@@ -465,6 +486,7 @@ impl DiagramState {
             self.needs_redraw = true;
             self.update_hit_count(branch);
         }
+        real_now() - started_at >= LOAD_BUDGET_MS
     }
 
     /// Updates the displayed number of search results.

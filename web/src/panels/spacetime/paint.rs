@@ -74,7 +74,7 @@ impl Painter {
     }
 
     /// Reloads the colors and returns true if the theme has changed. This forces a style
-    /// recalculation, so do not call it on every frame.
+    /// recalculation, so do not call it on every frame of playback.
     pub fn reload_theme(&mut self) -> bool {
         let changed = self.css_color("--paper") != self.background;
         if changed {

@@ -24,8 +24,9 @@ use std::rc::Rc;
 use wasm_bindgen_futures::spawn_local;
 use yew::Callback;
 
-/// The delay between a response and the next request.
-const POLL_DELAY_MS: f64 = 400.0;
+/// The minimum delay between a response and the next request, which is sent with the next update
+/// of the live connection. Updates are 200 to 400 ms apart.
+const POLL_DELAY_MS: f64 = 300.0;
 /// One second in microseconds. The history keeps one response per second.
 const SECOND: u64 = 1_000_000;
 /// How long a response remains valid for times after it (microseconds).
@@ -41,7 +42,6 @@ struct Responses {
     history: VecDeque<(u64, Rc<RangesView>)>,
     /// The error of the last poll. Empty if it succeeded.
     poll_error: String,
-    needs_redraw: bool,
     /// When to poll next, in milliseconds since page load. Infinite while a request is in flight.
     next_poll: f64,
     /// Other clients' recent writes. Each ID is the time at which the write was noticed.
@@ -245,8 +245,8 @@ impl Remote {
         replicas.clone()
     }
 
-    /// Polls when it is due. Returns whether a redraw is needed.
-    pub fn frame(&self, live: &Live) -> bool {
+    /// Polls when it is due. The response is announced as an update of `live`.
+    pub fn poll(&self, live: &Live) {
         let mut responses = self.responses.borrow_mut();
         let shared = self.responses.clone();
         let live = live.clone();
@@ -259,16 +259,16 @@ impl Remote {
                 let view = request_ranges("GET", None).await.and_then(|body| {
                     serde_json::from_str(&body).map_err(|_| UserError::new("reload the page"))
                 });
-                let responses = &mut *shared.borrow_mut();
-                responses.needs_redraw = true;
+                let mut responses = shared.borrow_mut();
                 responses.next_poll = real_now() + POLL_DELAY_MS;
                 match view {
                     Ok(view) => responses.record(live.latest_time(), view),
                     Err(err) => responses.poll_error = t!("ranges.not-loaded", why = err),
                 }
+                drop(responses);
+                live.request_render();
             });
         }
-        std::mem::take(&mut responses.needs_redraw)
     }
 }
 
