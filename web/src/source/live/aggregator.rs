@@ -324,8 +324,11 @@ impl Aggregator {
                 to,
                 content,
             } if is_recent => {
-                self.flights
-                    .sent(animated_at, link(id, boot, to), serial, content);
+                // A recording is not sampled, and keeps its heartbeats.
+                if !self.is_sampled || self.flights.admit(animated_at, &content) {
+                    self.flights
+                        .sent(animated_at, link(id, boot, to), serial, content);
+                }
                 return self.record_contact(at, id);
             }
             ReportKind::Received {

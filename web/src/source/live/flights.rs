@@ -3,7 +3,7 @@
 //! A leader sends twenty heartbeats a second, and thousands of appends under load, so each link
 //! shows one message of each kind per `SAMPLE_INTERVAL`. Real latency can be far below one frame,
 //! so a message is animated for [`TRAVEL_TIME`], and a reply is delayed until its request has visibly
-//! arrived.
+//! arrived. An idle cluster shows fewer heartbeats still, so that the page rests between them.
 //!
 //! The sender reports the departure and the receiver the arrival, on separate streams and in either
 //! order. Links are FIFO, so an arrival also confirms all earlier messages. An unconfirmed message
@@ -20,6 +20,10 @@ pub const UNCONFIRMED_TIMEOUT: u64 = 1_000_000;
 /// Slightly less than a second, the interval at which nodes sample each kind of message. In
 /// microseconds.
 const SAMPLE_INTERVAL: u64 = 750_000;
+/// An idle cluster shows every third round of the sampled heartbeats. In microseconds.
+const IDLE_ROUND_INTERVAL: u64 = 2_000_000 + SAMPLE_INTERVAL;
+/// A cluster is idle once it has only exchanged heartbeats for this long, in microseconds.
+const IDLE_AFTER: u64 = 2_000_000;
 /// The longest that a message can be visible after its report, in microseconds.
 const MAX_VISIBLE: u64 = UNCONFIRMED_TIMEOUT + TRAVEL_TIME;
 /// Limits on the retained messages.
@@ -69,9 +73,31 @@ pub struct Flights {
     complete_from: u64,
     /// The serial number of the last arrival on each link.
     last_arrivals: Vec<(Link, u64)>,
+    /// The cluster counts as idle from this time on.
+    idle_from: u64,
+    /// When the last round of heartbeats began that an idle cluster shows.
+    round_started_at: u64,
 }
 
 impl Flights {
+    /// Whether to show a message that was just sent. A round of heartbeats and its responses are
+    /// shown or skipped together.
+    pub fn admit(&mut self, now: u64, content: &MessageView) -> bool {
+        let is_heartbeat = content.kind.starts_with("Append")
+            && content.entries == 0
+            && content.accepted != Some(false);
+        if !is_heartbeat {
+            if !is_read(content) {
+                self.idle_from = now + IDLE_AFTER;
+            }
+            return true;
+        }
+        if now >= self.round_started_at + IDLE_ROUND_INTERVAL {
+            self.round_started_at = now;
+        }
+        now < self.idle_from || now < self.round_started_at + SAMPLE_INTERVAL
+    }
+
     /// Records a sent message. It is skipped if a similar message was just sent on the same link,
     /// because a busy cluster sends far more messages than can be animated.
     pub fn sent(&mut self, now: u64, link: Link, serial: u64, content: MessageView) {
@@ -133,6 +159,7 @@ impl Flights {
 
     /// Records that the sender dropped a message instead of sending it.
     pub fn dropped(&mut self, now: u64, link: Link, serial: u64) {
+        self.idle_from = now + IDLE_AFTER;
         if let Some(record) = self
             .recent(now, link)
             .find(|record| record.serial == serial)
@@ -193,7 +220,11 @@ pub fn hide_background_reads(view: &mut ClusterView) {
         op.mode.is_some() && op.ended.is_none_or(|ended| view.now <= ended + MAX_VISIBLE)
     });
     view.flights
-        .retain(|flight| is_reading || !flight.content.kind.starts_with("ReadIndex"));
+        .retain(|flight| is_reading || !is_read(&flight.content));
+}
+
+fn is_read(content: &MessageView) -> bool {
+    content.kind.starts_with("ReadIndex")
 }
 
 /// Whether `shown` makes `new` redundant. An append with entries can represent a heartbeat, but a
@@ -308,6 +339,33 @@ mod tests {
                 .map(|flight| &flight.content.kind)
                 .eq(["Append"])
         );
+    }
+
+    #[test]
+    fn heartbeat_rounds_are_skipped_only_while_idle() {
+        const SECOND: u64 = 1_000_000;
+        let of_kind = |kind: &str| MessageView {
+            kind: kind.into(),
+            ..append(1, 0)
+        };
+        let shown_rounds = |flights: &mut Flights, seconds: std::ops::Range<u64>| {
+            Vec::from_iter(seconds.filter(|second| {
+                let now = second * SECOND;
+                assert!(flights.admit(now, &of_kind("ReadIndex")));
+                let is_shown = flights.admit(now, &append(1, 0));
+                assert_eq!(
+                    flights.admit(now + 200_000, &of_kind("AppendReply")),
+                    is_shown
+                );
+                is_shown
+            }))
+        };
+        let mut flights = Flights::default();
+        assert_eq!(shown_rounds(&mut flights, 0..7), [0, 3, 6]);
+        assert!(flights.admit(7 * SECOND, &append(1, 1)));
+        assert_eq!(shown_rounds(&mut flights, 7..13), [7, 8, 9, 12]);
+        flights.dropped(13 * SECOND, LINK, 1);
+        assert_eq!(shown_rounds(&mut flights, 13..18), [13, 14, 15]);
     }
 
     #[test]
