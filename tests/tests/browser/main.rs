@@ -7,6 +7,7 @@ mod data;
 mod failover;
 mod faults;
 mod first_visit;
+mod frames;
 mod harness;
 mod history;
 mod live;

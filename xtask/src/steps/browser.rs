@@ -11,6 +11,7 @@ use crate::workspace::{Workspace, run_checked};
 /// The default set: at least one test for each view.
 const VIEW_TESTS: &[&str] = &[
     "first_visit::",
+    "frames::",
     "page::starts_without",
     "start::live_becomes_available",
     "story::story_is_readable_before",
