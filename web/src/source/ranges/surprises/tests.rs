@@ -1,5 +1,7 @@
 //! The test for omissions. It finds the surprises of random runs in the nodes' and clients' state,
-//! and requires an English sentence that names each one and its cause.
+//! and requires an English sentence that names each one and its cause. `claims` checks the converse.
+
+mod claims;
 
 use crate::source::ranges::link::Operation;
 use crate::source::ranges::start::Preset;
@@ -21,7 +23,8 @@ const LONG_WAIT: u64 = 16 * TICK;
 struct Run {
     seed: u64,
     state: State,
-    views: BTreeMap<GroupId, ClusterView>,
+    /// Each group's state after every tick.
+    views: BTreeMap<GroupId, Vec<ClusterView>>,
     /// Every sentence so far, with the cluster's time.
     feed: Vec<(u64, String)>,
     /// For each request, by group and start time: words for the obstacles that it has met.
@@ -66,8 +69,8 @@ impl Run {
     /// An action in its link encoding. Crashes favor nodes with unsynced state, which is rare.
     fn random_action(&self, rng: &mut Rng) -> Option<String> {
         let cluster = &self.state.cluster;
-        for (group, view) in &self.views {
-            if let Some(node) = nodes(view)
+        for (group, views) in &self.views {
+            if let Some(node) = nodes(views.last()?)
                 .find(|node| node.vote != node.disk.vote || node.log.last > node.disk.durable)
                 && rng.below(4) == 0
             {
@@ -108,16 +111,33 @@ impl Run {
             .facts
             .iter()
             .filter(|(tick, _)| *tick == self.state.tick);
-        self.feed.extend(facts.map(|(_, fact)| (now, fact.text())));
+        let facts = Vec::from_iter(facts.map(|(_, fact)| fact.clone()));
+        self.feed
+            .extend(facts.iter().map(|fact| (now, fact.text())));
+        let mut earlier = std::mem::take(&mut self.views);
         for group in Vec::from_iter(group_ids(&self.state.cluster)) {
-            let after = self.state.cluster.group(group).view(now);
-            if let Some(before) = self.views.remove(&group) {
-                self.check_request(group, &before, &after);
-                self.check_losses(group, &before, &after);
-                self.check_elections(group, &before, &after);
+            let mut views = earlier.remove(&group).unwrap_or_default();
+            views.push(self.state.cluster.group(group).view(now));
+            if let [.., before, after] = &views[..] {
+                self.check_request(group, before, after);
+                self.check_losses(group, before, after);
+                self.check_elections(group, before, after);
             }
-            self.views.insert(group, after);
+            self.views.insert(group, views);
         }
+        for fact in facts {
+            assert!(
+                self.holds(&fact),
+                "seed {}: {:?} is false, in {:#?}",
+                self.seed,
+                fact.text(),
+                self.last_sentences()
+            );
+        }
+    }
+
+    fn last_sentences(&self) -> &[(u64, String)] {
+        &self.feed[self.feed.len().saturating_sub(15)..]
     }
 
     /// Requires a sentence since a time that has all `subjects`, and after a colon, one of the `causes`.
@@ -130,7 +150,7 @@ impl Run {
                 subjects.iter().all(|subject| what.contains(subject))
                     && causes.iter().any(|cause| reason.contains(cause))
             });
-        let last = &self.feed[self.feed.len().saturating_sub(15)..];
+        let last = self.last_sentences();
         assert!(
             is_told,
             "seed {}, since {since}: {kind} {subjects:?}, because of one of {causes:?}, is not in {last:#?}",
@@ -278,7 +298,7 @@ impl Run {
 }
 
 #[test]
-fn every_surprise_has_a_sentence_with_its_cause() {
+fn every_surprise_is_explained_and_every_sentence_is_true() {
     let seeds = crate::model::claim_tests::seeds(DEFAULT_SEEDS);
     let starts =
         [Preset::Quiet, Preset::Quiet, Preset::FiveNodes].map(|preset| State::new(None, preset));
@@ -294,6 +314,8 @@ fn every_surprise_has_a_sentence_with_its_cause() {
             won: BTreeSet::new(),
             kinds,
         };
+        // The first action needs a state to be compared with.
+        run.tick(None);
         for _ in 0..TICKS {
             run.tick(run.random_action(&mut rng));
         }
