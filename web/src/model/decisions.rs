@@ -18,7 +18,7 @@
 //! | `decision` | the kinds of decision, their choices, and the one that a core made |
 //! | `prompt`, `explanation` | the text before and after an answer |
 //! | `harm` | what a mistake destroyed |
-//! | `story` | the feed after an answer |
+//! | `story`, `wording` | the feed after an answer |
 
 mod decision;
 mod explanation;
@@ -31,6 +31,7 @@ mod situations;
 mod story;
 #[cfg(all(test, feature = "mutants"))]
 mod tests;
+mod wording;
 
 pub use quiz::{QuestionId, Quiz, Round};
 pub use story::Story;

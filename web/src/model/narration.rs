@@ -12,7 +12,7 @@ mod entries;
 mod losses;
 mod requests;
 
-pub use claim::{Claim, Entries, NamedEntry};
+pub use claim::{Claim, Entries, NamedEntry, client_name};
 pub use deviation::Deviation;
 pub use elections::text as failed_election_text;
 pub use losses::Removed;
@@ -65,6 +65,16 @@ pub struct Sources<'a> {
     pub is_notable: &'a dyn Fn(&EventView) -> bool,
     /// The position of the last event at or before a time.
     pub position_at: &'a dyn Fn(u64) -> u64,
+}
+
+impl Sources<'_> {
+    /// Whether only the first client has been used.
+    #[must_use]
+    pub fn has_one_client(&self) -> bool {
+        let is_used = |client: &&ClientView| client.current.is_some() || !client.done.is_empty();
+        let mut used = self.view.clients.iter().filter(is_used);
+        used.all(|client| client.id == 1)
+    }
 }
 
 /// Real nodes report none of this, so their feed has no redirects, lost entries or copy counts.
@@ -129,14 +139,11 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
 impl Statement {
     #[must_use]
     pub fn line(&self, sources: &Sources) -> Line {
-        let is_used = |client: &&ClientView| client.current.is_some() || !client.done.is_empty();
-        let mut used = sources.view.clients.iter().filter(is_used);
-        let has_one_client = used.all(|client| client.id == 1);
         let events = sources.events;
         Line {
             position: self.position,
             time: self.time,
-            text: self.claim.text(has_one_client),
+            text: self.claim.text(sources.has_one_client()),
             event: self.event_index.map(|index| events[index].clone()),
             steps: Vec::new(),
             reason: None,

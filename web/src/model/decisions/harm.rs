@@ -66,7 +66,10 @@ impl Harm {
                 second,
                 term,
             } => (
-                t!("round.harm.leaders", first, second, term),
+                match (*first, *second) {
+                    (YOU, other) | (other, YOU) => t!("round.you.both_lead", other, term),
+                    _ => t!("round.harm.leaders", first, second, term),
+                },
                 t!("round.harm.leaders.detail").to_string(),
             ),
             Harm::LostWrite {

@@ -4,10 +4,11 @@ use super::YOU;
 use super::decision::{Answer, Decision};
 use super::facts::{Facts, entry_at};
 use super::harm::Harm;
+use super::wording::second_person;
 use crate::base::text::t;
 use crate::model::entry::is_write;
 use crate::model::narration::{
-    Claim, Entries, Line, NamedEntry, Removed, Sources, Statement, join, node_list, statements,
+    Claim, Entries, Line, NamedEntry, Removed, Sources, Statement, join, statements,
 };
 use raftwerk_core::trace::Kind;
 use raftwerk_sim::Action;
@@ -50,17 +51,8 @@ impl Story {
                 line.text =
                     replacement_text(leader, deleted, told.iter().filter_map(same).collect());
             }
-            if let Claim::Elected { node, term, voters } = &statement.claim
-                && voters.contains(&YOU)
-            {
-                let others = Vec::from_iter(voters.iter().copied().filter(|voter| *voter != YOU));
-                line.text = t!("round.elected", node, term, others = node_list(&others));
-            }
-            if let Claim::Lost {
-                node: YOU, entries, ..
-            } = &statement.claim
-            {
-                line.text = t!("round.crash_loses", entries = entries.text());
+            if let Some(text) = second_person(&statement.claim, sources.has_one_client()) {
+                line.text = text;
             }
             // The rule that matters is shown above the feed.
             line.rule = None;
@@ -105,7 +97,10 @@ impl Story {
             older.position == newer.position
                 && matches!(
                     (&older.claim, &newer.claim),
-                    (Claim::Fault(_), Claim::Lost { node: YOU, .. })
+                    (
+                        Claim::Fault(_),
+                        Claim::Lost { node: YOU, .. } | Claim::Forgot { node: YOU, .. }
+                    )
                 )
         });
         all.reverse();
@@ -254,12 +249,12 @@ fn replacement_text(leader: u64, deleted: &Removed, mut nodes: Vec<u64>) -> Stri
         YOU => t!("round.your_log").to_string(),
         _ => t!("round.log_of", node),
     };
-    deleted.with_commit_status(t!(
-        "round.replaces",
-        leader,
-        entries = deleted.text(),
-        logs = join(nodes.into_iter().map(log).collect())
-    ))
+    let entries = deleted.text();
+    let logs = join(nodes.into_iter().map(log).collect());
+    deleted.with_commit_status(match leader {
+        YOU => t!("round.you.replace", entries, logs),
+        _ => t!("round.replaces", leader, entries, logs),
+    })
 }
 
 fn plain_line((position, time): (u64, u64), text: String) -> Line {

@@ -61,7 +61,8 @@ impl Entries {
         }
     }
 
-    fn text(&self) -> String {
+    #[must_use]
+    pub fn text(&self) -> String {
         let names = join(self.named.iter().map(NamedEntry::text).collect());
         if self.count > MAX_NAMED_ENTRIES {
             t!("narration.up_to", count = self.count, entry = names)
@@ -234,13 +235,10 @@ impl Claim {
         )
     }
 
-    /// The claim in the reader's language. While only the first client has been used, it has no number.
+    /// The claim in the reader's language.
     #[must_use]
     pub fn text(&self, has_one_client: bool) -> String {
-        let name = |id: &u64| match id {
-            1 if has_one_client => t!("narration.the_client").to_string(),
-            _ => format!("{} {id}", t!("client.name")),
-        };
+        let name = |id: &u64| client_name(*id, has_one_client);
         match self {
             Claim::Request {
                 client,
@@ -447,6 +445,15 @@ impl Claim {
             Claim::Deviation(deviation) => t!("narration.deviation", what = deviation.text()),
             Claim::Traced(event) => explain(event).what,
         }
+    }
+}
+
+/// While only the first client has been used, it has no number.
+#[must_use]
+pub fn client_name(id: u64, has_one_client: bool) -> String {
+    match id {
+        1 if has_one_client => t!("narration.the_client").to_string(),
+        _ => format!("{} {id}", t!("client.name")),
     }
 }
 

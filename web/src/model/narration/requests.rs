@@ -162,7 +162,8 @@ impl Request {
         }
     }
 
-    pub(super) fn text(&self) -> String {
+    #[must_use]
+    pub fn text(&self) -> String {
         let label = &self.label;
         if self.is_read {
             t!("narration.its_read", label)
