@@ -308,6 +308,10 @@ fn decisions_are_narrated_truthfully() {
                         if run.history.position() >= decision {
                             run.read_headline_and_marks(Tried::default());
                             run.read_feed();
+                            let position = run.history.position();
+                            for line in run.with_sources(|sources| story.lines(sources, position)) {
+                                assert!(!line.text.contains("S3"), "{id}: {}", line.text);
+                            }
                         }
                     });
                     let name = format!("{id}, choice {choice}");
@@ -392,4 +396,32 @@ fn opening_headline_does_not_mention_the_no_op() {
     }
     let kinds = BTreeSet::from_iter(run.said.values().flatten().map(Said::kind));
     assert!(kinds.contains("Headline Leads") && !kinds.contains("Headline CommittingNoOp"));
+}
+
+/// Random runs rarely stall enough disks.
+#[test]
+fn waits_for_stalled_disks_and_a_new_leader_are_explained() {
+    use raftwerk_sim::{Action, Op, Setup};
+    let mut history = History::new(Setup::playground(3, 1).with_paper_rules());
+    while history.world().main().newest_leader().is_none() && history.forward() {}
+    let node = history.world().main().newest_leader().unwrap();
+    let read = Op::Get {
+        key: "x".into(),
+        mode: Default::default(),
+    };
+    let write = Op::Put {
+        key: "x".into(),
+        value: "1".into(),
+    };
+    let requests = [(1, read), (2, write)].map(|(client, op)| Action::Request { client, node, op });
+    for action in (1..=3).map(Action::StallDisk).chain(requests) {
+        history.act(action, history.now()).unwrap();
+    }
+    while !history.world().main().is_idle(1) && history.forward() {}
+    let mut report = Report::default();
+    omissions::check(history, 0, None, "stalled disks", &mut report);
+    report.assert_all_true();
+    for kind in ["Surprise WaitsForDisk", "Surprise WaitsForNewLeader"] {
+        assert!(report.kinds.contains(kind), "never found: {kind}");
+    }
 }

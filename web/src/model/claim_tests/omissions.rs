@@ -2,12 +2,12 @@
 //! before and after each event, and never from the observations that the narrator reads.
 
 use super::{Report, Run};
-use crate::model::decisions::Story;
+use crate::model::decisions::{Story, YOU};
 use crate::model::entry::{is_write, label};
 use crate::model::narration::{Claim, Statement, statements};
 use raftwerk_core::Refusal;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::{GroupView, History, Obstacle, Op};
+use raftwerk_sim::{Action, GroupView, History, Obstacle, Op};
 use raftwerk_wire::view::{EntryView, NodeCondition};
 use std::collections::BTreeSet;
 
@@ -19,6 +19,16 @@ const VISIBLE_ROWS: usize = 6;
 enum Surprise {
     /// The request is at a node that is not running, or that leads without a majority.
     Waits {
+        client: u64,
+        node: u64,
+    },
+    /// The write is at a leader whose majority needs a stalled disk.
+    WaitsForDisk {
+        client: u64,
+        node: u64,
+    },
+    /// The read is at a leader that has committed nothing in its term.
+    WaitsForNewLeader {
         client: u64,
         node: u64,
     },
@@ -44,10 +54,14 @@ enum Surprise {
     },
 }
 
+/// The nodes with a stalled disk, before and after an event.
+type Stalled<'a> = [&'a BTreeSet<u64>; 2];
+
 /// The surprises between two states of a group.
-fn surprises(before: GroupView, after: GroupView) -> Vec<Surprise> {
+fn surprises(before: GroupView, after: GroupView, stalled: Stalled) -> Vec<Surprise> {
     let clients = 1..=before.setup().clients;
-    let mut all = Vec::from_iter(clients.filter_map(|client| of_client(before, after, client)));
+    let mut all =
+        Vec::from_iter(clients.filter_map(|client| of_client(before, after, stalled, client)));
     all.extend((1..=before.setup().nodes).flat_map(|node| of_node(before, after, node)));
     let contested = &terms(after, Role::Candidate) | &terms(after, Role::Leader);
     let ended = &terms(before, Role::Candidate) - &contested;
@@ -63,7 +77,12 @@ fn terms(group: GroupView, role: Role) -> BTreeSet<u64> {
         .collect()
 }
 
-fn of_client(before: GroupView, after: GroupView, client: u64) -> Option<Surprise> {
+fn of_client(
+    before: GroupView,
+    after: GroupView,
+    stalled: Stalled,
+    client: u64,
+) -> Option<Surprise> {
     let (op, _) = before.pending_operation(client)?;
     if after.is_idle(client) {
         return after
@@ -101,12 +120,24 @@ fn of_client(before: GroupView, after: GroupView, client: u64) -> Option<Surpris
                     })
             })
     };
-    let was_progressing = || in_flight.is_empty() && !is_stuck(before, node) && is_replicating();
-    (is_stuck(after, node) && (has_arrived || was_progressing()))
-        .then_some(Surprise::Waits { client, node })
+    let gets_stuck = |[old, new]: Stalled| {
+        is_stuck(after, node, new)
+            && (has_arrived
+                || (in_flight.is_empty() && !is_stuck(before, node, old) && is_replicating()))
+    };
+    let none = BTreeSet::new();
+    if is_stuck(after, node, &none) {
+        return gets_stuck([&none, &none]).then_some(Surprise::Waits { client, node });
+    }
+    if !matches!(op, Op::Get { .. }) {
+        return gets_stuck(stalled).then_some(Surprise::WaitsForDisk { client, node });
+    }
+    let view = after.raft(node)?.view();
+    let is_new = view.role() == Role::Leader && view.term_at(view.commit()) != Some(view.term());
+    (has_arrived && is_new).then_some(Surprise::WaitsForNewLeader { client, node })
 }
 
-fn is_stuck(group: GroupView, node: u64) -> bool {
+fn is_stuck(group: GroupView, node: u64, stalled: &BTreeSet<u64>) -> bool {
     let is_up = |id| matches!(group.node_status(id), Some((_, _, NodeCondition::Up)));
     let Some(raft) = group.raft(node).filter(|_| is_up(node)) else {
         return true;
@@ -115,7 +146,8 @@ fn is_stuck(group: GroupView, node: u64) -> bool {
         let voters = &raft.view().membership().unwrap().members.voters;
         let reached = voters
             .iter()
-            .filter(|id| is_up(id.0) && group.reaches(node, id.0) && group.reaches(id.0, node));
+            .filter(|id| is_up(id.0) && !stalled.contains(&id.0))
+            .filter(|id| group.reaches(node, id.0) && group.reaches(id.0, node));
         2 * reached.count() <= voters.len()
     }
 }
@@ -183,7 +215,7 @@ impl Surprise {
         let names_request = |client: &u64, node: &u64| {
             let (op, _) = before.pending_operation(*client).unwrap();
             text.contains(&op.label())
-                && text.contains(&format!("S{node}"))
+                && (text.contains(&format!("S{node}")) || (*node == YOU && text.contains(": you ")))
                 && text.contains("read of") == matches!(op, Op::Get { .. })
         };
         let cause = match claim {
@@ -196,6 +228,22 @@ impl Surprise {
         }
         match (self, claim) {
             (Surprise::Waits { client, node }, Claim::Waiting { client: id, .. })
+            | (
+                Surprise::WaitsForDisk { client, node },
+                Claim::Waiting {
+                    client: id,
+                    cause: (_, Obstacle::StalledDisk),
+                    ..
+                },
+            )
+            | (
+                Surprise::WaitsForNewLeader { client, node },
+                Claim::Waiting {
+                    client: id,
+                    cause: (_, Obstacle::NewLeader),
+                    ..
+                },
+            )
             | (Surprise::Retried { client, node }, Claim::Retry { client: id, .. })
             | (
                 Surprise::Failed { client },
@@ -273,8 +321,17 @@ pub(super) fn check(
     history.seek(0);
     let mut run = Run::new(history);
     let mut won = BTreeSet::new();
+    let mut stalled = BTreeSet::new();
     while run.history.position() < run.history.end() {
         let before = run.history.world().clone();
+        // No view shows a stalled disk.
+        let was_stalled = stalled.clone();
+        match run.history.action_at(run.history.position()) {
+            Some((_, Action::StallDisk(node))) => _ = stalled.insert(node),
+            Some((_, Action::ResumeDisk(node))) => _ = stalled.remove(&node),
+            Some((_, Action::StopFaults)) => stalled.clear(),
+            _ => {}
+        }
         run.history.forward();
         run.record_events();
         let position = run.history.position();
@@ -283,7 +340,7 @@ pub(super) fn check(
         if position <= start {
             continue;
         }
-        for surprise in surprises(before.main(), after) {
+        for surprise in surprises(before.main(), after, [&was_stalled, &stalled]) {
             let rows = match surprise {
                 Surprise::NoWinner { term } if won.contains(&term) => continue,
                 // A split vote is reported earlier, when its first candidate gives up.
