@@ -5,6 +5,7 @@ use crate::app::debug_api;
 use crate::app::frame_loop::Shared;
 use crate::base::browser::real_now;
 use crate::model::cluster::{Cluster, EventPosition};
+use crate::model::lessons;
 use crate::model::narration::{self, Line, Sources};
 use crate::model::periods;
 use crate::model::replicas::Replicas;
@@ -216,6 +217,9 @@ impl Feed {
             Some(story) => story.lines(&sources, self.position.current),
             None => narration::narrate(&sources),
         };
+        if sources.simulation.is_some() {
+            hide_unexplained_election(shared, &actions, &mut lines);
+        }
         self.takeover = None;
         if let Some(live) = shared.live.as_ref().filter(|_| shared.replay.is_none()) {
             self.takeover = live.poll_takeover(&self.snapshot.view);
@@ -254,6 +258,17 @@ fn hide_scripted_messages(shared: &Shared, actions: &mut Vec<TimelineMarker>) {
                 Some(Deliver(_) | Drop(_) | Hold(_) | Release(_))
             )
         });
+    }
+}
+
+/// The first lesson's script elects a leader before the reader knows of elections, so its feed
+/// begins with the next action.
+fn hide_unexplained_election(shared: &Shared, actions: &[TimelineMarker], lines: &mut Vec<Line>) {
+    let lesson = shared.driver.lesson();
+    if lesson.is_some_and(|lesson| lesson.id == lessons::BEFORE_ELECTIONS) {
+        let later = actions.iter().filter(|action| action.time > 0);
+        let start = later.map(|action| action.position).min();
+        lines.retain(|line| start.is_some_and(|start| line.position >= start));
     }
 }
 

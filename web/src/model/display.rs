@@ -34,6 +34,8 @@ pub struct DisplayOptions {
     pub is_lesson: bool,
     /// Whether the lesson has introduced logs, so that its figure shows them.
     pub logs: bool,
+    /// Whether a no-op is labeled. Otherwise its cell is empty.
+    pub no_ops: bool,
     /// Whether clients are drawn.
     pub clients: bool,
     /// Whether the stage suggests what to try next.
@@ -70,6 +72,7 @@ impl Default for DisplayOptions {
             details: true,
             is_lesson: false,
             logs: true,
+            no_ops: true,
             clients: true,
             suggestions: true,
             votes: false,

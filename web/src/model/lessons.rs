@@ -8,6 +8,9 @@ use raftwerk_core::rng::Rng;
 use raftwerk_sim::scenario::ScenarioFile;
 use std::sync::{Arc, LazyLock};
 
+/// The lesson that comes before leaders and their no-op are explained.
+pub const BEFORE_ELECTIONS: &str = "agreement";
+
 /// The JSON of each scenario.
 const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 /// Released versions of lessons whose runs have since changed. Old links need them.

@@ -32,13 +32,27 @@ async fn assert_no_match(browser: &Browser, expression: &str) -> Result<()> {
 }
 
 #[tokio::test]
+async fn first_lesson_does_not_mention_the_no_op() -> Result<()> {
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=agreement").await?;
+    browser.click("#tab-feed").await?;
+    for caption in ["Three nodes each keep", "S1 and S2 have x = 2"] {
+        page_to_caption(&browser, caption).await?;
+        let text = texts(&browser, ".workspace main").await?.to_string();
+        ensure!(!text.contains("no-op"), "{text}");
+    }
+    browser.wait_for_text(".feed", "sends x=1").await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
 async fn first_lesson_highlights_mentioned_values() -> Result<()> {
     let (mut browser, _server) =
         open_playground_with(Viewport::PHONE, "&lesson=agreement&view=embed").await?;
     page_to_caption(&browser, "S1 and S2 have x = 2").await?;
     ensure!(texts(&browser, ".node .value").await? == json!(["x=2", "x=2"]));
     let log = texts(&browser, "[data-row='1'] .cell").await?;
-    ensure!(log == json!(["no-op", "x=1", "x=2"]), "{log}");
+    ensure!(log == json!(["", "x=1", "x=2"]), "{log}");
     ensure!(texts(&browser, ".cell.named").await? == json!(["x=2", "x=2"]));
     // Committed entries stay solid in a crashed node's log.
     ensure!(texts(&browser, ".cell.pending").await? == json!([]));

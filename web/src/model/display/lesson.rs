@@ -50,6 +50,7 @@ impl DisplayOptions {
             details: shows(Detail::Internals),
             is_lesson: true,
             logs: shows(Detail::Logs),
+            no_ops: file.id != lessons::BEFORE_ELECTIONS,
             // Neither a challenge nor a lesson with a deliberate bug (a mutant) suggests a next
             // step.
             suggestions: file.challenge.is_none() && file.mutant.is_none(),

@@ -191,7 +191,11 @@ impl Rows<'_> {
         // Lessons refer to these entries by the paper's terms.
         let change =
             entry::membership_label(entry, &node.log.entries).filter(|_| props.caps.is_live());
-        let label = change.as_deref().unwrap_or(entry::label(entry));
+        let label = if entry.kind == "noop" && !props.display.no_ops {
+            ""
+        } else {
+            change.as_deref().unwrap_or(entry::label(entry))
+        };
         let title = format!("{}: {}, {state}", t!("logs.index_term", index, term), text);
         html! {
             <span key={format!("{index}-{term}")} {class} {title} style={self.grid.column_style(index)} data-entry={index.to_string()}
