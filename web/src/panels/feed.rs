@@ -1,5 +1,6 @@
 //! The feed: the narration as a list, newest first.
 
+use crate::base::browser::find;
 use crate::base::text::t;
 use crate::model::action::{Action, ReplayAction};
 use crate::model::cluster::Capabilities;
@@ -12,6 +13,7 @@ use raftwerk_core::trace::Kind;
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
 use std::rc::Rc;
+use web_sys::{ScrollIntoViewOptions, ScrollLogicalPosition};
 use yew::prelude::*;
 
 #[derive(Properties, PartialEq)]
@@ -46,6 +48,7 @@ impl Subject {
 #[function_component]
 pub fn NarrationFeed(props: &FeedProps) -> Html {
     let opened = use_state_eq(|| None::<Subject>);
+    use_effect_with((*opened).clone(), |_| reveal_open_reason());
     let panel = &props.panel;
     let item = |(index, line): (usize, &Line)| {
         let is_newest = index == 0;
@@ -94,6 +97,15 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
             if props.lines.is_empty() { <p class="soft">{ if panel.caps.is_live() { t!("events.none_live") } else { t!("events.none") } }</p> }
             <ol>{ for props.lines.iter().enumerate().map(item) }</ol>
         </section>
+    }
+}
+
+/// On a phone, the answer to "Why?" opens below the fold.
+fn reveal_open_reason() {
+    if let Some(row) = find(".feed li:has(> .reason.open)") {
+        let options = ScrollIntoViewOptions::new();
+        options.set_block(ScrollLogicalPosition::Nearest);
+        row.scroll_into_view_with_scroll_into_view_options(&options);
     }
 }
 

@@ -1,6 +1,8 @@
 //! "Be a node": what a question hides, how it is answered, and the path through the rounds.
 
-use super::helpers::{choose_language, hash, open_stage, open_url, script_text, speed_up};
+use super::helpers::{
+    choose_language, hash, open_stage, open_url, script_text, speed_up, wait_until_uncovered,
+};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport};
 use serde_json::json;
@@ -69,16 +71,33 @@ async fn unsafe_vote_reveals_the_cluster_and_plays_out() -> Result<()> {
 }
 
 #[tokio::test]
+async fn consequence_is_readable_on_short_screens() -> Result<()> {
+    for (width, height, device) in [(390, 664, Viewport::PHONE), (1366, 650, Viewport::DESKTOP)] {
+        let screen = Viewport {
+            width,
+            height,
+            ..device
+        };
+        let (mut browser, _server) = open_stage(screen, "?be=restart-3-4101").await?;
+        browser.click("[data-answer='0']").await?;
+        browser.press("End").await?;
+        browser
+            .wait_for_text("#decision-heading", "is lost")
+            .await?;
+        wait_until_uncovered(&browser, ".feed .sentence, .rule-text").await?;
+        browser.ensure_no_console_errors().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn every_round_fits_a_phone_and_leads_to_the_tutorial() -> Result<()> {
     let phone = Viewport {
         height: 664,
         ..Viewport::PHONE
     };
     let (mut browser, server) = open_url(phone, "?be").await?;
-    let is_usable = "return [...document.querySelectorAll(\
-        '#decision-heading h2, #decision-facts tbody th, [data-answer], .known [open] p')].every(element => { \
-        const box = element.getBoundingClientRect(); \
-        return element.contains(document.elementFromPoint(box.x + box.width / 2, box.bottom - 3)) })";
+    let question = "#decision-heading h2, #decision-facts tbody th, [data-answer], .known [open] p";
     let screen = "return document.querySelector('#decision-facts, .decision .onward')?.id";
     for rule in ["voting-1", "entries-6", "leading-1", "restart-1", "reads-1"] {
         let (round, _) = rule.split_once('-').unwrap();
@@ -89,7 +108,7 @@ async fn every_round_fits_a_phone_and_leads_to_the_tutorial() -> Result<()> {
             .goto(&format!("{}?be={rule}-0", server.url()))
             .await?;
         while browser.wait_for(screen).await? == "decision-facts" {
-            browser.wait_for(is_usable).await?;
+            wait_until_uncovered(&browser, question).await?;
             browser.tap("[data-answer='0']").await?;
             browser.tap("#decision-next").await?;
         }

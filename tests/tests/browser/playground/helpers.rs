@@ -164,3 +164,14 @@ pub async fn press_crash(browser: &Browser) -> Result<()> {
     browser.wait_for(script).await?;
     Ok(())
 }
+
+/// Waits until elements match, and the bottom edge of each is visible without scrolling.
+pub async fn wait_until_uncovered(browser: &Browser, css: &str) -> Result<()> {
+    let script = format!(
+        "const all = [...document.querySelectorAll({css:?})]; \
+        return all.length > 0 && all.every(element => {{ const box = element.getBoundingClientRect(); \
+        return element.contains(document.elementFromPoint(box.x + box.width / 2, box.bottom - 3)) }})"
+    );
+    browser.wait_for(&script).await?;
+    Ok(())
+}

@@ -1,6 +1,8 @@
 //! The Ranges view with a simulated cluster.
 
-use super::helpers::{choose_language, hash, open_playground, open_url, script_text, set_field};
+use super::helpers::{
+    choose_language, hash, open_playground, open_url, script_text, set_field, wait_until_uncovered,
+};
 use anyhow::{Result, ensure};
 use raftwerk_lab::runner::Script;
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact, until};
@@ -480,5 +482,20 @@ async fn a_failed_simulation_opens_as_a_recording() -> Result<()> {
     browser
         .find("[data-node='2'][data-condition='crashed']")
         .await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn short_phone_shows_the_newest_sentence_and_its_reason() -> Result<()> {
+    let phone = Viewport {
+        height: 664,
+        ..Viewport::PHONE
+    };
+    let (mut browser, _server) = open_url(phone, "?ranges").await?;
+    browser.tap("[data-action=write]").await?;
+    browser.wait_for_text(".feed", "has committed").await?;
+    wait_until_uncovered(&browser, ".feed .newest button").await?;
+    browser.tap(".feed .newest .ask-why").await?;
+    wait_until_uncovered(&browser, ".feed .reason.open").await?;
     browser.ensure_no_console_errors().await
 }
