@@ -30,7 +30,10 @@ pub(crate) const PROBE_HOLD: Duration = Duration::from_secs(5);
 /// The retry delay after a peer has rejected this node.
 pub(crate) const PEER_REJECTED_BACKOFF: Duration = Duration::from_millis(1_000);
 
-/// The size of a snapshot chunk.
+/// The size of the first snapshot chunk, and of the first after a timeout.
+pub(crate) const SNAPSHOT_MIN_CHUNK_BYTES: usize = 4 << 10;
+
+/// The size that snapshot chunks reach on a fast link.
 pub(crate) const SNAPSHOT_CHUNK_BYTES: usize = 128 << 10;
 
 /// The maximum number of chunks in flight to a peer: 1 Gbit/s with a round trip of 50 ms.

@@ -170,9 +170,7 @@ async fn s7_transfer_resumes_and_retransmits() {
         chunks += 1;
         if chunks == 2 {
             // Drop this chunk, and repeat the previous acknowledgment.
-            let resumed_at = 200_000;
-            let end_of_first_chunk = resumed_at + SNAPSHOT_CHUNK_BYTES as u64;
-            harness.acknowledge(meta.last, end_of_first_chunk, INCOMPLETE);
+            harness.acknowledge(meta.last, received.len() as u64, INCOMPLETE);
             continue;
         }
         assert!(chunk.bytes.len() <= SNAPSHOT_CHUNK_BYTES);
@@ -221,17 +219,23 @@ async fn corrupt_snapshot_is_never_sent_in_full() {
         harness.start_transfer(meta.clone(), paths.clone());
         harness.next_chunk().await;
         harness.acknowledge(meta.last, received, INCOMPLETE);
-        while meta.bytes - received > SNAPSHOT_CHUNK_BYTES as u64 {
-            let chunk = harness.next_chunk().await;
-            received = chunk.offset + chunk.bytes.len() as u64;
-            assert!(received < meta.bytes);
-            harness.acknowledge(meta.last, received, INCOMPLETE);
+        let receive = async {
+            loop {
+                let chunk = harness.next_chunk().await;
+                let end = chunk.offset + chunk.bytes.len() as u64;
+                assert!(end < meta.bytes);
+                received = received.max(end);
+                harness.acknowledge(meta.last, received, INCOMPLETE);
+            }
+        };
+        tokio::select! {
+            outcome = harness.outcome() => assert_eq!(outcome, (Streamed::Failed, FILE_CORRUPT)),
+            () = receive => {}
         }
-        assert_eq!(harness.outcome().await, (Streamed::Failed, FILE_CORRUPT));
         let link = harness.peers.links.find(NodeId(2)).unwrap();
         for frame in link.bulk().drain(..) {
             assert!(
-                matches!(decode(&frame), Ok(Incoming::Chunk(chunk)) if chunk.offset < received || chunk.bytes.is_empty())
+                matches!(decode(&frame), Ok(Incoming::Chunk(chunk)) if meta.bytes > chunk.offset + chunk.bytes.len() as u64)
             );
         }
     }

@@ -3,16 +3,27 @@
 //! With one chunk in flight, a high-latency link is mostly idle. With too many, chunks queue in
 //! network buffers and delay heartbeats. So the window grows while round trips stay close to the
 //! minimum, and shrinks when they are much longer.
+//!
+//! On a slow link, even one full chunk would delay heartbeats beyond an election timeout. So a
+//! transfer starts with a small chunk, whose round trip is mostly latency, and doubles the chunk size
+//! while that adds little to the round trip. At 100 kB/s it settles at 8 KiB.
 
 use crate::limits::{
     SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_IN_FLIGHT_AFTER_LOSS, SNAPSHOT_MAX_CHUNKS_IN_FLIGHT,
-    SNAPSHOT_MIN_ACK_TIMEOUT, SNAPSHOT_MIN_DECODE_RATE, SNAPSHOT_STALL_TIMEOUT,
+    SNAPSHOT_MIN_ACK_TIMEOUT, SNAPSHOT_MIN_CHUNK_BYTES, SNAPSHOT_MIN_DECODE_RATE,
+    SNAPSHOT_STALL_TIMEOUT,
 };
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// Round-trip differences below this are treated as noise.
 const RTT_NOISE: Duration = Duration::from_millis(10);
+
+/// The chunk size doubles if a chunk adds less than this to the latency.
+const SHORT_CHUNK_DELAY: Duration = Duration::from_millis(30);
+
+/// A chunk should not add more than this.
+const LONG_CHUNK_DELAY: Duration = Duration::from_millis(120);
 
 /// The window grows by one chunk after this many fast acknowledgments, so by a third per round
 /// trip. Faster growth would overshoot the delay at which it shrinks.
@@ -28,23 +39,29 @@ pub(super) struct Window {
     acked: Option<u64>,
     /// The offset of the next chunk.
     next_offset: u64,
-    /// The end offset and send time of each chunk in flight.
-    in_flight: VecDeque<(u64, Instant)>,
+    /// The end offset and send time of each chunk in flight. The time is `None` if the round trip
+    /// would be misleading.
+    in_flight: VecDeque<(u64, Option<Instant>)>,
+    chunk_bytes: usize,
     /// How many chunks may be in flight.
     size: usize,
     max_size: usize,
     /// Whether the latest acknowledgment was a duplicate.
     has_duplicate_ack: bool,
-    /// Chunks that end at or before this offset may have been sent twice.
-    resent_until: u64,
+    /// The end offset of the oldest chunk that was in flight at the latest timeout.
+    timed_out_end: Option<u64>,
     /// How often the timeout has doubled since the last measured round trip. Without this, every
     /// chunk on a slow link would be resent, and none could be measured.
     backoff: u32,
     /// The number of consecutive fast acknowledgments.
     fast_acks: usize,
     very_slow_acks: usize,
-    /// The shortest round trip so far, or `None` before the first one.
+    /// The shortest round trip at this chunk size, or `None` before the first one.
     min_rtt: Option<Duration>,
+    /// The shortest round trip since the chunks last had their minimum size.
+    latency: Duration,
+    /// The shortest round trip of the whole transfer.
+    min_latency: Duration,
 }
 
 /// The effect of an acknowledgment.
@@ -64,14 +81,17 @@ impl Window {
             acked: None,
             next_offset: 0,
             in_flight: VecDeque::new(),
+            chunk_bytes: SNAPSHOT_MIN_CHUNK_BYTES,
             size: 1,
             max_size: SNAPSHOT_MAX_CHUNKS_IN_FLIGHT,
             has_duplicate_ack: false,
-            resent_until: 0,
+            timed_out_end: None,
             backoff: 0,
             fast_acks: 0,
             very_slow_acks: 0,
             min_rtt: None,
+            latency: Duration::ZERO,
+            min_latency: Duration::MAX,
         }
     }
 
@@ -82,7 +102,7 @@ impl Window {
         // chunk, send a probe whenever nothing is in flight.
         let has_more = self.acked.is_some() && self.next_offset < total;
         if has_more {
-            (self.in_flight.len() < self.size).then_some((self.next_offset, SNAPSHOT_CHUNK_BYTES))
+            (self.in_flight.len() < self.size).then_some((self.next_offset, self.chunk_bytes))
         } else {
             self.in_flight.is_empty().then_some((self.next_offset, 0))
         }
@@ -91,7 +111,10 @@ impl Window {
     /// Records that a chunk of this size was sent.
     pub fn on_sent(&mut self, bytes: usize, now: Instant) {
         self.next_offset += bytes as u64;
-        self.in_flight.push_back((self.next_offset, now));
+        // The acknowledgment of a resent chunk may be for its first copy. That would look like a
+        // very short round trip, and all later ones like congestion (Karn's rule).
+        let sent_at = (self.timed_out_end != Some(self.next_offset)).then_some(now);
+        self.in_flight.push_back((self.next_offset, sent_at));
     }
 
     /// Processes an acknowledgment of the first `received_bytes` bytes.
@@ -113,17 +136,10 @@ impl Window {
         {
             Some(position) if received_bytes > acked => {
                 let (_, sent_at) = self.in_flight[position];
-                let rtt = now.saturating_duration_since(sent_at);
                 self.in_flight.drain(..=position);
                 self.acked = Some(received_bytes);
-                // The acknowledgment of a resent chunk may be for its first copy. That would look
-                // like a very short round trip, and all later ones like congestion (Karn's rule).
-                if received_bytes > self.resent_until {
-                    self.backoff = 0;
-                    self.min_rtt = Some(self.min_rtt.map_or(rtt, |shortest| shortest.min(rtt)));
-                    self.adapt(rtt);
-                } else if self.size < SNAPSHOT_CHUNKS_IN_FLIGHT_AFTER_LOSS {
-                    self.adapt(rtt);
+                if let Some(sent_at) = sent_at {
+                    self.on_round_trip(now.saturating_duration_since(sent_at));
                 }
             }
             // This matches no chunk in flight, so continue from the peer's offset.
@@ -136,10 +152,40 @@ impl Window {
         }
     }
 
+    /// Adapts the chunk size, or else the number of chunks in flight.
+    fn on_round_trip(&mut self, rtt: Duration) {
+        self.backoff = 0;
+        if self.chunk_bytes == SNAPSHOT_MIN_CHUNK_BYTES || rtt < self.latency {
+            self.latency = rtt;
+        }
+        self.min_latency = self.min_latency.min(rtt);
+        if self.chunk_bytes < SNAPSHOT_CHUNK_BYTES && rtt < self.latency + SHORT_CHUNK_DELAY {
+            self.set_chunk_bytes(self.chunk_bytes * 2);
+        } else if self.size == 1 && rtt > self.latency * 2 + LONG_CHUNK_DELAY {
+            // Either the bandwidth fell or the latency rose. Starting over shows which.
+            self.set_chunk_bytes(SNAPSHOT_MIN_CHUNK_BYTES);
+        } else {
+            self.adapt(rtt);
+        }
+    }
+
+    /// The first chunk of a new size is sent alone, so that its round trip includes no queuing.
+    fn set_chunk_bytes(&mut self, bytes: usize) {
+        self.chunk_bytes = bytes;
+        self.size = 1;
+        self.min_rtt = None;
+        for (_, sent_at) in &mut self.in_flight {
+            *sent_at = None;
+        }
+    }
+
     /// Grows the window after consecutive fast round trips, and shrinks it after very slow
     /// ones. A round trip well above the minimum means that chunks are queuing in the network.
     fn adapt(&mut self, rtt: Duration) {
-        let Some(min_rtt) = self.min_rtt else { return };
+        let min_rtt = self.min_rtt.map_or(rtt, |shortest| shortest.min(rtt));
+        self.min_rtt = Some(min_rtt);
+        // Transfers that share a link must not mistake each other's queued chunks for latency.
+        let min_rtt = min_rtt.min(self.min_latency + LONG_CHUNK_DELAY);
         let is_slow = rtt > min_rtt * 3 / 2 + RTT_NOISE;
         if is_slow {
             self.fast_acks = 0;
@@ -167,12 +213,12 @@ impl Window {
         if self.has_duplicate_ack && self.in_flight.len() > SNAPSHOT_CHUNKS_IN_FLIGHT_AFTER_LOSS {
             self.max_size = SNAPSHOT_CHUNKS_IN_FLIGHT_AFTER_LOSS;
         }
-        self.resent_until = self.resent_until.max(self.next_offset);
+        self.timed_out_end = self.in_flight.front().map(|(end, _)| *end);
         // Probes are empty, so repeating them cannot congest the link.
         if self.acked.is_some() {
             self.backoff = (self.backoff + 1).min(MAX_BACKOFF);
         }
-        self.size = 1;
+        self.set_chunk_bytes(SNAPSHOT_MIN_CHUNK_BYTES);
         self.next_offset = self.acked.unwrap_or_default();
         self.in_flight.clear();
     }
@@ -197,7 +243,7 @@ impl Window {
     /// How long to wait for an acknowledgment.
     pub fn ack_timeout(&self) -> Duration {
         let minimum = SNAPSHOT_MIN_ACK_TIMEOUT * (1 << self.backoff);
-        minimum.max(self.min_rtt.unwrap_or_default() * 4)
+        minimum.max(self.min_rtt.unwrap_or(self.latency) * 4)
     }
 }
 
@@ -205,7 +251,7 @@ impl Window {
 mod tests {
     use super::*;
 
-    /// Simulates a transfer over a link on which each chunk takes `chunk_time` to send. Returns the
+    /// Simulates a transfer over a link on which a full chunk takes `chunk_time` to send. Returns the
     /// total time, and the peak number of chunks in flight.
     fn simulate(chunks: u64, round_trip: Duration, chunk_time: Duration) -> (Duration, usize) {
         let start = Instant::now();
@@ -217,13 +263,10 @@ mod tests {
         let mut acks = VecDeque::new();
         loop {
             while let Some((offset, length)) = window.next_chunk(total) {
+                let length = length.min((total - offset) as usize);
                 window.on_sent(length, now);
-                // The link sends one chunk at a time. An empty chunk takes no time.
-                let send_time = if length > 0 {
-                    chunk_time
-                } else {
-                    Duration::ZERO
-                };
+                // The link sends one chunk at a time.
+                let send_time = chunk_time * length as u32 / SNAPSHOT_CHUNK_BYTES as u32;
                 link_free_at = link_free_at.max(now) + send_time;
                 acks.push_back((link_free_at + round_trip, offset + length as u64));
             }
@@ -285,6 +328,37 @@ mod tests {
             }
         }
         window.size
+    }
+
+    /// Sends 100 windows. Returns the longest time for which one of the last 50 occupied the link.
+    fn longest_burst(window: &mut Window, latency: Duration, bytes_per_second: u32) -> Duration {
+        let now = Instant::now();
+        let bursts = (0..100).map(|_| {
+            let start = window.next_offset;
+            let mut burst = Duration::ZERO;
+            for end in fill(window, now) {
+                burst = Duration::from_secs(end - start) / bytes_per_second;
+                window.on_ack(end, now + latency + burst);
+            }
+            burst
+        });
+        Vec::from_iter(bursts).into_iter().skip(50).max().unwrap()
+    }
+
+    #[test]
+    fn chunk_size_follows_the_bandwidth_but_not_the_latency() {
+        let mut window = Window::new();
+        for _ in 0..2 {
+            let burst = longest_burst(&mut window, ROUND_TRIP, 100_000);
+            assert!(burst < Duration::from_millis(400), "{burst:?}");
+            assert_eq!(window.chunk_bytes, 8 << 10);
+            longest_burst(&mut window, ROUND_TRIP, 100_000_000);
+            assert_eq!(window.chunk_bytes, SNAPSHOT_CHUNK_BYTES);
+        }
+        longest_burst(&mut window, ROUND_TRIP * 8, 100_000_000);
+        assert_eq!(window.chunk_bytes, SNAPSHOT_CHUNK_BYTES);
+        window.on_timeout();
+        assert_eq!(window.chunk_bytes, SNAPSHOT_MIN_CHUNK_BYTES);
     }
 
     #[test]
