@@ -16,7 +16,9 @@ use crate::keepalive::ping_interval;
 use crate::limits::{PEER_CONNECT, PEER_REJECTED_BACKOFF, PEER_UNSENT_BYTES, PEER_WRITE_BATCH};
 use crate::link::{Link, MAX_REASONS};
 use crate::queue::Outgoing;
+use crate::writer::{Framing, Writer};
 use crate::{Peers, introduction, lock};
+use futures_util::stream::SplitStream;
 use futures_util::{SinkExt, StreamExt};
 use hyper::http::HeaderMap;
 use raftwerk_channels::clock;
@@ -27,14 +29,15 @@ use raftwerk_node::admission::{DuplicateCheck, WRONG_ADDRESS};
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PeerHello};
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Message as Ws;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::error::{Error as WsError, ProtocolError};
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
-use tokio_tungstenite::tungstenite::{Bytes, Message as Ws};
 use tracing::info;
 
 type Socket = WebSocketStream<Stream>;
@@ -142,6 +145,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     // not mistaken for a stopped peer.
     let mut report_stop_until = Instant::now();
     let mut duplicate_check = DuplicateCheck::default();
+    let mut framing = Framing::Whole;
     let first_attempt = Instant::now().into_std();
     loop {
         let disconnect = match open(peers, link, &url, connect_timeout).await {
@@ -168,10 +172,17 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                 duplicate_check = DuplicateCheck::default();
                 backoff = Backoff::new(&peers.timing);
                 let mut last_response = Instant::now();
-                let disconnect = run_connection(peers, link, socket, &mut last_response).await;
+                let disconnect =
+                    run_connection(peers, link, socket, framing, &mut last_response).await;
                 // A peer that has missed a ping failed when it fell silent, long before the timeout.
                 let was_silent =
                     last_response.elapsed() > 2 * ping_interval(peers.timing.election_min);
+                // The silence may also mean that the link is too slow for a large message.
+                framing = if was_silent {
+                    Framing::Fragmented
+                } else {
+                    Framing::Whole
+                };
                 let failed_at = if was_silent {
                     last_response
                 } else {
@@ -339,28 +350,38 @@ async fn exchange_handshakes(
 async fn run_connection(
     peers: &Peers,
     link: &Link,
-    mut socket: Socket,
+    socket: Socket,
+    framing: Framing,
+    last_response: &mut Instant,
+) -> Disconnect {
+    let (sink, stream) = socket.split();
+    let started_at = Instant::now();
+    // A write may block for as long as pongs arrive. A peer that stops reading sends none.
+    tokio::select! {
+        // A busy writer must not use up the task's budget before the pongs are read.
+        biased;
+        disconnect = read_pongs(peers, stream, started_at, last_response) => disconnect,
+        Err(disconnect) = write_frames(peers, link, Writer::new(sink, framing), started_at) => disconnect,
+    }
+}
+
+/// Reads until the connection closes or falls silent.
+async fn read_pongs(
+    peers: &Peers,
+    mut stream: SplitStream<Socket>,
+    started_at: Instant,
     last_response: &mut Instant,
 ) -> Disconnect {
     let idle_timeout = duration(peers.timing.election_max);
-    let mut ping = tokio::time::interval(ping_interval(peers.timing.election_min));
-    let started_at = Instant::now();
+    let mut check = tokio::time::interval(ping_interval(peers.timing.election_min));
     loop {
         tokio::select! {
-            () = link.wake_sender.notified() => {
-                // Sending needs a timeout too, because a peer that does not read fills the socket
-                // buffer.
-                match timeout(idle_timeout, send_queued(peers, link, &mut socket)).await {
-                    Ok(Ok(())) => {}
-                    Ok(Err(disconnect)) => return disconnect,
-                    Err(_) => return Disconnect::Lost("the peer is not reading".to_string()),
-                }
-            }
-            incoming = socket.next() => match incoming {
+            biased;
+            incoming = stream.next() => match incoming {
                 Some(Ok(Ws::Ping(_))) => *last_response = Instant::now(),
                 Some(Ok(Ws::Pong(echo))) => {
                     *last_response = Instant::now();
-                    // The pong echoes the payload of the ping below.
+                    // The pong echoes the payload of the ping in `write_frames`.
                     if let Ok(sent_micros) = echo[..].try_into().map(u64::from_be_bytes) {
                         let uptime = *last_response - started_at;
                         let round_trip = uptime.saturating_sub(Duration::from_micros(sent_micros));
@@ -369,26 +390,39 @@ async fn run_connection(
                 }
                 other => return classify_close(other),
             },
-            _ = ping.tick() => {
+            _ = check.tick() => {
                 if last_response.elapsed() > idle_timeout {
                     return Disconnect::Lost("no response within an election timeout".to_string());
-                }
-                // A ping carries its send time, in order to measure the round-trip time.
-                let sent_micros = started_at.elapsed().as_micros() as u64;
-                let payload = Bytes::copy_from_slice(&sent_micros.to_be_bytes());
-                match timeout(idle_timeout, socket.send(Ws::Ping(payload))).await {
-                    Ok(Ok(())) => {}
-                    Ok(Err(error)) => return Disconnect::Lost(error.to_string()),
-                    Err(_) => return Disconnect::Lost("the peer is not reading".to_string()),
                 }
             }
         }
     }
 }
 
+/// Sends queued messages and pings until a write fails.
+async fn write_frames(
+    peers: &Peers,
+    link: &Link,
+    mut writer: Writer,
+    started_at: Instant,
+) -> Result<Infallible, Disconnect> {
+    let mut ping = tokio::time::interval(ping_interval(peers.timing.election_min));
+    loop {
+        tokio::select! {
+            () = link.wake_sender.notified() => send_queued(peers, link, &mut writer).await?,
+            _ = ping.tick() => {
+                // A ping carries its send time, in order to measure the round-trip time.
+                let sent_micros = started_at.elapsed().as_micros() as u64;
+                let sent = writer.ping(&sent_micros.to_be_bytes()).await;
+                sent.map_err(|error| Disconnect::Lost(error.to_string()))?;
+            }
+        }
+    }
+}
+
 /// Writes one batch of messages, and one snapshot chunk if no more messages are queued. It returns
-/// even if more is queued, so that pongs are read in between.
-async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<(), Disconnect> {
+/// even if more is queued, so that pings are sent in between.
+async fn send_queued(peers: &Peers, link: &Link, writer: &mut Writer) -> Result<(), Disconnect> {
     // Tokio runs this task as soon as one Raft group has queued a message. With ranges (shards),
     // other groups are often about to send too, so yield once to get their messages into the same
     // write.
@@ -426,7 +460,7 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
         ) {
             Ok(bytes) => {
                 peers.metrics.peer_sent_bytes.inc_by(bytes.len() as u64);
-                let sent = socket.feed(Ws::binary(bytes)).await;
+                let sent = writer.feed(bytes).await;
                 sent.map_err(|error| Disconnect::Lost(error.to_string()))?;
             }
             Err(error) => peers.links.dropped(&outgoing, &error.to_string()),
@@ -436,10 +470,10 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
     let leader_reports = link.queue().leader_reports.take();
     for bytes in leader_reports.into_iter().chain(snapshot_chunk) {
         peers.metrics.peer_sent_bytes.inc_by(bytes.len() as u64);
-        let sent = socket.feed(Ws::binary(bytes)).await;
+        let sent = writer.feed(bytes).await;
         sent.map_err(|error| Disconnect::Lost(error.to_string()))?;
     }
-    socket
+    writer
         .flush()
         .await
         .map_err(|error| Disconnect::Lost(error.to_string()))
@@ -466,13 +500,15 @@ fn classify_close(last: Option<Result<Ws, WsError>>) -> Disconnect {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::PEER_FRAGMENT_BYTES;
+    use crate::snapshot_transfer::tests::harness;
     use raftwerk_core::{ClusterId, Config};
     use raftwerk_wire::ids::{NodeId, ReplicaId};
+    use std::net::TcpStream;
+    use tokio_tungstenite::tungstenite::protocol::{Role, WebSocket};
 
-    /// Node 2 connected before the log received an entry that it cannot read.
-    #[tokio::test]
-    async fn connection_closes_when_peer_becomes_too_old() {
-        let peers = &crate::snapshot_transfer::tests::harness().peers;
+    /// Returns the dialer's end of a connection, and the peer's.
+    async fn socket_pair(peers: &Peers) -> (Socket, WebSocket<TcpStream>) {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let url = PeerUrl::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let dns = Duration::from_secs(60);
@@ -481,15 +517,73 @@ mod tests {
             .client
             .dial(&url, ConnectTimeouts { dns, connect })
             .await;
-        let role = tokio_tungstenite::tungstenite::protocol::Role::Client;
-        let mut socket = Socket::from_raw_socket(stream.unwrap(), role, None).await;
+        let stream = stream.unwrap();
+        client::limit_unsent(&stream, PEER_FRAGMENT_BYTES as u32);
+        let socket = Socket::from_raw_socket(stream, Role::Client, None).await;
+        let (accepted, _) = listener.accept().unwrap();
+        (
+            socket,
+            WebSocket::from_raw_socket(accepted, Role::Server, None),
+        )
+    }
+
+    #[tokio::test]
+    async fn connection_survives_a_slow_peer_but_not_a_stuck_one() {
+        const FRAGMENTS: usize = 200;
+        let peers = &harness().peers;
+        let (socket, mut remote) = socket_pair(peers).await;
+        let link = peers.links.find(NodeId(2)).unwrap();
+        lock(&peers.levels.known).record_peer(link.id, 6);
+        let message = Vec::from_iter(
+            (0..=250u8)
+                .cycle()
+                .take(FRAGMENTS * PEER_FRAGMENT_BYTES + 1),
+        );
+        for _ in 0..2 {
+            peers.links.send_bulk(link.id, message.clone());
+        }
+        // The peer takes two election timeouts to read the first message, and then stops reading.
+        let pause = duration(peers.timing.election_max) * 2 / FRAGMENTS as u32;
+        let reader = std::thread::spawn(move || {
+            let mut pings = 0;
+            loop {
+                match remote.read().unwrap() {
+                    Ws::Ping(_) => pings += 1,
+                    other => return (other.into_data(), pings, remote),
+                }
+                std::thread::sleep(pause);
+            }
+        });
+        let disconnect = run_connection(
+            peers,
+            &link,
+            socket,
+            Framing::Fragmented,
+            &mut Instant::now(),
+        )
+        .await;
+        assert_eq!(
+            disconnect.reason(),
+            "no response within an election timeout"
+        );
+        let (received, pings, _) = reader.join().unwrap();
+        assert!(received == message);
+        assert!(pings >= FRAGMENTS, "{pings}");
+    }
+
+    /// Node 2 connected before the log received an entry that it cannot read.
+    #[tokio::test]
+    async fn connection_closes_when_peer_becomes_too_old() {
+        let peers = &harness().peers;
+        let (socket, _remote) = socket_pair(peers).await;
+        let mut writer = Writer::new(socket.split().0, Framing::Whole);
         let link = peers.links.find(NodeId(2)).unwrap();
         let peer_level = 6;
         lock(&peers.levels.known).record_peer(link.id, peer_level);
-        assert!(send_queued(peers, &link, &mut socket).await.is_ok());
+        assert!(send_queued(peers, &link, &mut writer).await.is_ok());
         // The log receives an entry in a newer format.
         lock(&peers.levels.known).require(peer_level + 1);
-        let result = send_queued(peers, &link, &mut socket).await;
+        let result = send_queued(peers, &link, &mut writer).await;
         assert!(result.is_err_and(|disconnect| disconnect.reason().starts_with("upgrade node 2")));
     }
 

@@ -36,6 +36,7 @@
 //! | Module           | Purpose                                                     |
 //! |------------------|-------------------------------------------------------------|
 //! | `dial`           | Outgoing connections: handshake, sending and backoff        |
+//! | `writer`         | Fragments messages on a slow outgoing connection            |
 //! | `accept`         | Incoming connections                                        |
 //! | `keepalive`      | The ping interval, and the timeout for silent connections   |
 //! | `handshake`      | Validates a peer with `raftwerk_node::admission`            |
@@ -65,6 +66,7 @@ mod roster;
 pub mod seeds;
 mod snapshot_transfer;
 mod tasks;
+mod writer;
 
 pub use cluster_flags::flags;
 pub use level::PeerLevels;

@@ -17,6 +17,9 @@ const _: () = assert!(MAX_FRAME_BYTES as u64 + (8 << 20) <= PEER_QUEUE_BYTES);
 /// Messages written to a peer's socket before it is flushed.
 pub(crate) const PEER_WRITE_BATCH: usize = 64;
 
+/// The bytes between two pings on a connection that may be slow.
+pub(crate) const PEER_FRAGMENT_BYTES: usize = 16 << 10;
+
 /// The maximum number of incoming peer connections.
 pub(crate) const PEER_CONNECTIONS: usize = 64;
 
