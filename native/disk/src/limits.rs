@@ -54,6 +54,9 @@ pub const SNAPSHOT_SYNC_BYTES: u64 = 1 << 20;
 /// A partly decoded snapshot is freed if its transfer stops for this long. The file is kept.
 pub const SNAPSHOT_DECODER_IDLE: Duration = Duration::from_secs(15);
 
+/// How often a node that has received a whole snapshot reports that its decoder is advancing.
+pub const SNAPSHOT_DECODER_REPORT: Duration = Duration::from_secs(1);
+
 /// A snapshot is loaded in blocks of this size.
 pub const SNAPSHOT_READ_BYTES: usize = 512 << 10;
 

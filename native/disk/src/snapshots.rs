@@ -24,7 +24,8 @@ mod tests;
 mod writer;
 
 use crate::limits::{
-    SNAPSHOT_BYTES, SNAPSHOT_CHUNKS_WAITING, SNAPSHOT_MAX_PAUSE, SNAPSHOT_WRITE_BYTES,
+    SNAPSHOT_BYTES, SNAPSHOT_CHUNKS_WAITING, SNAPSHOT_DECODER_REPORT, SNAPSHOT_MAX_PAUSE,
+    SNAPSHOT_WRITE_BYTES,
 };
 use crate::wal::{Files, Stamp};
 use directory::SnapshotDir;
@@ -368,9 +369,23 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
                 .observer
                 .report(SnapshotEvent::Staged { lane, meta, store });
         }
-        match Incoming::receive(&mut self.incoming, &self.dir, chunk, || {
-            self.observer.store()
-        }) {
+        let total_bytes = chunk.meta.bytes;
+        let mut reported_at = Instant::now();
+        // Without these acknowledgments, the leader could not tell a slow decoder from a stuck one.
+        let on_progress = || {
+            if reported_at.elapsed() >= SNAPSHOT_DECODER_REPORT {
+                reported_at = Instant::now();
+                self.observer.acknowledge(from, progress_ack(total_bytes));
+            }
+        };
+        let current_store = || self.observer.store();
+        match Incoming::receive(
+            &mut self.incoming,
+            &self.dir,
+            chunk,
+            current_store,
+            on_progress,
+        ) {
             ChunkOutcome::Ignored => {}
             ChunkOutcome::Received(received_bytes) => self
                 .observer

@@ -277,7 +277,7 @@ impl SnapshotTransfers {
             if ack.received_bytes > total {
                 return Err(TransferError::InvalidOffset);
             }
-            match window.on_ack(ack.received_bytes, Instant::now()) {
+            match window.on_ack(ack.received_bytes, total, Instant::now()) {
                 Progress::Unchanged => continue,
                 Progress::Forward => {}
                 Progress::Back => restarts += 1,

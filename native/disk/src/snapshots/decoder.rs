@@ -8,7 +8,7 @@ use super::load::Source;
 use crate::wal::LogFile;
 use std::io;
 use std::panic::resume_unwind;
-use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
+use std::sync::mpsc::{Receiver, Sender, SyncSender, TryRecvError, channel, sync_channel};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -19,6 +19,8 @@ pub(super) struct GrowingFile<L> {
     written: u64,
     /// New values of `written`. Each read drains the queue.
     updates: Receiver<u64>,
+    /// Signals each read. Reads stay only a few blocks ahead of decoding.
+    reads: SyncSender<()>,
     idle_timeout: Duration,
 }
 
@@ -32,6 +34,7 @@ impl<L: LogFile> Source for GrowingFile<L> {
             self.written = match self.updates.try_recv() {
                 Ok(written) => written,
                 Err(TryRecvError::Empty) if offset + buffer.len() as u64 <= self.written => {
+                    let _ = self.reads.try_send(());
                     return self.file.read_at(offset, buffer);
                 }
                 Err(_) => self
@@ -47,6 +50,7 @@ impl<L: LogFile> Source for GrowingFile<L> {
 /// freed, so that two partial stores are never in memory at once.
 pub(super) struct Decoder {
     running: Option<(Sender<u64>, JoinHandle<LoadResult>)>,
+    reads: Receiver<()>,
 }
 
 impl Decoder {
@@ -58,11 +62,13 @@ impl Decoder {
         load: impl FnOnce(GrowingFile<L>) -> LoadResult + Send + 'static,
     ) -> io::Result<Decoder> {
         let (sender, updates) = channel();
+        let (read_sender, reads) = sync_channel(1);
         let file = GrowingFile {
             file,
             final_length,
             written: 0,
             updates,
+            reads: read_sender,
             idle_timeout,
         };
         let thread = thread::Builder::new()
@@ -70,6 +76,7 @@ impl Decoder {
             .spawn(move || load(file))?;
         Ok(Decoder {
             running: Some((sender, thread)),
+            reads,
         })
     }
 
@@ -81,8 +88,10 @@ impl Decoder {
         }
     }
 
-    /// Waits for the result.
-    pub fn finish(mut self) -> LoadResult {
+    /// Waits for the result, and calls `on_progress` whenever the decoder advances.
+    pub fn finish(mut self, mut on_progress: impl FnMut()) -> LoadResult {
+        // This ends when the thread drops the file.
+        self.reads.iter().for_each(|()| on_progress());
         let (_updates, thread) = self.running.take().expect("it is taken only once");
         thread.join().unwrap_or_else(|panic| resume_unwind(panic))
     }

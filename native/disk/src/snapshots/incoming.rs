@@ -41,11 +41,13 @@ pub enum ChunkOutcome {
 impl<F: Files> Incoming<F> {
     /// Adds a chunk to the transfer in `slot`, replacing a transfer of another snapshot. The
     /// snapshot is decoded as it arrives, into a store that shares memory with `current_store`.
+    /// The last chunk waits for the decoder, and calls `on_progress` whenever it advances.
     pub fn receive(
         slot: &mut Option<Incoming<F>>,
         dir: &SnapshotDir<F>,
         chunk: Chunk,
         current_store: impl Fn() -> Store,
+        on_progress: impl FnMut(),
     ) -> ChunkOutcome {
         if chunk.meta.bytes > SNAPSHOT_BYTES {
             return ChunkOutcome::Ignored;
@@ -90,7 +92,7 @@ impl<F: Files> Incoming<F> {
             *slot = Some(incoming);
             return ChunkOutcome::Received(received);
         }
-        match incoming.finish(dir, current_store) {
+        match incoming.finish(dir, current_store, on_progress) {
             Ok(Ok(store)) => ChunkOutcome::Complete(chunk.meta.into(), store),
             Ok(Err(err)) => discarded("was corrupted in transit", &err),
             Err(error) => discarded("cannot be stored", &error),
@@ -129,6 +131,16 @@ impl<F: Files> Incoming<F> {
         }
         writer::append(&mut self.file, self.start + self.received, &chunk.bytes)?;
         self.received += length;
+        self.decoder = Some(self.take_decoder(dir, current_store)?);
+        Ok(())
+    }
+
+    /// Returns the running decoder or a new one, which may read all that has been received.
+    fn take_decoder(
+        &mut self,
+        dir: &SnapshotDir<F>,
+        current_store: impl Fn() -> Store,
+    ) -> std::io::Result<Decoder> {
         let decoder = match self.decoder.take() {
             Some(decoder) => decoder,
             None => dir.decode_incoming(
@@ -138,8 +150,7 @@ impl<F: Files> Incoming<F> {
             )?,
         };
         decoder.on_written(self.start + self.received);
-        self.decoder = Some(decoder);
-        Ok(())
+        Ok(decoder)
     }
 
     /// Verifies the snapshot and stages it; removes it if it is invalid.
@@ -147,15 +158,17 @@ impl<F: Files> Incoming<F> {
         &mut self,
         dir: &SnapshotDir<F>,
         current_store: impl Fn() -> Store,
+        mut on_progress: impl FnMut(),
     ) -> std::io::Result<Result<Box<Store>, SnapshotError>> {
         self.file.sync()?;
         let stamp = self.file.stamp();
         let name = temp_name(&staged_name(self.meta.last));
-        let loaded = match self.decoder.take().map(Decoder::finish) {
-            Some(Ok(loaded)) => loaded,
-            // The decoder gives up during a long pause in the transfer.
-            Some(Err(_)) | None => dir.load(&name, &current_store())?,
+        let mut decode = || {
+            self.take_decoder(dir, &current_store)?
+                .finish(&mut on_progress)
         };
+        // The first decoder gives up during a long pause in the transfer.
+        let loaded = decode().or_else(|_| decode())?;
         let read = loaded.and_then(|(meta, store)| {
             if meta != self.meta {
                 return Err(SnapshotError::Corrupt(

@@ -69,7 +69,7 @@ pub(super) struct Window {
 pub(super) enum Progress {
     /// It is a duplicate.
     Unchanged,
-    /// The peer has received more.
+    /// The peer has received or decoded more.
     Forward,
     /// The peer has discarded what it had.
     Back,
@@ -117,15 +117,20 @@ impl Window {
         self.in_flight.push_back((self.next_offset, sent_at));
     }
 
-    /// Processes an acknowledgment of the first `received_bytes` bytes.
-    pub fn on_ack(&mut self, received_bytes: u64, now: Instant) -> Progress {
+    /// Processes an acknowledgment of the first `received_bytes` of `total` bytes.
+    pub fn on_ack(&mut self, received_bytes: u64, total: u64, now: Instant) -> Progress {
         let Some(acked) = self.acked else {
             self.resume_at(received_bytes);
             return Progress::Forward;
         };
         self.has_duplicate_ack = received_bytes == acked;
         if self.has_duplicate_ack {
-            return Progress::Unchanged;
+            // A peer that has everything repeats its offset only when its decoder advances.
+            return if acked == total {
+                Progress::Forward
+            } else {
+                Progress::Unchanged
+            };
         }
         // Find the chunk that ends at the acknowledged offset. It and all earlier ones have
         // arrived.
@@ -229,8 +234,8 @@ impl Window {
         self.in_flight.clear();
     }
 
-    /// How long the transfer may go without progress. The peer acknowledges the last chunk only
-    /// when it has decoded all `total` bytes.
+    /// How long the transfer may go without progress. Releases up to 0.6.0 acknowledge the last
+    /// chunk only when they have decoded all `total` bytes.
     pub fn stall_timeout(&self, total: u64) -> Duration {
         match self.acked {
             Some(acked) if total - acked <= SNAPSHOT_CHUNK_BYTES as u64 => {
@@ -273,7 +278,7 @@ mod tests {
             peak = peak.max(acks.len());
             let (arrival, received_bytes) = acks.pop_front().expect("a chunk should be in flight");
             now = arrival;
-            window.on_ack(received_bytes, now);
+            window.on_ack(received_bytes, total, now);
             if received_bytes == total {
                 return (now - start, peak);
             }
@@ -324,7 +329,7 @@ mod tests {
     fn steady_size(window: &mut Window, now: Instant) -> usize {
         for _ in 0..40 {
             for end in fill(window, now) {
-                window.on_ack(end, now + ROUND_TRIP);
+                window.on_ack(end, u64::MAX, now + ROUND_TRIP);
             }
         }
         window.size
@@ -338,7 +343,7 @@ mod tests {
             let mut burst = Duration::ZERO;
             for end in fill(window, now) {
                 burst = Duration::from_secs(end - start) / bytes_per_second;
-                window.on_ack(end, now + latency + burst);
+                window.on_ack(end, u64::MAX, now + latency + burst);
             }
             burst
         });
@@ -370,7 +375,7 @@ mod tests {
         window.on_timeout();
         for end in late_acks {
             fill(&mut window, now);
-            window.on_ack(end, now);
+            window.on_ack(end, u64::MAX, now);
         }
         assert_eq!(steady_size(&mut window, now), SNAPSHOT_MAX_CHUNKS_IN_FLIGHT);
     }
@@ -381,8 +386,8 @@ mod tests {
         let now = Instant::now();
         steady_size(&mut window, now);
         let last_queued = fill(&mut window, now)[7];
-        window.on_ack(last_queued, now + ROUND_TRIP);
-        window.on_ack(last_queued, now + ROUND_TRIP);
+        window.on_ack(last_queued, u64::MAX, now + ROUND_TRIP);
+        window.on_ack(last_queued, u64::MAX, now + ROUND_TRIP);
         window.on_timeout();
         assert_eq!(
             steady_size(&mut window, now),
@@ -395,7 +400,7 @@ mod tests {
         let round_trip = SNAPSHOT_MIN_ACK_TIMEOUT * 3;
         let mut window = Window::new();
         let now = Instant::now();
-        window.on_ack(0, now);
+        window.on_ack(0, u64::MAX, now);
         let mut timeouts = 0;
         for _ in 0..20 {
             let end = fill(&mut window, now)[0];
@@ -404,7 +409,7 @@ mod tests {
                 window.on_timeout();
                 fill(&mut window, now);
             }
-            window.on_ack(end, now + round_trip);
+            window.on_ack(end, u64::MAX, now + round_trip);
         }
         assert_eq!(timeouts, 2);
     }
@@ -415,13 +420,23 @@ mod tests {
         let total = 100 * SNAPSHOT_MIN_DECODE_RATE;
         let last_chunk = total - SNAPSHOT_CHUNK_BYTES as u64;
         assert_eq!(window.stall_timeout(total), SNAPSHOT_STALL_TIMEOUT);
-        window.on_ack(last_chunk - 1, Instant::now());
+        window.on_ack(last_chunk - 1, total, Instant::now());
         assert_eq!(window.stall_timeout(total), SNAPSHOT_STALL_TIMEOUT);
-        window.on_ack(last_chunk, Instant::now());
+        window.on_ack(last_chunk, total, Instant::now());
         assert_eq!(
             window.stall_timeout(total),
             SNAPSHOT_STALL_TIMEOUT + Duration::from_secs(100)
         );
+    }
+
+    #[test]
+    fn repeated_offset_is_progress_only_while_the_peer_decodes() {
+        let mut window = Window::new();
+        let now = Instant::now();
+        for (offset, repeated) in [(999, Progress::Unchanged), (1_000, Progress::Forward)] {
+            assert_eq!(window.on_ack(offset, 1_000, now), Progress::Forward);
+            assert_eq!(window.on_ack(offset, 1_000, now), repeated);
+        }
     }
 
     #[test]
@@ -448,10 +463,10 @@ mod tests {
 
         // The peer already has the first chunk. The second is sent, and acknowledged after a
         // duplicate acknowledgment of the first.
-        assert_eq!(window.on_ack(chunk, now), Progress::Forward);
+        assert_eq!(window.on_ack(chunk, total, now), Progress::Forward);
         window.on_sent(SNAPSHOT_CHUNK_BYTES, now);
-        assert_eq!(window.on_ack(chunk, now), Progress::Unchanged);
-        assert_eq!(window.on_ack(2 * chunk, now), Progress::Forward);
+        assert_eq!(window.on_ack(chunk, total, now), Progress::Unchanged);
+        assert_eq!(window.on_ack(2 * chunk, total, now), Progress::Forward);
 
         // Everything sent next is lost, so sending resumes at the acknowledged offset.
         while let Some((_, length)) = window.next_chunk(total) {
@@ -464,7 +479,7 @@ mod tests {
         );
 
         // The peer discards what it had, so sending starts over.
-        assert_eq!(window.on_ack(0, now), Progress::Back);
+        assert_eq!(window.on_ack(0, total, now), Progress::Back);
         assert_eq!(window.next_chunk(total).map(|(offset, _)| offset), Some(0));
     }
 }

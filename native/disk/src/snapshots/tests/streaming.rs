@@ -10,9 +10,13 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A snapshot that takes several writes and reads.
 fn large_snapshot() -> (SnapshotMeta, Vec<u8>, Store) {
+    snapshot_with_values_of(60_000)
+}
+
+fn snapshot_with_values_of(bytes: usize) -> (SnapshotMeta, Vec<u8>, Store) {
     let mut store = Store::new();
     for index in 1..=40 {
-        let put = Command::put(index.to_string(), vec![index as u8; 60_000]);
+        let put = Command::put(index.to_string(), vec![index as u8; bytes]);
         store.apply(index, 0, &Request::from(put).encode());
     }
     let state = store.encode();
@@ -115,6 +119,22 @@ fn snapshot_is_decoded_once_while_it_arrives() {
 }
 
 #[test]
+fn slow_decoder_reports_its_progress() {
+    let pause = std::sync::Once::new();
+    let harness = harness_with(Progress::new(move |_, _| {
+        pause.call_once(|| std::thread::sleep(SNAPSHOT_DECODER_REPORT));
+    }));
+    // This is more than the reader can queue during the pause.
+    let (meta, state, store) = snapshot_with_values_of(160_000);
+    harness.send(TERM, &meta, 0, &state);
+    assert_staged(&harness, &store);
+    let acks = harness.acks.try_iter();
+    let mut acks = Vec::from_iter(acks.map(|ack| (ack.received_bytes, ack.staged)));
+    acks.dedup();
+    assert_eq!(acks, [(meta.bytes, false), (meta.bytes, true)]);
+}
+
+#[test]
 fn decoding_restarts_only_when_the_store_is_replaced() {
     for is_installed in [false, true] {
         let (harness, offsets) = observed_harness();
@@ -170,7 +190,7 @@ fn decoder_of_an_abandoned_transfer_ends() {
         )
         .unwrap()
     };
-    assert!(start(Duration::ZERO).finish().is_err());
+    assert!(start(Duration::ZERO).finish(|| {}).is_err());
     // Dropping a decoder joins its thread, which must not wait for the timeout.
     drop(start(Duration::MAX));
 }
