@@ -302,7 +302,17 @@ fn decisions_are_narrated_truthfully() {
             while let Some(id) = quiz.current() {
                 let question = Question::new(id).unwrap();
                 for choice in [0, 1] {
-                    let Outcome { history, story, .. } = question.answer(choice).unwrap();
+                    let Outcome {
+                        history,
+                        story,
+                        explanation,
+                        ..
+                    } = question.answer(choice).unwrap();
+                    assert!(
+                        !explanation.text.contains("S3"),
+                        "{id}: {}",
+                        explanation.text
+                    );
                     let decision = history.position();
                     let run = replay(history, |run| {
                         if run.history.position() >= decision {

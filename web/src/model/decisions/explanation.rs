@@ -2,6 +2,7 @@
 
 use super::decision::{Answer, Decision};
 use super::facts::{Facts, names};
+use super::wording::others;
 use super::{RuleText, prompt};
 use crate::base::text::t;
 
@@ -40,7 +41,12 @@ fn reason(decision: Decision, key: Answer, facts: &Facts) -> String {
     match (decision, key) {
         (Vote, _) if theirs < term => t!("round.why.old_candidate", from, theirs, term),
         (Vote, _) => vote(key, facts),
-        (Lead, Yes) => t!("round.why.won", from, term, nodes = names(facts.votes())),
+        (Lead, Yes) => t!(
+            "round.why.won",
+            from,
+            term,
+            nodes = names(others(facts.votes()))
+        ),
         (Lead, _) => t!("round.why.old_vote", from, theirs, term),
         (Accept, _) => accept(key, facts),
         (Gap, _) => t!(
@@ -168,9 +174,10 @@ fn accept(key: Answer, facts: &Facts) -> String {
 }
 
 fn leader_commit(key: Answer, facts: &Facts) -> String {
+    let holders = |index| t!("round.you.and", others = names(others(facts.copies(index))));
     let index = facts.last_write();
     let entry = facts.label_at(index);
-    let nodes = names(facts.copies(index));
+    let nodes = holders(index);
     let term = facts.you.term;
     let old = facts.term_at(index);
     let last = facts.you.log.last;
@@ -181,7 +188,7 @@ fn leader_commit(key: Answer, facts: &Facts) -> String {
             old,
             last,
             term,
-            nodes = names(facts.copies(last))
+            nodes = holders(last)
         ),
         Answer::Yes => t!("round.why.majority", entry, term, nodes),
         _ if old < term => t!("round.why.figure_8", entry, old, last, term, nodes),

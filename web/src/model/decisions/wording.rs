@@ -24,7 +24,7 @@ pub fn second_person(claim: &Claim, has_one_client: bool) -> Option<String> {
                 "round.elected",
                 node,
                 term,
-                others = node_list(&others(voters))
+                others = node_list(&others(voters.clone()))
             )
         }
         Claim::Deposed {
@@ -81,8 +81,9 @@ pub fn second_person(claim: &Claim, has_one_client: bool) -> Option<String> {
     })
 }
 
-fn others(nodes: &[u64]) -> Vec<u64> {
-    nodes.iter().copied().filter(|node| *node != YOU).collect()
+/// The nodes without S3.
+pub fn others(nodes: impl IntoIterator<Item = u64>) -> Vec<u64> {
+    nodes.into_iter().filter(|node| *node != YOU).collect()
 }
 
 fn denial(to: u64, reason: &VoteRefusal) -> Option<String> {
