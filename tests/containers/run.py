@@ -286,6 +286,8 @@ def test_secure(options: argparse.Namespace) -> None:
 def start_secure(project: Project) -> None:
     """Starts a new cluster, and checks that it rejects anonymous clients before logging in."""
     up(project, 3)
+    init = "ps --all --format {{.State}}:{{.ExitCode}} init"
+    wait_until("`init` has succeeded", lambda: project.compose(init).strip() == b"exited:0")
     project.wait_until_healthy(3)
     with tempfile.TemporaryDirectory() as directory:
         project.compose(f"cp node1:/tls/ca.pem {directory}")
