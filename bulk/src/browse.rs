@@ -11,6 +11,7 @@ const PAGE_KEYS: usize = 1_000;
 struct Page {
     items: Vec<Entry>,
     next: Option<String>,
+    restricted: bool,
 }
 
 #[derive(Deserialize)]
@@ -23,13 +24,14 @@ pub struct Entry {
     pub mod_revision: u64,
 }
 
-/// Visits one group's keys with a prefix. It fails after [`MAX_KEYS`].
+/// Visits one group's keys with a prefix, and returns whether the user may read all of them. It fails
+/// after [`MAX_KEYS`].
 pub async fn for_each(
     transport: &impl Transport,
     range: &str,
     prefix: &[u8],
     mut visit: impl FnMut(Bytes, &Entry),
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
     let mut meter = Meter::new(transport, Phase::Reading, None);
     let path = format!(
         "v1/browse?limit={PAGE_KEYS}&prefix={}",
@@ -51,7 +53,7 @@ pub async fn for_each(
             meter.count(0).await?;
         }
         let Some(next) = page.next else {
-            return Ok(());
+            return Ok(!page.restricted);
         };
         request.path = format!("{path}&next={next}");
     }

@@ -3,7 +3,7 @@
 //! Replaced and deleted values count toward the quota until the leader compacts them, which it does
 //! once they take half of the free space. An operation that needs this space again therefore uses
 //! small transactions, and waits for the compactions. How much they free is only an estimate, so a plan
-//! is rejected only if it would not fit without any history. [`Budget`] stops the others in time.
+//! is rejected only if it would not fit in the best case. [`Budget`] stops the others in time.
 
 use crate::requests::{decode, send};
 use crate::{Change, Error, Request, Transport, browse};
@@ -18,6 +18,8 @@ const HEADER_BYTES: i64 = 32;
 const SESSION_BYTES: i64 = 16;
 /// The leader never compacts the history below this fraction of the quota.
 const MIN_HISTORY_DIVISOR: i64 = 32;
+/// The cap on that minimum.
+const MAX_KEPT_BYTES: i64 = 64 << 20;
 /// Stands for a missing quota, and cannot overflow.
 const UNLIMITED: i64 = i64::MAX / 2;
 /// How often a transaction checks whether a compaction has made space for it.
@@ -97,16 +99,18 @@ impl Space {
         }))
     }
 
-    /// An upper bound on the size of old versions. No response has it, so this lists the group's keys.
+    /// The size of the old versions that a shortage makes the leader compact. No response has it, so
+    /// this lists the group's keys.
     async fn history_bytes(self, transport: &impl Transport, range: &str) -> Result<i64, Error> {
-        let mut bytes = self.used;
+        let mut bytes = self.used - (self.quota / MIN_HISTORY_DIVISOR).min(MAX_KEPT_BYTES);
         let listed = browse::for_each(transport, range, &[], |key, entry| {
             bytes -= key.len() as i64 + i64::from(entry.bytes);
         });
         match listed.await {
             Err(Error::Cancelled) => Err(Error::Cancelled),
-            // A partial list still gives a bound.
-            _ => Ok(bytes.max(0)),
+            Ok(true) => Ok(bytes.max(0)),
+            // The rest may be current keys, and an import would then fill the quota and fail.
+            _ => Ok(0),
         }
     }
 

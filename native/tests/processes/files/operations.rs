@@ -468,3 +468,28 @@ async fn writes_between_transactions_are_reported() {
         assert_eq!(found, (keys(&["a/00", "a/0003"]), 1));
     }
 }
+
+#[tokio::test]
+async fn import_does_not_count_on_history_that_the_leader_keeps() {
+    let fixture = Fixture::with_quota();
+    fixture.run(&["del a/000 --prefix"]);
+    let import = fixture.import(137, 3_000, "b/").await;
+    assert!(plan(&fixture, &import).await.unwrap().rejection().is_some());
+}
+
+#[tokio::test]
+async fn import_does_not_mistake_unreadable_keys_for_history() {
+    let fixture = Fixture::with_quota();
+    fixture.run(&[
+        "access add-user root pw",
+        "access grant root root",
+        "access add-user ada pw",
+        "access add-role app",
+        "access grant ada app",
+        "access permit app readwrite b/ --prefix",
+        "access enable",
+    ]);
+    let cluster = &fixture.cluster;
+    assert!(run(cluster, 1, "import f --prefix b/ --user ada:pw").contains("quota"));
+    assert!(!run(cluster, 0, "list b/ --user ada:pw").contains("b/0000"));
+}
