@@ -259,8 +259,9 @@ async fn activity(
             own,
         };
         match search.run(transport).await {
-            Err(Error::TooLarge) => return Ok(None),
-            result => written.extend(result?),
+            Ok(found) => written.extend(found),
+            Err(Error::Cancelled) => return Err(Error::Cancelled),
+            Err(_) => return Ok(None),
         }
     }
     let within = plan
