@@ -1,7 +1,7 @@
 //! The tabs of the side card, and their panels.
 
 use super::{App, Msg};
-use crate::base::browser::{document, find, focus, store, stored};
+use crate::base::browser::{document, find, focus_after_render, store, stored};
 use crate::base::handle::Handle;
 use crate::base::text::t;
 use crate::panels::checks::Checks;
@@ -14,7 +14,6 @@ use crate::panels::logs::Logs;
 use crate::panels::panel::PanelProps;
 use crate::widgets::panes::{self, Pane};
 use crate::widgets::shortcuts::{self, Shortcut};
-use gloo_timers::callback::Timeout;
 use wasm_bindgen::JsCast;
 use yew::prelude::*;
 
@@ -253,5 +252,5 @@ fn focus_request_form(op: &str, field: &'static str) {
         }
     }
     // Deferred, because the form must first render the fields of this operation.
-    Timeout::new(0, move || focus(field)).forget();
+    focus_after_render(field);
 }

@@ -1,5 +1,6 @@
 //! Access to the document, the clock and local storage.
 
+use gloo_timers::callback::Timeout;
 use wasm_bindgen::JsCast;
 use web_sys::Performance;
 
@@ -36,6 +37,24 @@ pub fn focus(selector: &str) {
         }
         None => {}
     }
+}
+
+/// Focuses an element that a pending render will show. That can take several timer turns, because
+/// Yew continues on a timer of its own after every 16 ms of work.
+pub fn focus_after_render(selector: &'static str) {
+    const MAX_TURNS: u32 = 10;
+    focus_within(MAX_TURNS, selector);
+}
+
+fn focus_within(turns: u32, selector: &'static str) {
+    let attempt = move || {
+        focus(selector);
+        let active = document().and_then(|document| document.active_element());
+        if turns > 1 && active != find(selector) {
+            focus_within(turns - 1, selector);
+        }
+    };
+    Timeout::new(0, attempt).forget();
 }
 
 #[must_use]

@@ -177,6 +177,10 @@ async fn shortcuts_are_ignored_while_typing() -> Result<()> {
         .find(&format!("[data-node='{leader}'][data-condition='up']"))
         .await?;
     browser.script("document.activeElement.blur()").await?;
+    // As on a slow machine, Yew's scheduler now yields whenever it can.
+    browser
+        .script("let now = Date.now(); Date.now = () => now += 20")
+        .await?;
     // Shift+R focuses the read mode, and R prepares a read.
     browser.press("Shift+r").await?;
     browser

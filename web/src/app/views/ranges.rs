@@ -15,7 +15,6 @@ use crate::source::ranges::Scene;
 use crate::source::simulated::Sharded;
 use crate::stage::Stage;
 use crate::widgets::view_prop::ViewProp;
-use gloo_timers::callback::Timeout;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::view::{ClusterView, NodeView};
@@ -127,7 +126,7 @@ impl App {
         let dispatch = &self.callbacks.dispatch;
         let open_form = ctx.link().callback(|_| {
             // Deferred, because the tab must first render the form.
-            Timeout::new(0, || browser::focus("#range-name")).forget();
+            browser::focus_after_render("#range-name");
             Msg::Tab(Tab::Manage)
         });
         html! {
