@@ -106,9 +106,13 @@ async fn browser_history_restores_each_run() -> Result<()> {
         .wait_for("return document.getElementById('branch') === null")
         .await?;
     browser.press("Escape").await?;
+    // Until the popover has closed, Space belongs to its checkbox.
+    browser
+        .wait_for("return document.getElementById('settings') === null")
+        .await?;
     browser.press("Space").await?;
-    let other = run_state(&browser).await?;
     settled_url(&browser).await?;
+    let other = run_state(&browser).await?;
     ensure!(selected(&browser).await? == "none");
     browser.script("history.back()").await?;
     wait_for_state(&browser, &original).await?;
