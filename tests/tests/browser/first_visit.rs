@@ -62,7 +62,8 @@ impl Visitor {
         self.wait_for_stage_text("Client wrote").await?;
         self.press("Crash").await?;
         self.browser.find(".node.crashed").await?;
-        self.wait_for_stage_text("is down.").await?;
+        // In Live, the sentence soon continues with who took over.
+        self.wait_for_stage_text("is down").await?;
         self.browser.find(LEADER).await?;
         self.press("Partition").await?;
         self.press("Cut off").await?;
