@@ -6,11 +6,11 @@
 
 mod playground;
 
-#[path = "../../native/src/play/browser.rs"]
+#[path = "../../native/cli/src/play/browser.rs"]
 mod browser;
 // xtask only validates most flags; the server reads them.
 #[allow(dead_code)]
-#[path = "../../native/src/play/flags.rs"]
+#[path = "../../native/cli/src/play/flags.rs"]
 mod flags;
 
 use std::net::TcpListener;

@@ -62,7 +62,7 @@ fn code(output: &Output) -> i32 {
 fn the_version_names_the_feature_level() {
     let output = Command::new(PROGRAM).arg("--version").output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
-    let version = env!("RAFTWERK_VERSION");
+    let version = raftwerk_cli::cli::VERSION;
     let level = raftwerk_wire::newer::LEVEL;
     assert_eq!(
         printed,
@@ -76,7 +76,7 @@ async fn bench_warns_about_unoptimized_builds() {
     stdout_of(&cluster, &["put", "a", "1", "--timeout", "60"]);
     let output = run(&cluster, &["bench", "--requests", "1", "--json"]);
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let is_debug = env!("RAFTWERK_VERSION").ends_with("debug");
+    let is_debug = raftwerk_cli::cli::VERSION.ends_with("debug");
     let expected: &[&str] = if is_debug { &["client", "node 1"] } else { &[] };
     assert_eq!(report["unoptimized"], Value::from(expected));
     let warning = String::from_utf8(output.stderr).unwrap();

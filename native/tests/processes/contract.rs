@@ -85,7 +85,7 @@ fn observe_response(response: &Response) -> Observation {
     }
 }
 
-/// The directory from which a debug build serves the web UI (see `native/build/page.rs`).
+/// The directory from which a debug build serves the web UI (see `native/build.rs`).
 fn dist() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../dist-dev")
 }

@@ -1,13 +1,13 @@
-//! Tests the build script's OS check and its choice of web UI directory.
+//! Tests the build scripts' OS check and choice of web UI directory.
 
 use std::fs::{Permissions, create_dir_all, read_to_string, set_permissions, write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-/// Compiles one module of the build script as a standalone binary.
-fn compile(part: &str, program: &Path) {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("build/{part}.rs"));
+/// Compiles one file of a build script as a standalone binary.
+fn compile(file: &str, program: &Path) {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let mut compile = Command::new(rustc);
     let compile = compile.arg("--edition=2024").arg(source).arg("-o");
@@ -18,7 +18,7 @@ fn compile(part: &str, program: &Path) {
 fn windows_build_fails_with_a_wsl_hint() {
     let temp_dir = tempfile::tempdir().unwrap();
     let script = temp_dir.path().join("script");
-    compile("system", &script);
+    compile("cli/build/system.rs", &script);
     let build = |family: &str| Command::new(&script).env(family, "").output().unwrap();
     assert!(build("CARGO_CFG_UNIX").status.success());
     let windows = build("CARGO_CFG_WINDOWS");
@@ -32,7 +32,7 @@ fn windows_build_fails_with_a_wsl_hint() {
 fn release_build_selects_the_ui_directory() {
     let temp_dir = tempfile::tempdir().unwrap();
     let path_of = |name: &str| temp_dir.path().join(name);
-    compile("page", &path_of("script"));
+    compile("build.rs", &path_of("script"));
     for dir in ["native", "out", "bin"] {
         create_dir_all(path_of(dir)).unwrap();
     }

@@ -128,7 +128,7 @@ async fn head_has_the_same_headers_as_get() {
 async fn rejections_include_allow_or_upgrade_header() {
     let mut cluster = Cluster::new(1);
     let mut options = cluster.options(1);
-    options.page = Some(raftwerk_native::ui::page);
+    options.page = Some(raftwerk_cli::ui::page);
     cluster.start_with(options);
     for (method, path, status, header, value) in [
         (Method::GET, "/v1/observe", 426, "upgrade", "websocket"),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 const CLIENT: &str = "Client options";
 
 pub fn page() -> String {
-    let mut program = raftwerk_native::cli::command_definition();
+    let mut program = raftwerk_cli::cli::command_definition();
     program.build();
     let options = |name| arguments(program.find_subcommand(name).unwrap(), Some(CLIENT));
     let client = options("get");

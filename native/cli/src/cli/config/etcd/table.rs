@@ -160,7 +160,7 @@ mod tests {
             format!("| `--{}` | {meaning} |\n", names.replace(' ', "`, `--"))
         };
         let table = format!("|---|---|\n{}\n", TABLE.iter().map(row).collect::<String>());
-        let page = include_str!("../../../../../docs/reference/etcd-flags.md");
+        let page = include_str!("../../../../../../docs/reference/etcd-flags.md");
         assert!(
             page.contains(&table),
             "docs/reference/etcd-flags.md must contain:\n{table}"

@@ -77,7 +77,7 @@ Exit status:
 Requests that had no effect, for example during an election, are retried until --timeout.";
 
 /// Release and commit. Ends in `debug` for an unoptimized build.
-const VERSION: &str = env!("RAFTWERK_VERSION");
+pub const VERSION: &str = env!("RAFTWERK_VERSION");
 
 /// Includes the feature level, because upgrade errors refer to it.
 fn version() -> &'static str {

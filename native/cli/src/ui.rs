@@ -10,7 +10,7 @@
 //! The content security policy restricts resources to the same origin, and scripts to the UI's own
 //! files and the inline scripts of `index.html`. Only a node's page may connect to other origins.
 
-mod files;
+pub mod files;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn index_gets_the_mode_tag() {
-        let page = include_str!("../../web/index.html");
+        let page = include_str!("../../../web/index.html");
         assert!(with_mode_tag(page, PLAY).contains("\"raftwerk-mode\" content=\"play\""));
         assert!(with_mode_tag("<head></head><head>", NODE).ends_with("</head><head>"));
     }

@@ -34,8 +34,7 @@ const NO_PAGE: &str = "RAFTWERK_NO_PAGE";
 const PAGE: &str = "RAFTWERK_PAGE";
 
 /// Finds or builds the web UI, and generates `page.rs`, which embeds that directory in the server.
-/// The function is named `main` because a test also compiles this file as a standalone binary.
-pub fn main() {
+fn main() {
     println!("cargo::rerun-if-env-changed={NO_PAGE}");
     println!("cargo::rerun-if-env-changed={PAGE}");
     let root = PathBuf::from(variable("CARGO_MANIFEST_DIR")).join("..");

@@ -34,7 +34,7 @@ fn commit() -> Option<String> {
 fn rev_parse(args: &[&str]) -> Option<String> {
     // An explicit directory keeps Git from finding an unrelated repository above a source archive.
     let mut git = Command::new("git");
-    git.args(["--git-dir=../.git", "rev-parse"]).args(args);
+    git.args(["--git-dir=../../.git", "rev-parse"]).args(args);
     let output = git.output().ok().filter(|output| output.status.success())?;
     Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
 }

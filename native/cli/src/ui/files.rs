@@ -4,26 +4,41 @@ use axum::body::Bytes;
 use sha2::{Digest, Sha256};
 use std::fs;
 use std::path::{Component, Path};
+use std::sync::OnceLock;
 
-// Defines `DIRECTORY`, which the build script chose, and `struct Files`, which embeds it.
-include!(concat!(env!("OUT_DIR"), "/page.rs"));
-
+/// A file of the web UI.
 pub struct File {
+    /// The contents.
     pub data: Bytes,
     /// Changes whenever the file does.
     pub version: [u8; 32],
 }
 
+/// Where the files are.
+#[derive(Debug)]
+pub enum Source {
+    /// In this directory.
+    Directory(&'static str),
+    /// In the binary. The function looks up a relative path.
+    Embedded(fn(&str) -> Option<File>),
+}
+
+static SOURCE: OnceLock<Source> = OnceLock::new();
+
+/// Supplies the files. A process that does not call this has no web UI.
+///
+/// # Panics
+/// If it is called twice.
+pub fn set_source(source: Source) {
+    SOURCE.set(source).expect("the source is set only once");
+}
+
 /// Looks up a file by its relative path. This may block on the disk.
-pub fn get(name: &str) -> Option<File> {
-    if cfg!(debug_assertions) {
-        return read(Path::new(DIRECTORY), name);
+pub(super) fn get(name: &str) -> Option<File> {
+    match SOURCE.get()? {
+        Source::Directory(directory) => read(Path::new(directory), name),
+        Source::Embedded(lookup) => lookup(name),
     }
-    let file = Files::get(name)?;
-    Some(File {
-        version: file.metadata.sha256_hash(),
-        data: Bytes::from_owner(file.data),
-    })
 }
 
 /// rust-embed can also read from disk, but it hashes the contents on every call. In an unoptimized
