@@ -1,4 +1,4 @@
-//! The steps that need only a Rust toolchain: Clippy, and the tests that plain `cargo test` can run.
+//! The steps that need only a Rust toolchain: Clippy, and the unit and integration tests.
 
 use anyhow::{Context, Result, ensure};
 
@@ -20,6 +20,15 @@ pub const CRATES: &str = if cfg!(unix) {
     "-p raftwerk-core -p raftwerk-kv -p raftwerk-wire -p raftwerk-node -p raftwerk-sim -p raftwerk-web"
 };
 
+/// The crates whose unit tests plain `cargo test` omits, because optimizing them takes much longer
+/// than running them.
+const OPTIMIZED: [&str; 4] = [
+    "raftwerk-core",
+    "raftwerk-kv",
+    "raftwerk-node",
+    "raftwerk-sim",
+];
+
 /// The crates that support development. Each is tested alone, because selecting them together would
 /// change the features of dependencies that are already built.
 const TOOLS: [&str; 4] = ["xtask", "launcher", "decoders", "tests"];
@@ -30,6 +39,11 @@ pub fn build_unit(workspace: &Workspace) -> Result<()> {
 
 pub fn unit(workspace: &Workspace) -> Result<Outcome> {
     cargo(workspace, &format!("test --no-fail-fast {DEFAULT}"))
+}
+
+pub fn unit_optimized(workspace: &Workspace) -> Result<Outcome> {
+    let crates = OPTIMIZED.join(" -p ");
+    cargo(workspace, &format!("test --no-fail-fast --lib -p {crates}"))
 }
 
 pub fn tools(workspace: &Workspace) -> Result<Outcome> {
@@ -43,9 +57,10 @@ pub fn lint(workspace: &Workspace, crates: &str) -> Result<Outcome> {
     lint_targets(workspace, crates, "--all-targets")
 }
 
-/// Also lints the test targets with `test = false`, which `--all-targets` omits.
+/// Also lints the tests of targets with `test = false`, which `--all-targets` omits.
 pub fn lint_with_suites(workspace: &Workspace, crates: &str) -> Result<Outcome> {
     lint(workspace, crates)?;
+    lint_targets(workspace, crates, "--lib --profile=test")?;
     lint_targets(workspace, crates, "--test=*")
 }
 
@@ -74,6 +89,29 @@ fn is_pinned(rustc_version: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bench::list;
+    use std::fs;
+    use std::path::Path;
+
+    #[test]
+    fn unit_tests_that_cargo_test_omits_have_a_step() {
+        let has_tests = |file| fs::read_to_string(file).is_ok_and(|text| text.contains("#[test]"));
+        let mut omitted = Vec::new();
+        let workspace = Workspace::find().unwrap();
+        for package in &workspace.packages {
+            for target in list(&package["targets"]).unwrap() {
+                if target["kind"][0] == "lib" && target["test"] == false {
+                    let root = Path::new(target["src_path"].as_str().unwrap());
+                    let files = crate::bundle::list(root.parent().unwrap()).unwrap();
+                    if files.into_values().any(has_tests) {
+                        omitted.push(package["name"].as_str().unwrap());
+                    }
+                }
+            }
+        }
+        omitted.sort_unstable();
+        assert_eq!(omitted, OPTIMIZED);
+    }
 
     #[test]
     fn only_patch_releases_of_the_minimum_version_are_pinned() {
