@@ -26,8 +26,18 @@ const MAX_LOG_BYTES: u64 = 1 << 30;
 
 /// Whether the log has grown enough to justify snapshotting a store of this size.
 pub(crate) fn is_log_large_enough(log_bytes: u64, store_bytes: u64) -> bool {
+    log_bytes >= min_log_bytes(store_bytes)
+}
+
+/// Up to this log size, a new member catches up sooner from the last snapshot and the log than by
+/// waiting for a new snapshot.
+pub(crate) fn catch_up_log_bytes(store_bytes: u64) -> u64 {
+    min_log_bytes(store_bytes) / 2
+}
+
+fn min_log_bytes(store_bytes: u64) -> u64 {
     let share = store_bytes.saturating_sub(SMALL_STORE_BYTES) / STORE_BYTES_PER_LOG_BYTE;
-    log_bytes >= share.min(MAX_LOG_BYTES)
+    share.min(MAX_LOG_BYTES)
 }
 
 /// When to take a snapshot that is due.

@@ -34,13 +34,17 @@ impl MemoryUsage {
         total.saturating_sub(others).max(total / self.replicas)
     }
 
+    /// A replica's share of the headroom for its log.
+    fn log_share(self) -> u64 {
+        self.headroom / HEADROOM_PER_LOG_BYTE / self.replicas
+    }
+
     /// The log size at which a replica should take a snapshot: its share of the headroom, but not
     /// so small that a large store is written too often.
     fn snapshot_bytes(self, store_bytes: u64) -> u64 {
-        let share = self.headroom / HEADROOM_PER_LOG_BYTE / self.replicas;
         let min_bytes = MIN_SNAPSHOT_BYTES.max(store_bytes / STORE_BYTES_PER_LOG_BYTE);
         // Round down to a power of two, so that the result does not change with every measurement.
-        1 << share.max(min_bytes).ilog2()
+        1 << self.log_share().max(min_bytes).ilog2()
     }
 }
 
@@ -56,6 +60,10 @@ impl<C> Replica<C> {
         // it, and a leader keeps it for a lagging peer.
         let is_log_too_large = self.snapshots.log_bytes > usage.headroom.max(threshold);
         self.snapshots.wanted |= is_log_too_large && now >= self.snapshots.retry_at;
+        // Keeping the log for a possible new member is not worth running short of memory.
+        if let Some(evict_at) = &mut self.snapshots.evict_at_bytes {
+            *evict_at = usage.log_share().min(*evict_at);
+        }
         let is_changed = threshold != self.raft.view().config().limits.snapshot_bytes;
         if is_changed && self.halted.is_none() {
             self.raft.set_snapshot_bytes(now, threshold);

@@ -6,7 +6,7 @@
 use super::Replica;
 use super::applying::load_settings;
 use crate::host::Host;
-use crate::snapshot_schedule::{SnapshotSchedule, is_log_large_enough};
+use crate::snapshot_schedule::{SnapshotSchedule, catch_up_log_bytes, is_log_large_enough};
 use raftwerk_core::{Index, LogId, SnapshotMeta, Span, Time};
 use raftwerk_kv::Store;
 
@@ -34,7 +34,7 @@ pub(super) struct SnapshotState {
     pub installing: Option<LogId>,
     /// While a snapshot is postponed: the value of `log_bytes` at which applied entries are next
     /// evicted from the in-memory log.
-    evict_at_bytes: Option<u64>,
+    pub evict_at_bytes: Option<u64>,
     /// The earliest time to begin a snapshot for a peer, or to free memory.
     pub retry_at: Time,
 }
@@ -120,9 +120,9 @@ impl<C> Replica<C> {
         // Writing a large store to discard a small log is not worth it. The core repeats its
         // request after the log has grown by its limit again.
         if !is_log_large_enough(self.snapshots.log_bytes, store_bytes) {
-            // Postpone the snapshot, but evict applied entries from memory. The log has already
-            // reached a threshold of 0 bytes, so eviction starts at once.
-            self.snapshots.evict_at_bytes = Some(0);
+            // Postpone the snapshot. Once an entry is evicted, a new member has to wait for a new
+            // snapshot, so the log stays in memory for as long as sending it is faster.
+            self.snapshots.evict_at_bytes = Some(catch_up_log_bytes(store_bytes));
             return;
         }
         // With staggering, members take turns, so that they do not all write a snapshot at once.
@@ -134,8 +134,8 @@ impl<C> Replica<C> {
         }
     }
 
-    /// While a snapshot is postponed, drops applied entries from the in-memory log. That keeps the
-    /// log of a large store, whose snapshots are rare, as short as that of a small one.
+    /// While a snapshot is postponed, drops applied entries from the in-memory log. That bounds the
+    /// log's memory in a large store, whose snapshots are rare.
     pub(super) fn evict_log(&mut self) {
         let snapshots = &mut self.snapshots;
         let is_due = !snapshots.in_progress

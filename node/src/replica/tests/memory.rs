@@ -100,6 +100,67 @@ fn snapshot_threshold_follows_memory_limit() {
     );
 }
 
+fn put_megabyte(harness: &mut Harness, key: u8) {
+    let put = Command::put(vec![key], vec![7; 1_000_000]);
+    let reply = harness.call(ReplicaRequest::Write(encoded(put)));
+    assert!(is_applied(&reply));
+}
+
+/// A leader with a snapshot of 160 MB, which is large enough to postpone the next one.
+fn large_store() -> Harness {
+    let mut config = Config::server(ReplicaId(1), ClusterId(1), 1);
+    config.switches.snapshots = true;
+    config.limits.snapshot_bytes = 2 << 20;
+    let durable = Durable::bootstrap(&Members::of_voters([ReplicaId(1)]));
+    let raft = Raft::boot(config, durable, Time(0)).unwrap();
+    let mut harness = Harness::new(ReplicaOptions::default());
+    harness.replica = Replica::new(raft, Store::new(), ReplicaOptions::default());
+    harness.elect();
+    (0..160).for_each(|key| put_megabyte(&mut harness, key));
+    let meta = harness.replica.begin_snapshot(harness.now).unwrap();
+    harness
+        .replica
+        .input(harness.now, ReplicaInput::SnapshotTaken(meta));
+    harness.sync();
+    harness
+}
+
+/// Whether a new member can catch up from the last snapshot and the in-memory log.
+fn log_continues_snapshot(harness: &Harness) -> bool {
+    let view = harness.replica.raft().view();
+    view.base().index <= view.snapshot().unwrap().last.index
+}
+
+#[test]
+fn large_store_evicts_its_log_only_when_it_is_long() {
+    let mut harness = large_store();
+    for _ in 0..8 {
+        put_megabyte(&mut harness, 0);
+        assert!(log_continues_snapshot(&harness));
+    }
+    while log_continues_snapshot(&harness) {
+        assert!(!harness.replica.wants_snapshot(), "nothing was evicted");
+        put_megabyte(&mut harness, 0);
+    }
+}
+
+#[test]
+fn large_store_evicts_a_short_log_when_memory_is_low() {
+    let mut harness = large_store();
+    (0..8).for_each(|_| put_megabyte(&mut harness, 0));
+    for (headroom, is_kept) in [(1 << 30, true), (32 << 20, false)] {
+        let usage = MemoryUsage {
+            headroom,
+            replicas: 1,
+            history: 0,
+        };
+        harness.replica.fit_memory(harness.now, usage);
+        harness.sync();
+        assert_eq!(log_continues_snapshot(&harness), is_kept);
+        assert!(!harness.replica.wants_snapshot());
+    }
+}
+
 #[test]
 fn the_log_before_a_failed_snapshot_still_counts() {
     let mut harness = Harness::with_lease();
