@@ -47,6 +47,7 @@ enum Surprise {
         node: u64,
         term: u64,
         vote: Option<u64>,
+        kept_term: u64,
     },
     /// The last candidate of a term has given up, and no node leads that term now.
     NoWinner {
@@ -186,6 +187,7 @@ fn of_node(before: GroupView, after: GroupView, node: u64) -> Vec<Surprise> {
             node,
             term: old.term,
             vote: old.vote,
+            kept_term: new.term,
         });
     }
     all
@@ -267,9 +269,18 @@ impl Surprise {
                 | Claim::Overwritten { node: id, .. }
                 | Claim::Truncated { node: id, .. },
             ) => node == id && text.contains(label(entry)),
-            (Surprise::Forgot { node, term, vote }, Claim::Forgot { node: id, .. }) => {
+            (
+                Surprise::Forgot {
+                    node,
+                    term,
+                    vote,
+                    kept_term,
+                },
+                Claim::Forgot { node: id, .. },
+            ) => {
                 node == id
                     && text.contains(&format!("term {term}"))
+                    && text.contains(&format!("term {kept_term}"))
                     && text.contains("disk")
                     && text.contains("vote") == vote.is_some()
             }

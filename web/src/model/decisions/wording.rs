@@ -64,12 +64,19 @@ pub fn second_person(claim: &Claim, has_one_client: bool) -> Option<String> {
             node: YOU,
             term,
             vote: Some(to),
+            kept_term,
             was_never_counted,
             ..
-        } => match was_never_counted {
-            true => t!("round.you.forget_unsent", to, term),
-            false => t!("round.you.forget", to, term),
-        },
+        } => {
+            let mut sentences = vec![t!("round.you.forget", to, term)];
+            if kept_term != term {
+                sentences.push(t!("round.you.back_in_term", term = kept_term));
+            }
+            if *was_never_counted {
+                sentences.push(t!("round.you.never_sent").into());
+            }
+            sentences.join(" ")
+        }
         Claim::Traced(event) if event.node.0 == YOU => match &event.kind {
             Kind::RefusedVote { to, reason, .. } => denial(to.0, reason)?,
             _ => return None,
