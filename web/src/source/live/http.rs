@@ -139,7 +139,9 @@ pub async fn fault(fault: &Chaos, required: &[u64]) -> Result<(), String> {
     match reply.status {
         200..=299 => Ok(()),
         _ if is_sufficient => Ok(()),
-        403 => Err(t!("effect.chaos_disabled").to_string()),
+        _ if problem.error_kind() == ErrorKind::ChaosDisabled => {
+            Err(t!("effect.chaos_disabled").to_string())
+        }
         _ => Err(describe_problem(&reply)),
     }
 }
