@@ -87,7 +87,7 @@ pub struct Drift {
     pub changed: Vec<Bytes>,
     /// How many other keys were deleted from the destination folder.
     pub deleted: usize,
-    /// Whether the other keys in the destination folder could not be checked.
+    /// Whether some keys at the destination could not be checked.
     pub is_partial: bool,
 }
 
@@ -158,9 +158,11 @@ pub async fn verify(
         drift.changed.extend(now.into_keys());
     }
     if let Some(unchanged) = &baseline.unchanged {
-        let activity = activity(transport, plan, outcome, baseline.destination.as_ref()).await?;
-        if activity != Some(Activity::default()) {
-            check_destination(transport, plan, unchanged, activity, &mut drift).await?;
+        match check_destination(transport, plan, outcome, unchanged, &mut drift).await {
+            Err(Error::Cancelled) => return Err(Error::Cancelled),
+            // The findings about the source still hold.
+            Err(_) if drift != Drift::default() => drift.is_partial = true,
+            result => result?,
         }
     }
     // A source can lie within the destination folder.
@@ -174,10 +176,14 @@ pub async fn verify(
 async fn check_destination(
     transport: &impl Transport,
     plan: &Plan,
+    outcome: &Outcome,
     unchanged: &[(Bytes, Bytes)],
-    activity: Option<Activity>,
     drift: &mut Drift,
 ) -> Result<(), Error> {
+    let activity = activity(transport, plan, outcome, plan.baseline.destination.as_ref()).await?;
+    if activity == Some(Activity::default()) {
+        return Ok(());
+    }
     let mut meter = Meter::new(transport, Phase::Reading, None);
     let is_known = activity.is_some();
     let Activity { written, growth } = activity.unwrap_or_default();

@@ -19,6 +19,8 @@ enum Event {
     Run(&'static [&'static str]),
     /// The same, but the request's response is also lost.
     LoseResponse(&'static [&'static str]),
+    /// The response is an error that no retry can overcome.
+    Fail,
 }
 
 struct Fixture {
@@ -54,6 +56,7 @@ impl Transport for Fixture {
                 self.run(lines);
                 return Err(Problem::new(ErrorKind::OutcomeUnknown, "no response"));
             }
+            Some(Event::Fail) => return Err(Problem::new(ErrorKind::Corrupt, "injected")),
             None => {}
         }
         let range = response.headers.get(HEADER_RANGE);
@@ -355,6 +358,34 @@ async fn writes_since_the_preview_are_reported() {
         found.messages(),
         ["1 key remains in the source: \"a/late\""]
     );
+}
+
+#[tokio::test]
+async fn findings_survive_a_failure_to_read_the_destination() {
+    let fixture = Fixture::new(2, &[]);
+    let rename = plan(&fixture, &rename_to("b/")).await.unwrap();
+    fixture.run(&["put a/late x"]);
+    let outcome = apply(&fixture, &rename).await;
+    // Fail each request of the check in turn, until the check ends before the failure.
+    let mut partial_results = 0;
+    for successes in 0.. {
+        (0..successes).for_each(|_| fixture.queue(Event::Run(&[])));
+        (0..10).for_each(|_| fixture.queue(Event::Fail));
+        let result = verify(&fixture, &rename, &outcome).await;
+        let has_failed = fixture.events.take().len() < 10;
+        match result {
+            Ok(drift) => {
+                assert_eq!(drift.remaining, [bytes("a/late")]);
+                assert_eq!(drift.is_partial, has_failed);
+                partial_results += usize::from(has_failed);
+            }
+            Err(err) => assert_eq!(partial_results, 0, "{err}"),
+        }
+        if !has_failed {
+            break;
+        }
+    }
+    assert!(partial_results > 0);
 }
 
 #[tokio::test]
