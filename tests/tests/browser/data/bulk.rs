@@ -258,6 +258,27 @@ async fn locking_on_another_tab_stops_an_import() -> Result<()> {
 }
 
 #[tokio::test]
+async fn interrupted_import_with_nothing_left_to_write_is_done() -> Result<()> {
+    let (node, url, browser) = open_single_node().await?;
+    import(&browser, "a/", &many_keys()).await?;
+    press(&browser, "unlock").await?;
+    apply_and_hold(&browser).await?;
+    press(&browser, "stop").await?;
+    browser.script("deliver()").await?;
+    browser.wait_for_text("#bulk-error", " of 500.").await?;
+
+    let file = node.dir().join("all.json");
+    let document = json!({"prefix": "a/", "keys": many_keys()});
+    std::fs::write(&file, document.to_string())?;
+    cli(&url, &["import", &file.to_string_lossy()])?;
+    press(&browser, "again").await?;
+    browser.wait_for_text("#bulk", "500 keys already").await?;
+    let warns = "return !dispatchEvent(new Event('beforeunload', {cancelable: true}))";
+    ensure!(browser.script(warns).await? == false);
+    Ok(())
+}
+
+#[tokio::test]
 async fn user_who_may_write_half_of_the_keys_cannot_apply_any() -> Result<()> {
     let (_node, url, browser) = open_single_node().await?;
     cli(&url, &["put", "team/bob/1", "old"])?;

@@ -225,7 +225,14 @@ impl Session {
                 task.old_values =
                     OldValues::Done(export.and_then(|export| download(&export, "old.json")));
             }
-            (Msg::Planned(plan), Some(task)) => task.stage = Stage::Preview(plan),
+            (Msg::Planned(plan), Some(task)) => {
+                // A transaction with an unknown outcome may have been the last one.
+                let is_undo = matches!(task.command, Command::Undo(_));
+                if task.has_written && plan.changes.is_empty() && !is_undo {
+                    self.history.complete();
+                }
+                task.stage = Stage::Preview(plan);
+            }
             (Msg::Apply, Some(task)) => {
                 if let Stage::Preview(plan) = &task.stage {
                     task.stage = start_writing(bulk, plan.clone());

@@ -58,6 +58,13 @@ impl History {
         }
     }
 
+    /// Records that nothing is left to write of the last operation.
+    pub fn complete(&mut self) {
+        if let Some(entry) = self.0.last_mut() {
+            Rc::make_mut(entry).is_complete = true;
+        }
+    }
+
     /// Records an attempt. All attempts of a task share one entry, and are undone together.
     pub fn record(
         &mut self,
