@@ -266,7 +266,9 @@ fn hide_scripted_messages(shared: &Shared, actions: &mut Vec<TimelineMarker>) {
 fn hide_unexplained_election(shared: &Shared, actions: &[TimelineMarker], lines: &mut Vec<Line>) {
     let lesson = shared.driver.lesson();
     if lesson.is_some_and(|lesson| lesson.id == lessons::BEFORE_ELECTIONS) {
-        let later = actions.iter().filter(|action| action.time > 0);
+        let later = actions.iter().filter(|action| {
+            action.time > 0 || !matches!(action.action, Some(raftwerk_sim::Action::TimeOut(_)))
+        });
         let start = later.map(|action| action.position).min();
         lines.retain(|line| start.is_some_and(|start| line.position >= start));
     }

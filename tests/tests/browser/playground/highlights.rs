@@ -40,6 +40,7 @@ async fn first_lesson_does_not_mention_the_no_op() -> Result<()> {
         page_to_caption(&browser, caption).await?;
         let text = texts(&browser, ".workspace main").await?.to_string();
         ensure!(!text.contains("no-op"), "{text}");
+        assert_no_match(&browser, "/no-op/").await?;
     }
     browser.wait_for_text(".feed", "sends x=1").await?;
     browser.ensure_no_console_errors().await

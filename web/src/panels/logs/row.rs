@@ -191,12 +191,13 @@ impl Rows<'_> {
         // Lessons refer to these entries by the paper's terms.
         let change =
             entry::membership_label(entry, &node.log.entries).filter(|_| props.caps.is_live());
-        let label = if entry.kind == "noop" && !props.display.no_ops {
-            ""
+        let place = t!("logs.index_term", index, term);
+        let (label, title) = if entry.kind == "noop" && !props.display.no_ops {
+            ("", format!("{place}: {state}"))
         } else {
-            change.as_deref().unwrap_or(entry::label(entry))
+            let label = change.as_deref().unwrap_or(entry::label(entry));
+            (label, format!("{place}: {text}, {state}"))
         };
-        let title = format!("{}: {}, {state}", t!("logs.index_term", index, term), text);
         html! {
             <span key={format!("{index}-{term}")} {class} {title} style={self.grid.column_style(index)} data-entry={index.to_string()}
                 data-log={node.id.to_string()} data-term={term.to_string()}>
