@@ -1,7 +1,7 @@
 //! The stage and the logs show and highlight what the caption mentions.
 
 use super::helpers::{
-    leader, open_playground, open_playground_with, put, speed_up, wait_for_outcome,
+    leader, open_playground, open_playground_with, press_crash, put, speed_up, wait_for_outcome,
 };
 use super::present::page_to_caption;
 use anyhow::{Result, ensure};
@@ -43,6 +43,19 @@ async fn first_lesson_does_not_mention_the_no_op() -> Result<()> {
         assert_no_match(&browser, "/no-op/").await?;
     }
     browser.wait_for_text(".feed", "sends x=1").await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn first_lesson_narrates_a_crash_before_its_election() -> Result<()> {
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=agreement").await?;
+    page_to_caption(&browser, "Three nodes each keep").await?;
+    browser.press("Home").await?;
+    browser.click_node(2).await?;
+    press_crash(&browser).await?;
+    browser.click("#tab-feed").await?;
+    browser.wait_for_text(".feed", "S2 crashes").await?;
     browser.ensure_no_console_errors().await
 }
 
