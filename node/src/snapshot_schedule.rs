@@ -29,8 +29,8 @@ pub(crate) fn is_log_large_enough(log_bytes: u64, store_bytes: u64) -> bool {
     log_bytes >= min_log_bytes(store_bytes)
 }
 
-/// Up to this log size, a new member catches up sooner from the last snapshot and the log than by
-/// waiting for a new snapshot.
+/// The log stays in memory up to this size, so that a new member can start from the last snapshot.
+/// A longer log costs more memory, and saves that member less time.
 pub(crate) fn catch_up_log_bytes(store_bytes: u64) -> u64 {
     min_log_bytes(store_bytes) / 2
 }

@@ -121,7 +121,7 @@ impl<C> Replica<C> {
         // request after the log has grown by its limit again.
         if !is_log_large_enough(self.snapshots.log_bytes, store_bytes) {
             // Postpone the snapshot. Once an entry is evicted, a new member has to wait for a new
-            // snapshot, so the log stays in memory for as long as sending it is faster.
+            // snapshot, so the log stays in memory while it is short.
             self.snapshots.evict_at_bytes = Some(catch_up_log_bytes(store_bytes));
             return;
         }
