@@ -279,6 +279,25 @@ async fn interrupted_import_with_nothing_left_to_write_is_done() -> Result<()> {
 }
 
 #[tokio::test]
+async fn interrupted_undo_with_nothing_left_to_write_is_done() -> Result<()> {
+    let (_node, url, browser) = open_single_node().await?;
+    import(&browser, "a/", &many_keys()).await?;
+    press(&browser, "unlock").await?;
+    apply(&browser, &["500 to create"]).await?;
+    press(&browser, "undo").await?;
+    apply_and_hold(&browser).await?;
+    press(&browser, "stop").await?;
+    browser.script("deliver()").await?;
+    browser.wait_for_text("#bulk-error", " of 500.").await?;
+
+    cli(&url, &["del", "a/", "--prefix"])?;
+    press(&browser, "again").await?;
+    browser.wait_for_text("#bulk", "500 keys already").await?;
+    press(&browser, "close").await?;
+    wait_for_texts(&browser, "#bulk, #bulk-last", &[]).await
+}
+
+#[tokio::test]
 async fn user_who_may_write_half_of_the_keys_cannot_apply_any() -> Result<()> {
     let (_node, url, browser) = open_single_node().await?;
     cli(&url, &["put", "team/bob/1", "old"])?;

@@ -227,9 +227,14 @@ impl Session {
             }
             (Msg::Planned(plan), Some(task)) => {
                 // A transaction with an unknown outcome may have been the last one.
-                let is_undo = matches!(task.command, Command::Undo(_));
-                if task.has_written && plan.changes.is_empty() && !is_undo {
-                    self.history.complete();
+                match task.command {
+                    _ if !plan.changes.is_empty() => {}
+                    // Unless the user has applied it, an undo that skips keys keeps their old values.
+                    Command::Undo(_) if task.has_written || plan.modified.is_empty() => {
+                        self.history.pop();
+                    }
+                    _ if task.has_written => self.history.complete(),
+                    _ => {}
                 }
                 task.stage = Stage::Preview(plan);
             }
