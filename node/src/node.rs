@@ -225,6 +225,7 @@ impl<C: Caller> Node<C> {
                 .iter()
                 .find(|peer| peer.id == member && peer.matched < main.commit())
                 .map(|peer| peer.matched),
+            transfer_position: env.transfer_position(NodeId::of_main_replica(member)),
             lacks_membership: peers
                 .iter()
                 .any(|peer| peer.id == member && peer.matched < membership.index()),

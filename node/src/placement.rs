@@ -27,11 +27,12 @@ pub use replicas::ReplicaStep;
 
 use jobs::{Job, JobKind};
 use leaving::Leaving;
-use raftwerk_core::{Index, Time};
+use raftwerk_core::Time;
 use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::{HealthTracker, RangesView};
 use raftwerk_wire::record::Replica;
 use replicas::ReplicaSlot;
+use stalls::Stall;
 use std::collections::BTreeMap;
 use view::ReportState;
 
@@ -51,8 +52,8 @@ pub(crate) struct Placement {
     /// removed.
     members_are_current: bool,
     health: Vec<(NodeId, HealthTracker)>,
-    /// The `matchIndex` of each lagging member, and since when it has not changed.
-    stalls: BTreeMap<NodeId, (Index, Time)>,
+    /// The last progress of each lagging member.
+    stalls: BTreeMap<NodeId, Stall>,
     /// A voter lacks the latest membership entry, and it is too early to tell whether it has stalled.
     has_suspect_voter: bool,
     is_disk_full: bool,

@@ -60,6 +60,9 @@ struct RunningTransfer {
     /// Acknowledgments of other sessions are ignored.
     lane: Lane,
     acks: Sender<ChunkAck>,
+    total_bytes: u64,
+    /// The acknowledged bytes, plus one for each later report of the peer's decoder.
+    position: u64,
     task: JoinHandle<()>,
 }
 
@@ -149,6 +152,7 @@ impl SnapshotTransfers {
         let (acks, ack_receiver) = channel(ACK_QUEUE_LEN);
         let this = Arc::clone(self);
         let to = self.groups.node_of(group, member);
+        let total_bytes = meta.bytes;
         let transfer = Transfer {
             group,
             member,
@@ -158,8 +162,23 @@ impl SnapshotTransfers {
         };
         let task =
             runtime.spawn(async move { this.run_transfer(transfer, paths, ack_receiver).await });
-        let running = RunningTransfer { lane, acks, task };
+        let running = RunningTransfer {
+            lane,
+            acks,
+            total_bytes,
+            position: 0,
+            task,
+        };
         lock(&self.transfers).insert((group, to), running);
+    }
+
+    /// The group whose snapshot a node is receiving from this one, and how far the transfer is.
+    pub fn position(&self, node: NodeId) -> Option<(GroupId, u64)> {
+        let transfers = lock(&self.transfers);
+        transfers.iter().find_map(|(&(group, to), running)| {
+            let is_active = running.position > 0 && !running.task.is_finished();
+            (to == node && is_active).then_some((group, running.position))
+        })
     }
 
     /// Aborts the transfers of a group that this node no longer leads.
@@ -174,9 +193,15 @@ impl SnapshotTransfers {
     /// Passes a peer's acknowledgment to its transfer, unless it belongs to another replication
     /// session (`lane`).
     pub(crate) fn on_ack(&self, from: NodeId, ack: ChunkAck) {
-        if let Some(running) = lock(&self.transfers).get(&(ack.group, from))
+        if let Some(running) = lock(&self.transfers).get_mut(&(ack.group, from))
             && running.lane == ack.lane
         {
+            let is_decoding = running.position.min(ack.received_bytes) >= running.total_bytes;
+            running.position = if is_decoding {
+                running.position.saturating_add(1)
+            } else {
+                ack.received_bytes
+            };
             // If the queue is full, drop it. Acknowledgments are cumulative.
             let _ = running.acks.try_send(ack);
         }

@@ -44,6 +44,12 @@ pub trait Environment {
         true
     }
 
+    /// The group whose snapshot a peer is receiving from this node, and a number that grows as that
+    /// transfer advances.
+    fn transfer_position(&self, _node: NodeId) -> Option<(GroupId, u64)> {
+        None
+    }
+
     /// Whether a [comparison](crate::comparison) has shown that this replica holds wrong data.
     fn is_diverged(&self, _group: GroupId, _replica: ReplicaId) -> bool {
         false

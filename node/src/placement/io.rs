@@ -75,6 +75,8 @@ pub struct MemberState {
     pub is_reachable: bool,
     /// Its `matchIndex`, if this node leads and the member lacks committed entries.
     pub lags_at: Option<Index>,
+    /// The group whose snapshot it is receiving from this node, and how far the transfer is.
+    pub transfer_position: Option<(GroupId, u64)>,
     /// This node leads, and the member has not acknowledged the latest membership entry.
     pub lacks_membership: bool,
 }

@@ -1,19 +1,42 @@
-//! Finds members that stay connected but acknowledge no entries, as after a disk failure. Only the
-//! leader of `main` can tell.
+//! Finds members that stay connected but acknowledge neither entries nor snapshot data, as after a
+//! disk failure. Only the leader of `main` can tell.
 
 use super::{MemberState, Placement};
-use raftwerk_core::Time;
+use raftwerk_core::{Index, Time};
 use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::ranges::{Action, Decision, Health};
+use std::collections::BTreeMap;
+
+/// The last progress of a lagging member.
+#[derive(Clone)]
+pub(super) struct Stall {
+    match_index: Index,
+    /// The furthest snapshot transfer of each group at this `match_index`. A member that keeps
+    /// failing at the same point makes no progress.
+    furthest: BTreeMap<GroupId, u64>,
+    since: Time,
+}
 
 impl Placement {
-    /// Records since when each lagging member has been at its `matchIndex`.
+    /// Records since when each lagging member has made no progress.
     pub(super) fn track_stalls(&mut self, now: Time, members: &[MemberState]) {
         let stalls = members.iter().filter_map(|member| {
             let index = member.lags_at.filter(|_| member.is_reachable)?;
-            let known = self.stalls.get(&member.id).copied();
-            let unchanged = known.filter(|(known_index, _)| *known_index == index);
-            Some((member.id, unchanged.unwrap_or((index, now))))
+            let known = self.stalls.remove(&member.id);
+            let unchanged = known.filter(|stall| stall.match_index == index);
+            let mut stall = unchanged.unwrap_or(Stall {
+                match_index: index,
+                furthest: BTreeMap::new(),
+                since: now,
+            });
+            if let Some((group, position)) = member.transfer_position
+                && stall.furthest.get(&group) < Some(&position)
+            {
+                stall.furthest.insert(group, position);
+                stall.since = now;
+            }
+            Some((member.id, stall))
         });
         self.stalls = stalls.collect();
         self.has_suspect_voter = self.options.timing.stalled_after.is_some()
@@ -40,12 +63,11 @@ impl Placement {
     /// The best health that a member's progress allows.
     pub(super) fn health_by_progress(&self, now: Time, member: &MemberState) -> Health {
         let timing = self.options.timing;
-        let Some(((_, since), stalled_after)) =
-            self.stalls.get(&member.id).zip(timing.stalled_after)
+        let Some((stall, stalled_after)) = self.stalls.get(&member.id).zip(timing.stalled_after)
         else {
             return Health::Steady;
         };
-        match now.since(*since) {
+        match now.since(stall.since) {
             elapsed if elapsed < stalled_after => Health::Steady,
             elapsed if elapsed < timing.dead_after => Health::Alive,
             _ if member.voter || self.view.map.groups_on(member.id).next().is_some() => {

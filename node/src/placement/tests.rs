@@ -1,7 +1,7 @@
 //! Cases that the range simulations do not reach: full disks, failing tasks and startup ranges.
 
 use super::*;
-use raftwerk_core::Span;
+use raftwerk_core::{Index, Span};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::{NodeLabel, RangeChange, RangeMap};
@@ -17,6 +17,8 @@ struct Harness {
     proposal_outcome: TaskOutcome,
     unreachable: Option<NodeId>,
     lagging: Option<(NodeId, Index)>,
+    /// The snapshot transfer to the lagging member.
+    transfer_position: Option<(GroupId, u64)>,
     /// Whether each member votes.
     members: BTreeMap<NodeId, bool>,
     leader: NodeId,
@@ -51,6 +53,7 @@ impl Harness {
             proposal_outcome: TaskOutcome::Done,
             unreachable: None,
             lagging: None,
+            transfer_position: None,
             members: [1, 2, 3].map(|id| (NodeId(id), true)).into(),
             leader: NodeId(1),
             outputs: Vec::new(),
@@ -87,6 +90,7 @@ impl Harness {
                 lags_at: self
                     .lagging
                     .and_then(|(node, index)| (node == id).then_some(index)),
+                transfer_position: self.transfer_position,
                 lacks_membership: self.lagging == Some((id, Index(0))),
             }
         }));
@@ -286,6 +290,19 @@ fn spare_replaces_a_stalled_voter_but_not_a_slow_one() {
     harness.run_seconds(30);
     assert_eq!(harness.voters(), [1, 3, 4]);
     assert_eq!(harness.members.len(), 4);
+}
+
+#[test]
+fn voter_keeps_its_vote_while_snapshots_advance_but_not_while_they_repeat() {
+    let mut harness = Harness::self_healing(4);
+    harness.lagging = Some((NodeId(2), Index(7)));
+    for (group, voters) in [(1, [1, 2, 3]), (0, [1, 2, 3]), (0, [1, 3, 4])] {
+        for position in 1..30 {
+            harness.transfer_position = Some((GroupId(group), position));
+            harness.run_seconds(1);
+        }
+        assert_eq!(harness.voters(), voters);
+    }
 }
 
 #[test]

@@ -189,6 +189,20 @@ async fn s7_transfer_resumes_and_retransmits() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn position_advances_with_the_data_and_the_decoder() {
+    let harness = harness();
+    let (meta, _, paths) = harness.write_snapshot(1_000);
+    harness.start_transfer(meta.clone(), paths);
+    let position = |node| harness.peers.transfers.position(NodeId(node));
+    assert_eq!(position(2), None);
+    for (received, expected) in [(500, 500), (500, 500), (1_000, 1_000), (1_000, 1_001)] {
+        harness.acknowledge(meta.last, received, INCOMPLETE);
+        assert_eq!(position(2), Some((MAIN, expected)));
+    }
+    assert_eq!(position(3), None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transfer_fails_after_too_many_restarts() {
     let harness = harness();
     let (meta, _, paths) = harness.write_snapshot(1_000);

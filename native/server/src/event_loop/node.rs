@@ -34,6 +34,10 @@ impl Environment for Server<'_> {
         is_connected
     }
 
+    fn transfer_position(&self, node: NodeId) -> Option<(GroupId, u64)> {
+        self.peers.transfers.position(node)
+    }
+
     fn is_diverged(&self, group: GroupId, replica: ReplicaId) -> bool {
         self.settings.is_diverged(group, replica)
     }
