@@ -186,7 +186,7 @@ pub const STEPS: &[Step] = &[
         |workspace| run_suites(workspace, &[PROCESSES, LIMITS])).running(&[PROCESSES, LIMITS]).timing_sensitive(),
     step("guides", When::Default, "the commands of the manual's guides, in order", guides::run)
         .needing(&[guides::NEEDS]).building(build_server).timing_sensitive(),
-    step("network", When::Default, "DNS and discovery, in network namespaces",
+    step("network", When::Default, "DNS, discovery and mounted volumes, in namespaces",
         |workspace| passed(NETWORK.run(workspace, &[]))).running(&[NETWORK]).timing_sensitive(),
     step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[]))
         .needing(&[etcd::NEEDS]).building(build_server).timing_sensitive(),

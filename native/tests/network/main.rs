@@ -1,5 +1,5 @@
-//! Discovery by name, and the DNS server. Each test runs real processes in a private network, and queries
-//! them with `dig` and `getent`.
+//! Discovery by name, the DNS server and mounted volumes. Each test runs real processes in private
+//! namespaces. Names are queried with `dig` and `getent`.
 
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
@@ -11,3 +11,4 @@ mod joining;
 #[path = "../launcher/mod.rs"]
 mod launcher;
 mod namespaces;
+mod volumes;
