@@ -14,11 +14,6 @@ on:
 permissions:
   contents: read
 
-env:
-  # Only the weekly run searches with fresh seeds, so a commit that passed can be released.
-  PROPTEST_RNG_SEED: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && github.run_id || 1 }}
-  RAFTWERK_SEED: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && github.run_id || 1 }}
-
 jobs:
   # Tests the minimum supported Rust version.
   linux:
@@ -55,6 +50,11 @@ jobs:
         with:
           key: ${{ matrix.job }}
           cache-on-failure: true
+      # Other runs use the default seeds, so a commit that passed can be released.
+      - name: Search with fresh seeds
+        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+        run: printf '%s\n' {PROPTEST_RNG,RAFTWERK}_SEED="$GITHUB_RUN_ID" >>"$GITHUB_ENV"
+        shell: bash
       - if: matrix.job != 'soak'
         run: >-
           .ci/run --job ${{ matrix.job }}
@@ -83,6 +83,10 @@ jobs:
       - uses: actions/checkout@v6
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
+      - name: Search with fresh seeds
+        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+        run: printf '%s\n' {PROPTEST_RNG,RAFTWERK}_SEED="$GITHUB_RUN_ID" >>"$GITHUB_ENV"
+        shell: bash
       - run: cargo xtask test compose compose-sequences
       - if: failure()
         uses: actions/upload-artifact@v7

@@ -26,7 +26,8 @@ async fn schemathesis_finds_nothing() {
     command.current_dir(&cluster.path);
     command.arg(format!("--config-file={root}/schemathesis.toml"));
     command.args(["run", &format!("{}/v1/openapi.json", cluster.url(1))]);
-    command.args(["--seed", "1", "--max-examples", "50"]);
+    let seed = std::env::var("RAFTWERK_SEED").unwrap_or("1".to_owned());
+    command.args(["--seed", &seed, "--max-examples", "50"]);
     command.env("SCHEMATHESIS_HOOKS", "hooks");
     command.env("PYTHONPATH", format!("{root}/tests/schemathesis"));
     command.env("RAFTWERK_NODE", cluster.url(1));
