@@ -21,8 +21,8 @@ jobs:
       matrix:
         runner: [ubuntu-latest, ubuntu-24.04-arm, macos-latest]
     runs-on: ${{ matrix.runner }}
-    # If the macOS build fails, the release omits its archive.
-    continue-on-error: ${{ matrix.runner == 'macos-latest' }}
+    # The checks cover only x86-64 Linux. If another platform fails, the release omits its files.
+    continue-on-error: ${{ matrix.runner != 'ubuntu-latest' }}
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
@@ -101,19 +101,22 @@ jobs:
       - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
         env:
           TOKEN: ${{ github.token }}
-      - name: Push one image for both architectures
+      - name: Push one image for all architectures that were built
         run: |
           name="ghcr.io/${GITHUB_REPOSITORY,,}"
           version="${GITHUB_REF_NAME#v}"
-          for arch in amd64 arm64; do
-            docker load --input "image-$arch.tar"
+          images=()
+          for file in image-*.tar; do
+            arch=$(basename "${file#image-}" .tar)
+            docker load --input "$file"
             docker tag "raftwerk-$arch" "$name:$version-$arch"
             docker push "$name:$version-$arch"
+            images+=("$name:$version-$arch")
           done
           tags=(--tag "$name:$version")
           # A pre-release, such as 0.6.0-rc.1, does not become `latest`.
           if [[ "$version" != *-* ]]; then tags+=(--tag "$name:latest"); fi
-          docker buildx imagetools create "${tags[@]}" "$name:$version-amd64" "$name:$version-arm64"
+          docker buildx imagetools create "${tags[@]}" "${images[@]}"
 
   publish:
     needs: [checks, binaries, playground, image]
