@@ -227,14 +227,11 @@ impl Session {
             }
             (Msg::Planned(plan), Some(task)) => {
                 // A transaction with an unknown outcome may have been the last one.
-                match task.command {
-                    _ if !plan.changes.is_empty() => {}
-                    // Unless the user has applied it, an undo that skips keys keeps their old values.
-                    Command::Undo(_) if task.has_written || plan.modified.is_empty() => {
-                        self.history.pop();
+                if task.has_written && plan.changes.is_empty() {
+                    match task.command {
+                        Command::Undo(_) => self.history.pop(),
+                        _ => self.history.complete(),
                     }
-                    _ if task.has_written => self.history.complete(),
-                    _ => {}
                 }
                 task.stage = Stage::Preview(plan);
             }
