@@ -7,6 +7,7 @@ mod locks;
 mod migration;
 mod range_batch;
 mod rerouting;
+mod stalls;
 
 use super::*;
 use crate::forward::{RequestError, RetryWindow};
@@ -66,6 +67,8 @@ struct Cluster {
     delays_apply: bool,
     /// Replicas reject stale reads until they have caught up.
     starting: bool,
+    /// When a lagging member without progress counts as stalled.
+    stalled_after: Option<Span>,
     /// This node sends and receives nothing.
     isolated_node: Option<usize>,
     /// The Raft messages of this group are lost.
@@ -96,10 +99,14 @@ impl Cluster {
     /// Three nodes that have not elected a leader yet. With `starting`, their replicas reject stale
     /// reads until they have caught up.
     fn boot(starting: bool) -> Cluster {
-        let mut cluster = Cluster {
+        Cluster::with_nodes(Cluster {
             starting,
             ..Cluster::default()
-        };
+        })
+    }
+
+    /// Adds the three nodes to an empty cluster.
+    fn with_nodes(mut cluster: Cluster) -> Cluster {
         for id in 1..=3 {
             let mut options = NodeConfig {
                 confirmation_ttl: Some(Span::millis(10_000)),
@@ -113,6 +120,7 @@ impl Cluster {
                 report_lifetime: Span::millis(200),
                 dead_after: Span::millis(60_000),
                 retry: Span::millis(5_000),
+                stalled_after: cluster.stalled_after,
                 ..Timing::default()
             };
             cluster.nodes.push(Node::new(options));

@@ -73,7 +73,8 @@ pub struct MemberState {
     pub voter: bool,
     /// It has responded recently.
     pub is_reachable: bool,
-    /// Its `matchIndex`, if this node leads and the member lacks committed entries.
+    /// Its `matchIndex`, if this node leads and the member lacks committed entries. `None` while it
+    /// waits for this node to write a snapshot.
     pub lags_at: Option<Index>,
     /// The group whose snapshot it is receiving from this node, and how far the transfer is.
     pub transfer_position: Option<(GroupId, u64)>,

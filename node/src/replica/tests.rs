@@ -19,6 +19,13 @@ use raftwerk_core::{
 use raftwerk_kv::Command;
 use raftwerk_wire::ids::ReplicaId;
 
+impl<C> Replica<C> {
+    /// Evicts the log from memory, as a large store does between its snapshots.
+    pub(crate) fn evict_all_applied(&mut self) {
+        while self.raft.evict_applied() {}
+    }
+}
+
 #[derive(Default)]
 struct TestHost {
     full: bool,
