@@ -4,7 +4,7 @@ use crate::common::Cluster;
 use crate::launcher::PROGRAM;
 use raftwerk_launcher::Process;
 use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::process::Command;
 
 const NODE: &str = "node --data n1 --listen @1 --bootstrap --disk-reserve 0";
@@ -55,6 +55,25 @@ fn permission_errors_advise_chown() {
         }
         chmod(name, 0o700);
     }
+}
+
+#[test]
+fn recover_warns_if_another_user_owns_the_directory() {
+    let cluster = Cluster::reserve_addresses(1);
+    let node = cluster.launch(1, NODE);
+    cluster.expect_cli(PUT, SUCCESS);
+    drop(node);
+    // Only root can give a directory away. Other users check that there is no false warning.
+    let is_root = rustix::process::geteuid().is_root();
+    if is_root {
+        chown(cluster.directory().join("n1"), Some(65532), None).unwrap();
+    }
+    let mut recover = cluster.command_line(PROGRAM, "recover n1 --yes");
+    let output = recover.output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{error}");
+    assert_eq!(error.contains("chown -R"), is_root, "{error}");
+    assert!(!is_root || error.contains("chown -R 65532"), "{error}");
 }
 
 #[test]
