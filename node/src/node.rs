@@ -216,8 +216,7 @@ impl<C: Caller> Node<C> {
             return false;
         };
         let peers = main.peers();
-        // Such a peer can acknowledge nothing until this leader has written a snapshot.
-        let awaits_snapshot = |matched| main.needs_snapshot() && matched < main.base().index;
+        let is_writing_for_peers = main.needs_snapshot() && self[MAIN].is_writing_snapshot();
         let state = |member: ReplicaId| MemberState {
             id: NodeId::of_main_replica(member),
             voter: membership.members.voters.contains(&member),
@@ -226,8 +225,11 @@ impl<C: Caller> Node<C> {
             lags_at: peers
                 .iter()
                 .find(|peer| peer.id == member && peer.matched < main.commit())
-                .map(|peer| peer.matched)
-                .filter(|matched| !awaits_snapshot(*matched)),
+                .map(|peer| peer.matched),
+            awaits_snapshot: is_writing_for_peers
+                && peers
+                    .iter()
+                    .any(|peer| peer.id == member && peer.matched < main.base().index),
             transfer_position: env.transfer_position(NodeId::of_main_replica(member)),
             lacks_membership: peers
                 .iter()

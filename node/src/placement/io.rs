@@ -73,9 +73,10 @@ pub struct MemberState {
     pub voter: bool,
     /// It has responded recently.
     pub is_reachable: bool,
-    /// Its `matchIndex`, if this node leads and the member lacks committed entries. `None` while it
-    /// waits for this node to write a snapshot.
+    /// Its `matchIndex`, if this node leads and the member lacks committed entries.
     pub lags_at: Option<Index>,
+    /// It can acknowledge nothing until this node has finished writing a snapshot.
+    pub awaits_snapshot: bool,
     /// The group whose snapshot it is receiving from this node, and how far the transfer is.
     pub transfer_position: Option<(GroupId, u64)>,
     /// This node leads, and the member has not acknowledged the latest membership entry.

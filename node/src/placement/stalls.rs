@@ -16,6 +16,7 @@ pub(super) struct Stall {
     /// failing at the same point makes no progress.
     furthest: BTreeMap<GroupId, u64>,
     since: Time,
+    observed_at: Time,
 }
 
 impl Placement {
@@ -29,7 +30,13 @@ impl Placement {
                 match_index: index,
                 furthest: BTreeMap::new(),
                 since: now,
+                observed_at: now,
             });
+            // The wait for this leader neither counts against the member nor clears its record.
+            if member.awaits_snapshot {
+                stall.since = stall.since + now.since(stall.observed_at);
+            }
+            stall.observed_at = now;
             if let Some((group, position)) = member.transfer_position
                 && stall.furthest.get(&group) < Some(&position)
             {

@@ -19,6 +19,7 @@ struct Harness {
     lagging: Option<(NodeId, Index)>,
     /// The snapshot transfer to the lagging member.
     transfer_position: Option<(GroupId, u64)>,
+    awaits_snapshot: bool,
     /// Whether each member votes.
     members: BTreeMap<NodeId, bool>,
     leader: NodeId,
@@ -54,6 +55,7 @@ impl Harness {
             unreachable: None,
             lagging: None,
             transfer_position: None,
+            awaits_snapshot: false,
             members: [1, 2, 3].map(|id| (NodeId(id), true)).into(),
             leader: NodeId(1),
             outputs: Vec::new(),
@@ -91,6 +93,7 @@ impl Harness {
                     .lagging
                     .and_then(|(node, index)| (node == id).then_some(index)),
                 transfer_position: self.transfer_position,
+                awaits_snapshot: self.awaits_snapshot,
                 lacks_membership: self.lagging == Some((id, Index(0))),
             }
         }));
@@ -301,6 +304,22 @@ fn voter_keeps_its_vote_while_snapshots_advance_but_not_while_they_repeat() {
             harness.transfer_position = Some((GroupId(group), position));
             harness.run_seconds(1);
         }
+        assert_eq!(harness.voters(), voters);
+    }
+}
+
+#[test]
+fn stall_pauses_while_the_leader_writes_a_snapshot() {
+    let mut harness = Harness::self_healing(4);
+    harness.lagging = Some((NodeId(2), Index(7)));
+    // Only the two short periods together exceed the limit.
+    for (awaits_snapshot, seconds, voters) in [
+        (false, 8, [1, 2, 3]),
+        (true, 60, [1, 2, 3]),
+        (false, 8, [1, 3, 4]),
+    ] {
+        harness.awaits_snapshot = awaits_snapshot;
+        harness.run_seconds(seconds);
         assert_eq!(harness.voters(), voters);
     }
 }

@@ -80,6 +80,10 @@ impl<C> Replica<C> {
         self.snapshots.wanted
     }
 
+    pub(crate) fn is_writing_snapshot(&self) -> bool {
+        self.snapshots.in_progress
+    }
+
     /// Whether a received snapshot is waiting to be installed.
     #[must_use]
     pub fn is_installing(&self) -> bool {

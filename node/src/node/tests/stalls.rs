@@ -3,7 +3,7 @@
 use super::*;
 use raftwerk_wire::ranges::Health;
 
-/// The test driver never finishes a snapshot, so the voter waits for the leader throughout.
+/// The test driver never finishes a snapshot, like a very slow disk.
 #[test]
 fn voter_that_waits_for_the_leaders_snapshot_is_not_stalled() {
     let stalled_after = Span::millis(1_000);
@@ -39,4 +39,10 @@ fn voter_that_waits_for_the_leaders_snapshot_is_not_stalled() {
     let end = cluster.now + stalled_after + stalled_after;
     cluster.run_until(|cluster| cluster.now >= end);
     assert_eq!(health(&mut cluster), Health::Steady);
+
+    // A leader that cannot write the snapshot must be able to replace the voter.
+    cluster.nodes[leader].input(cluster.now, MAIN, ReplicaInput::SnapshotFailed);
+    let end = cluster.now + stalled_after;
+    cluster.run_until(|cluster| cluster.now >= end);
+    assert_eq!(health(&mut cluster), Health::Alive);
 }
