@@ -36,10 +36,11 @@ pub async fn wait_for_key(browser: &Browser, key: &str) -> Result<()> {
     browser.wait_for(&script).await.map(drop)
 }
 
-/// Other rows can arrive at any time and move this one, so it is found and clicked in one step.
-async fn replay_row(browser: &Browser, text: &str) -> Result<()> {
+/// Clicks a button in the feed row with this text. Other rows can arrive at any time and move that
+/// row, so it is found and clicked in one step.
+async fn click_in_row(browser: &Browser, button: &str, text: &str) -> Result<()> {
     let script = format!(
-        "const button = [...document.querySelectorAll('.feed .replay-election')] \
+        "const button = [...document.querySelectorAll('.feed {button}')] \
             .find(button => button.parentNode.textContent.includes('{text}')); \
          button?.click(); return !!button"
     );
@@ -67,7 +68,7 @@ async fn writes_and_a_failover_are_replayed_after_the_serving_leader_dies() -> R
     browser.click("[data-action=write]").await?;
     browser.click("#confirm").await?;
     browser.find(".client[data-outcome=ok]").await?;
-    replay_row(&browser, "You wrote demo/x").await?;
+    click_in_row(&browser, ".replay-election", "You wrote demo/x").await?;
     expect_replay(&browser, "The write committed").await?;
 
     cli(&url, &["put", "city", "Basel"])?;
@@ -101,7 +102,7 @@ async fn a_slow_request_does_not_cancel_a_replay() -> Result<()> {
         new Promise(done => setTimeout(done, path.includes('v1/past') ? 2500 : 0)).then(() => send(path, init))").await?;
     browser.click("[data-action=read]").await?;
     browser.find(".client[data-outcome=ok]").await?;
-    replay_row(&browser, "You read demo/x").await?;
+    click_in_row(&browser, ".replay-election", "You read demo/x").await?;
     expect_replay(&browser, "read").await
 }
 
@@ -167,7 +168,7 @@ async fn the_feed_has_one_sentence_for_each_change() -> Result<()> {
     browser
         .wait_for("return !document.querySelector('[data-node=\"4\"]')")
         .await?;
-    browser.click(".feed .ask-why").await?;
+    click_in_row(&browser, ".ask-why", "S4 is removed").await?;
     browser
         .wait_for_text(".feed .reason.open", "committed")
         .await
