@@ -342,7 +342,8 @@ async fn older_releases_upgrade_with_a_full_restart() {
     let (status, last) = upgrade.cluster.wait_for_exit(3).await;
     assert_ne!(status, Some(0));
     // The old release exits, and names the data directory's layout version, which it does not know.
-    assert!(last.contains(&format!("layout {LEVEL}")), "{last}");
+    // That is the level of the compaction, because level 8 takes effect only with a key migration.
+    assert!(last.contains("layout 7"), "{last}");
     upgrade.start_as(3, Version::New).await;
 
     upgrade.cluster.programs.insert(4, released);
