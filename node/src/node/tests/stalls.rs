@@ -1,4 +1,4 @@
-//! How the leader of `main` judges a member that acknowledges no entries.
+//! The health that the leader of `main` assigns to a member that acknowledges no entries.
 
 use super::*;
 use raftwerk_wire::ranges::Health;
