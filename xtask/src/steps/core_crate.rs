@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// Version 0.6.0.
-const BASELINE: &str = "741c04430860ba112cccc163efa5b63d4f4b8855";
+/// Version 0.7.0.
+const BASELINE: &str = "5cdc5db82e06a2b7375189d3ece8487354052d00";
 
 /// Checks that the package has no mutation testing machinery, can be published, and has clean rustdoc.
 pub fn package(workspace: &Workspace) -> Result<Outcome> {
@@ -61,7 +61,7 @@ pub fn semver(workspace: &Workspace) -> Result<Outcome> {
     let broken = Vec::from_iter(released.difference(&current));
     ensure!(
         broken.is_empty(),
-        "removed or changed since 0.6.0: {broken:#?}"
+        "removed or changed since {BASELINE:.8}: {broken:#?}"
     );
     println!("all {} released API items are unchanged", released.len());
     Ok(Outcome::Passed)

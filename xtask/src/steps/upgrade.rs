@@ -11,7 +11,16 @@ use std::process::Stdio;
 const INTERMEDIATE: &str = "d4c2f89dd7bca64c62f29473169902489c6e8aa5";
 
 /// The released commits, newest first, and the tests for each.
-const RELEASED: [(&str, &[&str]); 6] = [
+const RELEASED: [(&str, &[&str]); 7] = [
+    // Version 0.7.0.
+    (
+        "5cdc5db82e06a2b7375189d3ece8487354052d00",
+        &[
+            "upgrade::with_",
+            "upgrade::bootstrapped_",
+            "ranges::released::",
+        ],
+    ),
     // Version 0.6.0.
     (
         "741c04430860ba112cccc163efa5b63d4f4b8855",
