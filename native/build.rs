@@ -14,16 +14,16 @@ use std::{env, fs};
 const SOURCES: [&str; 13] = [
     "Cargo.lock",
     "Cargo.toml",
-    "bulk",
+    "engine/bulk",
     "core/src",
     "docs/learn",
     "docs/reference",
-    "kv/src",
-    "node/src",
-    "sim/src",
+    "engine/kv/src",
+    "engine/node/src",
+    "engine/sim/src",
     "static",
     "web",
-    "wire/src",
+    "engine/wire/src",
     "xtask",
 ];
 

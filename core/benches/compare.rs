@@ -1,6 +1,6 @@
 //! Compares the core with other Raft crates: `cargo bench -p raftwerk-core [-- --quick]`.
 //!
-//! This only builds and runs `bench/`, a separate workspace, so that the core does not depend on
+//! This only builds and runs `tests/bench/`, a separate workspace, so that the core does not depend on
 //! those crates. If they fail to build, it measures the core alone.
 
 use std::path::Path;
@@ -17,7 +17,7 @@ fn main() -> ExitCode {
                 subcommand,
                 "--release",
                 "--manifest-path",
-                "bench/Cargo.toml",
+                "tests/bench/Cargo.toml",
             ])
             .args(["--target-dir", "target/bench"])
             .args(features);

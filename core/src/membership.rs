@@ -9,7 +9,7 @@ use crate::types::{Index, LogId, NodeId};
 /// A cluster configuration. The lists are sorted and have no duplicates.
 ///
 /// Hosts set only `voters` and `learners`. The core uses the other fields for joint consensus.
-// Part of the disk and wire formats. Read `wire/src/record.rs` before changing it.
+// Part of the disk and wire formats. Read `engine/wire/src/record.rs` before changing it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Members {

@@ -36,7 +36,7 @@ pub struct Message {
 }
 
 /// The content of a message.
-// Part of the wire format. Read `wire/src/frame.rs` before changing it.
+// Part of the wire format. Read `engine/wire/src/frame.rs` before changing it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 // The tag fills a word, so that a message is copied in whole words.

@@ -203,7 +203,7 @@ pub struct Entry {
 }
 
 /// The content of an entry.
-// Part of the disk and wire formats. Read `wire/src/record.rs` before changing it.
+// Part of the disk and wire formats. Read `engine/wire/src/record.rs` before changing it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum EntryBody {
@@ -245,7 +245,7 @@ pub struct HardState {
 }
 
 /// Describes a snapshot (paper 7). The host stores it with the snapshot's bytes.
-// Part of the disk and wire formats. Read `wire/src/snapshot.rs` before changing it.
+// Part of the disk and wire formats. Read `engine/wire/src/snapshot.rs` before changing it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SnapshotMeta {

@@ -125,7 +125,7 @@ fn every_mutant_applies_to_the_current_source() {
     assert_eq!(patcher::patch_core(core, out.path()), Ok(()));
 
     let mut patched = 0;
-    for parent in ["..", "../native"] {
+    for parent in ["../engine", "../native"] {
         for entry in std::fs::read_dir(core.join(parent)).unwrap() {
             let package = entry.unwrap().path();
             let manifest = std::fs::read_to_string(package.join("Cargo.toml"));

@@ -1,7 +1,7 @@
 //! `cargo xtask figures`: reproduces Figure 16 of the extended Raft paper in the simulator.
 //!
 //! Runs the lab's `figures` binary, plots the cumulative distribution of election times next to the
-//! values in the paper's text, and updates lab/FIGURES.md.
+//! values in the paper's text, and updates tests/lab/FIGURES.md.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -41,7 +41,7 @@ const PUBLISHED: [(u64, u64, f64, f64, &str); 4] = [
     ),
 ];
 
-/// Runs the trials, draws the charts and updates lab/FIGURES.md.
+/// Runs the trials, draws the charts and updates tests/lab/FIGURES.md.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     crate::reject_unknown(args, &["--json"])?;
     let result = run_experiment(workspace, &[], &["--json"])?;
@@ -52,7 +52,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         &["--features", "mutants"],
         &["--reasons", "--json"],
     )?;
-    let lab = workspace.root.join("lab");
+    let lab = workspace.root.join("tests/lab");
     fs::create_dir_all(lab.join("figures"))?;
     // Draw one chart for each set of election rules. `paper` and `quick` are the paper's rules,
     // with a slower and a faster network. `shipped` is Raftwerk's default.

@@ -87,7 +87,7 @@ Build and test commands for Raftwerk
   cargo xtask deb [BINARY]     build a Debian package in target/package
   cargo xtask pgo              profile the Linux server under load, and print the environment variable
                                with which `package`, `deb` and `image` optimize for that profile
-  cargo xtask figures [--json] repeat the Raft paper's election experiment; writes lab/FIGURES.md
+  cargo xtask figures [--json] repeat the Raft paper's election experiment; writes tests/lab/FIGURES.md
 
 System packages are installed only with --install, or if CI=true. Without them, `test` skips the steps
 that need them, and other commands fail and name the packages.

@@ -1,6 +1,6 @@
 //! Verifies that each core mutant makes its unit test fail.
 //!
-//! `lab/mutants.txt` names the test for each mutant. That test must also pass without the mutant.
+//! `tests/lab/mutants.txt` names the test for each mutant. That test must also pass without the mutant.
 
 use anyhow::{Context, Result, bail, ensure};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,5 @@
 //! `cargo xtask screenshots`: the README's animation, the link preview and the manual's screenshots, from
-//! the real UI. `tests/src/bin/screenshots.rs` drives the browser.
+//! the real UI. `tests/ui/src/bin/screenshots.rs` drives the browser.
 
 use anyhow::Result;
 

@@ -294,11 +294,11 @@ pub const STEPS: &[Step] = &[
         When::Soak,
         "the core and other crates end with the same digests, and the benchmarks' clients build",
         |workspace| {
-            let bench = "--manifest-path bench/Cargo.toml --target-dir target/bench";
+            let bench = "--manifest-path tests/bench/Cargo.toml --target-dir target/bench";
             let all = "--workspace --features peers";
             cargo(
                 workspace,
-                "fmt --all --check --manifest-path bench/Cargo.toml",
+                "fmt --all --check --manifest-path tests/bench/Cargo.toml",
             )?;
             lint(workspace, &format!("{bench} {all}"))?;
             cargo(workspace, &format!("test {bench} {all}"))

@@ -13,7 +13,7 @@
 //!
 //! A crate's `lib.rs` marks each patched module with a `cfg` that disables it, and includes the generated
 //! `mutated.rs`, which declares the patched copies. The core selects its mutant per node, and the other
-//! crates per thread (`kv/mutants/switch.rs`).
+//! crates per thread (`engine/kv/mutants/switch.rs`).
 
 pub mod branches;
 mod core_crate;

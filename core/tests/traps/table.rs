@@ -55,9 +55,7 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
 }
 
 /// The directories that contain tests.
-const TEST_DIRECTORIES: &[&str] = &[
-    "core", "kv", "wire", "node", "sim", "lab", "native", "tests",
-];
+const TEST_DIRECTORIES: &[&str] = &["core", "engine", "native", "tests"];
 
 /// The names of all test functions in these directories.
 fn tests_of(directories: &[&str]) -> BTreeSet<String> {

@@ -1,6 +1,6 @@
 //! Recovery from corrupt local storage: which peers can restore the lost data (protocol-aware
 //! recovery, FAST 2018), and commands that were corrupted before they were written
-//! (`kv/src/entry.rs`).
+//! (`engine/kv/src/entry.rs`).
 
 use crate::common::{Cluster, wait_until};
 use crate::launcher::with_stable_leader;

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-const REFERENCE: &str = include_str!("../../../check/tests/raft.py");
+const REFERENCE: &str = include_str!("../../check/tests/raft.py");
 
 // The exit statuses of `raftwerk check`.
 const SUCCESS: i32 = 0;

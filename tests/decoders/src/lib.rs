@@ -1,7 +1,7 @@
 //! Tests every decoder with malformed input.
 //!
 //! A [`Target`] checks that one decoder never panics, allocates at most a fixed multiple of its input
-//! size, and round-trips whatever it accepts. Two drivers run the same targets: the fuzzer in `fuzz/`,
+//! size, and round-trips whatever it accepts. Two drivers run the same targets: the fuzzer in `tests/fuzz/`,
 //! and `tests/bounded.rs`, which mutates the stored samples with a fixed seed.
 //!
 //! | module    | contents                                                    |

@@ -173,7 +173,7 @@ fn mutations_do_no_harm() {
 /// Otherwise a decoder would be missing from the fuzzer.
 #[test]
 fn the_fuzzer_has_every_target() {
-    let fuzz = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../fuzz");
+    let fuzz = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../fuzz");
     let manifest = fs::read_to_string(fuzz.join("Cargo.toml")).expect("readable");
     for Target { name, .. } in TARGETS {
         let file = fs::read_to_string(fuzz.join(format!("fuzz_targets/{name}.rs")));

@@ -1,4 +1,4 @@
-//! Builds and runs `bench/clients`, a load generator that uses third-party etcd clients.
+//! Builds and runs `tests/bench/clients`, a load generator that uses third-party etcd clients.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -21,7 +21,7 @@ impl Clients {
         let target = workspace.target.join("bench");
         let mut build = workspace.cargo();
         build.args(["build", "--locked", "--manifest-path"]);
-        build.args(["bench/clients/Cargo.toml", "--target-dir"]);
+        build.args(["tests/bench/clients/Cargo.toml", "--target-dir"]);
         run_checked(build.arg(&target).args((!run.debug).then_some("--release")))?;
         let directory = target.join(if run.debug { "debug" } else { "release" });
         Ok(Clients(directory.join("raftwerk-bench-clients")))

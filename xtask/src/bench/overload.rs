@@ -1,7 +1,7 @@
 //! `cargo xtask bench overload`: measures how abusive clients affect a well-behaved one, in etcd
 //! and in Raftwerk.
 //!
-//! Each row uses a new cluster of each system. The clients are in `bench/clients`.
+//! Each row uses a new cluster of each system. The clients are in `tests/bench/clients`.
 
 use anyhow::Result;
 use serde_json::{Value, json};

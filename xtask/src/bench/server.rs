@@ -28,7 +28,7 @@ use floor::Floor;
 /// write values of 256 bytes.
 #[derive(Clone, Copy)]
 enum Load {
-    /// `bench/clients`, which uses the `etcd-client` crate with one connection per client.
+    /// `tests/bench/clients`, which uses the `etcd-client` crate with one connection per client.
     ThirdParty(&'static str),
     /// `raftwerk bench`, whose clients share one connection per node.
     Shared(&'static str),
@@ -53,7 +53,7 @@ const LOADS: [(&str, Load); 11] = [
 ];
 
 /// Workloads that also run with TLS, as a non-root user. Each has a name, and the arguments for
-/// `bench/clients`: `writes CLIENTS VALUE_BYTES` or `reads CLIENTS`.
+/// `tests/bench/clients`: `writes CLIENTS VALUE_BYTES` or `reads CLIENTS`.
 const SECURE_LOADS: [(&str, &str); 3] = [
     ("64 writers, TLS and authentication", "writes 64 256"),
     ("256 writers, TLS and authentication", "writes 256 256"),

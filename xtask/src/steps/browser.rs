@@ -1,4 +1,4 @@
-//! The tests in `tests/tests`, which drive the web UI and a debug server with Chromium.
+//! The tests in `tests/ui/tests`, which drive the web UI and a debug server with Chromium.
 
 use anyhow::Result;
 

@@ -1,4 +1,4 @@
-//! etcd's `Lease` service. Lease TTLs are tracked in `node/src/leases.rs`.
+//! etcd's `Lease` service. Lease TTLs are tracked in `engine/node/src/leases.rs`.
 
 use super::errors::{EtcdError, NO_LEADER, UNEXPECTED_RESULT};
 use super::methods::Requests;

@@ -27,10 +27,10 @@ fn read(path: &Path) -> String {
 fn source() -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let all = [
-        "wire/src",
-        "node/src/placement",
-        "sim/src",
-        "bulk/src",
+        "engine/wire/src",
+        "engine/node/src/placement",
+        "engine/sim/src",
+        "engine/bulk/src",
         "web/src",
     ]
     .map(|path| read(&root.join(path)))

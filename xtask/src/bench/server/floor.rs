@@ -1,4 +1,4 @@
-//! Runs the gRPC server that does nothing, from `bench/clients`.
+//! Runs the gRPC server that does nothing, from `tests/bench/clients`.
 
 use std::net::TcpStream;
 use std::path::Path;
