@@ -10,20 +10,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, exit};
 use std::{env, fs};
 
-/// The inputs of the web UI build, relative to the repository root.
-const SOURCES: [&str; 13] = [
+/// The inputs of the web UI build, relative to the repository root. Crates are listed whole, because
+/// their text and mutants are compiled in too.
+const SOURCES: [&str; 9] = [
     "Cargo.lock",
     "Cargo.toml",
-    "engine/bulk",
-    "core/src",
+    "core",
     "docs/learn",
     "docs/reference",
-    "engine/kv/src",
-    "engine/node/src",
-    "engine/sim/src",
+    "engine",
     "static",
     "web",
-    "engine/wire/src",
     "xtask",
 ];
 
