@@ -162,6 +162,7 @@ pub const ALIASES: &[(&str, &str)] = &[
     ("storm-small", "sim-smoke"),
     ("systems", "cross-check"),
     ("tidy", "docs"),
+    ("unit-optimized", "unit"),
 ];
 
 /// The CI jobs, which run side by side. The steps of a job share most of their builds.
@@ -179,7 +180,6 @@ pub const STEPS: &[Step] = &[
     // The web UI has its own build directory, so it compiles in parallel with the next steps.
     step("browser", When::Default, "each view of the web UI, in Chromium", browser::test_each_view)
         .running(&[BROWSER]).building(browser::build).timing_sensitive(),
-    step("unit-optimized", When::Fast, "the unit tests of the core, the store, the node and the simulator", rust::unit_optimized),
     step("core-package", When::Default, "the core can be published, and its rustdoc has no warnings", core_crate::package),
     step("python", When::Default, "ruff and mypy", python::run).needing(&[&[setup::UNIX, Need::Python("lint")]]),
     step("processes", When::Default, "the CLI, real nodes with curl and etcdctl, released data and resource limits",

@@ -20,15 +20,6 @@ pub const CRATES: &str = if cfg!(unix) {
     "-p raftwerk-core -p raftwerk-kv -p raftwerk-wire -p raftwerk-node -p raftwerk-sim -p raftwerk-web"
 };
 
-/// The crates whose unit tests plain `cargo test` omits, because optimizing them takes much longer
-/// than running them.
-const OPTIMIZED: [&str; 4] = [
-    "raftwerk-core",
-    "raftwerk-kv",
-    "raftwerk-node",
-    "raftwerk-sim",
-];
-
 /// The crates that support development. Each is tested alone, because selecting them together would
 /// change the features of dependencies that are already built.
 const TOOLS: [&str; 4] = ["xtask", "launcher", "decoders", "tests"];
@@ -39,11 +30,6 @@ pub fn build_unit(workspace: &Workspace) -> Result<()> {
 
 pub fn unit(workspace: &Workspace) -> Result<Outcome> {
     cargo(workspace, &format!("test --no-fail-fast {DEFAULT}"))
-}
-
-pub fn unit_optimized(workspace: &Workspace) -> Result<Outcome> {
-    let crates = OPTIMIZED.join(" -p ");
-    cargo(workspace, &format!("test --no-fail-fast --lib -p {crates}"))
 }
 
 pub fn tools(workspace: &Workspace) -> Result<Outcome> {
@@ -57,10 +43,9 @@ pub fn lint(workspace: &Workspace, crates: &str) -> Result<Outcome> {
     lint_targets(workspace, crates, "--all-targets")
 }
 
-/// Also lints the tests of targets with `test = false`, which `--all-targets` omits.
+/// Also lints the test targets with `test = false`, which `--all-targets` omits.
 pub fn lint_with_suites(workspace: &Workspace, crates: &str) -> Result<Outcome> {
     lint(workspace, crates)?;
-    lint_targets(workspace, crates, "--lib --profile=test")?;
     lint_targets(workspace, crates, "--test=*")
 }
 
@@ -94,7 +79,7 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn unit_tests_that_cargo_test_omits_have_a_step() {
+    fn cargo_test_omits_no_unit_tests() {
         let has_tests = |file| fs::read_to_string(file).is_ok_and(|text| text.contains("#[test]"));
         let mut omitted = Vec::new();
         let workspace = Workspace::find().unwrap();
@@ -109,8 +94,7 @@ mod tests {
                 }
             }
         }
-        omitted.sort_unstable();
-        assert_eq!(omitted, OPTIMIZED);
+        assert!(omitted.is_empty(), "{omitted:?} set `test = false`");
     }
 
     #[test]
