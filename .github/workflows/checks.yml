@@ -27,7 +27,7 @@ jobs:
             && '["lint", "unit", "server", "browser", "soak"]'
             || '["lint", "unit", "server", "browser"]'
           ) }}
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:
       # etcd's end-to-end suite runs in the version that this Debian packages.
@@ -77,7 +77,7 @@ jobs:
   # Runs directly on the runner, which has Docker with the Compose plugin. Debian 12 lacks that plugin.
   compose:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
@@ -97,7 +97,7 @@ jobs:
   # Compiles inside Docker, as a user without Rust does. The other jobs skip the Dockerfile's build stage.
   dockerfile:
     if: github.event_name == 'workflow_dispatch' || github.ref == 'refs/heads/main' || github.ref_type == 'tag'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     defaults:
       run:

@@ -19,10 +19,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        runner: [ubuntu-latest, ubuntu-24.04-arm, macos-latest]
+        include:
+          - { runner: ubuntu-24.04, optional: false }
+          - { runner: ubuntu-24.04-arm, optional: true }
+          - { runner: macos-latest, optional: true }
     runs-on: ${{ matrix.runner }}
     # The checks cover only x86-64 Linux. If another platform fails, the release omits its files.
-    continue-on-error: ${{ matrix.runner != 'ubuntu-latest' }}
+    continue-on-error: ${{ matrix.optional }}
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
@@ -55,6 +58,7 @@ jobs:
             target/package/*.tar.gz
             target/package/*.deb
           if-no-files-found: error
+          overwrite: true
       - name: Build and run the image
         if: runner.os == 'Linux'
         run: |
@@ -68,9 +72,10 @@ jobs:
           name: image-${{ matrix.runner }}
           path: target/image-*.tar
           if-no-files-found: error
+          overwrite: true
 
   playground:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v6
@@ -83,14 +88,17 @@ jobs:
           name: release-playground
           path: target/*-playground.tar.gz
           if-no-files-found: error
+          overwrite: true
       - uses: actions/upload-pages-artifact@v5
         with:
           path: target/site
+          # The default of one day is too short to correct the Pages settings and deploy again.
+          retention-days: 14
 
   # After the first release, make the package public in its settings on GitHub.
   image:
     needs: [checks, binaries, playground]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     permissions:
       packages: write
     steps:
@@ -120,7 +128,7 @@ jobs:
 
   publish:
     needs: [checks, binaries, playground, image]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     permissions:
       contents: write
     steps:
@@ -128,8 +136,16 @@ jobs:
         with:
           pattern: release-*
           merge-multiple: true
+      - name: Add copies without the version, for links to releases/latest/download
+        run: |
+          for file in *.tar.gz; do cp -- "$file" "raftwerk-${file#"raftwerk-${GITHUB_REF_NAME#v}-"}"; done
       - run: sha256sum -- *.tar.gz *.deb >SHA256SUMS
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes --prerelease="$PRERELEASE" ./*.tar.gz ./*.deb SHA256SUMS
+      # The release is a draft until it has every file. A rerun continues where this step stopped.
+      - run: |
+          gh release view "$GITHUB_REF_NAME" >/dev/null ||
+            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes --prerelease="$PRERELEASE"
+          gh release upload "$GITHUB_REF_NAME" --clobber ./*.tar.gz ./*.deb SHA256SUMS
+          gh release edit "$GITHUB_REF_NAME" --draft=false
         env:
           PRERELEASE: ${{ contains(github.ref_name, '-') }}
           GH_TOKEN: ${{ github.token }}
@@ -141,7 +157,7 @@ jobs:
     needs: publish
     # A pre-release leaves the website alone.
     if: ${{ !contains(github.ref_name, '-') }}
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     permissions:
       pages: write
       id-token: write

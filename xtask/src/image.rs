@@ -144,6 +144,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn dockerfile_uses_the_tested_rust_version() {
+        let base = concat!("FROM rust:", env!("CARGO_PKG_RUST_VERSION"), "-");
+        assert!(include_str!("../../Dockerfile").contains(base));
+    }
+
+    #[test]
     fn last_stage_copies_only_files_of_the_context() {
         let stage = last_stage(include_str!("../../Dockerfile")).unwrap();
         assert!(stage.contains(&format!("USER {USER}")));
