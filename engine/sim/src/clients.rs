@@ -142,7 +142,7 @@ impl Client {
             last_read_index: 0,
             sealed_rejection_index: 0,
             last_failure: None,
-            session: None,
+            session: setup.initial_session(id),
             sequence: 0,
             attempt: 0,
             source: OperationSource::new(setup, id),

@@ -14,7 +14,11 @@ mod validate;
 
 pub use plans::{Bursts, Churn, Clocks, Clogs, CorruptionPlan, FaultPlan, SPACE_RESERVE, Workload};
 use raftwerk_core::autopilot::Policy;
-use raftwerk_core::{ClusterId, Config, Durable, Limits, Members, NodeId, Span, Switches, Timing};
+use raftwerk_core::{
+    ClusterId, Config, Durable, Entry, EntryBody, Limits, LogId, Members, NodeId, Span, Switches,
+    Timing,
+};
+use raftwerk_kv::{Command, Request};
 use raftwerk_wire::ids::GroupId;
 use serde::{Deserialize, Serialize};
 pub use snapshots::SnapshotModel;
@@ -79,6 +83,10 @@ pub struct Setup {
     /// then delays only snapshots, and the writes of a disk that is stalled, failing or filling up.
     #[serde(default)]
     pub atomic_steps: bool,
+    /// The initial log opens a session for each client, so that a first write is sent at once.
+    /// It has no effect with `paper_log`.
+    #[serde(default)]
+    pub initial_sessions: bool,
     /// Whether the nodes use the real server's options, and report their events to external
     /// checkers ([`GroupMut::take_node_events`](crate::GroupMut::take_node_events)).
     #[serde(default)]
@@ -334,6 +342,7 @@ impl Setup {
             workload: Workload::default(),
             paper_log: false,
             atomic_steps: false,
+            initial_sessions: false,
             as_server: false,
             zones: None,
             group: GroupId(0),
@@ -400,10 +409,21 @@ impl Setup {
     /// The disk that an initial member starts with.
     pub(crate) fn initial_disk(&self) -> Durable {
         if self.paper_log {
-            Durable::default()
-        } else {
-            Durable::bootstrap(&self.initial_members())
+            return Durable::default();
         }
+        let mut disk = Durable::bootstrap(&self.initial_members());
+        let sessions = (1..=self.clients).filter_map(|client| self.initial_session(client));
+        disk.entries.extend(sessions.map(|index| Entry {
+            id: LogId::new(0, index),
+            body: EntryBody::Command(Request::from(Command::OpenSession).encode().into()),
+        }));
+        disk
+    }
+
+    /// The session that a client starts with. Its ID is the index of the entry that opens it, which
+    /// follows the initial membership.
+    pub(crate) fn initial_session(&self, client: u64) -> Option<u64> {
+        (self.initial_sessions && !self.paper_log).then_some(1 + client)
     }
 
     /// With leader leases: how long a node must not vote or campaign after it hears its leader,

@@ -100,13 +100,14 @@ fn write_follows_redirect_but_not_leader_change() {
 }
 
 /// With `paper_log`, no log entry holds the initial members. Random runs cover snapshots,
-/// membership changes and lost disks in that mode.
+/// membership changes and lost disks in that mode, and with sessions in the initial log.
 #[test]
 fn random_runs_pass_every_check() {
-    for seed in 0..36 {
+    for seed in 0..48 {
         let mut setup = Setup::random(seed);
-        setup.paper_log = true;
-        setup.atomic_steps = seed >= 24;
+        setup.paper_log = seed < 36;
+        setup.atomic_steps = (24..36).contains(&seed);
+        setup.initial_sessions = !setup.paper_log;
         let mut world = World::new(&setup);
         while world.main().events() < 4_000 && world.main().violation().is_none() && world.step() {}
         if world.main().violation().is_none() {

@@ -8,6 +8,7 @@ use crate::model::action::{Action, FaultSupport, LessonCommand, Selection};
 use crate::model::answers::Answer;
 use crate::model::cluster::{SeekOutcome, Undo};
 use crate::model::page::{DisplayMode, Page};
+use crate::model::setup::{for_new_run, with_switches};
 use crate::pages::console::failover_test::start_load;
 use raftwerk_sim::{Action as SimAction, Setup};
 use std::rc::Rc;
@@ -60,14 +61,13 @@ impl App {
                     setup.switches = current.switches;
                     setup.disk.volatile_syncs = current.disk.volatile_syncs;
                     setup.paper_log = current.paper_log;
-                    setup.atomic_steps = current.paper_log;
                     setup = setup.with_autopilot(current.autopilot.map(|policy| policy.target));
                     // Custom node positions only fit a cluster of the same size.
                     if current.nodes != nodes {
                         self.stage.layout = Rc::default();
                     }
                 }
-                self.start_run(ctx, setup);
+                self.start_run(ctx, for_new_run(setup));
             }
             Action::SetVolatileSyncs(on) => {
                 let mut setup = self.shared.borrow().driver.history().setup().clone();
@@ -82,9 +82,9 @@ impl App {
                 self.start_run(ctx, setup.with_autopilot(voters));
             }
             Action::SetRules(switches) => {
-                let setup = self.shared.borrow().driver.setup_with(switches);
+                let setup = self.shared.borrow().driver.history().setup().clone();
                 // The rules cannot change during a run, so restart with the same seed.
-                self.start_run(ctx, setup);
+                self.start_run(ctx, with_switches(setup, switches));
                 self.shared.borrow_mut().driver.skip_first_election();
                 self.refresh_all_views();
             }

@@ -5,8 +5,6 @@ use super::{Driver, Model};
 use crate::base::text::{UserError, t};
 use crate::model::cluster::Undo;
 use crate::model::decisions::Story;
-use crate::model::setup::preset;
-use raftwerk_core::Switches;
 use raftwerk_sim::scenario::{Advance, Lesson};
 use raftwerk_sim::{
     Action as SimAction, Claim, History, MAX_POSITION, Setup, Timeline, TimelineMarker, World,
@@ -121,24 +119,6 @@ impl Driver {
     #[must_use]
     pub fn limit_notice(&self) -> Option<String> {
         limit_notice(self.history.position())
-    }
-
-    /// The setup of this run with other optional Raft rules. The paper's preset also selects the
-    /// paper's simpler log, which has no client sessions, and atomic steps. The production preset
-    /// selects the production log and disk delay, and a custom mix keeps the current log.
-    #[must_use]
-    pub fn setup_with(&self, switches: Switches) -> Setup {
-        let mut setup = self.history.setup().clone();
-        setup.switches = switches;
-        let [paper_rules, production_rules] =
-            [false, true].map(|production| preset(switches, production));
-        if switches == paper_rules {
-            setup.paper_log = true;
-        } else if switches == production_rules {
-            setup.paper_log = false;
-        }
-        setup.atomic_steps = setup.paper_log;
-        setup
     }
 
     /// The complete view as of the last event. Too expensive to call on every frame.
