@@ -212,8 +212,8 @@ async fn survivors<D: Driver>(
         return Err(RangeRecoveryError::Rejected(reason));
     }
     if view.leader.is_none() {
-        let reason =
-            "main has no leader; if it has permanently lost quorum, use `raftwerk recover`";
+        let reason = "the endpoint knows no leader of main. Check `raftwerk status`, and start the \
+                      stopped nodes. Only if most voters are permanently lost, use `raftwerk recover`";
         return Err(RangeRecoveryError::Rejected(reason.to_string()));
     }
     // A dry run, which fails if no new group can be placed. It does not change the range map.

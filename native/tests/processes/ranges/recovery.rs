@@ -3,7 +3,9 @@
 use super::{NodeCount, RangeCount};
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
 use crate::launcher::PROGRAM;
+use axum::Router;
 use axum::http::Method;
+use axum::routing::get;
 use raftwerk_launcher::Process;
 use raftwerk_wire::client::ListPage;
 use raftwerk_wire::ids::{NodeId, ReplicaId};
@@ -13,6 +15,8 @@ use rustix::process::Signal;
 use serde_json::Value;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 const LOCK_ADVICE: &str = "Stop all lock holders";
 /// A recovery makes revisions jump to a value derived from the clock, which exceeds this one.
@@ -566,4 +570,35 @@ async fn only_root_revokes_lease_shared_with_lost_range() {
             .unwrap();
         assert!(run(&format!("get n{id}")).is_err() && run("get n9").is_ok());
     }
+}
+
+/// A mock node reports no leader of `main` three times. The command must get as far as its prompt.
+#[tokio::test(flavor = "multi_thread")]
+async fn range_recovery_waits_for_an_election_in_main() {
+    let (mut cluster, view) = Cluster::sharded().await;
+    cluster.run(1, "put c kept").unwrap();
+    let survivor = cluster.lose_quorum_of_low(&view).await;
+    let elected = cluster
+        .wait_for_ranges(survivor, |view| view.leader.is_some())
+        .await;
+    let electing = RangesView {
+        leader: None,
+        ..elected.clone()
+    };
+    let status = cluster.client(survivor).get("/v1/cluster").await.body;
+    let requests = Arc::new(AtomicUsize::new(0));
+    let ranges = move || async move {
+        let is_electing = requests.fetch_add(1, SeqCst) < 3;
+        serde_json::to_string(if is_electing { &electing } else { &elected }).unwrap()
+    };
+    let mock = Router::new()
+        .route("/v1/ranges", get(ranges))
+        .route("/v1/cluster", get(move || async move { status }));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(axum::serve(listener, mock).into_future());
+    let line = format!("range recover low --timeout 60 --endpoint {address}");
+    let output = cluster.command_line(PROGRAM, &line).output().unwrap();
+    let message = String::from_utf8(output.stderr).unwrap();
+    assert!(message.contains(LOCK_ADVICE), "{message}");
 }

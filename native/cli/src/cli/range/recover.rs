@@ -7,7 +7,7 @@ use super::list::fetch_metrics;
 use super::{fetch_ranges, with_range};
 use crate::cli::ClientFlags;
 use crate::cli::backup::{BackupFile, Kind, accepting_newest_format, create_partial_file, save};
-use crate::cli::endpoints::{Endpoints, parse_json};
+use crate::cli::endpoints::{Endpoints, RETRY_DELAY, parse_json};
 use crate::cli::older_versions;
 use crate::cli::output::{Failure, Output, print_stderr, warn};
 use crate::cli::recover::{LOST_LOCKS, confirm};
@@ -31,6 +31,7 @@ use raftwerk_wire::metrics::pluralize;
 use raftwerk_wire::ranges::{KeyMigration, KeyRange, MAIN, RangeMap, RangesView, range_keys};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
+use tokio::time::{Instant, sleep};
 
 pub const HELP: &str = "\
 Examples:
@@ -98,7 +99,7 @@ pub async fn recover(endpoints: &Endpoints, flags: &RecoverFlags) -> Result<Outp
         let exposure = Exposure::of(endpoints, file).await?;
         exposure.check(file, flags.allow_public, "--allow-public")?;
     }
-    let view = fetch_ranges(endpoints).await?;
+    let view = view_after_elections(endpoints, name).await?;
     let range = range_of(&view, name)?;
     let mut recovery = Recovery {
         endpoints,
@@ -120,6 +121,22 @@ pub async fn recover(endpoints: &Endpoints, flags: &RecoverFlags) -> Result<Outp
     })?;
     output.json["file"] = recovery.backup_name.into();
     Ok(output)
+}
+
+/// Waits until `main` has a leader, and the range has one or cannot elect one. During an election, a
+/// healthy group looks like one that has lost its quorum. Returns the last view after the timeout.
+async fn view_after_elections(endpoints: &Endpoints, name: &str) -> Result<RangesView, Failure> {
+    let deadline = Instant::now() + endpoints.timeout();
+    loop {
+        let view = fetch_ranges(endpoints).await?;
+        let is_electing =
+            |range: &KeyRange| view.report(range.group).is_none() && !view.has_lost_majority(range);
+        let is_settled = view.leader.is_some() && !view.map.named(name).is_some_and(is_electing);
+        if is_settled || Instant::now() >= deadline {
+            return Ok(view);
+        }
+        sleep(RETRY_DELAY).await;
+    }
 }
 
 /// Performs the I/O of the recovery procedure: HTTP requests, backup files and terminal prompts.
