@@ -7,6 +7,7 @@
 
 use crate::requests::{decode, send};
 use crate::{Change, Error, Request, Transport, browse};
+use raftwerk_kv::history_allowance;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use serde::Deserialize;
@@ -16,10 +17,6 @@ const OVERHEAD_BYTES: usize = 35;
 /// The encoding of an empty transaction.
 const HEADER_BYTES: i64 = 32;
 const SESSION_BYTES: i64 = 16;
-/// The leader never compacts the history below this fraction of the quota.
-const MIN_HISTORY_DIVISOR: i64 = 32;
-/// The cap on that minimum.
-const MAX_KEPT_BYTES: i64 = 64 << 20;
 /// Stands for a missing quota, and cannot overflow.
 const UNLIMITED: i64 = i64::MAX / 2;
 /// How often a transaction checks whether a compaction has made space for it.
@@ -99,10 +96,15 @@ impl Space {
         }))
     }
 
+    /// The history that the leader may keep if the current keys leave `free` bytes.
+    fn allowed_history(self, free: i64) -> i64 {
+        history_allowance(self.quota.unsigned_abs(), free.max(0).unsigned_abs()).cast_signed()
+    }
+
     /// The size of the old versions that a shortage makes the leader compact. No response has it, so
     /// this lists the group's keys.
     async fn history_bytes(self, transport: &impl Transport, range: &str) -> Result<i64, Error> {
-        let mut bytes = self.used - (self.quota / MIN_HISTORY_DIVISOR).min(MAX_KEPT_BYTES);
+        let mut bytes = self.used - self.allowed_history(0);
         let listed = browse::for_each(transport, range, &[], |key, entry| {
             bytes -= key.len() as i64 + i64::from(entry.bytes);
         });
@@ -203,7 +205,7 @@ impl Forecast {
 
     /// The history that the leader may keep until the next transaction.
     fn retained_bytes(&self) -> i64 {
-        let limit = (self.free / 2).max(self.start.quota / MIN_HISTORY_DIVISOR);
+        let limit = self.start.allowed_history(self.free);
         self.history.min(limit).max(self.newest_history)
     }
 

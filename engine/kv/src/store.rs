@@ -13,7 +13,7 @@ mod records;
 mod transaction;
 mod work;
 
-pub use compaction::COMPACTION_STEP;
+pub use compaction::{COMPACTION_STEP, history_allowance};
 pub use read::Page;
 pub use work::DecodedEntry;
 

@@ -17,7 +17,7 @@ use crate::host::{Accepted, Host, ReplicaOptions};
 use crate::leases::LeaseDeadlines;
 use crate::node::MAIN;
 use crate::request::{ReadError, ReadPermit, ReplicaRequest, Reply};
-use crate::retention::Compactor;
+use crate::retention::{Compactor, Retention};
 use crate::settings::Settings;
 use crate::waiting::{RequestState, Waiting};
 pub use memory::MemoryUsage;
@@ -109,8 +109,8 @@ pub struct Replica<C> {
     compactor: Compactor,
     /// The log index of the last compaction that this leader proposed.
     compaction_index: Index,
-    /// The history size that the node's memory allows.
-    history_limit: u64,
+    /// The configured retention, reduced to this replica's share of the node's memory.
+    retention: Option<Retention>,
     /// The snapshot threshold when memory is plentiful.
     configured_snapshot_bytes: u64,
     sent: applying::LastSent,
@@ -135,7 +135,7 @@ impl<C> Replica<C> {
         leases.load(&store, last);
         Replica {
             options,
-            history_limit: u64::MAX,
+            retention: options.retention,
             configured_snapshot_bytes: raft.view().config().limits.snapshot_bytes,
             raft,
             store,

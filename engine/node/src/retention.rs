@@ -1,30 +1,32 @@
 //! Decides when the leader compacts the history: by age, or when it exceeds its memory limit. That
-//! limit shrinks as the keys approach a ceiling that they share with the history.
+//! limit shrinks as the keys approach a ceiling that they share with the history. A small history is
+//! kept regardless of its age.
 //!
 //! The store has no clock, so every member samples its revision over time, and a new leader
 //! continues where the old one stopped. A restarted member treats all history as new. History may
 //! therefore be kept longer than configured, but shorter only for lack of memory.
 
 use raftwerk_core::{Span, Time};
-use raftwerk_kv::{COMPACTION_STEP, MAX_KEPT_BYTES, Store};
+use raftwerk_kv::{COMPACTION_STEP, MAX_KEPT_BYTES, Store, history_allowance};
 use std::collections::VecDeque;
 
 /// Revision samples per [`Retention::time`]. History is kept at most two sample intervals too long,
 /// and age causes at most this many compactions per period.
 const SAMPLES_PER_PERIOD: u64 = 60;
 
-/// A compaction for memory frees an extra 1/16 of the limit, so that not every write triggers one.
+/// A compaction for size frees an extra 1/16 of the limit, so that not every write triggers one.
 const EXTRA_FREED_DIVISOR: u64 = 16;
 
-/// The history may always use 1/32 of the ceiling, up to [`MAX_KEPT_BYTES`], so that clients of a
-/// nearly full store can still list and then watch.
-const MIN_HISTORY_DIVISOR: u64 = 32;
+/// Expired history may use 1/8 of the free space, so that it never causes a shortage.
+const FREE_BYTES_PER_SPARED_BYTE: u64 = 8;
 
 /// How much history a group keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
     /// How long a superseded revision stays readable, or `None` for no limit.
     pub time: Option<Span>,
+    /// This much history outlives `time`, unless space is short. A node's replicas share it.
+    pub spared_bytes: u64,
     /// The limit on [`Store::history_bytes`]. It takes precedence over `time`.
     pub bytes: u64,
     /// The size that keys and history must not reach together, such as a quota or the limit of a
@@ -33,13 +35,15 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// The history limit, given the size of the current keys. History gets only half of the free
-    /// space, because writes continue until a compaction is applied, and a snapshot stores a
-    /// deleted key twice.
+    /// The history limit, given the size of the current keys.
     fn history_limit(self, key_bytes: u64) -> u64 {
         let free = self.ceiling.saturating_sub(key_bytes);
-        let minimum = MAX_KEPT_BYTES.min(self.ceiling / MIN_HISTORY_DIVISOR);
-        self.bytes.min((free / 2).max(minimum))
+        self.bytes.min(history_allowance(self.ceiling, free))
+    }
+
+    /// Limits the expired history to what `free` bytes of memory, disk or quota allow.
+    pub(crate) fn spare_within(&mut self, free: u64) {
+        self.spared_bytes = self.spared_bytes.min(free / FREE_BYTES_PER_SPARED_BYTE);
     }
 }
 
@@ -48,6 +52,7 @@ impl Default for Retention {
     fn default() -> Retention {
         Retention {
             time: Some(Span::millis(600_000)),
+            spared_bytes: 16 << 20,
             bytes: 512 << 20,
             ceiling: u64::MAX,
         }
@@ -101,7 +106,11 @@ impl Compactor {
 
     /// The revision at which the leader should compact next, if any. One compaction (a step)
     /// discards only a bounded number of changes, so call this again once it is applied.
-    pub fn next(&mut self, retention: Retention, store: &Store) -> Option<(u64, CompactionCause)> {
+    pub fn next(
+        &mut self,
+        mut retention: Retention,
+        store: &Store,
+    ) -> Option<(u64, CompactionCause)> {
         // While older members may exist, the store enforces its own fixed limits.
         if store.compacts_itself() {
             return None;
@@ -116,13 +125,18 @@ impl Compactor {
             0
         };
         let max_changes = COMPACTION_STEP.saturating_mul(self.steps_behind.max(1));
+        retention.spare_within(retention.ceiling.saturating_sub(store.live_bytes()));
+        let unspared = match retention.spared_bytes {
+            0 => Some(u64::MAX),
+            spared => excess(history_bytes, spared),
+        };
         // Compact by age if any revision has expired, and otherwise just enough to fit in memory.
         // Revision 1 is the empty store, which has no history to discard.
-        let (max_revision, bytes_to_free, cause) = if self.expired_revision > oldest.max(1) {
-            (self.expired_revision, u64::MAX, CompactionCause::Time)
-        } else if history_bytes > history_limit {
-            // Free a little extra, so that the next write does not cause another compaction.
-            let excess = history_bytes - history_limit + history_limit / EXTRA_FREED_DIVISOR;
+        let (max_revision, bytes_to_free, cause) = if self.expired_revision > oldest.max(1)
+            && let Some(unspared) = unspared
+        {
+            (self.expired_revision, unspared, CompactionCause::Time)
+        } else if let Some(excess) = excess(history_bytes, history_limit) {
             // A client recovers from a full quota by deleting keys and then compacting at the
             // newest revision. That request fails if the revision is already compacted, so stop one
             // revision earlier while memory allows.
@@ -148,6 +162,11 @@ impl Compactor {
     pub fn on_rejected(&mut self) {
         self.steps_behind = self.steps_behind.saturating_sub(1);
     }
+}
+
+/// The bytes to free if the history exceeds `limit`.
+fn excess(history_bytes: u64, limit: u64) -> Option<u64> {
+    (history_bytes > limit).then(|| history_bytes - limit + limit / EXTRA_FREED_DIVISOR)
 }
 
 #[cfg(test)]

@@ -236,6 +236,7 @@ impl Node {
             ReplicaOptions {
                 retention: Some(Retention {
                     time,
+                    spared_bytes: 0,
                     bytes,
                     // No limit on the combined size of keys and history.
                     ceiling: u64::MAX,

@@ -161,7 +161,7 @@ enum CliCommand {
         #[command(flatten)]
         client_flags: ClientFlags,
     },
-    /// Discard past revisions to free space.
+    /// Discard past revisions to free space, or to make deleted values unreadable.
     #[command(after_help = maintenance::HELP)]
     Compact {
         /// Oldest revision to retain [default: the current revision].

@@ -6,11 +6,21 @@
 use std::ops::Range;
 
 use super::{HistoryState, Store};
+use crate::limits::MAX_KEPT_BYTES;
 use crate::result::StoreError;
 
 /// The number of changes per compaction step. With millions of keys, each change costs several
 /// cache misses, and a step takes tens of milliseconds.
 pub const COMPACTION_STEP: usize = 2_048;
+
+/// How much history a leader keeps at most, if the current keys leave `free` bytes of a `quota`.
+///
+/// History gets only half of the free space, because writes continue until a compaction is applied,
+/// and a snapshot stores a deleted key twice. It may always use 1/32 of the quota, up to
+/// [`MAX_KEPT_BYTES`], so that clients of a nearly full store can still list and then watch.
+pub fn history_allowance(quota: u64, free: u64) -> u64 {
+    (free / 2).max(MAX_KEPT_BYTES.min(quota / 32))
+}
 
 impl Store {
     /// Whether the store compacts its history on its own when that exceeds fixed limits. It must do

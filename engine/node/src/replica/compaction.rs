@@ -11,10 +11,12 @@ impl<C> Replica<C> {
     /// Proposes the next compaction step, if one is due. Only one is in flight, so that members
     /// apply the steps in separate loop iterations.
     pub(super) fn compact(&mut self, now: Time, host: &mut impl Host) {
-        let Some(mut retention) = self.options.retention else {
+        let Some(mut retention) = self.retention else {
             return;
         };
-        retention.bytes = retention.bytes.min(self.history_limit);
+        if host.is_disk_full() {
+            retention.spare_within(0);
+        }
         self.compactor
             .observe(retention, now, self.store.revision());
         if self.raft.view().role() != Role::Leader {

@@ -16,7 +16,7 @@ const MIN_SNAPSHOT_BYTES: u64 = 64 << 10;
 /// A measurement of the whole node.
 #[derive(Clone, Copy, Debug)]
 pub struct MemoryUsage {
-    /// Bytes left until the node rejects data.
+    /// Bytes left until the node rejects data, or `u64::MAX` without a memory limit.
     pub headroom: u64,
     /// Number of replicas on the node, at least one.
     pub replicas: u64,
@@ -26,10 +26,13 @@ pub struct MemoryUsage {
 
 impl MemoryUsage {
     /// The limit for a history that currently has `current` bytes. All histories share half the headroom.
-    /// Each is entitled to an equal part, and can borrow what the others do not use.
     #[must_use]
     pub fn history_limit(self, current: u64) -> u64 {
-        let total = self.headroom / 2;
+        self.share(self.headroom / 2, current)
+    }
+
+    /// Each history is entitled to an equal part of `total`, and can borrow what the others do not use.
+    fn share(self, total: u64, current: u64) -> u64 {
         let others = self.history.saturating_sub(current);
         total.saturating_sub(others).max(total / self.replicas)
     }
@@ -53,7 +56,13 @@ impl<C> Replica<C> {
     /// whether the replica needs to run.
     pub(crate) fn fit_memory(&mut self, now: Time, usage: MemoryUsage) -> bool {
         let history = self.store.history_bytes();
-        self.history_limit = usage.history_limit(history);
+        let history_limit = usage.history_limit(history);
+        self.retention = self.options.retention.map(|mut retention| {
+            retention.bytes = retention.bytes.min(history_limit);
+            retention.spare_within(usage.headroom);
+            retention.spared_bytes = usage.share(retention.spared_bytes, history);
+            retention
+        });
         let threshold = usage.snapshot_bytes(self.store.live_bytes() + history);
         let threshold = threshold.min(self.configured_snapshot_bytes);
         // A large store postpones its snapshots, but its whole log must fit in memory: a restart loads
@@ -68,6 +77,6 @@ impl<C> Replica<C> {
         if is_changed && self.halted.is_none() {
             self.raft.set_snapshot_bytes(now, threshold);
         }
-        is_changed || self.snapshots.wanted || history > self.history_limit
+        is_changed || self.snapshots.wanted || history > history_limit
     }
 }

@@ -54,9 +54,39 @@ impl Leader {
     }
 }
 
+/// The retention of `--history-seconds 10m`.
+fn strict() -> Retention {
+    Retention {
+        spared_bytes: 0,
+        ..Retention::default()
+    }
+}
+
+/// One value of 128 KiB is overwritten every hour.
+#[test]
+fn small_history_outlives_retention_time() {
+    for (ceiling, spared) in [(u64::MAX, 16 * MIB), (32 * MIB, 4 * MIB)] {
+        let mut leader = Leader::new(Retention {
+            ceiling,
+            ..Retention::default()
+        });
+        let mut compactions = 0;
+        for hour in 0..200 {
+            leader.apply(Command::put("x", vec![0; 128 << 10]));
+            if let Some((_, cause)) = leader.tick(hour * 3_600) {
+                assert_eq!(cause, CompactionCause::Time);
+                assert!(leader.store.history_bytes() > spared / 8 * 7);
+                compactions += 1;
+            }
+            assert!(leader.store.history_bytes() <= spared);
+        }
+        assert!((1..100).contains(&compactions), "{compactions}");
+    }
+}
+
 #[test]
 fn history_expires_shortly_after_retention_time() {
-    let mut leader = Leader::new(Retention::default());
+    let mut leader = Leader::new(strict());
     // The write of second n makes revision n.
     for second in 2..2_000 {
         leader.apply(Command::put("x", ""));
@@ -76,7 +106,7 @@ fn history_expires_shortly_after_retention_time() {
 /// it compacts in two steps.
 #[test]
 fn restart_resets_age_and_compacts_in_steps() {
-    let mut leader = Leader::new(Retention::default());
+    let mut leader = Leader::new(strict());
     leader.write_many(2 * COMPACTION_STEP);
     let revisions_per_step = COMPACTION_STEP as u64 / u64::from(CHANGES_PER_REVISION);
     let results = [9_000, 9_599, 9_600, 9_600, 9_600].map(|second| leader.tick(second));

@@ -58,7 +58,20 @@ async fn measure(main: &GroupHandle, usage_sender: watch::Sender<Option<MemoryUs
                 node.memory_limit.send_replace(limit);
             }
         }
+        let mut store_bytes = main.local().inbox.progress().bytes();
+        let mut usage = MemoryUsage {
+            headroom: u64::MAX,
+            replicas: 1,
+            history: main.local().inbox.progress().history_bytes(),
+        };
+        for range in node.peers.groups.replicas() {
+            store_bytes += range.inbox.progress().bytes();
+            usage.history += range.inbox.progress().history_bytes();
+            usage.replicas += 1;
+        }
         let (Some(limit), Some(gauge)) = (limit, &mut gauge) else {
+            // Even without a limit, the replicas share one allowance for expired history.
+            node.handle.send(NodeInput::Memory(usage));
             continue;
         };
         // This fails while the process is out of file descriptors, for example.
@@ -69,17 +82,7 @@ async fn measure(main: &GroupHandle, usage_sender: watch::Sender<Option<MemoryUs
             continue;
         };
         measured_at = Instant::now();
-        let mut store_bytes = main.local().inbox.progress().bytes();
-        let mut usage = MemoryUsage {
-            headroom: gauge.headroom(resident),
-            replicas: 1,
-            history: main.local().inbox.progress().history_bytes(),
-        };
-        for range in node.peers.groups.replicas() {
-            store_bytes += range.inbox.progress().bytes();
-            usage.history += range.inbox.progress().history_bytes();
-            usage.replicas += 1;
-        }
+        usage.headroom = gauge.headroom(resident);
         node.handle.send(NodeInput::Memory(usage));
         usage_sender.send_replace(Some(usage));
         let is_full = gauge.update(resident, store_bytes);

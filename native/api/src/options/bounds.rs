@@ -18,7 +18,8 @@ pub struct LimitOptions {
     #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
     pub memory_bytes: Option<u64>,
     /// How long past revisions remain available to reads and watches. 0 retains them until
-    /// --history-bytes is reached [default: 10m].
+    /// --history-bytes is reached. Without either flag, a node also keeps about 16MiB of history
+    /// regardless of its age [default: 10m].
     #[arg(long, value_name = "SECONDS", value_parser = within::<u64>(units::seconds, 0..=31_536_000))]
     pub history_seconds: Option<u64>,
     /// Memory limit for the MVCC history of `main` and of each range. Older revisions are compacted
@@ -53,6 +54,11 @@ impl LimitOptions {
                 Some(0) => None,
                 Some(seconds) => Some(Span::millis(seconds.saturating_mul(1_000))),
             },
+            // An operator who configures retention may rely on old values going away.
+            spared_bytes: match self.history_seconds.or(self.history_bytes) {
+                None => default.spared_bytes,
+                Some(_) => 0,
+            },
             bytes: self.history_bytes.unwrap_or(default.bytes),
             // History counts toward the quota and toward the snapshot size limit. It must not push
             // the store over either.
@@ -84,6 +90,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_the_default_retention_spares_old_history() {
+        let spared_mib = [(None, None), (Some(600), None), (None, Some(1 << 30))].map(
+            |(history_seconds, history_bytes)| {
+                let options = LimitOptions {
+                    history_seconds,
+                    history_bytes,
+                    ..LimitOptions::default()
+                };
+                options.retention().spared_bytes >> 20
+            },
+        );
+        assert_eq!(spared_mib, [16, 0, 0]);
+    }
+
+    #[test]
     fn history_ceiling_is_min_of_quota_and_snapshot_limit() {
         let mut options = LimitOptions::default();
         let quotas = [None, Some(0), Some(9 << 30), Some(2 << 30)];
@@ -102,6 +123,7 @@ mod tests {
             options.retention(),
             Retention {
                 time,
+                spared_bytes: 0,
                 bytes,
                 ceiling
             }

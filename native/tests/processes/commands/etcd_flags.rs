@@ -177,7 +177,8 @@ fn compaction_retention_defaults_to_hours() {
     for (flags, expected) in [
         ("2", Some("2h")),
         ("30m --auto-compaction-mode periodic", Some("30m")),
-        ("1000 --auto-compaction-mode revision", None),
+        ("1000 --auto-compaction-mode revision", Some("10m")),
+        ("0 --auto-compaction-mode revision", None),
     ] {
         let line = format!("--data-dir d --auto-compaction-retention {flags}");
         let (effective, warnings) = config(&line, NO_VARIABLES, NO_FILE);
@@ -185,8 +186,8 @@ fn compaction_retention_defaults_to_hours() {
         let mut settings = effective.split_whitespace();
         let found = settings.find_map(|setting| setting.strip_prefix("history-seconds="));
         assert_eq!(found, expected);
-        // A retention that cannot be translated causes a warning instead.
-        assert_eq!(warnings.is_empty(), expected.is_some());
+        // A retention that cannot be translated causes a warning.
+        assert_eq!(warnings.is_empty(), !flags.ends_with("revision"));
     }
 }
 

@@ -12,6 +12,7 @@ fn only_a_leader_compacts_and_one_step_at_a_time() {
     let mut harness = Harness::leading(ReplicaOptions {
         retention: Some(crate::Retention {
             time,
+            spared_bytes: 0,
             bytes,
             ceiling: u64::MAX,
         }),
@@ -191,4 +192,49 @@ fn histories_share_half_the_headroom() {
         [110, 90, 20].map(|current| usage.history_limit(current)),
         [100, 80, 25]
     );
+}
+
+/// Each case has the node's free memory, its number of replicas with their total history, and whether
+/// its disk is full. This replica has 100 kB of expired history.
+#[test]
+fn expired_history_stays_unless_the_node_needs_its_space() {
+    for (headroom, replicas, history, is_disk_full, stays) in [
+        (u64::MAX, 1, 100_000, false, true),
+        (u64::MAX, 256, 100_000, false, true),
+        (u64::MAX, 2, 500 << 20, false, true),
+        (u64::MAX, 256, 17 << 20, false, false),
+        (400_000, 1, 100_000, false, false),
+        (u64::MAX, 1, 100_000, true, false),
+    ] {
+        let mut harness = Harness::leading(ReplicaOptions {
+            retention: Some(crate::Retention {
+                time: Some(Span::millis(100)),
+                ..Default::default()
+            }),
+            ..ReplicaOptions::default()
+        });
+        let large = encoded(Command::put("x", vec![0; 100_000]));
+        for _ in 0..2 {
+            let write = raftwerk_kv::Request::upgrade_format(&large, 6).unwrap();
+            assert!(is_applied(
+                &harness.call(ReplicaRequest::Write(write.into()))
+            ));
+        }
+        let usage = MemoryUsage {
+            headroom,
+            replicas,
+            history,
+        };
+        harness.replica.fit_memory(harness.now, usage);
+        harness.host.full = is_disk_full;
+        for _ in 0..5 {
+            harness.now = harness.now + Span::millis(100);
+            harness.run();
+        }
+        assert_eq!(
+            harness.replica.store().history_bytes() > 0,
+            stays,
+            "{usage:?}"
+        );
+    }
 }

@@ -127,9 +127,13 @@ impl EtcdSettings {
             self.read_file(&path)
                 .map_err(|message| anyhow!("{path}: {message}"))?;
         }
-        // Raftwerk retains history by time, so a number of revisions cannot be translated.
-        if self.value("auto-compaction-mode") == Some("revision") {
-            self.by_name.remove("auto-compaction-retention");
+        // Raftwerk retains history by time, so a number of revisions cannot be translated. The
+        // operator still expects old values to go away, so even a small history expires.
+        if self.value("auto-compaction-mode") == Some("revision")
+            && let Some(revisions) = self.by_name.remove("auto-compaction-retention")
+            && revisions.value != "0"
+        {
+            settings.set_default("history-seconds", "10m")?;
         }
         // Every client listener serves both gRPC and HTTP, so the two URL lists are combined.
         if let Some(mut urls) = self.by_name.remove("listen-client-http-urls") {
