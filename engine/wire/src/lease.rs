@@ -52,3 +52,27 @@ pub struct LeaseDetails {
     /// Whether more keys are attached.
     pub more: bool,
 }
+
+/// Why a text is not a lease ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LeaseIdError {
+    /// It is this ID in etcdctl's notation.
+    #[error("lease IDs are decimal; if this one is hexadecimal, as in etcdctl, use {0}")]
+    Hexadecimal(i64),
+    /// It is not a number.
+    #[error("the lease ID must be a decimal number")]
+    Invalid,
+}
+
+/// Parses a decimal lease ID.
+///
+/// # Errors
+/// The text is not decimal, or it is zero-padded to 16 digits and names another lease in etcdctl.
+pub fn parse_id(text: &str) -> Result<i64, LeaseIdError> {
+    let is_padded = text.len() == 16 && text.starts_with('0');
+    let hexadecimal = i64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16).ok();
+    match text.parse() {
+        Ok(id) if !is_padded || hexadecimal == Some(id) => Ok(id),
+        _ => Err(hexadecimal.map_or(LeaseIdError::Invalid, LeaseIdError::Hexadecimal)),
+    }
+}

@@ -4,8 +4,8 @@ use super::kv::{session_error, take_fitting, validation_error};
 use super::txn::rejected;
 use crate::auth::lease_token::LeaseToken;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
-use crate::service::groups::{GroupRouter, Scope};
-use crate::service::{Lookup, RenewLease, Requester, RevokeLease, Write};
+use crate::service::groups::GroupRouter;
+use crate::service::{Lookup, RenewLease, RevokeLease, Write};
 use crate::{HttpCall, HttpResult, json, no_content, with_revision_headers};
 use axum::body::Body;
 use axum::extract::State;
@@ -13,10 +13,12 @@ use axum::http::{HeaderValue, Request, Response, StatusCode};
 use raftwerk_kv::{Command, CommandResult as Stored, Detail};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::HEADER_LEASE_TOKEN;
-use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
+use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease, parse_id};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::MAIN;
 use std::sync::Arc;
+
+/// Lua prints numbers with 14 significant digits, so assigned IDs stay below this.
+const ASSIGNED_ID_LIMIT: i64 = 10_i64.pow(14);
 
 /// `POST /v1/leases`.
 pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
@@ -29,17 +31,12 @@ pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body
         let message = "the lease ID must be positive; omit it to generate one";
         return Err(ApiError::new(ErrorKind::BadLease, message));
     }
-    // If the client gives no ID, pass 0, and the store derives one from its log index. A range
-    // (shard) uses a random ID instead, because the IDs of two ranges could collide when they are
-    // merged.
-    let in_range = matches!(call.scope(), Scope::Named(name) if name != MAIN.as_bytes());
-    // An authenticated user also gets a random ID. The user's lease token names the lease by ID,
-    // and must not apply to a later lease with the same ID.
-    let is_random = id.is_none() && (in_range || !call.caller.is_anonymous());
-    let lease = id.or_else(|| is_random.then(random_id)).unwrap_or(0);
+    // With consecutive IDs, one that is misread as hexadecimal would often name another lease. They
+    // would also collide when two ranges are merged.
+    let lease = id.unwrap_or_else(|| random_id() % ASSIGNED_ID_LIMIT);
     // Only a random ID never recurs, so only its token may do more than renew the lease.
     // `random_id` returns 0 if it fails.
-    let token_scope_for = if is_random && lease != 0 {
+    let token_scope_for = if id.is_none() && lease != 0 {
         LeaseToken::Holder
     } else {
         LeaseToken::Renewal
@@ -175,8 +172,7 @@ pub(crate) fn random_id() -> i64 {
 
 /// Parses a lease ID.
 pub(crate) fn parse(text: &str) -> Result<i64, ApiError> {
-    let id = text.parse();
-    id.map_err(|_| ApiError::new(ErrorKind::BadLease, "the lease ID must be a number"))
+    parse_id(text).map_err(|err| ApiError::new(ErrorKind::BadLease, err.to_string()))
 }
 
 fn unknown_lease() -> ApiError {

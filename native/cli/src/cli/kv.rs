@@ -44,7 +44,7 @@ pub struct PutFlags {
     #[arg(long, conflicts_with_all = ["condition", "if_absent"])]
     prev: bool,
     /// Attach the key to this lease.
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", value_parser = raftwerk_wire::lease::parse_id)]
     lease: Option<i64>,
     /// Decode KEY, VALUE and --if-value as base64. Standard input is not decoded.
     #[arg(long)]

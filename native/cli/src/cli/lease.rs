@@ -14,7 +14,10 @@ use hyper::http::Method;
 use raftwerk_kv::MAX_LEASE_SECONDS;
 use raftwerk_net::client::Response;
 use raftwerk_server::options::units;
-use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
+use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease, parse_id};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::HEADER_RANGE;
+use serde::Deserialize;
 use serde_json::json;
 use std::process::ExitCode;
 
@@ -33,7 +36,7 @@ pub enum LeaseCommand {
         #[arg(value_parser = units::within::<u64>(units::seconds, 1..=MAX_LEASE_SECONDS))]
         seconds: u64,
         /// Lease ID [default: generated].
-        #[arg(long, value_parser = 1..)]
+        #[arg(long, value_parser = new_id)]
         id: Option<i64>,
         #[command(flatten)]
         client_flags: ClientFlags,
@@ -57,10 +60,17 @@ pub enum LeaseCommand {
 /// Flags for subcommands that operate on one lease.
 #[derive(Debug, Args)]
 pub struct LeaseFlags {
-    /// Lease ID.
+    /// Lease ID, in decimal.
+    #[arg(value_parser = parse_id)]
     id: i64,
     #[command(flatten)]
     client_flags: ClientFlags,
+}
+
+fn new_id(text: &str) -> anyhow::Result<i64> {
+    let id = parse_id(text)?;
+    anyhow::ensure!(id > 0, "the lease ID must be positive");
+    Ok(id)
 }
 
 /// `lease ...`.
@@ -102,7 +112,7 @@ pub fn run(command: LeaseCommand) -> ExitCode {
         }
         LeaseCommand::Show(LeaseFlags { id, client_flags }) => {
             run_client(&client_flags, CommandKind::Query, async |endpoints| {
-                show(endpoints, id).await
+                show(endpoints, id, &client_flags).await
             })
         }
         LeaseCommand::List(client_flags) => run_client(&client_flags, CommandKind::Query, list),
@@ -122,7 +132,7 @@ async fn grant(endpoints: &Endpoints, lease: &NewLease) -> Result<Response, Fail
         .1)
 }
 
-async fn show(endpoints: &Endpoints, id: i64) -> Result<Output, Failure> {
+async fn show(endpoints: &Endpoints, id: i64, flags: &ClientFlags) -> Result<Output, Failure> {
     let (_, response) = endpoints
         .request(Method::GET, &path(id), Bytes::new())
         .await?;
@@ -131,16 +141,54 @@ async fn show(endpoints: &Endpoints, id: i64) -> Result<Output, Failure> {
         "{} of {} s left",
         lease.seconds, lease.granted_seconds
     )];
-    for item in &lease.items {
-        lines.push(escape_bytes(&decode_json_bytes(
-            &item.key,
-            item.key_base64.as_deref(),
-        )?));
+    // JSON also has the values, so it stays one page and reports `more`.
+    let keys = if lease.more && !flags.json {
+        let range = response.headers.get(HEADER_RANGE).cloned();
+        let keys = all_keys(&endpoints.in_range(range), id).await;
+        keys.map_err(|failure| Failure {
+            detail: format!(
+                "cannot list all keys of the lease: {}. --json prints the first page",
+                failure.detail
+            ),
+            ..failure
+        })?
+    } else {
+        let keys = lease
+            .items
+            .iter()
+            .map(|item| decode_json_bytes(&item.key, item.key_base64.as_deref()));
+        keys.collect::<Result<_, _>>()?
+    };
+    lines.extend(keys.iter().map(|key| escape_bytes(key)));
+    Ok(Output::line(json!(lease), lines.join("\n")))
+}
+
+/// Reads the names of all attached keys from etcd's API, which returns them at one revision.
+async fn all_keys(endpoints: &Endpoints, id: i64) -> Result<Vec<Vec<u8>>, Failure> {
+    #[derive(Deserialize)]
+    struct TimeToLive {
+        #[serde(rename = "grantedTTL")]
+        granted: Option<String>,
+        #[serde(default)]
+        keys: Vec<String>,
     }
-    Ok(Output {
-        note: lease.more.then(|| "more keys are attached".to_string()),
-        ..Output::line(json!(lease), lines.join("\n"))
-    })
+    let endpoints = endpoints.read_only();
+    let body = json!({"ID": id.to_string(), "keys": true}).to_string();
+    let (_, response) = endpoints
+        .request(Method::POST, "/v3/lease/timetolive", body.into())
+        .await?;
+    let lease: TimeToLive = parse_json(&response)?;
+    if lease.granted.is_none() {
+        return Err(Failure::new(
+            ErrorKind::UnknownLease.name(),
+            "the lease has just expired or been revoked",
+        ));
+    }
+    lease
+        .keys
+        .iter()
+        .map(|key| decode_json_bytes("", Some(key)))
+        .collect()
 }
 
 async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {

@@ -60,6 +60,7 @@ pub fn routes(hub: &Arc<EventHub>, client: &Client) -> Router {
         .route("/v1/restore", any(forward))
         .route("/v1/compact", any(forward))
         .route("/v1/alarms", any(forward))
+        .route("/v3/lease/timetolive", post(forward))
         .route("/v3/maintenance/status", post(forward))
         .route("/v1/backup", get(forward));
     for path in ["/v1/kv", "/v1/leases", "/v1/sessions", "/v1/cluster"] {

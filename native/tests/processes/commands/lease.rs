@@ -1,5 +1,6 @@
 //! Tests `raftwerk lease`.
 
+use crate::commands::lock::{output_of, started};
 use crate::commands::running::Running;
 use crate::commands::{code, command, run, stdout_of};
 use crate::common::Cluster;
@@ -40,5 +41,36 @@ fn renewed_lease_outlives_an_unrenewed_one() {
     assert_eq!(keeper.wait_for_exit(), Some(1));
     for subcommand in ["show", "keep", "revoke"] {
         assert_eq!(code(&run(&cluster, &["lease", subcommand, "70"])), 1);
+    }
+}
+
+#[tokio::test]
+async fn id_from_etcdctl_never_names_another_lease() {
+    let cluster = started(1);
+    let assigned: i64 = output_of(&cluster, "lease grant 600")
+        .trim()
+        .parse()
+        .unwrap();
+    assert!((10_000..10_i64.pow(14)).contains(&assigned), "{assigned}");
+    for id in [7, 10, 16] {
+        output_of(&cluster, &format!("lease grant 600 --id {id}"));
+    }
+    for (text, decimal) in [("0000000000000010", 16), ("0x10", 16), ("a", 10)] {
+        for line in ["lease revoke", "put k v --lease", "lease grant 9 --id"] {
+            let output = run(&cluster, &Vec::from_iter(line.split(' ').chain([text])));
+            let message = String::from_utf8_lossy(&output.stderr);
+            assert!(
+                code(&output) == 1 && message.contains(&format!("use {decimal}")),
+                "{message}"
+            );
+        }
+        let revoked = cluster
+            .client(1)
+            .delete(&format!("/v1/leases/{text}"))
+            .await;
+        assert_eq!(revoked.status, 400);
+    }
+    for unambiguous in ["0000000000000007", "010", "16"] {
+        output_of(&cluster, &format!("lease revoke {unambiguous}"));
     }
 }
