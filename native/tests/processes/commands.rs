@@ -5,6 +5,7 @@ mod config;
 mod etcd_flags;
 mod gateway;
 mod health;
+mod large_results;
 mod lease;
 mod lock;
 mod outcomes;

@@ -118,9 +118,11 @@ enum ValueType {
     Positive,
     /// One of these keywords.
     OneOf(&'static [&'static str]),
+    /// A revision for each of several ranges.
+    Revisions,
     /// The server-sent events of a watch.
     Events,
-    /// The ID of a node, or of a lease that the store has chosen. Both are exact as JSON numbers.
+    /// The ID of a node, or of a lease that the server has chosen. Both are exact as JSON numbers.
     Id,
     Flag,
     Any,
@@ -134,6 +136,10 @@ impl ValueType {
             Text => json!({"type": "string"}),
             Key => json!({"type": "string", "minLength": 1, "maxLength": MAX_KEY_BYTES}),
             Cursor => json!({"type": "string", "pattern": "^([0-9a-f][0-9a-f])*$"}),
+            ValueType::Revisions => {
+                let pair = "[a-z0-9-]{1,32}:[1-9][0-9]{0,18}";
+                json!({"type": "string", "pattern": format!("^{pair}(,{pair})*$")})
+            }
             RangeName => json!({"type": "string", "pattern": "^[a-z0-9-]+$"}),
             EventId => json!({"type": "string", "pattern": EVENT_ID}),
             ETag => json!({"type": "string", "pattern": "^\"[0-9]+\"$"}),
@@ -260,6 +266,7 @@ const IN_SESSION: &[Parameter] = &[
 const LIST: &[Parameter] = &[
     READ,
     REVISION,
+    ("revisions", "query", ValueType::Revisions, "Read these ranges at past revisions, such as `main:5,users:9`"),
     ("prefix", "query", Text, "Include only keys with this prefix"),
     ("limit", "query", Positive, "Page size, from 1 to 1,000. Defaults to 100"),
     ("next", "query", Cursor, "The `next` cursor from the previous page"),

@@ -46,3 +46,12 @@ pub fn add(mut error: Error, words: &[OsString]) -> Error {
     }
     error
 }
+
+/// The note for a prefix that matched no key, if it looks like a pattern.
+pub fn wildcard(prefix: &[u8]) -> Option<String> {
+    let note = "no keys match: the argument is a literal prefix, and there are no wildcards";
+    prefix
+        .iter()
+        .any(|byte| b"*?".contains(byte))
+        .then(|| note.to_string())
+}

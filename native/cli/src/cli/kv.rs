@@ -2,6 +2,7 @@
 
 mod delete_prefix;
 mod list;
+mod pages;
 
 pub use delete_prefix::delete_prefix;
 pub use list::{ListFlags, list};

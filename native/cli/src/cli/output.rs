@@ -8,7 +8,7 @@ use std::os::fd::AsFd;
 use std::process::ExitCode;
 
 /// The output of a successful command, in both forms.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Output {
     /// For `--json`.
     pub json: Value,

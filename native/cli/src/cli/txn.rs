@@ -3,13 +3,13 @@
 use super::ClientFlags;
 use super::encoding::{decode_json_bytes, escape_bytes};
 use super::endpoints::{Endpoints, parse_json};
-use super::output::{Failure, Output};
+use super::output::{Failure, Output, warn};
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_api::limits::TXN_BYTES;
-use raftwerk_wire::transaction::{StepResult, Txn, TxnResult};
+use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use serde_json::json;
 use std::io::Read;
 use std::path::Path;
@@ -25,7 +25,12 @@ A condition compares a key's value, version, create_revision or mod_revision. A 
 version 0. Set `is` to not_equal, greater or less for other comparisons. The operations are put,
 delete, delete_prefix, get, list and txn. See docs/reference/http-api.md.
 
-The exit status is 0 whether or not the conditions hold. The first output line names the branch.";
+The exit status is 0 whether or not the conditions hold. The first output line names the branch.
+If the results do not fit in one response, a transaction that only read fails, and one that wrote
+warns. With --json, check `more` in each result instead.";
+
+const INCOMPLETE: &str = "some results are missing: a response holds 4 MiB, or less on a busy node, \
+    and a list holds 100 keys, or up to 1,000 with `limit`. Use `raftwerk get` or `raftwerk list --all`";
 
 /// Flags of `txn`.
 #[derive(Debug, Args)]
@@ -43,7 +48,7 @@ pub async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<Output, Fail
         text => text.to_string(),
     };
     // Validate locally, so that syntax errors are reported even without a leader.
-    serde_json::from_str::<Txn>(&text).map_err(|error| {
+    let txn = serde_json::from_str::<Txn>(&text).map_err(|error| {
         let advice = match Path::new(&text).is_file() {
             true => "to read a file, use `raftwerk txn - < FILE`",
             false => "see `raftwerk help txn`",
@@ -54,6 +59,16 @@ pub async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<Output, Fail
         .request(Method::POST, "/v1/txn", Bytes::from(text))
         .await?;
     let result: TxnResult = parse_json(&response)?;
+    if !flags.client_flags.json && is_incomplete(&txn, result.succeeded, &result.results) {
+        if !has_write(&result.results) {
+            return Err(Failure::new(
+                "too_large",
+                format!("{INCOMPLETE}. Nothing was changed"),
+            ));
+        }
+        // A failure would make scripts repeat the write.
+        warn(&format!("the transaction was applied, but {INCOMPLETE}"));
+    }
     let branch = if result.succeeded { "then" } else { "else" };
     let mut plain = format!("{branch}, revision {}\n", result.revision);
     // The transaction has been applied, so an error here must not claim that nothing was changed.
@@ -65,6 +80,32 @@ pub async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<Output, Fail
         json: json!(result),
         plain: plain.into_bytes(),
         note: None,
+    })
+}
+
+/// Whether a read returned fewer keys than it requested.
+fn is_incomplete(txn: &Txn, succeeded: bool, results: &[StepResult]) -> bool {
+    let steps = if succeeded { &txn.then } else { &txn.otherwise };
+    steps.iter().zip(results).any(|pair| match pair {
+        (Step::Txn(inner), StepResult::Txn { succeeded, results }) => {
+            is_incomplete(inner, *succeeded, results)
+        }
+        (
+            Step::List {
+                limit: Some(limit), ..
+            },
+            StepResult::Read { items, more },
+        ) => *more && (items.len() as u64) < *limit,
+        (_, StepResult::Read { more, .. }) => *more,
+        _ => false,
+    })
+}
+
+fn has_write(results: &[StepResult]) -> bool {
+    results.iter().any(|result| match result {
+        StepResult::Put | StepResult::Delete { .. } => true,
+        StepResult::Read { .. } => false,
+        StepResult::Txn { results, .. } => has_write(results),
     })
 }
 

@@ -16,6 +16,9 @@ use raftwerk_kv::{Keys, Page, Payload, Range};
 use raftwerk_net::limits::BUDGET_MEDIUM;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::ListPage;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{MAIN, check_name};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The parameters of a list.
@@ -26,6 +29,8 @@ pub struct Listing {
     prefix: Payload,
     after: Option<Payload>,
     at_revision: Option<u64>,
+    /// The revisions of individual groups, by name.
+    revisions: BTreeMap<String, u64>,
     pub limit: usize,
 }
 
@@ -36,7 +41,7 @@ impl Listing {
     }
 }
 
-/// `GET /v1/kv?prefix=&limit=&next=&revision=`.
+/// `GET /v1/kv?prefix=&limit=&next=&revision=&revisions=`.
 pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
@@ -54,6 +59,7 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
         prefix,
         after,
         at_revision,
+        revisions: revisions(&query)?,
         limit,
     };
     let (_, listed) = groups.request(&call, &listing).await?;
@@ -128,9 +134,11 @@ pub async fn read(
     origin: RequestContext<'_>,
     listing: &Listing,
 ) -> Result<Served<Page>, ApiError> {
+    let name = group.range.as_ref().map_or(MAIN, |range| &range.name);
+    let at_revision = listing.revisions.get(name).copied().or(listing.at_revision);
     let range = Range {
         // Revision 0 selects the latest.
-        revision: listing.at_revision.unwrap_or(0),
+        revision: at_revision.unwrap_or(0),
         limit: listing.limit as u64,
         ..Range::of(group.visible_keys(origin, listing.remaining()))
     };
@@ -142,7 +150,7 @@ pub async fn read(
     let page = Page {
         items: found.items,
         more: found.more,
-        revision: listing.at_revision.unwrap_or(served.revision),
+        revision: at_revision.unwrap_or(served.revision),
     };
     served.revision = page.revision;
     Ok(served.with(page))
@@ -167,6 +175,28 @@ pub fn without_items(page: &Page, count: usize) -> ListPage {
         revision: page.revision,
         revisions: Vec::new(),
     }
+}
+
+/// Parses `revisions=main:5,users:9`.
+fn revisions(query: &QueryParams) -> Result<BTreeMap<String, u64>, ApiError> {
+    let pairs = query
+        .text("revisions")?
+        .into_iter()
+        .flat_map(|list| list.split(','));
+    let parsed = pairs.map(|pair| {
+        let (name, revision) = pair.split_once(':')?;
+        check_name(name).ok().or((name == MAIN).then_some(()))?;
+        Some((
+            name.to_string(),
+            revision.parse().ok().filter(|revision| *revision > 0)?,
+        ))
+    });
+    parsed.collect::<Option<_>>().ok_or_else(|| {
+        ApiError::new(
+            ErrorKind::BadParameter,
+            "revisions must have the form main:5,users:9",
+        )
+    })
 }
 
 /// The key after which the page starts. If both `after` and `next` are given, the later key wins.

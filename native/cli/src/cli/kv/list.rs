@@ -1,17 +1,18 @@
-//! `list`: keys in order, a page at a time.
+//! `list`: keys in order.
 
 use super::age;
+use super::pages::{Pages, continuation};
 use crate::cli::encoding::{bytes, decode_json_bytes, escape_bytes, shell_quote};
-use crate::cli::endpoints::{Endpoints, parse_json, percent_encode};
-use crate::cli::output::{Failure, Output};
-use crate::cli::{ClientFlags, older_versions, read_mode};
+use crate::cli::endpoints::{Endpoints, percent_encode};
+use crate::cli::output::{Failure, Output, emit};
+use crate::cli::{ClientFlags, hints, older_versions, read_mode};
 use clap::{ArgGroup, Args};
-use hyper::body::Bytes;
-use hyper::http::Method;
 use raftwerk_wire::client::{Item, ListPage, ReadMode};
 use serde_json::json;
 use std::ffi::OsString;
 use std::io::IsTerminal;
+
+const DEFAULT_LIMIT: u64 = 100;
 
 /// On a terminal, values are truncated to this many characters.
 const MAX_TERMINAL_CHARS: usize = 200;
@@ -23,9 +24,12 @@ pub struct ListFlags {
     /// List only keys with this prefix.
     #[arg(default_value = "")]
     prefix: OsString,
-    /// Maximum number of keys to print. A page is also limited to 4 MiB.
-    #[arg(long, value_name = "N", default_value_t = 100)]
-    limit: u64,
+    /// Maximum number of keys to print [default: 100].
+    #[arg(long, value_name = "N")]
+    limit: Option<u64>,
+    /// Print all keys. Each range is read at one revision.
+    #[arg(long, conflicts_with = "limit")]
+    all: bool,
     /// Fetch the next page, using the cursor printed after the previous page.
     #[arg(long, value_name = "CURSOR", conflicts_with = "after")]
     next: Option<String>,
@@ -50,24 +54,49 @@ pub struct ListFlags {
 
 /// `list PREFIX`.
 pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> {
-    let prefix = percent_encode(&bytes(&flags.prefix, flags.base64)?);
-    let limit = flags.limit;
-    let mode = flags.read;
-    let mut path = format!("/v1/kv?prefix={prefix}&limit={limit}&read={}", mode.name());
-    if let Some(next) = &flags.next {
-        path.push_str(&format!("&next={}", percent_encode(next.as_bytes())));
+    let prefix = bytes(&flags.prefix, flags.base64)?;
+    let path = format!(
+        "/v1/kv?prefix={}&read={}",
+        percent_encode(&prefix),
+        flags.read.name()
+    );
+    let position = match (&flags.next, &flags.after) {
+        (Some(next), _) => format!("&next={}", percent_encode(next.as_bytes())),
+        (_, Some(after)) => format!("&after={}", percent_encode(&bytes(after, flags.base64)?)),
+        _ => String::new(),
+    };
+    let mut pages = Pages::new(endpoints, path, position, flags.revision);
+    let mut remaining = flags
+        .limit
+        .unwrap_or(if flags.all { u64::MAX } else { DEFAULT_LIMIT });
+    let (mut page, response) = pages.next(remaining).await?;
+    let mut notes = Vec::from_iter(age(&response, flags.read));
+    notes.extend(hints::wildcard(&prefix).filter(|_| page.items.is_empty()));
+    // Text is printed page by page, so only JSON has to fit in memory.
+    let mut items = Vec::new();
+    while page.more && remaining > page.items.len() as u64 {
+        remaining -= page.items.len() as u64;
+        if flags.client_flags.json {
+            items.append(&mut page.items);
+        } else if !emit(&format_page(&page, flags)?, flags.client_flags.json)? {
+            return Ok(Output::default());
+        }
+        (page, _) = pages.next(remaining).await?;
     }
-    if let Some(after) = &flags.after {
-        path.push_str(&format!(
-            "&after={}",
-            percent_encode(&bytes(after, flags.base64)?)
+    page.items.splice(..0, items);
+    if page.more && flags.limit.is_none() {
+        notes.push(format!(
+            "only {DEFAULT_LIMIT} keys are shown; use --all or --limit N to see the rest"
         ));
     }
-    if let Some(revision) = flags.revision {
-        path.push_str(&format!("&revision={revision}"));
-    }
-    let (_, response) = endpoints.request(Method::GET, &path, Bytes::new()).await?;
-    let page: ListPage = parse_json(&response)?;
+    notes.extend(more(&page));
+    Ok(Output {
+        note: (!notes.is_empty()).then(|| notes.join("\n")),
+        ..format_page(&page, flags)?
+    })
+}
+
+fn format_page(page: &ListPage, flags: &ListFlags) -> Result<Output, Failure> {
     let max_chars = if std::io::stdout().is_terminal() {
         MAX_TERMINAL_CHARS
     } else {
@@ -83,8 +112,6 @@ pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Fa
         }
         plain.push('\n');
     }
-    let notes = [age(&response, mode), more(&page)];
-    let notes: Vec<String> = notes.into_iter().flatten().collect();
     let mut json = json!(page);
     if flags.keys
         && let Some(items) = json["items"].as_array_mut()
@@ -96,17 +123,13 @@ pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Fa
     Ok(Output {
         json,
         plain: plain.into_bytes(),
-        note: (!notes.is_empty()).then(|| notes.join("\n")),
+        note: None,
     })
 }
 
 /// The hint for fetching the next page, quoted for a shell.
 fn more(page: &ListPage) -> Option<String> {
-    let last = page.items.last().filter(|_| page.more)?;
-    let (flag, word) = match &page.next {
-        Some(next) => ("--next", next.as_str()),
-        None => older_versions::after_key(last),
-    };
+    let (flag, word) = continuation(page)?;
     Some(match shell_quote(word.as_bytes()) {
         Some(word) => format!("more follow: {flag} {word}"),
         None => "more follow, after a key with control characters".to_string(),
