@@ -109,6 +109,8 @@ pub struct NodeInfo {
     pub page: Option<PageFn>,
     /// The client URLs in etcd's member list. Empty: `own_url`.
     pub client_urls: Vec<String>,
+    /// Whether `--client-ca` is set, so that users can log in without a password.
+    pub accepts_client_certs: bool,
     /// Whether `--expect` is set, so that the cluster manages its own membership.
     pub autoscales: bool,
     /// How long range replicas may rely on the range map after the leader of `main` confirms it.

@@ -56,6 +56,8 @@ pub struct LocalNode {
     findings: watch::Sender<BTreeMap<&'static str, Vec<HealthProblem>>>,
     /// The data directory (`--data`).
     pub data: PathBuf,
+    /// `--client-ca` is given.
+    pub accepts_client_certs: bool,
     /// `--expect` is given, so the cluster adds and removes members by itself.
     has_expect_flag: bool,
     /// How long this node may serve its ranges after the leader of `main` last confirmed that the
@@ -95,6 +97,7 @@ impl LocalNode {
             problems: watch::Sender::default(),
             findings: watch::Sender::default(),
             data: info.data.clone(),
+            accepts_client_certs: info.accepts_client_certs,
             has_expect_flag: info.autoscales,
             confirmed_for: info.confirmed_for,
             startup: Startup::default(),

@@ -7,10 +7,11 @@ use crate::service::groups::GroupRouter;
 use futures_util::future::join_all;
 use raftwerk_channels::clock;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::Change;
+use raftwerk_node::access::{Access, Change, ROOT};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::ids::GroupId;
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -49,15 +50,51 @@ impl Operation for ChangeAccess {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         cx.group.check_not_diverged()?;
         let change = |settings: &mut Settings| {
-            settings.access.permissions(cx.origin.caller)?.root()?;
-            settings.access.change(self.0.clone())
+            let access = &mut settings.access;
+            access.permissions(cx.origin.caller)?.root()?;
+            let may_need_cert = cx.group.node.accepts_client_certs || root_needs_cert(access);
+            access.change(self.0.clone())?;
+            if root_needs_cert(access) && !may_need_cert {
+                return Err(Rejection::Lockout);
+            }
+            Ok(())
         };
-        let result = ChangeSettings(&change).execute(cx).await?;
+        let result = match ChangeSettings(&change).execute(cx).await? {
+            Ok(()) => Ok(()),
+            Err(Rejection::Invalid(err)) => Err(err),
+            Err(Rejection::Lockout) => {
+                let message = "this would lock out the administrator: no user with the root role would \
+                    have a password, and this node has no --client-ca. Nothing was changed; first run \
+                    `raftwerk access set-password root -`";
+                return Err(ApiError::new(ErrorKind::NotPossible, message));
+            }
+        };
         if result.is_ok() && matches!(self.0, Change::Enable(_)) {
             cx.groups.announce_authentication().await;
         }
         Ok(result)
     }
+}
+
+/// Why an access change is not stored.
+enum Rejection {
+    Invalid(AccessError),
+    Lockout,
+}
+
+impl From<AccessError> for Rejection {
+    fn from(err: AccessError) -> Rejection {
+        Rejection::Invalid(err)
+    }
+}
+
+/// Whether a client certificate is the only way to act with the root role.
+fn root_needs_cert(access: &Access) -> bool {
+    let mut administrators = access
+        .users
+        .values()
+        .filter(|user| user.roles.contains(ROOT));
+    access.enabled && administrators.all(|user| user.password.is_none())
 }
 
 impl GroupRouter {

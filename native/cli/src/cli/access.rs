@@ -23,12 +23,12 @@ pub const HELP: &str = "\
 Without a subcommand, lists users and roles. A password of `-` is read from standard input.
 
 Examples:
-  raftwerk access add-user root -
-  raftwerk access grant root root
-  raftwerk access enable
+  raftwerk access init root.password
   export RAFTWERK_USER=root RAFTWERK_PASSWORD_FILE=root.password
   raftwerk access add-role shop
-  raftwerk access permit shop readwrite shop/ --prefix";
+  raftwerk access permit shop readwrite shop/ --prefix
+  raftwerk access add-user ada -
+  raftwerk access grant ada shop";
 
 const PATH: &str = "/v1/access";
 
@@ -189,6 +189,11 @@ pub async fn access(
         AccessChange::Enable { .. } => &endpoints.with_extra_time(ENABLE_WAIT),
         _ => endpoints,
     };
+    let note = matches!(change, AccessChange::AddUser { password: None, .. }).then(|| {
+        "this user has no password, and can log in only with a client certificate. To set one, \
+         run `raftwerk access set-password NAME -`"
+            .to_string()
+    });
     let mut change = json!(change);
     // The password `-` is read from standard input.
     if change["password"] == "-" {
@@ -208,7 +213,10 @@ pub async fn access(
         }
         failure
     })?;
-    Ok(Output::line(json!({}), "done".to_string()))
+    Ok(Output {
+        note,
+        ..Output::line(json!({}), "done".to_string())
+    })
 }
 
 fn read_password() -> Result<String, Failure> {

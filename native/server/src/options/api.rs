@@ -21,6 +21,7 @@ impl NodeOptions {
             exposure_warnings: [false, true].map(|has_auth| self.exposure_warning(has_auth)),
             page: self.page,
             confirmed_for: checked.map_confirmation_ttl(),
+            accepts_client_certs: self.tls.client_ca.is_some(),
             autoscales: self.placement.expect.is_some(),
         }
     }

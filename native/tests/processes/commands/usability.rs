@@ -1,5 +1,6 @@
 //! Help, hints and messages that lead the user to the next step.
 
+use super::tls::authority::Authority;
 use crate::commands::lock::{output_of, started};
 use crate::commands::{PROGRAM, run, stdout_of};
 use crate::common::Cluster;
@@ -133,5 +134,41 @@ fn invisible_whitespace_in_a_password_file_gets_a_warning() {
         assert!(output.status.success());
         let text = String::from_utf8(output.stderr).unwrap();
         assert_eq!(text.contains("whitespace"), warns, "{text}");
+    }
+}
+
+#[test]
+fn last_administrator_with_a_password_stays() {
+    let cluster = started(1);
+    assert!(stderr(&cluster, "access add-user root").contains("no password"));
+    output_of(&cluster, "access grant root root");
+    assert!(stderr(&cluster, "access enable").contains("lock out"));
+    assert!(
+        cluster
+            .curl("-d {} http://@1/v3/auth/enable")
+            .contains("lock out")
+    );
+    for change in ["add-user ada pw", "grant ada root", "enable"] {
+        output_of(&cluster, &format!("access {change}"));
+    }
+    for change in ["delete-user ada", "revoke ada root"] {
+        assert!(stderr(&cluster, &format!("access {change} --user ada:pw")).contains("lock out"));
+    }
+    for change in ["set-password root pw", "delete-user ada"] {
+        output_of(&cluster, &format!("access {change} --user ada:pw"));
+    }
+}
+
+#[test]
+fn root_with_a_certificate_needs_no_password() {
+    let cluster = Cluster::reserve_addresses(1);
+    Authority::new(cluster.directory(), "ca").sign("root");
+    let _node = cluster.launch(
+        1,
+        "node --data n1 --bootstrap --listen https://@1 --client-ca ca.pem",
+    );
+    let client = "--endpoint https://@1 --cacert n1/tls/ca.pem --cert root.pem --key root.key";
+    for change in ["add-user root", "grant root root", "enable", "disable"] {
+        cluster.expect_change(&format!("access {change} {client}"), "status: 0");
     }
 }
