@@ -30,6 +30,7 @@ mod record;
 mod recover;
 mod reference;
 mod register;
+mod reorder;
 mod restore;
 mod status;
 mod terminal;
@@ -102,10 +103,10 @@ enum CliCommand {
     #[command(after_help = check::HELP)]
     Check(check::CheckFlags),
     /// Run a cluster node.
-    #[command(after_help = config::HELP)]
+    #[command(after_help = config::SHORT_HELP, after_long_help = config::HELP)]
     Node(Box<node::NodeCommand>),
     /// Show the effective node configuration and the source of each value.
-    #[command(after_help = config::HELP)]
+    #[command(after_help = config::SHORT_HELP, after_long_help = config::HELP)]
     Config(config::ConfigFlags),
     /// Set a key.
     #[command(after_help = examples(&["put city Basel", "put config - < config.json", "put city Bern --if-value Basel"]) + WRITE_HELP)]
@@ -144,7 +145,7 @@ enum CliCommand {
     #[command(after_help = register::HELP)]
     Register(register::RegisterFlags),
     /// Show the leader, the status of each member and any health problems.
-    #[command(after_help = examples(&["status", "status --check --endpoint host1:7001"]))]
+    #[command(after_help = examples(&["status", "status --check --endpoint host1:7878"]))]
     Status {
         /// Exit with status 1 if there is any health problem other than a warning.
         #[arg(long)]
@@ -173,7 +174,7 @@ enum CliCommand {
     #[command(subcommand, after_help = maintenance::HELP)]
     Alarm(maintenance::AlarmCommand),
     /// Manage cluster membership.
-    #[command(after_help = examples(&["member list", "member add 4 host4:7001", "member promote 4", "member replace 3 4"]))]
+    #[command(after_help = examples(&["member list", "member add 4 host4:7878", "member promote 4", "member replace 3 4"]))]
     Member {
         #[command(subcommand)]
         command: member::MemberCommand,
@@ -245,7 +246,7 @@ is enough. A live node may have no leader; use `raftwerk status --check` to chec
 /// Flags shared by all subcommands that connect to a cluster.
 #[derive(Clone, Debug, Args)]
 struct ClientFlags {
-    /// Address of a node or of `raftwerk play`, such as 127.0.0.1:7001. Use a comma-separated list
+    /// Address of a node or of `raftwerk play`, such as host1:7878. Use a comma-separated list
     /// for failover [env: RAFTWERK_ENDPOINT] [default: 127.0.0.1:7878]
     // Not `env` and `default_value` of clap: its usage errors would show the flag as required.
     #[arg(long = "endpoint", value_name = "URL", value_delimiter = ',')]
@@ -335,16 +336,18 @@ fn invalid(err: &anyhow::Error) -> clap::Error {
 #[must_use]
 pub fn main() -> ExitCode {
     let mut args: Vec<_> = std::env::args_os().collect();
-    let settings = match config::Settings::read(Cli::command(), &mut args) {
+    let program = Cli::command();
+    reorder::client_options(&program, &mut args);
+    let settings = match config::Settings::read(program, &mut args) {
         Ok(settings) => settings,
-        Err(err) => return report_usage_error(&invalid(&err)),
+        Err(err) => return report_usage_error(&invalid(&err), &args),
     };
     for warning in &settings.warnings {
         output::warn(warning);
     }
-    let subcommand = match parse(args.into_iter().chain(settings.extra_args())) {
+    let subcommand = match parse(args.iter().cloned().chain(settings.extra_args())) {
         Ok(subcommand) => subcommand,
-        Err(error) => return report_usage_error(&error),
+        Err(error) => return report_usage_error(&settings.locate(error), &args),
     };
     match &subcommand {
         // The `play` supervisor has already printed these warnings.
@@ -504,16 +507,22 @@ fn print_checked(result: Result<(Output, bool), Failure>, json: bool, check: boo
 }
 
 /// Reports a usage error. clap also returns `--help` and `--version` as errors.
-fn report_usage_error(error: &clap::Error) -> ExitCode {
+fn report_usage_error(error: &clap::Error, args: &[OsString]) -> ExitCode {
     if !error.use_stderr() {
         // `--help` succeeds even if it cannot print.
         let _ = error.print();
         return ExitCode::SUCCESS;
     }
-    let mut args = std::env::args_os().skip(1);
-    let kind = match args.find(|arg| !arg.as_encoded_bytes().starts_with(b"-")) {
-        // Status 1 would mean a missing key or a failed check, so usage errors exit with 2.
-        Some(subcommand) if subcommand == "get" || subcommand == "check" => CommandKind::Lookup,
+    // Status 1 would mean a missing key or a failed check, so usage errors exit with 2.
+    let is_lookup = |word: &OsString| word == "get" || word == "check";
+    let kind = match args {
+        [_, subcommand, ..] if is_lookup(subcommand) => CommandKind::Lookup,
+        // An unknown option may have a value, so any later word may be the subcommand.
+        [_, option, rest @ ..]
+            if option.as_encoded_bytes().starts_with(b"-") && rest.iter().any(is_lookup) =>
+        {
+            CommandKind::Lookup
+        }
         _ => CommandKind::Query,
     };
     let failure = Failure::new("usage", error.render().to_string().trim());

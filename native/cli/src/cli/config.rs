@@ -13,6 +13,7 @@ use super::node::NodeCommand;
 use super::output::{Failure, Output, warn};
 use super::{CliCommand, variables};
 use anyhow::{Result, anyhow, bail};
+use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{Arg, Args, Command};
 use etcd::EtcdSettings;
@@ -20,6 +21,14 @@ use serde_json::{Map, json};
 use std::error::Error;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
+
+pub const SHORT_HELP: &str = "\
+Examples:
+  raftwerk node --data n1 --bootstrap
+  raftwerk node --data n2 --listen :7879 --join :7878
+  raftwerk node --data n3 --listen :7880 --join :7878
+
+--help lists all flags, including those for TLS, storage and etcd clients.";
 
 pub const HELP: &str = "\
 Examples:
@@ -32,7 +41,7 @@ Every node flag can also be set as an environment variable, such as RAFTWERK_HEA
 the --config file:
   data = \"n1\"    # relative to the file
   heartbeat-ms = 50
-  join = [\"host1:7001\", \"host2:7001\"]
+  join = [\"host1:7878\", \"host2:7878\"]
   lease-reads = true
 
 Flags override the environment, which overrides the file. `raftwerk config` shows the result.
@@ -57,6 +66,8 @@ pub struct ConfigFlags {
 #[derive(Debug, Default)]
 pub struct Settings {
     all: Vec<Setting>,
+    /// The flags that the config file has set, each with its line number.
+    lines: Vec<(String, usize)>,
     /// Warnings about ignored settings.
     pub warnings: Vec<String>,
 }
@@ -146,7 +157,7 @@ impl Settings {
             }
             settings.all.push(setting);
         }
-        if let Some(path) = settings.get(CONFIG).and_then(|file| file.value.clone()) {
+        if let Some(path) = settings.file().map(OsStr::to_os_string) {
             let read = file::read(Path::new(&path), &mut settings);
             read.map_err(|err| anyhow!("{}: {err}", path.display()))?;
         }
@@ -173,7 +184,30 @@ impl Settings {
         added.filter_map(Setting::to_arg)
     }
 
-    /// Validates the settings as `node` would and returns its warnings. Missing flags are allowed.
+    fn file(&self) -> Option<&OsStr> {
+        self.get(CONFIG)?.value.as_deref()
+    }
+
+    /// If a usage error names flags that the config file has set, adds their lines.
+    pub fn locate(&self, mut error: clap::Error) -> clap::Error {
+        let named = [ContextKind::InvalidArg, ContextKind::PriorArg]
+            .map(|kind| error.get(kind).map(ToString::to_string).unwrap_or_default());
+        let flags = named
+            .iter()
+            .flat_map(|usage| usage.split([' ', ',']))
+            .filter_map(|word| word.strip_prefix("--"));
+        let tips = Vec::from_iter(flags.filter_map(|flag| {
+            let (_, line) = self.lines.iter().find(|(name, _)| name == flag)?;
+            Some(format!("{flag} is set in {}, line {line}", self.file()?.display()).into())
+        }));
+        if !tips.is_empty() {
+            error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
+        }
+        error
+    }
+
+    /// Validates the settings as `node` would and returns its warnings. A missing flag is not an
+    /// error, because the node's command line may supply it.
     fn check(&self) -> Result<Vec<String>> {
         let explicit = self
             .all
@@ -188,7 +222,7 @@ impl Settings {
         match super::parse(start.chain(explicit.filter_map(Setting::to_arg))) {
             Ok(CliCommand::Node(flags)) => flags.check(has_data_flag),
             Ok(_) => Ok(Vec::new()),
-            Err(err) => Err(err.into()),
+            Err(err) => Err(self.locate(err).into()),
         }
     }
 
@@ -254,7 +288,10 @@ impl Setting {
             let message = match error.source() {
                 _ if self.is_switch() => "expected true or false".to_string(),
                 Some(message) => message.to_string(),
-                None => error.kind().to_string(),
+                None => match error.get(ContextKind::ValidValue) {
+                    Some(values) => format!("expected one of {values}"),
+                    None => error.kind().to_string(),
+                },
             };
             bail!("{value:?} is not valid for {}: {message}", name(&self.flag));
         }

@@ -16,7 +16,7 @@ use super::output::{Failure, print_stderr};
 use failures::Failures;
 use futures_util::future::BoxFuture;
 use hyper::body::Bytes;
-use hyper::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use hyper::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use raftwerk_api::limits::LEADERLESS_TIMEOUT;
 use raftwerk_net::client::stream::{ResponseStream, open_stream};
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
@@ -104,6 +104,7 @@ impl Endpoints {
         for url in &urls {
             raftwerk_net::client::check(url)
                 .map_err(|err| Failure::new("bad_endpoint", err.to_string()))?;
+            check_port(url)?;
         }
         let total = Duration::from_secs(u64::try_from(seconds).unwrap_or(1));
         let limits = Limits {
@@ -447,6 +448,27 @@ impl Endpoints {
             self.cluster.get_or_init(|| cluster.clone());
         }
     }
+}
+
+/// Rejects a port without a host, and an invalid port. Both would connect to some host's default port.
+fn check_port(url: &str) -> Result<(), Failure> {
+    let uri: Uri = url.parse().unwrap_or_default();
+    let Some(authority) = uri
+        .authority()
+        .filter(|authority| authority.port().is_none())
+    else {
+        return Ok(());
+    };
+    let message = if authority.as_str() != authority.host() {
+        format!("the endpoint {authority} has an invalid port")
+    } else if authority.host().bytes().all(|byte| byte.is_ascii_digit()) {
+        format!(
+            "the endpoint {authority} is not a host name; use HOST:{authority}, or :{authority} for this machine"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new("bad_endpoint", message))
 }
 
 /// Whether the status proves that a node did not execute the request.

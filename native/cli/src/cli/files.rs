@@ -8,7 +8,7 @@ mod write;
 use super::encoding::shell_quote;
 use super::endpoints::Endpoints;
 use super::output::{self, CommandKind, Failure, Output, print_stderr, warn};
-use super::{ClientFlags, execute};
+use super::{ClientFlags, execute, hints};
 use clap::Args;
 use connection::Connection;
 use raftwerk_bulk::{
@@ -95,14 +95,23 @@ pub fn export(flags: &ExportFlags) -> ExitCode {
         {
             save::replace(path, &std::mem::take(&mut export.text))?;
         }
+        let mut notes = vec![format!(
+            "exported {}{}",
+            keys(export.keys),
+            skipped(export.leased)
+        )];
+        if export.keys + export.leased == 0 {
+            notes.extend(hints::wildcard(prefix.as_bytes()));
+            if flags.output.is_none() && Path::new(prefix).extension().is_some() {
+                notes.push(
+                    "the argument is a key prefix; to write a file, use --output FILE".into(),
+                );
+            }
+        }
         Ok(Output {
             json: Value::Null,
             plain: export.text.into_bytes(),
-            note: Some(format!(
-                "exported {}{}",
-                keys(export.keys),
-                skipped(export.leased)
-            )),
+            note: Some(notes.join("\n")),
         })
     });
     // The file is already JSON, so `--json` affects only errors.

@@ -1,6 +1,6 @@
 //! Groups the subcommands and flags in `--help`.
 
-use clap::Command;
+use clap::{Arg, Command};
 
 /// A heading, and the names under it.
 type Group = (&'static str, &'static str);
@@ -24,7 +24,7 @@ const CLIENT_FLAGS: [Group; 1] = [("Client options", "endpoint timeout user pass
 
 #[rustfmt::skip]
 const NODE_FLAGS: [Group; 5] = [
-    ("Cluster", "bootstrap cluster initial-cluster bootstrap-members join expect keep-size leave zone preemptible ranges autopilot autopilot-stable-ms autopilot-dead-ms"),
+    ("Cluster", "id cluster initial-cluster bootstrap-members expect leave zone preemptible ranges autopilot autopilot-stable-ms autopilot-dead-ms"),
     ("Timeouts", "heartbeat-ms election-ms-min election-ms-max lease-reads clock-drift-ppm"),
     ("Storage", "snapshot-entries snapshot-bytes snapshot-keep disk-reserve quota-bytes memory-bytes history-seconds \
                  history-bytes backup-dir backup-interval backup-keep"),
@@ -32,6 +32,18 @@ const NODE_FLAGS: [Group; 5] = [
              tls-migration cipher-suites tls-min-version tls-max-version"),
     ("etcd API", "etcd-listen etcd-advertise etcd-range etcd-version name max-concurrent-streams max-request-bytes \
                   max-txn-ops watch-progress-notify-interval"),
+];
+
+/// The flags in `node -h`, in order, each with a summary that fits on one line.
+#[rustfmt::skip]
+const COMMON_NODE_FLAGS: [(&str, &str); 7] = [
+    ("data", "Data directory. Created if missing"),
+    ("bootstrap", "Create a cluster. Use it on one node only"),
+    ("listen", "Listen address"),
+    ("join", "Join a running cluster through these nodes"),
+    ("advertise", "URL that peers use to reach this node"),
+    ("keep-size", "Keep members that are down, as on permanent hosts"),
+    ("config", "TOML configuration file"),
 ];
 
 /// Adds the headings. clap has none for subcommands, so their list is part of the template.
@@ -65,7 +77,9 @@ fn with_flag_headings(command: Command) -> Command {
         (_, true) => &NODE_FLAGS,
         _ => &[],
     };
+    let is_node = has("initial-cluster");
     command
+        .mut_args(|flag| if is_node { with_summary(flag) } else { flag })
         .mut_args(
             |flag| match flag.get_long().and_then(|name| heading_of(groups, name)) {
                 Some(heading) => flag.help_heading(heading),
@@ -73,6 +87,22 @@ fn with_flag_headings(command: Command) -> Command {
             },
         )
         .mut_subcommands(with_flag_headings)
+}
+
+/// Lists a common node flag first and summarizes it in `-h`. Only `--help` has the others.
+fn with_summary(flag: Arg) -> Arg {
+    let common = COMMON_NODE_FLAGS
+        .iter()
+        .position(|(name, _)| flag.get_long() == Some(name));
+    let Some(order) = common else {
+        let order = COMMON_NODE_FLAGS.len() + flag.get_display_order();
+        let is_setting = flag.get_long() != Some("json");
+        return flag.display_order(order).hide_short_help(is_setting);
+    };
+    let full = flag.get_help().cloned().unwrap_or_default();
+    flag.display_order(order)
+        .long_help(full)
+        .help(COMMON_NODE_FLAGS[order].1)
 }
 
 fn heading_of(groups: &[Group], name: &str) -> Option<&'static str> {

@@ -1,7 +1,19 @@
 //! Points users of etcdctl, consul and kubectl to the equivalent subcommand or flag.
 
-use clap::error::{ContextKind, ContextValue, Error};
+use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use std::ffi::OsString;
+
+/// In [`HINTS`]: the rejected word is in the place of the subcommand.
+const TOP_LEVEL: &str = "raftwerk";
+
+/// The subcommands that run a program, and how to name it.
+#[rustfmt::skip]
+const WRAPPERS: [(&str, &str); 4] = [
+    ("lock", "`--` before the command: `raftwerk lock NAME -- COMMAND`"),
+    ("elect", "`--` before the command: `raftwerk elect NAME VALUE -- COMMAND`"),
+    ("register", "`--` before the command: `raftwerk register NAME --port PORT -- COMMAND`"),
+    ("check", "`--` before the command: `raftwerk check -- python3 my_raft.py`"),
+];
 
 /// The subcommand (empty for any), the words that it rejects, and what to use instead.
 #[rustfmt::skip]
@@ -14,9 +26,18 @@ const HINTS: &[(&str, &[&str], &str)] = &[
     ("watch", &["--rev"], "--from"),
     ("lease", &["keep-alive"], "`raftwerk lease keep ID`"),
     ("lease", &["timetolive"], "`raftwerk lease show ID`"),
-    ("delete", &["delete"], "`raftwerk del KEY`"),
-    ("", &["-o", "-w", "--output", "--write-out", "--format"], "--json after the subcommand"),
-    ("", &["--endpoints"], "--endpoint after the subcommand"),
+    ("put", &["--ttl"], "a lease: `raftwerk put KEY VALUE --lease $(raftwerk lease grant SECONDS)`"),
+    ("del", &["--recurse", "--recursive", "-r"], "`raftwerk del PREFIX --prefix`"),
+    ("export", &["--prefix"], "`raftwerk export PREFIX`"),
+    (TOP_LEVEL, &["delete", "rm"], "`raftwerk del KEY`"),
+    (TOP_LEVEL, &["set"], "`raftwerk put KEY VALUE`"),
+    (TOP_LEVEL, &["keys", "ls"], "`raftwerk list PREFIX`"),
+    (TOP_LEVEL, &["ping"], "`raftwerk health`"),
+    (TOP_LEVEL, &["serve", "server"], "`raftwerk node --data n1 --bootstrap`; see `raftwerk node -h`"),
+    (TOP_LEVEL, &["start"], "`raftwerk play` for a local cluster, or `raftwerk node` for one node"),
+    (TOP_LEVEL, &["stop"], "Ctrl-C in the terminal of `raftwerk play` or `raftwerk node`, or send it SIGTERM"),
+    ("", &["-o", "-w", "--output", "--write-out", "--format"], "--json"),
+    ("", &["--endpoints"], "--endpoint"),
     ("", &["snapshot"], "`raftwerk backup FILE`, `raftwerk restore FILE` or `raftwerk inspect FILE`"),
     ("", &["user"], "`raftwerk access add-user NAME -`; see `raftwerk help access`"),
     ("", &["role"], "`raftwerk access add-role NAME`; see `raftwerk help access`"),
@@ -34,11 +55,24 @@ pub fn add(mut error: Error, words: &[OsString]) -> Error {
         .get(ContextKind::InvalidSubcommand)
         .or(error.get(ContextKind::InvalidArg));
     let rejected = rejected.map(ToString::to_string).unwrap_or_default();
-    let hint = HINTS.iter().find(|(command, known, _)| {
-        known.contains(&&*rejected)
-            && (command.is_empty() || words.get(1).is_some_and(|word| word == command))
+    let subcommand = words
+        .get(1)
+        .and_then(|word| word.to_str())
+        .unwrap_or_default();
+    let subcommand = if subcommand == rejected {
+        TOP_LEVEL
+    } else {
+        subcommand
+    };
+    let hint = HINTS.iter().find_map(|(command, known, instead)| {
+        (known.contains(&&*rejected) && (command.is_empty() || *command == subcommand))
+            .then_some(*instead)
     });
-    if let Some((.., instead)) = hint {
+    let is_extra_word = error.kind() == ErrorKind::UnknownArgument && !rejected.starts_with('-');
+    let separator = WRAPPERS.iter().find_map(|(command, instead)| {
+        (is_extra_word && *command == subcommand).then_some(*instead)
+    });
+    if let Some(instead) = separator.or(hint) {
         error.remove(ContextKind::SuggestedSubcommand);
         error.remove(ContextKind::SuggestedArg);
         let tips = vec![format!("use {instead}").into()];

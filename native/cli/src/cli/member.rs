@@ -52,7 +52,8 @@ pub enum MemberCommand {
         #[command(flatten)]
         client_flags: ClientFlags,
     },
-    /// Remove a voter or a learner.
+    /// Remove a voter or a learner. Stop it first: a running node without --id, such as one started
+    /// with --join, rejoins under a new ID.
     Remove {
         /// ID of the member.
         id: NodeId,
@@ -130,6 +131,12 @@ pub async fn member(
     change: Option<ChangeRequest>,
 ) -> Result<Output, Failure> {
     let path = "/v1/cluster/members";
+    let note = match change.as_ref().map(|request| &request.change) {
+        Some(MemberChange::Remove { id } | MemberChange::Replace { id, .. }) => Some(format!(
+            "if node {id} is still running, stop it: a --join node without --id rejoins under a new ID"
+        )),
+        _ => None,
+    };
     let result = match change {
         None => endpoints.request(Method::GET, path, Bytes::new()).await,
         Some(change) => endpoints.request(Method::POST, path, body(&change)?).await,
@@ -164,7 +171,7 @@ pub async fn member(
     Ok(Output {
         json: json!(list),
         plain: plain.into_bytes(),
-        note: None,
+        note,
     })
 }
 

@@ -37,7 +37,7 @@ pub struct NodeCommand {
     /// restart.
     #[arg(long, value_name = "HEX", value_parser = cluster_id, conflicts_with = "bootstrap")]
     cluster: Option<ClusterId>,
-    /// Listen address for clients, peers and the web UI. A bare port such as :7001 binds to
+    /// Listen address for clients, peers and the web UI. A bare port such as :7879 binds to
     /// loopback. An https:// prefix enables TLS, with mutual TLS between peers; all nodes must use
     /// the same scheme, except during --tls-migration.
     #[arg(long, value_name = "ADDR", default_value_t = DEFAULT_LISTEN.into())]
@@ -132,7 +132,14 @@ impl NodeCommand {
         if has_data_flag {
             options.check_data()?;
         }
-        let warnings = options.warnings();
+        let mut warnings = options.warnings();
+        if options.config.is_some()
+            && let Err(err) = check_complete(&options, has_data_flag)
+        {
+            warnings.push(format!(
+                "a node would not start with only these settings: {err}"
+            ));
+        }
         options.check_explicit_flags()?;
         Ok(warnings)
     }
@@ -202,6 +209,29 @@ impl NodeCommand {
         }
         options.cluster_info = resumed_run.map(|run| run.cluster_info);
         Ok(options)
+    }
+}
+
+/// Checks that the flags and the data directory together identify a node, without changing either.
+fn check_complete(options: &NodeOptions, has_data_flag: bool) -> Result<()> {
+    if !has_data_flag {
+        bail!("`data` is not set. Add it to the file, or pass --data");
+    }
+    let data = &options.data;
+    let flags = options.names.flags;
+    match (
+        data.join("identity.json").try_exists(),
+        read_join_state(data),
+    ) {
+        (Ok(true), _) if flags.mode == StartMode::Restart && options.advertise.is_none() => {
+            previous_run::url_of(options.listen).map(drop)
+        }
+        (Ok(false), Ok(state)) => match flags.plan(None, &state.unwrap_or_default()) {
+            Err(StartError::NoIdentity) => bail!(previous_run::missing(data)),
+            _ => Ok(()),
+        },
+        // This includes a directory that only the node's user may read.
+        _ => Ok(()),
     }
 }
 

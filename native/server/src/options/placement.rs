@@ -22,10 +22,9 @@ pub struct PlacementOptions {
     /// cluster never shrinks below this size. Must be the same on all nodes.
     #[arg(long, value_name = "NODES", conflicts_with = "autopilot", value_parser = clap::value_parser!(u8).range(1..=7))]
     pub expect: Option<u8>,
-    /// Leave the size of an existing cluster as it is, even if it exceeds --expect. The cluster then
-    /// does not shrink below its number of voters, and a new --preemptible node stands by instead of
-    /// joining. A cluster that was created with --bootstrap instead keeps its unreachable members,
-    /// except preemptible ones, as long as any member has this flag.
+    /// Keep members that are down instead of removing them. Use it on permanent hosts. In a
+    /// --bootstrap cluster, it applies while any member has it, except to preemptible nodes. For its
+    /// effect with --expect, see docs/reference/cluster-modes.md.
     #[arg(long)]
     pub keep_size: bool,
     /// On shutdown, drain this node and leave the cluster, provided that at least --expect nodes

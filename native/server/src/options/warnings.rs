@@ -9,6 +9,8 @@ use raftwerk_wire::ranges::MAX_RANGES;
 
 /// A smaller memory limit is probably a number whose unit was forgotten.
 const MIN_MEMORY_BYTES: u64 = 64 << 20;
+/// The same for a quota.
+const MIN_QUOTA_BYTES: u64 = 16 << 10;
 
 impl NodeOptions {
     /// All warnings that depend only on the flags.
@@ -32,6 +34,11 @@ impl NodeOptions {
                 "--quota-bytes exceeds {} GiB, the largest store that fits in a snapshot. Lower \
                  it, and use ranges for more data",
                 SNAPSHOT_BYTES >> 30
+            ));
+        }
+        if let Some(bytes @ ..MIN_QUOTA_BYTES) = bounds.quota() {
+            warnings.push(format!(
+                "--quota-bytes is only {bytes} bytes; a number without a unit means bytes"
             ));
         }
         let limits = bounds.request_limits();
@@ -91,6 +98,7 @@ mod tests {
         let too_many_ranges = range_list(MAX_RANGES + 1);
         for (flag, within, past) in [
             ("--quota-bytes", "8GiB", "9GiB"),
+            ("--quota-bytes", "2GB", "2"),
             ("--max-request-bytes", "10MiB", "52428800"),
             ("--max-txn-ops", "16384", "100000"),
             ("--memory-bytes", "64MiB", "63MiB"),

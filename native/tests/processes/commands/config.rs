@@ -70,6 +70,8 @@ fn config_file_errors_are_explained() {
             "ca.pem cannot be used",
         ),
         (b"quota-bytes = '2 apples'", "such as 64MiB"),
+        (b"log-level = 'INFO'", "one of error, warn, info"),
+        (b"bootstrap = true\njoin = ':1'", "node.toml, line 2"),
         (b"name: a", "use --config-file"),
         (b"id = -1", "not valid for id"),
         (b"data = '~/raft'", "unexpanded"),
@@ -105,4 +107,28 @@ fn data_path_is_relative_to_config_file() {
     let _node = Process::start(node, &dir.path().join("log")).unwrap();
     stdout_of(&cluster, &["put", "city", "Basel", "--timeout", "60"]);
     assert!(dir.path().join("n1/identity.json").exists());
+}
+
+#[test]
+fn incomplete_file_gets_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    for (text, expected) in [
+        ("", "`data` is not set"),
+        ("bootstrap = true", "`data` is not set"),
+        ("data = 'n1'", "contains no node data"),
+        ("data = 'n1'\ninitial-cluster = '1=:1'", "needs both --id"),
+        ("data = 'n1'\nbootstrap = true", ""),
+        ("data = 'n1'\njoin = ':1'", ""),
+    ] {
+        let output = with_file(dir.path(), "config", text.as_bytes())
+            .output()
+            .unwrap();
+        let message = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            code(&output) == 0 && message.contains(expected),
+            "{text}: {message}"
+        );
+        assert_eq!(message.is_empty(), expected.is_empty(), "{message}");
+    }
+    assert!(!dir.path().join("n1").exists());
 }

@@ -2,7 +2,7 @@
 
 use super::tls::authority::Authority;
 use crate::commands::lock::{output_of, started};
-use crate::commands::{PROGRAM, run, stdout_of};
+use crate::commands::{PROGRAM, code, run, stdout_of};
 use crate::common::Cluster;
 use std::process::Command;
 
@@ -15,6 +15,18 @@ fn commands_from_other_tools_get_the_equivalent() {
     let cluster = Cluster::new(1, &[]);
     for (line, hint) in [
         ("get a --prefix", "raftwerk list"),
+        ("serve", "raftwerk node"),
+        ("start", "raftwerk play"),
+        ("stop", "Ctrl-C"),
+        ("--timeout 5 set a b", "raftwerk put"),
+        ("rm a", "raftwerk del"),
+        ("keys", "raftwerk list"),
+        ("ping", "raftwerk health"),
+        ("put a b --ttl 10", "lease grant"),
+        ("del --recurse k/", "PREFIX --prefix"),
+        ("export --prefix k/", "export PREFIX"),
+        ("lock x echo hi", "`--` before"),
+        ("check my_raft.py", "`--` before"),
         ("snapshot save f", "raftwerk backup"),
         ("user add ada", "access add-user"),
         ("member list -o json", "--json"),
@@ -171,4 +183,48 @@ fn root_with_a_certificate_needs_no_password() {
     for change in ["add-user root", "grant root root", "enable", "disable"] {
         cluster.expect_change(&format!("access {change} {client}"), "status: 0");
     }
+}
+
+#[test]
+fn empty_result_explains_a_misread_argument() {
+    let cluster = started(1);
+    assert!(stderr(&cluster, "list ci*").contains("no wildcards"));
+    assert!(stderr(&cluster, "export out.json").contains("--output"));
+    output_of(&cluster, "put ci*.json 1");
+    assert_eq!(stderr(&cluster, "list ci*"), "");
+    assert_eq!(stderr(&cluster, "export ci*.json"), "exported 1 key\n");
+}
+
+#[test]
+fn client_options_work_before_the_subcommand() {
+    let cluster = started(1);
+    for (line, status) in [
+        ("--endpoint @1 put city Basel", 0),
+        ("--endpoint=@1 --json --timeout 60 get city", 0),
+        ("--json lease --range main grant 60", 0),
+        ("--timeout 60 lock job -- true", 0),
+        ("--json access", 0),
+        ("access --timeout never --", 1),
+        ("--json help get", 0),
+        ("--json get none", 1),
+        ("--range get status", 1),
+        ("--timeout never get city", 2),
+        ("--endpoints @1 get city", 2),
+    ] {
+        let line = cluster.expand(line);
+        let output = run(&cluster, &Vec::from_iter(line.split(' ')));
+        assert_eq!(code(&output), status, "{line}: {output:?}");
+    }
+}
+
+#[test]
+fn short_node_help_fits_a_screen() {
+    let cluster = Cluster::new(1, &[]);
+    let short = stdout_of(&cluster, &["node", "-h"]);
+    assert!(
+        short.lines().count() < 24 && short.lines().all(|line| line.len() <= 80),
+        "{short}"
+    );
+    assert!(short.contains("Options:\n      --data"), "{short}");
+    assert!(stdout_of(&cluster, &["node", "--help"]).contains("--snapshot-keep"));
 }

@@ -73,7 +73,8 @@ fn section(command: &Command) -> String {
     }
     text.extend(
         command
-            .get_after_help()
+            .get_after_long_help()
+            .or(command.get_after_help())
             .map(|notes| format!("```text\n{notes}\n```\n\n")),
     );
     text
@@ -87,7 +88,11 @@ fn arguments(command: &Command, heading: Option<&str>) -> Vec<[String; 2]> {
 }
 
 fn row(arg: &Arg) -> [String; 2] {
-    let mut help = arg.get_help().expect("every argument has help").to_string();
+    let mut help = arg
+        .get_long_help()
+        .or(arg.get_help())
+        .expect("every argument has help")
+        .to_string();
     if arg.get_action().takes_values() {
         let values = arg.get_possible_values();
         let names = Vec::from_iter(values.iter().map(|value| value.get_name()));

@@ -495,7 +495,7 @@ mod tests {
         };
         let mut settings = Settings {
             all: flags().into_iter().map(unset).collect(),
-            warnings: Vec::new(),
+            ..Settings::default()
         };
         for switch in switches {
             settings.set_default(switch, "true").unwrap();

@@ -31,6 +31,12 @@ pub fn read(path: &Path, settings: &mut Settings) -> Result<()> {
             .count();
         let name = key.get_ref().replace('_', "-");
         set(settings, &name, value, path).map_err(|err| anyhow!("line {line}: {err}"))?;
+        if settings
+            .get(&name)
+            .is_some_and(|setting| setting.source == Source::File)
+        {
+            settings.lines.push((name.clone(), line));
+        }
         if let Some(name) = seen.replace(name) {
             bail!("line {line}: {name} is set twice");
         }

@@ -260,3 +260,14 @@ fn keys_are_encoded() {
         "a%20b%2F%C3%BC%2E%2E~"
     );
 }
+
+#[test]
+fn bare_number_and_invalid_port_are_rejected() {
+    let is_valid = |url: &str| Endpoints::new(&[url.to_string()], /* seconds */ 1).is_ok();
+    for url in ["7878", " 7878/", "https://7878", "h:78780", "h:", "h:x"] {
+        assert!(!is_valid(url), "{url}");
+    }
+    for url in [":7878", "h", "https://h1", "127.0.0.1", "[::1]", "[::1]:1"] {
+        assert!(is_valid(url), "{url}");
+    }
+}

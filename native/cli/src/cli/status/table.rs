@@ -13,7 +13,7 @@ const PIPED_HEADER: [&str; 11] =
 
 #[rustfmt::skip]
 const TERMINAL_HEADER: [&str; 11] =
-    ["node", "type", "role", "term", "leader", "commit", "applied", "last index", "revision", "level", "url"];
+    ["node", "type", "role", "term", "leader", "commit", "applied", "last index", "revision", "feature level", "url"];
 
 impl Overview {
     /// The human-readable status: a summary line, the member table and one line per problem.
