@@ -15,6 +15,7 @@ mod endpoints;
 mod files;
 mod help;
 mod hints;
+mod inherited;
 mod inspect;
 mod kv;
 mod lease;

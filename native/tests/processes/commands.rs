@@ -8,6 +8,7 @@ mod health;
 mod large_results;
 mod lease;
 mod lock;
+mod node_process;
 mod outcomes;
 mod proxied;
 mod reference;

@@ -7,6 +7,7 @@
 
 mod etcd;
 mod file;
+pub(super) mod piped;
 pub(super) mod probe;
 
 use super::node::NodeCommand;

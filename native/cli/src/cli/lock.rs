@@ -6,7 +6,6 @@
 
 mod descendants;
 mod group;
-mod inherited;
 mod job;
 mod queue;
 mod signals;

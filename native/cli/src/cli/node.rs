@@ -1,5 +1,6 @@
 //! `raftwerk node`: resolves a node's options and runs it, optionally under a supervisor.
 
+mod hangup;
 mod listen;
 mod previous_run;
 pub(super) mod restart;
@@ -256,6 +257,8 @@ pub async fn run(flags: NodeCommand) -> Result<()> {
     ignore_hangup()?;
     if flags.exit_with_parent {
         exit_when_parent_exits()?;
+    } else {
+        hangup::stop_with_terminal()?;
     }
     private::restrict_umask();
     logging::start(flags.log);

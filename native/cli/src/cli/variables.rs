@@ -51,5 +51,6 @@ fn is_known(name: &str, name_without_prefix: &str) -> bool {
         || BUILD_VARIABLES.contains(&name_without_prefix)
         || name == supervisor::VARIABLE
         || name == CRASHED_VARIABLE
+        || [config::piped::TOML.variable, config::piped::YAML.variable].contains(&name)
         || config::flags().iter().any(is_variable_of)
 }

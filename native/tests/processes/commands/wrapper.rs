@@ -34,7 +34,7 @@ fn shell(cluster: &Cluster, script: &str) -> Command {
     shell
 }
 
-fn pid(line: &str) -> Pid {
+pub fn pid(line: &str) -> Pid {
     Pid::from_raw(line.parse().unwrap()).unwrap()
 }
 
@@ -56,7 +56,7 @@ fn in_new_unix_session(mut command: Command, terminal: Option<File>) -> Running 
 }
 
 /// Starts a command with a controlling terminal, and returns that terminal's keyboard.
-fn on_terminal(mut command: Command) -> (Running, File) {
+pub fn on_terminal(mut command: Command) -> (Running, File) {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY;
     let keyboard = pty::openpt(flags).unwrap();
     rustix::io::fcntl_setfd(&keyboard, rustix::io::FdFlags::CLOEXEC).unwrap();

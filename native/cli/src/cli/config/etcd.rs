@@ -9,7 +9,7 @@ mod token;
 mod urls;
 mod yaml;
 
-use super::{Settings, Source, file, is_flag};
+use super::{Settings, Source, is_flag, piped};
 use crate::cli::variables::is_from_kubernetes;
 use anyhow::{Context, Result, anyhow, bail};
 use raftwerk_api::options::units;
@@ -249,7 +249,7 @@ impl EtcdSettings {
     }
 
     fn read_file(&mut self, path: &str) -> Result<()> {
-        for (name, value) in yaml::read(&file::text(Path::new(path))?)? {
+        for (name, value) in yaml::read(&piped::YAML.read(Path::new(path))?)? {
             self.add(&name, &value, format!("{name} in {path}"));
         }
         Ok(())

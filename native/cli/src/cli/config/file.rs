@@ -1,6 +1,6 @@
 //! Parses the `--config` file: TOML with flag names as keys.
 
-use super::{CONFIG, Settings, Source};
+use super::{CONFIG, Settings, Source, piped};
 use anyhow::{Context, Result, anyhow, bail};
 use clap::ValueHint;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ const MAX_FILE_BYTES: u64 = 64 << 10;
 
 /// Sets the flags that have no value yet.
 pub fn read(path: &Path, settings: &mut Settings) -> Result<()> {
-    let text = text(path)?;
+    let text = piped::TOML.read(path)?;
     let entries: BTreeMap<Spanned<String>, Value> = toml::from_str(&text).map_err(|err| {
         let is_yaml = |line: &str| line.contains(": ") && !line.contains(['=', '#']);
         let advice = match text.lines().any(is_yaml) {

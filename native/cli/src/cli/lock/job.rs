@@ -7,9 +7,10 @@
 //! the job neither waits for them nor forwards signals to them, but [`Job::kill`] includes them.
 //! If the command itself has to fork to start a session, all descendants belong to the job.
 
+use super::descendants;
 use super::group::GroupLeader;
 use super::signals::{self, Received, Signals, Source};
-use super::{descendants, inherited};
+use crate::cli::inherited;
 use crate::cli::output::Failure;
 use crate::cli::terminal;
 use rustix::io::Errno;

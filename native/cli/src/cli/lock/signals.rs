@@ -5,8 +5,8 @@
 
 #![allow(unsafe_code)]
 
-use super::inherited::{self, SIGNALS};
 use super::witness::Witness;
+use crate::cli::inherited::{self, SIGNALS};
 use crate::cli::output::Failure;
 use libc::{c_int, c_void, siginfo_t};
 use rustix::process::{self, Pid, Signal};

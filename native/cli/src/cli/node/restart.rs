@@ -3,6 +3,8 @@
 //! `exec` ends every thread, discards memory and closes all sockets and files without running any
 //! cleanup, as SIGKILL does. The process keeps its ID, so a shell or container sees no exit.
 
+use crate::cli::config::piped;
+use crate::cli::inherited;
 use raftwerk_server::logging;
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -46,5 +48,8 @@ fn own_command() -> Command {
     let program = std::env::current_exe().ok().filter(|path| path.exists());
     let mut command = Command::new(program.unwrap_or_else(|| name.clone().into()));
     command.arg0(name).args(argv);
+    piped::pass_to(&mut command);
+    // `exec` would reset the signals that the node handles, and so undo `nohup`.
+    inherited::pass_to(&mut command);
     command
 }

@@ -1,7 +1,7 @@
 //! The signal dispositions, signal mask and standard streams with which this process was started.
 //!
-//! A job must get the same ones. Rust's runtime ignores SIGPIPE and reopens closed streams before `main`,
-//! so they are recorded even earlier, by a constructor.
+//! A job or a restarted node must get the same ones. Rust's runtime ignores SIGPIPE and reopens closed
+//! streams before `main`, so they are recorded even earlier, by a constructor.
 
 #![allow(unsafe_code)]
 
