@@ -185,7 +185,7 @@ fn revisions(query: &QueryParams) -> Result<BTreeMap<String, u64>, ApiError> {
         .flat_map(|list| list.split(','));
     let parsed = pairs.map(|pair| {
         let (name, revision) = pair.split_once(':')?;
-        check_name(name).ok().or((name == MAIN).then_some(()))?;
+        check_name(name).ok()?;
         Some((
             name.to_string(),
             revision.parse().ok().filter(|revision| *revision > 0)?,
