@@ -73,7 +73,20 @@ pub struct FileMonitor {
 
 /// A new snapshot's last entry and its file's stamp, or why it could not be written. A file
 /// without a stamp is rewritten.
-pub type SnapshotResult = Result<(LogId, Option<Stamp>), String>;
+pub type SnapshotResult = io::Result<(LogId, Option<Stamp>)>;
+
+/// Why a restart would lose data. Each message continues a sentence about the node.
+#[derive(Debug, thiserror::Error)]
+enum FileLoss {
+    #[error("its data directory was deleted, moved or replaced")]
+    Directory,
+    #[error("the files in its data directory were deleted or replaced")]
+    Contents,
+    #[error("its lock file was replaced, and another process may be using it ({0})")]
+    Lock(#[from] std::fs::TryLockError),
+    #[error("its file {name} is missing or damaged, and cannot be rewritten ({cause})")]
+    Rewrite { name: String, cause: String },
+}
 
 #[derive(Default)]
 struct GroupFiles {
@@ -84,7 +97,7 @@ struct GroupFiles {
     is_snapshot_requested: bool,
     /// The number of snapshots that have failed in a row.
     failures: u32,
-    last_failure: Option<(String, Instant)>,
+    last_failure: Option<(io::Error, Instant)>,
 }
 
 impl FileMonitor {
@@ -167,13 +180,16 @@ impl FileMonitor {
         if !is_same_file(&self.dir, &self.path) {
             self.adopt_copy(wal);
         }
-        status.lost = self.check_directory().err();
+        status.lost = self.check_directory().err().map(|loss| loss.to_string());
         if status.lost.is_none() {
             self.missing_wal_file = self.missing_wal_file.take().or_else(|| wal.missing_file());
             requests = self.check_snapshots(wal, &mut status);
             // The remaining segments stay until the snapshots that replace them exist.
             if status.rewriting.is_none() && status.lost.is_none() {
-                status.lost = self.rewrite_wal(wal, reserve).err();
+                status.lost = self
+                    .rewrite_wal(wal, reserve)
+                    .err()
+                    .map(|loss| loss.to_string());
             }
         }
         if status.lost.is_some()
@@ -219,9 +235,9 @@ impl FileMonitor {
     }
 
     /// Checks that the path still leads to this node's directory, and restores its identity.
-    fn check_directory(&mut self) -> Result<(), String> {
+    fn check_directory(&mut self) -> Result<(), FileLoss> {
         if !is_same_file(&self.dir, &self.path) {
-            return Err("its data directory was deleted, moved or replaced".to_string());
+            return Err(FileLoss::Directory);
         }
         let known = &mut self.identity;
         match read_json::<Identity>(&self.path.join(IDENTITY)) {
@@ -237,7 +253,7 @@ impl FileMonitor {
         }
         // Without the lock, another process may be using the directory.
         if !self.holds_lock() {
-            return Err("the files in its data directory were deleted or replaced".to_string());
+            return Err(FileLoss::Contents);
         }
         self.last_missing = Some((IDENTITY.to_string(), Instant::now()));
         write_json(&self.path, IDENTITY, &self.identity)
@@ -250,7 +266,7 @@ impl FileMonitor {
     }
 
     /// Locks the directory again if its lock file was deleted or replaced.
-    fn restore_lock(&mut self) -> Result<(), String> {
+    fn restore_lock(&mut self) -> Result<(), FileLoss> {
         if self.holds_lock() {
             return Ok(());
         }
@@ -260,9 +276,7 @@ impl FileMonitor {
             Err(err) if is_out_of_descriptors(&err) => return Ok(()),
             Err(err) => return Err(cannot_rewrite(LOCK, &err)),
         };
-        file.try_lock().map_err(|err| {
-            format!("its lock file was replaced, and another process may be using it ({err})")
-        })?;
+        file.try_lock()?;
         self.new_lock = Some(DirLock(file));
         self.last_missing = Some((LOCK.to_string(), Instant::now()));
         Ok(())
@@ -297,7 +311,9 @@ impl FileMonitor {
             }
             if let Some(name) = missing {
                 match files.last_failure.as_ref().filter(|_| is_failing) {
-                    Some((reason, _)) => status.lost = Some(cannot_rewrite(&name, reason)),
+                    Some((reason, _)) => {
+                        status.lost = Some(cannot_rewrite(&name, reason).to_string())
+                    }
                     None => status.rewriting = Some(name.clone()),
                 }
                 self.last_missing = Some((name, Instant::now()));
@@ -309,7 +325,7 @@ impl FileMonitor {
         requests
     }
 
-    fn rewrite_wal<F: Files>(&mut self, wal: &mut Wal<F>, reserve: u64) -> Result<(), String> {
+    fn rewrite_wal<F: Files>(&mut self, wal: &mut Wal<F>, reserve: u64) -> Result<(), FileLoss> {
         let Some(name) = &self.missing_wal_file else {
             return Ok(());
         };
@@ -379,8 +395,11 @@ fn stamp(path: &Path) -> Option<Stamp> {
     Some((metadata.len(), metadata.modified().ok()?))
 }
 
-fn cannot_rewrite(name: &str, err: &dyn std::fmt::Display) -> String {
-    format!("its file {name} is missing or damaged, and cannot be rewritten ({err})")
+fn cannot_rewrite(name: &str, err: &dyn std::fmt::Display) -> FileLoss {
+    FileLoss::Rewrite {
+        name: name.to_string(),
+        cause: err.to_string(),
+    }
 }
 
 #[cfg(test)]
@@ -478,7 +497,7 @@ mod tests {
         let mut monitor = FileMonitor::new(path, |_| {}).unwrap();
         monitor.on_snapshot(MAIN, Ok((LogId::new(3, 3), None)));
         for _ in 0..SNAPSHOT_ATTEMPTS {
-            monitor.on_snapshot(MAIN, Err("failed".to_string()));
+            monitor.on_snapshot(MAIN, Err(io::Error::other("failed")));
         }
         (monitor, open_wal(path))
     }
@@ -513,7 +532,7 @@ mod tests {
             monitor.on_shutdown();
             assert_eq!(monitor.check(&mut wal, 0), [MAIN]);
             assert!(monitor.status.rewriting.is_some());
-            monitor.on_snapshot(MAIN, Err("failed".to_string()));
+            monitor.on_snapshot(MAIN, Err(io::Error::other("failed")));
         }
         monitor.on_shutdown();
         monitor.check(&mut wal, 0);

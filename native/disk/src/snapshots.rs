@@ -49,7 +49,7 @@ pub enum SnapshotEvent {
     Taken(Box<SnapshotMeta>, Option<Stamp>),
     /// This node's own snapshot could not be written, for this reason. The partial file was
     /// deleted.
-    Failed(String),
+    Failed(io::Error),
     /// A received snapshot is durable and verified.
     Staged {
         /// The replication session in which it arrived.
@@ -271,7 +271,7 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
             Err(error) => {
                 let name = directory::temp_name(&directory::active_name(meta.last));
                 self.clean_up(|dir| dir.remove(&name));
-                SnapshotEvent::Failed(error.to_string())
+                SnapshotEvent::Failed(error)
             }
         });
     }

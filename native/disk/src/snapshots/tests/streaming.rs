@@ -79,7 +79,7 @@ fn snapshot_leaves_half_the_reserve_free() {
         harness.files.set_space(Some(needed - 1));
         harness.snapshots.take(meta.clone(), store.clone());
         assert!(
-            matches!(harness.report(), SnapshotEvent::Failed(reason) if reason.contains("not enough space"))
+            matches!(harness.report(), SnapshotEvent::Failed(err) if err.to_string().contains("not enough space"))
         );
         assert_eq!(harness.files.used(), 0);
         let calls = harness.files.calls();
