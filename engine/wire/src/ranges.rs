@@ -37,7 +37,7 @@ pub use health::{Health, HealthTracker};
 pub use keys::{DNS_PREFIX, range_keys};
 pub use migration::{KeyMigration, MigrationEvent, MigrationPhase};
 pub use plan::{Migration, MigrationSize, RangePlan};
-pub use reason::Reason;
+pub use reason::{Clause, Reason};
 pub use requests::check_name;
 pub use steps::{LeaderReport, ReconfigureStep};
 

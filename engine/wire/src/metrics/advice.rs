@@ -98,11 +98,9 @@ impl RangeMetrics {
     /// Why the range (shard) is unavailable, and the remedy. Returns `None` for the default group,
     /// `main`, whose outages the web UI detects by itself.
     fn unavailability(&self, view: &RangesView) -> Option<(String, String)> {
-        let advice = view.advice(view.map.named(&self.name)?).unwrap_or_default();
-        // The advice is empty unless the range has lost its majority or awaits a restore. It then
-        // has the form "range NAME has a problem. Remedy".
-        if let Some((problem, remedy)) = advice.split_once(". ") {
-            return Some((format!("The {problem}."), remedy.replace('`', "")));
+        if let Some(outage) = view.outage(view.map.named(&self.name)?) {
+            let problem = format!("The {}.", outage.problem);
+            return Some((problem, outage.remedy.replace('`', "")));
         }
         let remedy = match view.leader {
             Some(_) => {

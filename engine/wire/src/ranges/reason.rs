@@ -43,10 +43,13 @@ pub struct Reason {
     clauses: Vec<Clause>,
 }
 
+/// A decision or a cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Clause {
-    key: String,
-    values: BTreeMap<String, String>,
+pub struct Clause {
+    /// The message's key in the catalog.
+    pub key: String,
+    /// The values of its placeholders.
+    pub values: BTreeMap<String, String>,
 }
 
 impl Reason {
@@ -67,6 +70,12 @@ impl Reason {
     /// Identifies the kind of decision, regardless of its wording.
     pub(super) fn key(&self) -> Option<&str> {
         self.clauses.first().map(|clause| &*clause.key)
+    }
+
+    /// The decision, and then its causes.
+    #[must_use]
+    pub fn clauses(&self) -> &[Clause] {
+        &self.clauses
     }
 
     /// Appends a cause.
@@ -114,6 +123,13 @@ impl Clause {
             .iter()
             .map(|(name, value)| (*name, value as &dyn Display));
         Some(text::fill(templates(&self.key)?, &Vec::from_iter(values)))
+    }
+}
+
+impl From<Clause> for Reason {
+    fn from(clause: Clause) -> Reason {
+        let clauses = vec![clause];
+        Reason { clauses }
     }
 }
 

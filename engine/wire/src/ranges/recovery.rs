@@ -11,6 +11,7 @@ use crate::ids::{NodeId, ReplicaId};
 use crate::reason;
 use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members};
 use raftwerk_kv::{Command, ImportStep, MigrationStep, Request};
+use std::fmt;
 
 /// Each recovery skips this many terms. Nodes follow the leader with the highest term, which must
 /// not be from the old group.
@@ -74,10 +75,31 @@ impl KeyRange {
     /// The error message for a recovered range that has no keys yet.
     #[must_use]
     pub fn awaiting_keys(name: &str) -> String {
-        format!(
-            "range {name} is being recovered and has no data yet. If no recovery command is \
-             running, run `raftwerk range recover {name} --from FILE`"
-        )
+        Outage::awaiting_keys(name).to_string()
+    }
+}
+
+/// Why a range needs an operator.
+pub(crate) struct Outage {
+    /// A clause that starts with "range NAME".
+    pub problem: String,
+    pub remedy: String,
+}
+
+impl Outage {
+    fn awaiting_keys(name: &str) -> Outage {
+        Outage {
+            problem: format!("range {name} is being recovered and has no data yet"),
+            remedy: format!(
+                "If no recovery command is running, run `raftwerk range recover {name} --from FILE`"
+            ),
+        }
+    }
+}
+
+impl fmt::Display for Outage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}. {}", self.problem, self.remedy)
     }
 }
 
@@ -142,9 +164,13 @@ impl RangesView {
     /// The problem and the remedy, if a range needs an operator.
     #[must_use]
     pub fn advice(&self, range: &KeyRange) -> Option<String> {
+        self.outage(range).map(|outage| outage.to_string())
+    }
+
+    pub(crate) fn outage(&self, range: &KeyRange) -> Option<Outage> {
         let name = &range.name;
         if self.awaits_keys(range) {
-            return Some(KeyRange::awaiting_keys(name));
+            return Some(Outage::awaiting_keys(name));
         }
         // `self.leader` leads the default group, `main`. Without it, no range can be recovered.
         if self.leader.is_none() || !self.has_lost_majority(range) {
@@ -170,11 +196,11 @@ impl RangesView {
         let nodes = range.replicas.iter().map(|replica| replica.node);
         let unreachable = nodes.filter(|node| !self.health(*node).is_alive());
         let unreachable = Vec::from_iter(unreachable.map(|node| format!("node {node}")));
-        Some(format!(
-            "range {name} has lost its majority: no response from {}. Start the stopped nodes; if \
-             they are permanently lost, run {remedy}",
-            unreachable.join(" and ")
-        ))
+        let unreachable = unreachable.join(" and ");
+        Some(Outage {
+            problem: format!("range {name} has lost its majority: no response from {unreachable}"),
+            remedy: format!("Start the stopped nodes; if they are permanently lost, run {remedy}"),
+        })
     }
 
     /// The advice for a group that blocks the migration in progress.

@@ -2,10 +2,7 @@
 //! the logs and the CLI use too.
 
 use crate::base::text::t;
-use raftwerk_wire::ranges::Reason;
-use serde::Deserialize;
-use std::collections::BTreeMap;
-use std::fmt::Display;
+use raftwerk_wire::ranges::{Clause, Reason};
 
 #[derive(Clone)]
 pub struct Decision {
@@ -15,17 +12,10 @@ pub struct Decision {
     stored: String,
 }
 
-/// A clause of a [`Reason`], as the range map stores it.
-#[derive(Clone, Deserialize)]
-struct Clause {
-    key: String,
-    values: BTreeMap<String, String>,
-}
-
 impl Decision {
     pub fn new(reason: Option<&Reason>, stored: &str) -> Decision {
         Decision {
-            clauses: Vec::deserialize(&serde_json::json!(reason)["clauses"]).unwrap_or_default(),
+            clauses: reason.map(Reason::clauses).unwrap_or_default().to_vec(),
             stored: stored.to_string(),
         }
     }
@@ -44,7 +34,9 @@ impl Decision {
             .clauses
             .iter()
             .filter(|clause| clause.key != "placement.requested");
-        let reason = clauses.map(Clause::reason).reduce(Reason::due_to);
+        let reason = clauses
+            .map(|clause| reword(clause).map_or_else(|| clause.clone().into(), Reason::from))
+            .reduce(Reason::due_to);
         reason
             .and_then(|reason| reason.localized())
             .unwrap_or_else(|| self.stored.clone())
@@ -64,49 +56,36 @@ impl Decision {
     }
 }
 
-impl Clause {
-    fn reason(&self) -> Reason {
-        let values = self
-            .values
-            .iter()
-            .map(|(name, value)| (name.as_str(), value as &dyn Display));
-        match self.reworded() {
-            Some(text) => Reason::from(text),
-            None => Reason::new(&self.key, &Vec::from_iter(values)),
-        }
-    }
-
-    fn reworded(&self) -> Option<String> {
-        let [name, node, from, to, source, target, interval] = [
-            "name",
-            "node",
-            "from_node",
-            "to_node",
-            "source",
-            "target",
-            "interval",
-        ]
-        .map(|name| self.values.get(name));
-        let keys = interval.map(|interval| describe_interval(interval));
-        Some(match self.key.strip_prefix("placement.")? {
-            "added" => t!("ranges.added", name = name?),
-            "move" => t!("ranges.replica-moves", name = name?, from = from?, to = to?),
-            "moved" => t!("ranges.replica-moved", name = name?),
-            "leader" => t!("ranges.transfers", name = name?, node = node?),
-            "promote" => t!("ranges.promoted", node = node?),
-            "demote" => t!("ranges.demoted", node = node?),
-            "migration_started" => t!(
-                "ranges.keys-move",
-                keys = keys?,
-                source = source?,
-                target = target?
-            ),
-            "migration_switched" => t!("ranges.keys-moved", keys = keys?, target = target?),
-            "migration_aborted" => t!("ranges.keys-stay", keys = keys?, source = source?),
-            "migration_ended" => t!("ranges.keys-settled", source = source?, target = target?),
-            _ => return None,
-        })
-    }
+fn reword(clause: &Clause) -> Option<String> {
+    let [name, node, from, to, source, target, interval] = [
+        "name",
+        "node",
+        "from_node",
+        "to_node",
+        "source",
+        "target",
+        "interval",
+    ]
+    .map(|name| clause.values.get(name));
+    let keys = interval.map(|interval| describe_interval(interval));
+    Some(match clause.key.strip_prefix("placement.")? {
+        "added" => t!("ranges.added", name = name?),
+        "move" => t!("ranges.replica-moves", name = name?, from = from?, to = to?),
+        "moved" => t!("ranges.replica-moved", name = name?),
+        "leader" => t!("ranges.transfers", name = name?, node = node?),
+        "promote" => t!("ranges.promoted", node = node?),
+        "demote" => t!("ranges.demoted", node = node?),
+        "migration_started" => t!(
+            "ranges.keys-move",
+            keys = keys?,
+            source = source?,
+            target = target?
+        ),
+        "migration_switched" => t!("ranges.keys-moved", keys = keys?, target = target?),
+        "migration_aborted" => t!("ranges.keys-stay", keys = keys?, source = source?),
+        "migration_ended" => t!("ranges.keys-settled", source = source?, target = target?),
+        _ => return None,
+    })
 }
 
 /// Words an interval such as `p..s`.
