@@ -64,6 +64,8 @@ pub struct Totals {
     pub membership_changes: u64,
     /// Operator requests whose node crashed before it responded.
     pub interrupted_requests: u64,
+    /// Nodes that stopped although their request to leave was rejected.
+    pub rejected_leaves: u64,
     /// Key migrations that reached their cutover, at which the target range takes over the keys.
     pub switches: u64,
     /// Aborted key migrations.
@@ -96,7 +98,7 @@ pub struct Cluster {
     totals: Totals,
     /// The reason for the latest rejected operator request.
     rejection: Option<String>,
-    violation: Option<String>,
+    violation: Option<ClusterError>,
 }
 
 impl Cluster {
@@ -192,7 +194,7 @@ impl Cluster {
             .sharding
             .violation
             .take()
-            .or_else(|| self.check().err().map(String::from));
+            .or_else(|| self.check().err());
     }
 
     /// Runs until a condition holds. Returns false after a simulated minute.
@@ -363,8 +365,8 @@ impl Cluster {
 
     /// The check that failed, with its details.
     #[must_use]
-    pub fn violation(&self) -> Option<&str> {
-        self.violation.as_deref()
+    pub fn violation(&self) -> Option<&ClusterError> {
+        self.violation.as_ref()
     }
 
     fn is_up(&self, node: NodeId) -> bool {

@@ -134,10 +134,8 @@ impl<'a> Runner<'a> {
         let outcome = catch_panic(|| {
             let mut runner = Runner::new(script.clone(), observe);
             let error = match catch_panic(|| runner.run_phases(faults)) {
-                Ok(result) => result
-                    .err()
-                    .map(|err| (outcome::CLUSTER_CHECK, err.to_string())),
-                Err(panic) => Some((PANIC, panic.to_string())),
+                Ok(result) => result.err().map(|err| (outcome::CLUSTER_CHECK, err)),
+                Err(panic) => Some((PANIC, panic.to_string().into())),
             };
             (runner.observe)(&runner.cx.cluster);
             Outcome::new(runner.script, runner.cx, error)

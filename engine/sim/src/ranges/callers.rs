@@ -61,6 +61,7 @@ impl Cluster {
                     Caller::Decommission,
                     Err(ChangeError::Impossible(reason)),
                 ) => {
+                    self.totals.rejected_leaves += 1;
                     self.rejection =
                         Some(format!("node {node} stops, but stays a member: {reason}"));
                     self.apply_action(Action::Crash(node.0));

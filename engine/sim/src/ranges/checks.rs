@@ -23,10 +23,13 @@ impl Cluster {
         for group in &self.world.groups {
             let number = group.number;
             if let Some(violation) = group.violation() {
-                return Err(ClusterError::Violation(format!(
-                    "{} in group {number}: {}",
-                    violation.check, violation.detail
-                )));
+                return Err(ClusterError::InGroup(
+                    number,
+                    format!(
+                        "{} in group {number}: {}",
+                        violation.check, violation.detail
+                    ),
+                ));
             }
             // A voter's data must not be destroyed while its group is in use. That ends when a
             // forced recovery replaces the group, or its range is retired.
@@ -36,9 +39,10 @@ impl Cluster {
             let members = group.members();
             for id in members.voters.iter().chain(&members.outgoing) {
                 if group.nodes[id.0 as usize - 1].stage == Stage::Destroyed {
-                    return Err(ClusterError::Violation(format!(
-                        "{id} votes in group {number}, but was destroyed"
-                    )));
+                    return Err(ClusterError::InGroup(
+                        number,
+                        format!("{id} votes in group {number}, but was destroyed"),
+                    ));
                 }
             }
         }
@@ -46,9 +50,10 @@ impl Cluster {
         for AckedWrite { key, group, .. } in &self.writers.acked_writes {
             let owner = self.map().group_of(key.as_bytes());
             if owner != *group {
-                return Err(ClusterError::Violation(format!(
-                    "{key} was written in group {group}, and is hidden by group {owner}"
-                )));
+                return Err(ClusterError::InGroup(
+                    *group,
+                    format!("{key} was written in group {group}, and is hidden by group {owner}"),
+                ));
             }
         }
         Ok(())
@@ -195,7 +200,7 @@ impl Cluster {
     /// true in time, if any.
     fn wait_result(&self, unmet: Option<&str>) -> Result<(), ClusterError> {
         match (&self.violation, unmet) {
-            (Some(violation), _) => Err(ClusterError::Violation(violation.clone())),
+            (Some(violation), _) => Err(violation.clone()),
             (None, None) => Ok(()),
             _ if self.is_out_of_ids() => Err(ClusterError::OutOfReplicaIds),
             (None, Some(unmet)) => {

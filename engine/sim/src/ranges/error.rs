@@ -1,13 +1,16 @@
 //! The ways in which a sharded cluster fails its checks.
 
 use crate::ActionError;
+use raftwerk_wire::ids::GroupId;
 use std::fmt;
 
 /// Why a [`Cluster`](super::Cluster) did not pass a check or reach a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterError {
-    /// An invariant does not hold, within one group or across groups.
+    /// An invariant does not hold across groups.
     Violation(String),
+    /// An invariant does not hold, and this group's replicas show why.
+    InGroup(GroupId, String),
     /// The cluster made no progress. Holds the unmet condition.
     Stalled(String),
     /// Placement is blocked because a range has used all replica IDs that the simulator allows.
@@ -25,7 +28,9 @@ impl From<ActionError> for ClusterError {
 impl fmt::Display for ClusterError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Violation(detail) | Self::Stalled(detail) => f.write_str(detail),
+            Self::Violation(detail) | Self::InGroup(_, detail) | Self::Stalled(detail) => {
+                f.write_str(detail)
+            }
             Self::OutOfReplicaIds => f.write_str("a range has used all its ids"),
             Self::Action(err) => err.fmt(f),
         }

@@ -83,10 +83,13 @@ impl Cluster {
                     && range.node_of(ReplicaId(replica_id)) == Some(node)
             };
             if replica.stage == Stage::Started && range.is_some_and(is_in_new_group) {
-                return Err(ClusterError::Violation(format!(
-                    "node {node} votes in the new group {group_number} with replica \
+                return Err(ClusterError::InGroup(
+                    group_number,
+                    format!(
+                        "node {node} votes in the new group {group_number} with replica \
                      {replica_id} of the lost one"
-                )));
+                    ),
+                ));
             }
         }
         Ok(())
@@ -116,10 +119,13 @@ fn check_no_late_write(replaced: &Group) -> Result<(), ClusterError> {
     if is_late && is_acknowledged {
         let group_number = replaced.number;
         let node = replaced.nodes[last_write.node as usize - 1].machine_id;
-        return Err(ClusterError::Violation(format!(
-            "the lost group {group_number} acknowledges a write at node {node} after its \
+        return Err(ClusterError::InGroup(
+            group_number,
+            format!(
+                "the lost group {group_number} acknowledges a write at node {node} after its \
              recovery"
-        )));
+            ),
+        ));
     }
     Ok(())
 }

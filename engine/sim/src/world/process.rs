@@ -5,6 +5,7 @@ use super::{CallEvent, GroupMut, MAIN_INDEX, Notice, World};
 use crate::Action;
 use crate::machine::{Peer, ServedReply, node_options};
 use crate::node::{Caller, Node, Process, Stage};
+use crate::ranges::ClusterError;
 use raftwerk_kv::Store;
 use raftwerk_node::node::{Environment, Input, MAIN, Output, Work};
 use raftwerk_node::{ReplicaRequest, Reply};
@@ -212,8 +213,11 @@ impl World {
         let newest_map = self.sharding.maps.newest();
         let is_stale = process.view().map.generation < newest_map.generation;
         if is_range_admin_request && !has_confirmed_map && is_stale {
-            self.sharding.violation = Some(format!(
-                "node {machine} changes the members of group {group} using a stale range map"
+            self.sharding.violation = Some(ClusterError::InGroup(
+                group,
+                format!(
+                    "node {machine} changes the members of group {group} using a stale range map"
+                ),
             ));
         }
         self.group_of(group, replica).drain_inputs(replica.0);

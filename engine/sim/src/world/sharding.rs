@@ -9,6 +9,7 @@ use super::{GroupMut, GroupView, MAIN_INDEX, World};
 use crate::Action;
 use crate::network::Endpoint;
 use crate::node::{Caller, Node, Presence, Stage};
+use crate::ranges::ClusterError;
 use raftwerk_core::{Durable, HardState};
 use raftwerk_node::node::{ChangeError, Input, MigrationProgress};
 use raftwerk_node::placement::ReplicaStep;
@@ -24,7 +25,7 @@ pub(crate) struct Sharding {
     pub maps: Maps,
     pub notices: Vec<Notice>,
     /// A violation that belongs to no single group.
-    pub violation: Option<String>,
+    pub violation: Option<ClusterError>,
 }
 
 /// A notification for a [`Cluster`](crate::ranges::Cluster)'s operator and writers.
@@ -80,7 +81,7 @@ impl World {
                 Ok(true) => {}
                 Ok(false) => return,
                 Err(err) => {
-                    *violation = Some(err.to_string());
+                    *violation = Some(ClusterError::Violation(err.to_string()));
                     return;
                 }
             }

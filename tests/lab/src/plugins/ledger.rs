@@ -223,10 +223,13 @@ impl ExpectedState {
             let known = &history.item;
             let owner = history.owner;
             let since = history.revision;
-            return Err(format!(
-                "{key} {problem}: group {group} makes {change:?}; since revision {since} it was {known:?} in \
+            return Err(CheckError::in_group(
+                group,
+                format!(
+                    "{key} {problem}: group {group} makes {change:?}; since revision {since} it was {known:?} in \
                  group {owner:?}"
-            ).into());
+                ),
+            ));
         }
         // A key that was deleted or has migrated out has no owner. A migration leaves `item`
         // unchanged, so that the key's arrival can be compared with it.

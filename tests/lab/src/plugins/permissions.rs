@@ -400,9 +400,12 @@ impl Permissions {
         let used_epoch = self.history.epoch_of(main);
         if used_epoch < epoch && is_allowed != is_granted(epoch) {
             let verb = if is_allowed { "allow" } else { "deny" };
-            return Err(format!(
-                "stale permissions {verb} a read: of group {group} at S{node}, by epoch {used_epoch} instead of {epoch}"
-            ).into());
+            return Err(CheckError::in_group(
+                group,
+                format!(
+                    "stale permissions {verb} a read: of group {group} at S{node}, by epoch {used_epoch} instead of {epoch}"
+                ),
+            ));
         }
         if group != MAIN {
             cx.count("permissions.range_reads_allowed", is_allowed.into());
@@ -443,10 +446,12 @@ impl Permissions {
                 if let Some(key) = before.keys_of_lease(lease).next() {
                     let key = String::from_utf8_lossy(key);
                     let group = observation.group;
-                    return Err(format!(
-                        "a revocation deletes a key without permission: {key} in group {group}"
-                    )
-                    .into());
+                    return Err(CheckError::in_group(
+                        group,
+                        format!(
+                            "a revocation deletes a key without permission: {key} in group {group}"
+                        ),
+                    ));
                 }
                 revoked_count += count;
             }

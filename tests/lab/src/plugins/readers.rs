@@ -143,7 +143,7 @@ impl Readers {
         while self.pending.iter().any(Option::is_some) {
             cluster.tick();
             if let Some(violation) = cluster.violation() {
-                return Err(violation.into());
+                return Err(violation.clone().into());
             }
             self.check_responses(cluster)?;
         }
@@ -268,15 +268,21 @@ impl Read {
             .owner
             .filter(|owner| owner != group && no_migration_since)
         {
-            return Err(format!(
-                "a {mode} read is misrouted: group {group} responds for {key}, which is in group {owner}"
-            ).into());
+            return Err(CheckError::in_group(
+                *group,
+                format!(
+                    "a {mode} read is misrouted: group {group} responds for {key}, which is in group {owner}"
+                ),
+            ));
         }
         if revision < *min_revision {
-            return Err(format!(
-                "a {mode} read is stale: {key} has revision {revision} in group {group}, but had revision \
+            return Err(CheckError::in_group(
+                *group,
+                format!(
+                    "a {mode} read is stale: {key} has revision {revision} in group {group}, but had revision \
                  {min_revision} before"
-            ).into());
+                ),
+            ));
         }
         Ok(())
     }

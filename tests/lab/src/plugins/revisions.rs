@@ -43,19 +43,24 @@ impl Plugin for Revisions {
                 let new_store = cluster.store_at(group, LAST_MIGRATION_OR_IMPORT);
                 let start = new_store.map_or(EMPTY_REVISION, Store::revision);
                 if start < *highest_served {
-                    return Err(format!(
-                        "a new owner lowers the revision: {key} moves to group {group} at {start}, after {highest_served}"
-                    ).into());
+                    return Err(CheckError::in_group(
+                        group,
+                        format!(
+                            "a new owner lowers the revision: {key} moves to group {group} at {start}, after {highest_served}"
+                        ),
+                    ));
                 }
             }
             let world = cluster.group(group);
             let store = world.newest_leader().and_then(|leader| world.store(leader));
             *highest_served = store.map_or(0, Store::revision).max(*highest_served);
             if *highest_served >= REVISION_LIMIT {
-                return Err(format!(
-                    "a revision is too large for Lua clients: {highest_served} in group {group}"
-                )
-                .into());
+                return Err(CheckError::in_group(
+                    group,
+                    format!(
+                        "a revision is too large for Lua clients: {highest_served} in group {group}"
+                    ),
+                ));
             }
         }
         Ok(())

@@ -117,11 +117,13 @@ impl GroupWatches {
             {
                 *since = group.world.now();
             } else if group.world.now() > *since + timeout {
-                return Err(format!(
-                    "a watch stays open at an isolated replica: S{replica} of group {}",
-                    setup.group
-                )
-                .into());
+                return Err(CheckError::in_group(
+                    setup.group,
+                    format!(
+                        "a watch stays open at an isolated replica: S{replica} of group {}",
+                        setup.group
+                    ),
+                ));
             } else {
                 self.isolated.insert(replica);
             }

@@ -174,18 +174,12 @@ impl Context {
     pub(crate) fn tick(&mut self) -> Result<(), CheckError> {
         self.recovered.clear();
         self.cluster.tick();
-        // Count the operator requests that the cluster has rejected. A node's request to leave is
-        // recognized by its message, and counted separately.
-        match self.cluster.take_rejection() {
-            Some(reason) if reason.contains("stays a member") => {
-                self.count("placement.leave_rejected", 1)
-            }
-            Some(_) => self.count("placement.request_rejected", 1),
-            None => {}
+        if self.cluster.take_rejection().is_some() {
+            self.count("placement.request_rejected", 1);
         }
         self.cluster
             .violation()
-            .map_or(Ok(()), |violation| Err(violation.into()))
+            .map_or(Ok(()), |violation| Err(violation.clone().into()))
     }
 
     pub(super) fn count_cluster_totals(&mut self) {
@@ -193,6 +187,7 @@ impl Context {
         self.count("writes.acknowledged", totals.written);
         self.count("writes.redirected", totals.misrouted);
         self.count("placement.moves", totals.moves);
+        self.count("placement.leave_rejected", totals.rejected_leaves);
         self.count("placement.membership_changes", totals.membership_changes);
         self.count(
             "placement.requests_interrupted",

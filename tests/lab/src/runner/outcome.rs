@@ -1,9 +1,10 @@
 //! The result of a run.
 
-use super::{Context, Counters, Script, catch_panic};
+use super::{CheckError, Context, Counters, Script, catch_panic};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{Claim, History, PANIC, Run, Violation, describe_check};
+use raftwerk_wire::ids::GroupId;
 
 /// The check name for violations outside a single group.
 pub(super) const CLUSTER_CHECK: &str = "Ranges";
@@ -33,6 +34,8 @@ pub struct Outcome {
     pub skipped: Vec<(u64, Event)>,
     /// The final state hash of `main`, or 0 after a panic.
     pub hash: u64,
+    /// The group in which the violation shows, or else `main`.
+    pub(super) group: GroupId,
     run: Option<Run>,
 }
 
@@ -41,19 +44,21 @@ impl Outcome {
     pub(super) fn new(
         mut script: Script,
         mut cx: Context,
-        error: Option<(&'static str, String)>,
+        error: Option<(&'static str, CheckError)>,
     ) -> Outcome {
         cx.count_totals();
         let has_panicked = matches!(error, Some((PANIC, _)));
         let event = cx.counters.get("run.events");
-        let cluster_violation = error.map(|(check, detail)| Violation {
+        let mut failed_group = error.as_ref().and_then(|(_, err)| err.group);
+        let cluster_violation = error.map(|(check, err)| Violation {
             check,
-            detail,
+            detail: err.to_string(),
             event,
         });
         // A violation inside a Raft group is more specific, so it takes precedence.
         let group_violation = cx.cluster.incarnations().find_map(|group| {
             let mut violation = group.violation()?.clone();
+            failed_group = Some(group.incarnation().0);
             if script.profile.is_cluster() {
                 violation.detail = format!("group {}: {}", group.incarnation().0, violation.detail);
             }
@@ -81,6 +86,7 @@ impl Outcome {
             counters: cx.counters,
             inconclusive: cx.inconclusive.or(missed),
             skipped: cx.skipped,
+            group: failed_group.unwrap_or(MAIN),
             run,
         }
     }
@@ -98,6 +104,7 @@ impl Outcome {
             inconclusive: None,
             skipped: Vec::new(),
             hash: 0,
+            group: MAIN,
             run: None,
         }
     }

@@ -24,8 +24,9 @@ impl Script {
     /// Returns `None` if no check fails.
     #[must_use]
     pub fn recording(&self) -> Option<ClusterRecording> {
-        let detail = self.run().failure()?;
-        let group = named_group(&detail).unwrap_or(raftwerk_node::node::MAIN);
+        let outcome = self.run();
+        let detail = outcome.failure()?;
+        let group = outcome.group;
         let steps = self.last_steps(group);
         let node_states = steps.iter().flat_map(|step| &step.view.nodes);
         let visible = BTreeSet::from_iter(node_states.flat_map(relevant_replicas));
@@ -213,17 +214,6 @@ fn relevant_replicas(node_state: &NodeCard) -> Vec<u64> {
     }
 }
 
-/// Parses the first `group N` in a violation message.
-fn named_group(violation: &str) -> Option<GroupId> {
-    let number = |rest: &str| {
-        rest.split(|c: char| !c.is_ascii_digit())
-            .next()?
-            .parse()
-            .ok()
-    };
-    violation.split("group ").skip(1).find_map(number)
-}
-
 /// Describes where each range's replicas are, and any migration in progress.
 fn placement(map: &RangeMap) -> String {
     let mut text = "group 0: main\n".to_string();
@@ -250,14 +240,16 @@ fn placement(map: &RangeMap) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::runner::{Outcome, Runner};
+    use raftwerk_sim::ranges::ClusterError;
 
     #[test]
     fn a_violation_selects_its_group() {
-        assert_eq!(
-            named_group("Log matching in group 12: group 3"),
-            Some(GroupId(12))
-        );
-        assert_eq!(named_group("a group is stuck: { group: 4 }"), None);
+        let script: Script = "profile ranges\nseed 1".parse().unwrap();
+        let error = ClusterError::InGroup(GroupId(12), "hidden by group 3".into());
+        let cx = Runner::new(script.clone(), &mut |_| {}).cx;
+        let outcome = Outcome::new(script, cx, Some(("Ranges", error.into())));
+        assert_eq!(outcome.group, GroupId(12));
     }
 
     #[test]

@@ -268,11 +268,13 @@ impl ExpectedLeases {
             }
         }
         if copy.rounds == RELEASE_ROUNDS {
-            return Err(format!(
-                "a copy outlives its lease: {} in group {}",
-                copy.lease, range.group
-            )
-            .into());
+            return Err(CheckError::in_group(
+                range.group,
+                format!(
+                    "a copy outlives its lease: {} in group {}",
+                    copy.lease, range.group
+                ),
+            ));
         }
         self.stale_copies.insert(range.group, copy);
         Ok(())

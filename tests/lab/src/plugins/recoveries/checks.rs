@@ -180,7 +180,10 @@ pub fn check_rejects_migrated_keys(
         if cluster.map().group_of(key.as_bytes()) != group
             && rejection(cluster, group, key).is_none()
         {
-            return Err(format!("a recovery drops a fence: group {group} accepts {key}").into());
+            return Err(CheckError::in_group(
+                group,
+                format!("a recovery drops a fence: group {group} accepts {key}"),
+            ));
         }
     }
     Ok(())
@@ -199,10 +202,12 @@ pub fn check_revision(cluster: &Cluster, group: GroupId) -> Result<(), CheckErro
         .store_at(group, LAST_MIGRATION_OR_IMPORT)
         .map_or(0, Store::revision)
     {
-        new if new <= highest_seen => Err(format!(
-            "group {group} continues at revision {new}, but clients have seen {highest_seen}"
-        )
-        .into()),
+        new if new <= highest_seen => Err(CheckError::in_group(
+            group,
+            format!(
+                "group {group} continues at revision {new}, but clients have seen {highest_seen}"
+            ),
+        )),
         _ => Ok(()),
     }
 }
