@@ -25,6 +25,7 @@ pub mod nodes;
 pub mod page;
 pub mod partition;
 pub mod periods;
+pub mod reading;
 pub mod replicas;
 pub mod request;
 pub mod setup;

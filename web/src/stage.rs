@@ -34,7 +34,7 @@ use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::display::{DisplayOptions, Mention};
-use crate::model::headline::{Advice, Headline, Repair, Suggestion, Tried};
+use crate::model::headline::{Advice, Headline, Suggestion};
 use crate::model::request::Draft;
 use crate::model::{message, nodes};
 use crate::widgets::size::SizeWatch;
@@ -46,7 +46,7 @@ use gloo_timers::callback::Timeout;
 use layer::Layer;
 use layout::Layout;
 use menus::Target;
-use raftwerk_wire::view::{NodeCondition, PartitionView};
+use raftwerk_wire::view::PartitionView;
 use std::cell::RefCell;
 use std::rc::Rc;
 use tools::Tools;
@@ -74,12 +74,8 @@ pub struct StageProps {
     /// The live cluster as it is now, while `view` is a replay.
     #[prop_or_default]
     pub present: Option<ViewProp>,
-    /// The cluster with its logs. If present, the stage has a headline.
     #[prop_or_default]
-    pub summary: Option<ViewProp>,
-    /// How the logs have just been repaired, for the headline.
-    #[prop_or_default]
-    pub repair: Repair,
+    pub headline: Option<Rc<Headline>>,
     /// Replaces the headline's text.
     #[prop_or_default]
     pub caption: Option<Html>,
@@ -202,8 +198,6 @@ pub struct Stage {
     long_press: Option<Timeout>,
     /// The key and value in the action bar.
     draft: Handle<Draft>,
-    /// The faults that the user has tried, which the headline no longer suggests.
-    tried: Tried,
     /// Whether the user was choosing a partition side at the previous render.
     was_picking: bool,
     /// Whether the props have changed since [`Layer`] was last updated.
@@ -234,7 +228,6 @@ impl Component for Stage {
             gesture: Gesture::default(),
             long_press: None,
             draft: ctx.props().draft.clone().unwrap_or_default(),
-            tried: Tried::default(),
             was_picking: false,
             is_layer_stale: false,
             size_watch: None,
@@ -348,20 +341,7 @@ impl Component for Stage {
                 .highlights(&Mention::Majority)
                 .then_some("names-majority"),
         );
-        // Do not suggest a fault that is not allowed.
-        let tried = Tried {
-            crash: self.tried.crash || !action_bar::can_crash(props),
-            partition: self.tried.partition || props.faults == FaultSupport::None,
-        };
-        let headline = props.summary.as_ref().map(|view| {
-            Headline::of(
-                view,
-                props.caps.is_live(),
-                display.foresight,
-                &props.repair,
-                tried,
-            )
-        });
+        let headline = &props.headline;
         let suggestion = headline
             .as_ref()
             .and_then(|headline| headline.advice.as_ref()?.suggestion());
@@ -402,13 +382,6 @@ impl Component for Stage {
         }
         self.sync_layer(props);
         self.is_layer_stale = false;
-        // Record which faults have occurred, so that the headline stops suggesting them.
-        self.tried.crash |= props
-            .view
-            .nodes
-            .iter()
-            .any(|card| card.condition == NodeCondition::Crashed);
-        self.tried.partition |= !props.view.cuts.is_empty();
         // The action bar swaps its buttons while a side is being picked, so restore the focus.
         let is_picking = props.picked.is_some();
         if std::mem::replace(&mut self.was_picking, is_picking) != is_picking {

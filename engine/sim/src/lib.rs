@@ -113,8 +113,9 @@ pub use setup::{
 #[cfg(feature = "mutants")]
 pub use setup::{CoreMutant, HostMutant};
 pub use timeline::{
-    Defeat, FailedElection, Lane, LossCause, MAX_MARKS, MAX_SPANS, MarkSubject, Note, Observation,
-    Observations, Observed, Obstacle, Span, Timeline, TimelineMarker, TimelineMarkerKind,
+    Defeat, FailedElection, Lane, LossCause, MAX_MARKS, MAX_SPANS, MarkSubject, MessageKind, Note,
+    Observation, Observations, Observed, Obstacle, Span, SplitVote, Timeline, TimelineMarker,
+    TimelineMarkerKind,
 };
 pub use trail::{state_hashes, state_hashes_digest};
 pub use view::PeerMessage;

@@ -219,6 +219,10 @@ pub(crate) fn response(reply: &Reply, op: Option<&Op>, with_fields: bool) -> Mes
     }
     MessageView {
         kind: "Answer".to_string(),
+        read: match &reply.result {
+            ReplyBody::Read { item, .. } => item.as_ref().map(key_value),
+            _ => None,
+        },
         term,
         reply: true,
         accepted,

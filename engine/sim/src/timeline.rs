@@ -5,12 +5,14 @@
 
 mod elections;
 mod losses;
+mod messages;
 mod observations;
 mod obstacles;
 mod writes;
 
-pub use elections::{Defeat, FailedElection};
+pub use elections::{Defeat, FailedElection, SplitVote};
 pub use losses::LossCause;
+pub use messages::MessageKind;
 pub use observations::{Observation, Observations, Observed};
 pub use obstacles::Obstacle;
 
@@ -183,7 +185,11 @@ impl Recorder {
     pub fn record<S: Simulation>(&mut self, world: &S, action: Option<&S::Action>) {
         self.timeline.end_time = world.now();
         self.update_lanes(world);
+        let mut message = None;
         for subject in world.marks(action) {
+            if let MarkSubject::Fault(fault) = &subject {
+                message = messages::target_of(fault);
+            }
             self.add_mark(world, subject);
         }
         let Some(world) = world.as_world() else {
@@ -191,7 +197,7 @@ impl Recorder {
         };
         // Only a single Raft group has writes, elections, commits and violations to track.
         self.writes.record(world);
-        self.observations.record(world);
+        self.observations.record(world, message);
         let committed = world.main().committed();
         let elections = world.main().counts().elections;
         if elections > self.elections {

@@ -320,6 +320,9 @@ fn refused_vote(
 ) -> String {
     let vote_name = vote_kind(pre);
     let reason = match refusal {
+        VoteRefusal::LeaderAlive { leader, .. } if leader == node => {
+            t!("reason.still_leads").to_string()
+        }
         VoteRefusal::LeaderAlive { leader, heard } => {
             t!(
                 "reason.leader_alive",

@@ -5,9 +5,13 @@ use crate::app::debug_api;
 use crate::app::frame_loop::Shared;
 use crate::base::browser::real_now;
 use crate::model::cluster::{Cluster, EventPosition};
+use crate::model::display::Mention;
+use crate::model::foresight::Foresight;
+use crate::model::headline::{Headline, Tried};
 use crate::model::lessons;
 use crate::model::narration::{self, Line, Sources};
 use crate::model::periods;
+use crate::model::reading::Screen;
 use crate::model::replicas::Replicas;
 use crate::source::live::endpoint;
 use crate::source::live::replay::takeover::Takeover;
@@ -34,6 +38,9 @@ const MAX_LISTED_ACTIONS: usize = 60;
 /// The timeline marks at most this many client requests.
 const MAX_TIMELINE_REQUESTS: usize = 200;
 
+/// The last step of a finished episode stays highlighted for this many simulated microseconds.
+const FOCUS_DURATION: u64 = 50_000;
+
 /// The data of the panels. Lists are ordered newest last.
 #[derive(Clone, Default)]
 pub struct Snapshot {
@@ -57,6 +64,10 @@ pub struct Feed {
     pub logs: Rc<ClusterView>,
     /// The narration as of `snapshot`, newest first.
     pub lines: Rc<Vec<Line>>,
+    /// The headline as of `snapshot`.
+    pub headline: Option<Rc<Headline>>,
+    /// The nodes and log cells that the newest step is about.
+    pub focus: Rc<Vec<Mention>>,
     /// The positions of the elections in `lines` that have no replay.
     pub lost_elections: Vec<u64>,
     /// Replaces the headline while a live cluster's previous leader is down.
@@ -111,7 +122,9 @@ impl Feed {
         if now - self.snapshot_at >= interval {
             let is_timeline_due =
                 interval == 0.0 || roles_changed || now - self.timeline_at >= TIMELINE_INTERVAL;
+            let follows_user = self.snapshot_at == f64::MIN;
             self.take_snapshot(shared, now);
+            self.guide_reader(shared, follows_user);
             self.logs = shared
                 .range_logs()
                 .unwrap_or_else(|| self.snapshot.view.clone());
@@ -128,6 +141,28 @@ impl Feed {
         } else {
             f64::INFINITY
         };
+    }
+
+    /// Highlights the newest step of a simulation, and gives the user time to read what is new.
+    fn guide_reader(&mut self, shared: &mut Shared, follows_user: bool) {
+        if shared.live.is_some() {
+            self.focus = Rc::default();
+            return;
+        }
+        let newest = narration::newest_step(&self.lines).filter(|(row, step)| {
+            self.lines[*row].is_running || self.snapshot.view.now < step.time + FOCUS_DURATION
+        });
+        self.focus = Rc::new(
+            newest
+                .map(|(_, step)| step.focus.clone())
+                .unwrap_or_default(),
+        );
+        let headline = self.headline.as_deref().filter(|_| !shared.shows_ranges);
+        let reader = shared.playback_mut().reader();
+        reader.show(Screen::of(headline, &self.lines));
+        if follows_user {
+            reader.skip();
+        }
     }
 
     /// Rebuilds the timeline of whichever source is shown: a replay, a live cluster or the
@@ -209,6 +244,21 @@ impl Feed {
             is_notable: &|event| cluster.is_notable(event),
             position_at: &|time| Cluster::position_at(cluster, time),
         };
+        let (foresight, tried) = match sources.simulation {
+            Some(_) => (
+                Foresight::of(shared.driver.history().world()),
+                Tried::of(&actions),
+            ),
+            // Faults are not suggested for a real cluster.
+            None => (
+                Foresight::Safety,
+                Tried {
+                    crash: true,
+                    partition: true,
+                },
+            ),
+        };
+        self.headline = Some(Rc::new(Headline::of(&sources, foresight, tried)));
         let mut lines = match shared
             .driver
             .story()

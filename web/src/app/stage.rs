@@ -8,7 +8,6 @@ use crate::model::cluster::Capabilities;
 use crate::model::decisions::YOU;
 use crate::model::display::DisplayOptions;
 use crate::model::foresight::Foresight;
-use crate::model::headline::repair::Repair;
 use crate::model::page::{DisplayMode, Page};
 use crate::model::request::Draft;
 use crate::source::live::replay::Replay;
@@ -82,16 +81,14 @@ impl App {
         // In free play, the stage has a headline that summarizes the cluster, and a bar of action
         // buttons. Elsewhere, a caption takes their place.
         let is_free_play = matches!(view, View::Playground | View::Console) || self.in_challenge();
-        let summary = is_free_play.then(|| ViewProp(self.feed.snapshot.view.clone()));
+        let headline = self.feed.headline.clone().filter(|_| is_free_play);
         // A presentation of the playground or the console keeps the buttons below its caption.
         let presents_free_play = self.router.display_mode == DisplayMode::Presentation
             && view == View::Presentation
             && self.router.page == Page::Workspace;
-        // `Repair` tells the headline whether the cluster is recovering from a fault.
-        let repair = Repair::of(&self.feed.snapshot.events, &self.feed.snapshot.faults);
         let has_controls = view == View::Playground && !self.has_lesson() && !self.prefs.narrow;
         html! {
-            <Stage view={ViewProp(cluster)} {summary} {repair} display={self.display_options()} selection={self.stage.selection}
+            <Stage view={ViewProp(cluster)} {headline} display={self.display_options()} selection={self.stage.selection}
                 toolbar={html! { if has_controls { { self.playground_controls() } } else { { self.replay_controls() } } }} caption={self.live_caption()}
                 caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu={self.stage.menu_requests}
                 layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} nudge={self.stage.nudge}
@@ -136,10 +133,13 @@ impl App {
                     && self.phone_replay().is_none_or(|replay| replay.is_request()),
                 ..basic
             },
-            _ => self
-                .lesson_view()
-                .as_ref()
-                .map_or(basic, DisplayOptions::of_lesson),
+            _ => self.lesson_view().as_ref().map_or(
+                DisplayOptions {
+                    highlighted: self.feed.focus.clone(),
+                    ..basic
+                },
+                DisplayOptions::of_lesson,
+            ),
         };
         let inspector_adds_details = self.panels.tab == Tab::Inspect && !options.is_lesson;
         let shared = self.shared.borrow();
@@ -149,6 +149,9 @@ impl App {
             .then(|| shared.driver.history().world());
         DisplayOptions {
             details: options.details || inspector_adds_details,
+            disks: simulated.is_none_or(|world| {
+                !world.main().setup().atomic_steps || world.main().has_hidden_faults()
+            }),
             foresight: simulated.map_or(Foresight::Safety, Foresight::of),
             ..options
         }

@@ -7,6 +7,10 @@ use web_sys::Performance;
 /// Milliseconds since the page was opened.
 #[must_use]
 pub fn real_now() -> f64 {
+    // Native tests have no browser.
+    if cfg!(not(target_family = "wasm")) {
+        return 0.0;
+    }
     thread_local! {
         static CLOCK: Option<Performance> = web_sys::window().and_then(|window| window.performance());
     }

@@ -17,7 +17,7 @@ mod truth;
 use crate::model::display::DisplayOptions;
 use crate::model::entry::{self, CommittedLog};
 use crate::model::foresight::Foresight;
-use crate::model::headline::{Advice, Claim, Headline, Repair, Tried};
+use crate::model::headline::{Advice, Claim, Headline, Tried};
 use crate::model::narration::{self, Simulation, Sources, is_narrated, statements};
 use crate::model::{broken_rules, challenges, lessons};
 use marks::Mark;
@@ -93,12 +93,11 @@ impl Run {
         let position = history.position();
         let view = history.view(history.now());
         let foresight = Foresight::of(history.world());
-        let repair = Repair::of(self.listed_events(), &history.recent_faults(1));
         let Headline {
             title,
             details,
             advice,
-        } = Headline::of(&view, false, foresight, &repair, tried);
+        } = self.with_sources(|sources| Headline::of(sources, foresight, tried));
         let mut said = Vec::from_iter([title].into_iter().chain(details).map(Said::Headline));
         said.extend(advice.map(Said::Advice));
         let display = DisplayOptions {
@@ -118,16 +117,8 @@ impl Run {
     }
 
     fn with_sources<T>(&self, read: impl FnOnce(&Sources) -> T) -> T {
-        let history = &self.history;
-        let requests = history.requests(history.position(), LISTED_ACTIONS);
-        read(&Sources {
-            view: &history.view(history.now()),
-            events: self.listed_events(),
-            is_sampled: false,
-            actions: &[history.recent_faults(LISTED_ACTIONS), requests].concat(),
-            simulation: Simulation::of(history),
-            is_notable: &|view| is_narrated(&view.event.kind),
-            position_at: &|time| history.position_of_time(time).min(history.position()),
+        with_events(&self.history, self.listed_events(), |sources| {
+            read(&sources)
         })
     }
 
@@ -184,6 +175,34 @@ impl Run {
             }
         }
     }
+}
+
+fn with_events<T>(history: &History, events: &[EventView], read: impl FnOnce(Sources) -> T) -> T {
+    let requests = history.requests(history.position(), LISTED_ACTIONS);
+    read(Sources {
+        view: &history.view(history.now()),
+        events,
+        is_sampled: false,
+        actions: &[history.recent_faults(LISTED_ACTIONS), requests].concat(),
+        simulation: Simulation::of(history),
+        is_notable: &|view| is_narrated(&view.event.kind),
+        position_at: &|time| history.position_of_time(time).min(history.position()),
+    })
+}
+
+/// Calls `read` with what the app would pass to the narrator.
+pub(crate) fn with_sources<T>(history: &History, read: impl FnOnce(Sources) -> T) -> T {
+    with_events(history, &history.recent_events(LISTED_EVENTS), read)
+}
+
+pub(crate) fn headline_of(history: &History) -> Headline {
+    with_sources(history, |sources| {
+        Headline::of(
+            &sources,
+            Foresight::of(history.world()),
+            Tried::of(sources.actions),
+        )
+    })
 }
 
 fn assert_has_wording(said: &Said) {
@@ -383,6 +402,10 @@ fn random_runs_are_narrated_truthfully() {
             "Headline AwaitingAcks",
             "Headline CannotCommit",
             "Headline OnlyOneCommits",
+            "Headline RequestLost",
+            "Headline SplitVote",
+            "Headline TookOver",
+            "Headline Unseated",
             "Headline Unanswered",
             "Headline WillOverwrite",
             "Mark Conflicting",
@@ -396,16 +419,6 @@ fn random_runs_are_narrated_truthfully() {
             assert!(report.kinds.contains(kind), "never said: {kind}");
         }
     }
-}
-
-#[test]
-fn opening_headline_does_not_mention_the_no_op() {
-    let mut run = Run::new(History::new(crate::model::setup::default_setup()));
-    while run.history.world().main().committed() == 0 && run.history.forward() {
-        run.read_headline_and_marks(Tried::default());
-    }
-    let kinds = BTreeSet::from_iter(run.said.values().flatten().map(Said::kind));
-    assert!(kinds.contains("Headline Leads") && !kinds.contains("Headline CommittingNoOp"));
 }
 
 /// Random runs rarely stall enough disks.

@@ -36,6 +36,8 @@ pub struct DisplayOptions {
     pub logs: bool,
     /// Whether a no-op is labeled. Otherwise its cell is empty.
     pub no_ops: bool,
+    /// Whether disk writes take time, and so count as causes.
+    pub disks: bool,
     /// Whether clients are drawn.
     pub clients: bool,
     /// Whether the stage suggests what to try next.
@@ -73,6 +75,7 @@ impl Default for DisplayOptions {
             is_lesson: false,
             logs: true,
             no_ops: true,
+            disks: true,
             clients: true,
             suggestions: true,
             votes: false,

@@ -3,23 +3,27 @@
 
 mod advice;
 mod claim;
-pub mod repair;
+mod recent;
 
 pub use advice::Advice;
 pub use claim::Claim;
-pub use repair::Repair;
 
 use crate::model::entry::{self, CommittedLog, Copies};
 use crate::model::foresight::Foresight;
 use crate::model::membership;
+use crate::model::narration::Sources;
 use crate::model::nodes::{self, condition, is_cut};
 use raftwerk_core::trace::Role;
+use raftwerk_sim::{Action, TimelineMarker};
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition, NodeView};
+use recent::Recent;
 
 /// The button to highlight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Suggestion {
     Write,
+    /// Write through this node, even if it is not the newest leader.
+    WriteTo(u64),
     Read,
     Crash,
     Partition,
@@ -34,6 +38,22 @@ pub struct Tried {
     pub partition: bool,
 }
 
+impl Tried {
+    #[must_use]
+    pub fn of(faults: &[TimelineMarker]) -> Tried {
+        let actions = || faults.iter().flat_map(|fault| &fault.action);
+        Tried {
+            crash: actions().any(|action| matches!(action, Action::Crash(_))),
+            partition: actions().any(|action| {
+                matches!(
+                    action,
+                    Action::Partition(_) | Action::Isolate(_) | Action::CutOff(_)
+                )
+            }),
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct Headline {
     pub title: Claim,
@@ -44,29 +64,29 @@ pub struct Headline {
 }
 
 impl Headline {
-    /// `view` must include the logs. `is_live` marks a live cluster, whose entries change too fast to name.
     #[must_use]
-    pub fn of(
-        view: &ClusterView,
-        is_live: bool,
-        foresight: Foresight,
-        repair: &Repair,
-        tried: Tried,
-    ) -> Headline {
+    pub fn of(sources: &Sources, foresight: Foresight, tried: Tried) -> Headline {
+        let view = sources.view;
+        let recent = &Recent::of(sources);
         let situation = Situation {
             view,
             committed: &CommittedLog::of(view),
-            is_live,
+            is_live: sources.simulation.is_none(),
             foresight,
+            recent,
         };
-        let (title, details) = match situation.leaders()[..] {
+        let (title, mut details) = match situation.leaders()[..] {
+            [] | [_] if let Some(tie) = situation.split_vote() => tie,
             [] => situation.without_leader(),
             [leader] if situation.has_quorum(leader) => situation
-                .repairing(leader, repair)
+                .repairing(leader)
                 .unwrap_or_else(|| situation.healthy(leader)),
             [leader] => situation.without_quorum(leader),
             [newest, older, ..] => situation.several_leaders(newest, older),
         };
+        if let Some(cause) = situation.cause(&title) {
+            details = vec![cause];
+        }
         Headline {
             title,
             details,
@@ -92,6 +112,7 @@ struct Situation<'a> {
     /// Whether the view comes from real nodes instead of the simulator.
     is_live: bool,
     foresight: Foresight,
+    recent: &'a Recent,
 }
 
 /// Whether the voters that `counts` accepts are a majority in a node's configuration, of both
@@ -274,6 +295,75 @@ impl<'a> Situation<'a> {
         crashed.into_iter().chain(frozen).collect()
     }
 
+    fn split_vote(self) -> Option<Description> {
+        let term = self
+            .recent
+            .split_vote
+            .as_ref()
+            .filter(|_| self.keeps_rules())?
+            .term;
+        Some((
+            Claim::SplitVote { term },
+            vec![Claim::NextTerm { term: term + 1 }],
+        ))
+    }
+
+    /// The leader that was deposed although it reaches a majority, and the node that deposed it.
+    fn disruption(self) -> Option<(u64, u64)> {
+        let is_healthy = |old: u64| {
+            self.running()
+                .any(|node| node.id == old && self.has_quorum(node))
+        };
+        self.recent.disruption.filter(|(old, _)| is_healthy(*old))
+    }
+
+    /// Set if some node reaches a majority, but none does so within an election timeout.
+    fn slow_network(self) -> Option<Claim> {
+        let settings = self.view.settings.as_ref()?;
+        let to_majority = |node: &NodeView| {
+            let round_trip = |id: u64| {
+                let link = settings.link(node.id, id);
+                if id == node.id {
+                    0
+                } else {
+                    link.delay_min + link.delay_max
+                }
+            };
+            let suffices = |limit: &u64| {
+                is_quorum(node, |id| {
+                    self.may_run(id) && self.is_open(node.id, id) && round_trip(id) <= *limit
+                })
+            };
+            self.running()
+                .map(|peer| round_trip(peer.id))
+                .filter(suffices)
+                .min()
+        };
+        let round_trip = self.running().filter_map(to_majority).min()?;
+        let timeout = settings.timeouts.election_min;
+        (round_trip > timeout).then_some(Claim::SlowNetwork {
+            round_trip,
+            timeout,
+        })
+    }
+
+    /// A cause that the picture does not show, and that matters more than the title's usual details.
+    fn cause(self, title: &Claim) -> Option<Claim> {
+        use Claim::*;
+        let disrupted = || self.disruption().map(|(old, by)| Disrupted { old, by });
+        match title {
+            SplitVote { .. } | LeaderCrashed { .. } | PreVote { .. } => self.slow_network(),
+            NoLeader | Election { .. } | Unseated { .. } => self.slow_network().or_else(disrupted),
+            Leads { .. } | Committed { .. } => {
+                self.recent.lost_request.as_ref().map(|op| RequestLost {
+                    node: op.node,
+                    label: op.label.clone(),
+                })
+            }
+            _ => None,
+        }
+    }
+
     /// No node leads: there is no quorum, an election, or a wait for a timeout.
     fn without_leader(self) -> Description {
         // A node whose state is unknown may be the leader.
@@ -343,10 +433,10 @@ impl<'a> Situation<'a> {
     }
 
     /// Describes a step-down and the overwrite that follows it.
-    fn repairing(self, leader: &'a NodeView, repair: &Repair) -> Option<Description> {
+    fn repairing(self, leader: &'a NodeView) -> Option<Description> {
         let node = leader.id;
         let term = leader.term;
-        let deposed = repair.deposed.filter(|old| *old != node);
+        let deposed = self.recent.deposed.filter(|old| *old != node);
         // Before the overwrite: a connected node still has a conflicting write.
         if let Some((holder, index, write)) = self.conflict(leader) {
             let entry = write.clone();
@@ -374,18 +464,21 @@ impl<'a> Situation<'a> {
             .as_ref()
             .filter(|lost| !lost.committed && self.keeps_rules());
         if let Some(entry) = lost.map(|lost| lost.entry.clone()) {
-            let truncations = repair
+            let truncations = self
+                .recent
                 .truncations
                 .iter()
                 .filter(|view| view.event.term.0 == term);
             let nodes = entry::deleted_by(&entry, truncations);
             if !nodes.is_empty() {
-                let mut details = vec![Claim::NeverCommitted {
+                let details = vec![Claim::NeverCommitted {
                     entry: entry.clone(),
                 }];
-                details.extend(self.down_nodes());
                 return Some((Claim::Replaced { nodes, entry, node }, details));
             }
+        }
+        if let Some((old, _)) = self.disruption() {
+            return Some((Claim::Unseated { old, node, term }, Vec::new()));
         }
         // No write was lost, so report only the step-down.
         let old = deposed?;
@@ -420,19 +513,20 @@ impl<'a> Situation<'a> {
             );
         }
         let mut details = self.down_nodes();
+        let failed = self
+            .recent
+            .predecessor
+            .filter(|old| !self.may_run(*old) && !self.is_live && self.keeps_rules());
+        details.extend(failed.map(|old| Claim::TookOver { old, node }));
         let broken_links = self.broken_links(node);
         let title = match self.last_committed_write(leader) {
-            // The no-op matters only once there is a write before it.
-            _ if self.is_committing_no_op(leader) && self.writes(leader).next().is_some() => {
-                Claim::CommittingNoOp { node, term }
-            }
             Some(write) => {
                 let index = write.index;
                 let is_unaware = |other: &&NodeView| {
                     other.commit < index && leader.peers.iter().any(|peer| peer.id == other.id)
                 };
                 let unaware = ids(self.running().filter(is_unaware));
-                if broken_links.is_empty() {
+                if broken_links.is_empty() && failed.is_none() {
                     details.extend(about(unaware, |nodes| Claim::Unaware { nodes, index }));
                 }
                 Claim::Committed {
@@ -567,7 +661,8 @@ impl<'a> Situation<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_sim::{Action, History, Op, Setup};
+    use crate::model::claim_tests::{headline_of as headline, with_sources};
+    use raftwerk_sim::{History, Op, Setup};
     use raftwerk_wire::view::NodeCard;
 
     #[test]
@@ -608,13 +703,16 @@ mod tests {
             nodes: (1..=5).map(card).collect(),
             ..ClusterView::default()
         };
-        let headline = Headline::of(
-            &view,
-            false,
-            Foresight::Safety,
-            &Repair::default(),
-            Tried::default(),
-        );
+        let headline = with_sources(&History::new(Setup::playground(5, 1)), |sources| {
+            Headline::of(
+                &Sources {
+                    view: &view,
+                    ..sources
+                },
+                Foresight::Safety,
+                Tried::default(),
+            )
+        });
         assert_eq!(
             headline.detail(),
             "So far 1 of 3 nodes has it; 2 are needed."
@@ -630,17 +728,6 @@ mod tests {
         let production = false;
         setup.switches = crate::model::setup::preset(setup.switches, production);
         let mut history = History::new(setup);
-        let headline = |history: &History| {
-            let repair = Repair::of(&history.recent_events(400), &history.recent_faults(1));
-            let is_live = false;
-            Headline::of(
-                &history.view(history.now()),
-                is_live,
-                Foresight::of(history.world()),
-                &repair,
-                Tried::default(),
-            )
-        };
         // Steps the simulation until the title contains the expected text.
         let play_until = |history: &mut History, text: &str| {
             while !headline(history).title.text().contains(text) {
@@ -684,6 +771,6 @@ mod tests {
             &mut history,
             &format!("S{node} steps down, and x=2 will be overwritten"),
         );
-        play_until(&mut history, &format!("S{node} has replaced x=2"));
+        play_until(&mut history, &format!("x=2 is gone: S{node}"));
     }
 }

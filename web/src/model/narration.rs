@@ -1,4 +1,5 @@
-//! One sentence for each meaningful event, in the reader's language.
+//! One sentence for each meaningful event, in the reader's language. `episodes` groups the sentences
+//! into the rows of the feed, and `summary` words each row.
 //!
 //! Each sentence is a typed [`Claim`], which `claim_tests` checks against the simulator. Claims come
 //! from trace events, faults, client requests, their results and the simulator's observations. Entries
@@ -9,46 +10,38 @@ mod claim;
 mod deviation;
 mod elections;
 mod entries;
+mod episodes;
+mod line;
 mod losses;
+mod messages;
 mod requests;
+mod summary;
 
 pub use claim::{Claim, Entries, NamedEntry, client_name};
 pub use deviation::Deviation;
 pub use elections::text as failed_election_text;
+pub use episodes::episodes;
+pub use line::{Line, newest_step};
 pub use losses::Removed;
 pub use requests::{Request, Setback, failure_text, obstacle_text};
 
 use crate::base::text::t;
 use crate::model::entry::Copies;
-use crate::model::fired_rules::{self, RuleHighlight};
+use crate::model::fired_rules;
 use raftwerk_core::trace::{
     Cause, CommitReason, Event, FollowerReason, IgnoreReason, Kind, ReadProof, Role,
 };
-use raftwerk_sim::{Action as SimAction, History, Observation, Observed, Setup, TimelineMarker};
+use raftwerk_sim::{
+    Action as SimAction, History, Observation, Observed, Setup, SplitVote, TimelineMarker,
+};
 use raftwerk_wire::view::{ClientView, ClusterView, EntryView, EventView, NodeView};
 use std::collections::BTreeSet;
 
 const MAX_LINES: usize = 40;
+/// The steps of all rows together.
+const MAX_STATEMENTS: usize = 120;
 /// The simulator's observations that cover a full feed.
 const MAX_OBSERVATIONS: usize = 400;
-
-/// One sentence of the feed.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Line {
-    /// The event number to which [`Action::Seek`](crate::model::action::Action::Seek) goes.
-    pub position: u64,
-    pub time: u64,
-    pub text: String,
-    /// The trace event behind it, for "Why?".
-    pub event: Option<EventView>,
-    /// The events that it summarizes, if it describes a change of a live cluster.
-    pub steps: Vec<EventView>,
-    /// The answer to "Why?" for a sentence without a trace event.
-    pub reason: Option<String>,
-    /// The rule of Figure 2 that fired.
-    pub rule: Option<RuleHighlight>,
-    pub is_fault: bool,
-}
 
 /// What [`narrate`] reads. Lists are ordered oldest first.
 pub struct Sources<'a> {
@@ -68,6 +61,14 @@ pub struct Sources<'a> {
 }
 
 impl Sources<'_> {
+    /// Whether clients have no session, and so never repeat a write that may have been executed.
+    #[must_use]
+    pub fn is_sessionless(&self) -> bool {
+        self.simulation
+            .as_ref()
+            .is_some_and(|run| run.setup.paper_log)
+    }
+
     /// Whether only the first client has been used.
     #[must_use]
     pub fn has_one_client(&self) -> bool {
@@ -83,6 +84,8 @@ pub struct Simulation<'a> {
     /// Recent writes, including those that no log contains any more.
     pub writes: Vec<EntryView>,
     pub observations: Vec<Observation>,
+    /// The split vote that is going on now.
+    pub split_vote: Option<SplitVote>,
     /// Whether to point out where a broken rule takes effect. That would give a challenge away.
     pub shows_deviations: bool,
 }
@@ -91,8 +94,10 @@ impl Simulation<'_> {
     /// `None` unless the run is that of a single Raft group.
     #[must_use]
     pub fn of<S: raftwerk_sim::Simulation>(history: &History<S>) -> Option<Simulation<'_>> {
+        let group = history.world().as_world()?.main();
         Some(Simulation {
-            setup: history.world().as_world()?.main().setup(),
+            setup: group.setup(),
+            split_vote: group.split_vote(),
             writes: history.recent_writes(),
             observations: history.recent_observations(MAX_OBSERVATIONS),
             shows_deviations: true,
@@ -121,19 +126,11 @@ pub struct Statement {
     event_index: Option<usize>,
 }
 
-/// The latest sentences, newest first.
+/// The latest episodes, newest first.
 #[must_use]
 pub fn narrate(sources: &Sources) -> Vec<Line> {
-    let line = |statement: Statement| {
-        let mut line = statement.line(sources);
-        let is_win = |view: &EventView| matches!(view.event.kind, Kind::BecameLeader { .. });
-        // Figure 2 has no no-op, and the following sentences name it.
-        if sources.simulation.is_some() && line.event.as_ref().is_some_and(is_win) {
-            line.text = format!("{} {}", line.text, t!("narration.appends_no_op"));
-        }
-        line
-    };
-    statements(sources).into_iter().map(line).collect()
+    let episodes = episodes(sources).into_iter().take(MAX_LINES);
+    episodes.map(|episode| episode.row(sources)).collect()
 }
 
 impl Statement {
@@ -141,16 +138,17 @@ impl Statement {
     pub fn line(&self, sources: &Sources) -> Line {
         let events = sources.events;
         Line {
-            position: self.position,
-            time: self.time,
-            text: self.claim.text(sources.has_one_client()),
             event: self.event_index.map(|index| events[index].clone()),
-            steps: Vec::new(),
-            reason: None,
+            focus: self.claim.focus(),
             rule: self
                 .event_index
                 .and_then(|index| fired_rules::rule_of(&events[index], &events[..index])),
             is_fault: self.claim.is_fault(),
+            ..Line::new(
+                self.position,
+                self.time,
+                self.claim.text(sources.has_one_client()),
+            )
         }
     }
 }
@@ -160,7 +158,7 @@ impl Statement {
 #[must_use]
 pub fn with_summaries(mut lines: Vec<Line>, summaries: Vec<Line>) -> Vec<Line> {
     let steps = summaries.iter().flat_map(|line| &line.steps);
-    let covered = BTreeSet::from_iter(steps.map(|step| step.id));
+    let covered = BTreeSet::from_iter(steps.filter_map(|step| Some(step.event.as_ref()?.id)));
     lines.retain(|line| {
         line.event
             .as_ref()
@@ -186,6 +184,15 @@ pub fn statements(sources: &Sources) -> Vec<Statement> {
         };
         items.push((seen.position, Item::Claim(seen.time, claim)));
     }
+    for seen in narrator.observations {
+        if let Observed::FutileElection(election) = &seen.kind {
+            let claim = Claim::FutileElection {
+                node: seen.node,
+                election: election.clone(),
+            };
+            items.push((seen.position, Item::Claim(seen.time, claim)));
+        }
+    }
     for (index, event) in sources.events.iter().enumerate() {
         if narrator.has_own_sentence(index) {
             items.push((event.step, Item::Event(index)));
@@ -199,6 +206,12 @@ pub fn statements(sources: &Sources) -> Vec<Statement> {
         }));
     }
     for seen in narrator.observations {
+        if let Observed::SplitVote(split) = &seen.kind {
+            items.push((
+                seen.position,
+                Item::Claim(seen.time, Claim::SplitVote(split.clone())),
+            ));
+        }
         let Some(claim) = narrator.loss(seen) else {
             continue;
         };
@@ -245,7 +258,7 @@ pub fn statements(sources: &Sources) -> Vec<Statement> {
     items
         .chunk_by(is_same)
         .rev()
-        .take(MAX_LINES)
+        .take(MAX_STATEMENTS)
         .map(|group| narrator.statement(group))
         .collect()
 }
@@ -415,7 +428,15 @@ impl<'a> Narrator<'a> {
         let (position, last) = &group[group.len() - 1];
         let events = self.sources.events;
         let (time, claim, event_index) = match last {
-            Item::Action(action) => (action.time, self.action(action), None),
+            Item::Action(action) => {
+                let claim = self.action(action);
+                let is_boot = |view: &EventView| {
+                    view.step == *position && matches!(view.event.kind, Kind::Booted { .. })
+                };
+                let boot = matches!(claim, Claim::Restarted { .. })
+                    .then(|| events.iter().position(is_boot));
+                (action.time, claim, boot.flatten())
+            }
 
             Item::Claim(time, claim) => (*time, claim.clone(), None),
             Item::Event(index) => {
@@ -474,7 +495,12 @@ impl<'a> Narrator<'a> {
                 }
             }
             Some(SimAction::Heal) => Claim::Healed,
-            _ => Claim::Fault(action.clone()),
+            Some(SimAction::Restart(node)) if self.sources.simulation.is_some() => {
+                Claim::Restarted { node: *node }
+            }
+            _ => self
+                .message_fault(action)
+                .unwrap_or_else(|| Claim::Fault(action.clone())),
         }
     }
 
@@ -633,6 +659,10 @@ impl<'a> Narrator<'a> {
                 index: index.0,
                 reads: *reads,
             },
+            Kind::ReadConfirmed {
+                proof: ReadProof::Round(_),
+                ..
+            } if self.broken_rule.is_none() => Claim::Confirmed { node },
             _ => return None,
         })
     }

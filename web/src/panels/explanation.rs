@@ -4,11 +4,12 @@
 
 use crate::base::text::{sentence, t};
 use crate::model::action::{Action, Selection};
+use crate::model::entry;
 use crate::model::replicas::nodes_of;
 use crate::panels::event_list::format_event_time;
 use crate::panels::panel::PanelProps;
 use crate::source::live;
-use raftwerk_core::trace::Cause;
+use raftwerk_core::trace::{Cause, Kind};
 use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::explain::{cause, explain};
 use raftwerk_wire::view::EventView;
@@ -185,7 +186,13 @@ fn chain(
         }
         match props.event(id) {
             Some(earlier) => {
-                steps.push(earlier.clone());
+                let is_disk_step = matches!(
+                    earlier.event.kind,
+                    Kind::HeldForDisk { .. } | Kind::Released { .. } | Kind::Persisted { .. }
+                );
+                if props.display.disks || !is_disk_step {
+                    steps.push(earlier.clone());
+                }
                 current = earlier;
             }
             None => {
@@ -195,7 +202,10 @@ fn chain(
         }
     }
     let end = truncation_note.map_or_else(
-        || t!("why.because", cause = cause(&current.event.cause)),
+        || match &current.event.cause {
+            Cause::Client(_) => t!("why.because_client").to_string(),
+            other => t!("why.because", cause = cause(other)),
+        },
         ToString::to_string,
     );
     html! {
@@ -227,7 +237,7 @@ fn cause_item(
     event: EventView,
     pinned: &UseStateHandle<Option<EventView>>,
 ) -> Html {
-    let text = explain(&event.event).what;
+    let text = named_append(props, &event).unwrap_or_else(|| explain(&event.event).what);
     let dispatch = props.dispatch.clone();
     let caps = props.caps;
     let pinned = pinned.clone();
@@ -251,4 +261,25 @@ fn cause_item(
             </button>
         </li>
     }
+}
+
+/// The sentence for a leader's new entry, by its label. The trace event has only a request number.
+fn named_append(props: &PanelProps, EventView { event, .. }: &EventView) -> Option<String> {
+    let Kind::AppendedCommand { id, .. } = event.kind else {
+        return None;
+    };
+    let nodes = props
+        .view
+        .nodes
+        .iter()
+        .filter_map(|card| card.view.as_ref());
+    let lost = props.view.lost.as_ref().map(|lost| &lost.entry);
+    let mut entries = nodes.flat_map(|node| &node.log.entries).chain(lost);
+    let found = entries.find(|entry| (entry.index, entry.term) == (id.index.0, id.term.0))?;
+    Some(t!(
+        "narration.appended",
+        node = event.node.0,
+        entry = entry::label(found),
+        index = found.index
+    ))
 }

@@ -1,10 +1,10 @@
-//! The feed: the narration as a list, newest first.
+//! The feed: one row per episode, newest first.
 
 use crate::base::browser::find;
 use crate::base::text::t;
 use crate::model::action::{Action, ReplayAction};
 use crate::model::cluster::Capabilities;
-use crate::model::narration::Line;
+use crate::model::narration::{Line, newest_step};
 use crate::panels::explanation::Causes;
 use crate::panels::figure2::{citation, rule_text};
 use crate::panels::panel::PanelProps;
@@ -19,6 +19,8 @@ use yew::prelude::*;
 #[derive(Properties, PartialEq)]
 pub struct FeedProps {
     pub lines: Rc<Vec<Line>>,
+    /// The position of a paused simulation.
+    pub paused_at: Option<u64>,
     /// The positions of the results that have a replay.
     pub recorded_requests: Vec<u64>,
     /// The positions of the elections that have none.
@@ -26,7 +28,7 @@ pub struct FeedProps {
     pub panel: PanelProps,
 }
 
-/// The line whose "Why?" is open.
+/// Identifies a line across renders.
 #[derive(Clone, PartialEq)]
 enum Subject {
     Event(u64),
@@ -47,56 +49,127 @@ impl Subject {
 /// Clicking a sentence seeks to it. "Why?" shows its rule and the chain of events that led to it.
 #[function_component]
 pub fn NarrationFeed(props: &FeedProps) -> Html {
-    let opened = use_state_eq(|| None::<Subject>);
-    use_effect_with((*opened).clone(), |_| reveal_open_reason());
-    let panel = &props.panel;
-    let item = |(index, line): (usize, &Line)| {
-        let is_newest = index == 0;
-        let subject = Subject::of(line);
-        let is_open = subject.is_some() && *opened == subject;
-        let toggle = subject.map(|subject| {
-            let opened = opened.clone();
-            let dispatch = panel.dispatch.clone();
-            move |_| {
-                // Otherwise the explanation would scroll away while it is being read.
-                dispatch.emit(Action::Play(false));
-                opened.set((!is_open).then(|| subject.clone()));
-            }
+    let rows = Rows {
+        props,
+        newest: newest_step(&props.lines),
+        explained: use_state_eq(|| None),
+        toggled: use_state_eq(Vec::new),
+    };
+    use_effect_with((*rows.explained).clone(), |_| reveal_open_reason());
+    html! {
+        <section class="feed" aria-label={t!("panel.feed")}>
+            if props.lines.is_empty() { <p class="soft">{ if props.panel.caps.is_live() { t!("events.none_live") } else { t!("events.none") } }</p> }
+            <ol>{ for props.lines.iter().enumerate().map(|(index, row)| rows.row(index, row)) }</ol>
+        </section>
+    }
+}
+
+struct Rows<'a> {
+    props: &'a FeedProps,
+    newest: Option<(usize, &'a Line)>,
+    explained: UseStateHandle<Option<Subject>>,
+    /// The episodes that the user has opened (true) or closed, by their first step.
+    toggled: UseStateHandle<Vec<(Subject, bool)>>,
+}
+
+impl Rows<'_> {
+    fn row(&self, index: usize, row: &Line) -> Html {
+        let panel = &self.props.panel;
+        let first = &row.sentences()[0];
+        let id = Subject::Sentence(first.position, first.text.clone());
+        // Step and Back also stop in a finished episode, and must show where.
+        let is_current = self.newest.is_some_and(|(at, step)| {
+            at == index && (row.is_running || self.props.paused_at == Some(step.position))
         });
-        // The newest line shows its Figure 2 rule even before the user opens "Why?".
+        let choice = self
+            .toggled
+            .iter()
+            .find(|(other, _)| *other == id)
+            .map(|(_, is_open)| *is_open);
+        let is_open = !row.steps.is_empty() && choice.unwrap_or(is_current);
+        let toggled = self.toggled.clone();
+        let onclick = move |_| {
+            let others = toggled.iter().filter(|(other, _)| *other != id).cloned();
+            toggled.set(others.chain([(id.clone(), !is_open)]).collect());
+        };
+        let replay = row.replay.or_else(|| replay_of(row, self.props));
         html! {
-            <li class={classes!(is_newest.then_some("newest"), line.is_fault.then_some("fault"))}>
-                <button class="sentence" data-step={line.position.to_string()} title={t!("why.go_moment")}
-                    onclick={panel.on_click(Action::Seek(line.position))}>
-                    <time>{ panel.caps.timestamp(panel.view.now, line.time) }</time>
-                    <span>{ emphasize_nodes(&line.text) }</span>
+            <li class={classes!((index == 0).then_some("newest"), row.is_fault.then_some("fault"))}>
+                <button class="sentence" data-step={row.position.to_string()} title={t!("why.go_moment")}
+                    onclick={panel.on_click(Action::Seek(row.position))}>
+                    <time>{ panel.caps.timestamp(panel.view.now, row.time) }</time>
+                    <span>{ emphasize_nodes(&row.text) }</span>
                 </button>
-                if let Some(replay) = replay_of(line, props) {
-                    <button class="replay-election" onclick={panel.on_click(Action::Replay(replay))}>
-                        { t!("replay.play") }</button>
-                } else if let Some(onclick) = toggle {
-                    <button class="ask-why" aria-expanded={is_open.to_string()} {onclick}>{ t!("narration.why") }</button>
+                <div class="row-actions">
+                    if let Some(replay) = replay {
+                        <button class="replay-election" onclick={panel.on_click(Action::Replay(replay))}>{ t!("replay.play") }</button>
+                    }
+                    if !row.steps.is_empty() {
+                        <button class="show-steps" aria-expanded={is_open.to_string()} {onclick}>
+                            if is_open { { t!("episode.hide_steps") } } else { { t!("episode.steps", count = row.steps.len()) } }
+                        </button>
+                    } else if replay.is_none() {
+                        { self.why_button(row) }
+                    }
+                </div>
+                if let Some(url) = &row.link {
+                    <a href={url.clone()}>{ url.split('/').nth(2).unwrap_or(url) }</a>
                 }
-                if let Some(event) = line.event.as_ref().filter(|_| is_open || is_newest && line.rule.is_some()) {
-                    <div class={classes!("reason", is_open.then_some("open"))}>
-                        if line.steps.is_empty() { { rule(line, event, is_open) } }
-                        { for line.steps.iter().map(|step| html! { <p>{ emphasize_nodes(&explain(&step.event).what) }</p> }) }
-                        if is_open && line.steps.is_empty() { <div class="panel"><Causes event={event.clone()} panel={panel.clone()} /></div> }
-                    </div>
-                } else if let Some(reason) = line.reason.as_ref().filter(|_| is_open) {
-                    <div class="reason open">
-                        <p>{ emphasize_nodes(reason) }</p>
-                        { for figure_rule(line) }
-                    </div>
+                if is_open {
+                    <ol class={classes!("episode", choice.is_none().then_some("following"))}>
+                        { for row.steps.iter().map(|step| self.step(step, row)) }
+                    </ol>
+                } else if row.steps.is_empty() {
+                    { self.reason(row) }
                 }
             </li>
         }
-    };
-    html! {
-        <section class="feed" aria-label={t!("panel.feed")}>
-            if props.lines.is_empty() { <p class="soft">{ if panel.caps.is_live() { t!("events.none_live") } else { t!("events.none") } }</p> }
-            <ol>{ for props.lines.iter().enumerate().map(item) }</ol>
-        </section>
+    }
+
+    fn step(&self, step: &Line, row: &Line) -> Html {
+        let is_latest = self
+            .newest
+            .is_some_and(|(_, newest)| std::ptr::eq(newest, step));
+        html! {
+            <li class={classes!(is_latest.then_some("latest"), (step.text == row.text).then_some("repeated"))}>
+                <button class="sentence" data-step={step.position.to_string()} title={t!("why.go_moment")}
+                    onclick={self.props.panel.on_click(Action::Seek(step.position))}>
+                    <span>{ emphasize_nodes(&step.text) }</span>
+                </button>
+                { self.why_button(step) }
+                { self.reason(step) }
+            </li>
+        }
+    }
+
+    fn why_button(&self, line: &Line) -> Option<Html> {
+        let subject = Subject::of(line)?;
+        let is_open = self.explained.as_ref() == Some(&subject);
+        let explained = self.explained.clone();
+        let dispatch = self.props.panel.dispatch.clone();
+        let onclick = move |_| {
+            // Otherwise the explanation would scroll away while it is being read.
+            dispatch.emit(Action::Play(false));
+            explained.set((!is_open).then(|| subject.clone()));
+        };
+        Some(
+            html! { <button class="ask-why" aria-expanded={is_open.to_string()} {onclick}>{ t!("narration.why") }</button> },
+        )
+    }
+
+    /// The answer to "Why?", if it is open.
+    fn reason(&self, line: &Line) -> Option<Html> {
+        (*self.explained == Some(Subject::of(line)?)).then(|| html! {
+            <div class="reason open">
+                if let Some(event) = &line.event {
+                    { rule(line, event) }
+                    <div class="panel"><Causes event={event.clone()} panel={self.props.panel.clone()} /></div>
+                } else if let Some(reason) = &line.reason {
+                    <p>{ emphasize_nodes(reason) }</p>
+                    { for figure_rule(line) }
+                }
+            </div>
+        })
     }
 }
 
@@ -124,7 +197,7 @@ fn replay_of(line: &Line, props: &FeedProps) -> Option<ReplayAction> {
 }
 
 /// The Figure 2 rule behind a line, or the event's general rule if the figure has none.
-fn rule(line: &Line, event: &EventView, with_values: bool) -> Html {
+fn rule(line: &Line, event: &EventView) -> Html {
     let explanation = explain(&event.event);
     html! { <>
         if let Some(rule) = figure_rule(line) {
@@ -132,7 +205,7 @@ fn rule(line: &Line, event: &EventView, with_values: bool) -> Html {
         } else {
             <p>{ explanation.rule }</p>
         }
-        if let Some(compared) = explanation.compared.filter(|_| with_values) { <p>{ compared }</p> }
+        if let Some(compared) = explanation.compared { <p>{ compared }</p> }
     </> }
 }
 

@@ -13,6 +13,7 @@
 mod attempts;
 pub mod changes;
 mod decision;
+mod episodes;
 pub mod facts;
 pub mod group;
 pub mod labels;

@@ -14,6 +14,8 @@ mod group;
 mod lesson;
 mod pacing;
 mod play;
+#[cfg(test)]
+mod reading_tests;
 mod record;
 mod seek;
 mod sharded;
@@ -26,6 +28,7 @@ pub use sharded::Sharded;
 
 use crate::base::text::UserError;
 use crate::model::cluster::Undo;
+use crate::model::reading::Reader;
 use crate::model::replicas::Replicas;
 use crate::model::speed::{FASTEST, SLOWEST};
 use raftwerk_sim::scenario::Advance;
@@ -39,6 +42,9 @@ pub trait Model: Sized {
 
     /// How far the keys that step back and forward in time move the playhead.
     const TIME_STEP: f64;
+
+    /// Whether playback waits for the reader: at the default speed or below, unless a script sets the pace.
+    fn waits_for_reader(driver: &Driver<Self>) -> bool;
 
     /// Runs the next event if it is due by `until`.
     fn advance(driver: &mut Driver<Self>, until: u64) -> Advance;
@@ -102,6 +108,8 @@ pub struct Driver<M: Model = Group> {
     reduced_motion: bool,
     /// Real milliseconds since the last reduced-motion step.
     step_wait_ms: f64,
+    /// `None` if no feed narrates the run, as in the story.
+    reader: Option<Reader>,
     view: Rc<ClusterView>,
     /// Maps replica IDs to nodes if this is the run of one range.
     pub replicas: Replicas,
@@ -122,6 +130,7 @@ impl<M: Model> Driver<M> {
             is_skipping_to_caption: false,
             reduced_motion: false,
             step_wait_ms: 0.0,
+            reader: None,
             replicas: Replicas::default(),
             view: Rc::default(),
         };

@@ -65,8 +65,14 @@ impl Stage {
                     spellcheck="false" autocomplete="off" autocapitalize="off" />
             }
         };
+        let hinted = match suggestion {
+            Some(Suggestion::WriteTo(node)) if !props.caps.is_live() => Some(node),
+            _ => None,
+        };
+        let writer = hinted.unwrap_or(node);
+        let suggests_write = matches!(suggestion, Some(Suggestion::Write | Suggestion::WriteTo(_)));
         let onkeydown = link.batch_callback(move |event: KeyboardEvent| {
-            (event.key() == "Enter").then_some(Msg::Write(node))
+            (event.key() == "Enter").then_some(Msg::Write(writer))
         });
         // With one leader, the buttons need not name their target.
         let target = (nodes::leaders(props.target_view()).len() > 1)
@@ -74,16 +80,17 @@ impl Stage {
         // In the picture of the ranges, the key decides where a request goes.
         let names_node = props.picture.is_none();
         let draft = self.draft.borrow();
-        let class = |wanted| (suggestion == Some(wanted)).then_some("primary");
         html! { <>
-            <button data-action="write" class={class(Suggestion::Write)} title={names_node.then(|| t!("stage.write_to", node))}
-                onclick={link.callback(move |_| Msg::Write(node))}>{ t!("stage.write") }{ target.clone() }</button>
+            <button data-action="write" class={suggests_write.then_some("primary")} title={names_node.then(|| t!("stage.write_to", node = writer))}
+                onclick={link.callback(move |_| Msg::Write(writer))}>
+                if let Some(node) = hinted { { t!("advice.write_to", node) } } else { { t!("stage.write") }{ target.clone() } }
+            </button>
             <div class="pair" {onkeydown}>
                 { field("key", t!("kv.key"), draft.key(props.caps), Msg::Key) }
                 <span aria-hidden="true">{ "=" }</span>
                 { field("value", t!("kv.value"), draft.value(props.target_view(), props.caps), Msg::Value) }
             </div>
-            <button data-action="read" class={class(Suggestion::Read)} title={names_node.then(|| t!("stage.read_from", node))}
+            <button data-action="read" class={(suggestion == Some(Suggestion::Read)).then_some("primary")} title={names_node.then(|| t!("stage.read_from", node))}
                 onclick={link.callback(move |_| Msg::Read(node))}>{ t!("stage.read") }{ target }</button>
         </> }
     }
@@ -147,7 +154,10 @@ fn disabled_fault_buttons(ctx: &Context<Stage>) -> Html {
 fn fault_buttons(ctx: &Context<Stage>, suggestion: Option<Suggestion>) -> Html {
     let props = ctx.props();
     let view = props.target_view();
-    let target = crash_target(props);
+    let target = match suggestion {
+        Some(Suggestion::Crash) => nodes::newest_leader(view).map(|leader| leader.id),
+        _ => crash_target(props),
+    };
     let label = target.map_or(t!("stage.crash_short").to_string(), |node| {
         t!("stage.crash_node", node)
     });
@@ -189,7 +199,7 @@ fn picking_buttons(ctx: &Context<Stage>, picked: &[u64]) -> Html {
 }
 
 /// Whether the cluster and the current challenge allow crashes. The node ID is arbitrary.
-pub(super) fn can_crash(props: &StageProps) -> bool {
+fn can_crash(props: &StageProps) -> bool {
     props.faults != FaultSupport::None
         && props
             .display

@@ -57,7 +57,8 @@ impl Glyph {
                     Some(false) => t!("glyph.rejected"),
                     None => t!("common.unknown"),
                 };
-                (response, label.to_string())
+                let label = content.read.as_deref().unwrap_or(label);
+                (response, shorten_label(label, MAX_LABEL_CHARS))
             }
             (_, "Append") if content.entries == 0 => (Shape::Dot, String::new()),
             (_, "Append") => return Glyph::entries(message),

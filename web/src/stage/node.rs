@@ -95,6 +95,12 @@ impl NodeModel {
         } else {
             view.voters.len()
         };
+        let awaits_winner = view.role == Role::Follower
+            && view.leader.is_none()
+            && card.condition == NodeCondition::Up;
+        let open_vote = view
+            .vote
+            .filter(|_| awaits_winner && display.terms && !display.is_lesson && !is_live);
         let granted = view.votes.iter().filter(|vote| vote.granted == Some(true));
         NodeModel {
             role: Some(view.role),
@@ -106,7 +112,8 @@ impl NodeModel {
             note: model
                 .note
                 .clone()
-                .or_else(|| note(view, display.details && !is_live)),
+                .or_else(|| note(view, display.details && !is_live))
+                .or_else(|| open_vote.map(|node| t!("node.voted", node))),
             age: (is_live && card.age > STALE_AFTER).then(|| age_text(card.age)),
             has_timer: display.timers
                 && !leads

@@ -12,7 +12,11 @@ pub fn emphasize_names(text: &str) -> Html {
         Mention::Client(_) => Some(("client", None)),
         Mention::Value(_) => Some(("value", None)),
         Mention::Term(term) => Some(("term", Some(term_class(*term)))),
-        Mention::Leader | Mention::Index(_) | Mention::Majority | Mention::Timer => None,
+        Mention::Leader
+        | Mention::Index(_)
+        | Mention::Cell { .. }
+        | Mention::Majority
+        | Mention::Timer => None,
     })
 }
 

@@ -3,7 +3,7 @@
 use super::obstacles::{is_connected, is_stalled, minority, running};
 use crate::group::GroupView;
 use raftwerk_core::trace::{Kind, Role};
-use raftwerk_core::{NodeId, View};
+use raftwerk_core::{Body, NodeId, View};
 
 /// A candidacy that has ended while its term has no leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +40,61 @@ pub enum Defeat {
     LaterTerm,
 }
 
+/// A term in which a majority has voted, but no candidate can win.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SplitVote {
+    /// The term.
+    pub term: u64,
+    /// At least two nodes that voted for themselves.
+    pub candidates: Vec<u64>,
+}
+
+impl GroupView<'_> {
+    /// The split vote, from when its last vote is counted until the next election starts.
+    #[must_use]
+    pub fn split_vote(self) -> Option<SplitVote> {
+        let nodes = || (1..=self.setup().nodes).filter_map(|node| running(self, node));
+        let is_quorum = |view: &View, counts: &dyn Fn(u64) -> bool| {
+            view.membership()
+                .is_some_and(|known| minority(&known.members, counts).is_none())
+        };
+        let mut rivals = Vec::from_iter(nodes().filter(|view| {
+            view.vote() == Some(view.id())
+                && !self.checks.has_leader(view.term().0)
+                && is_quorum(view, &|peer| is_connected(self, view.id().0, peer))
+        }));
+        let term = rivals.iter().map(|view| view.term()).max()?;
+        rivals.retain(|view| view.term() == term);
+        let has_voted = |peer: &View| peer.term() == term && peer.vote().is_some();
+        let is_tied = |view: &View| {
+            let reached =
+                |peer| running(self, peer).filter(|_| is_connected(self, view.id().0, peer));
+            let may_count = |peer: u64| {
+                view.votes().contains(&(NodeId(peer), true))
+                    || reached(peer).is_some_and(|peer| match has_voted(&peer) {
+                        true => peer.vote() == Some(view.id()),
+                        false => peer.last() <= view.last(),
+                    })
+            };
+            let mut peers = (1..=self.setup().nodes).filter_map(reached);
+            peers.all(|peer| {
+                peer.term() <= term && peer.role() != Role::PreCandidate && peer.writing() == 0
+            }) && is_quorum(view, &|peer| {
+                reached(peer).is_some_and(|peer| has_voted(&peer))
+            }) && !is_quorum(view, &may_count)
+        };
+        let is_counting = || {
+            self.messages().any(|(_, _, message)| {
+                message.term == term && matches!(message.body, Body::VoteReply { granted: true })
+            })
+        };
+        (rivals.len() > 1 && rivals.iter().all(is_tied) && !is_counting()).then(|| SplitVote {
+            term: term.0,
+            candidates: rivals.iter().map(|view| view.id().0).collect(),
+        })
+    }
+}
+
 /// The candidates as of the previous event, each with the result if its candidacy ended then.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Candidates(Vec<(u64, FailedElection)>);
@@ -54,6 +109,24 @@ impl Candidates {
         let mut previous = std::mem::replace(&mut self.0, current);
         previous.retain_mut(|(node, election)| self.has_failed(group, *node, election));
         previous
+    }
+
+    /// The candidacy that began in the last event, if it reaches no majority. Call after `update`.
+    pub fn futile_start(&self, group: GroupView) -> Option<(u64, FailedElection)> {
+        let mut events = group
+            .world
+            .last_step_events()
+            .iter()
+            .map(|view| &view.event);
+        let start = events.find(|event| {
+            matches!(
+                event.kind,
+                Kind::StartedElection { .. } | Kind::StartedPreVote { .. }
+            )
+        })?;
+        let own = self.0.iter().find(|(node, _)| *node == start.node.0);
+        own.filter(|(_, election)| matches!(election.reason, Defeat::NoMajority { .. }))
+            .cloned()
     }
 
     /// Also corrects the reason, if the last event is the reason.

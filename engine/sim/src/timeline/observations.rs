@@ -1,8 +1,9 @@
 //! Records what the web UI narrates but no node traces: the progress of clients, lost state,
 //! failed elections, and the number of copies of an entry.
 
-use super::elections::{Candidates, Defeat, FailedElection};
+use super::elections::{Candidates, Defeat, FailedElection, SplitVote};
 use super::losses::{LossCause, PersistentState, has_entry};
+use super::messages::{self, MessageKind};
 use super::obstacles::Obstacle;
 use crate::group::GroupView;
 use crate::world::World;
@@ -81,6 +82,17 @@ pub enum Observed {
     },
     /// The node was a candidate.
     FailedElection(FailedElection),
+    /// The node has just started to campaign, but reaches no majority.
+    FutileElection(FailedElection),
+    /// The last vote of a tie has been counted. The node is the first candidate.
+    SplitVote(SplitVote),
+    /// An action has dropped, held, released, duplicated or delivered a message of the node.
+    Message {
+        /// Its purpose.
+        kind: MessageKind,
+        /// The receiver, or the node itself if the other end is a client.
+        to: u64,
+    },
     /// A voter has accepted entries, the last of which is not committed.
     Copies {
         /// The voters whose log has that entry. The log of a crashed node is its disk.
@@ -96,9 +108,13 @@ impl Observation {
         self.node = map(self.node);
         match &mut self.kind {
             Observed::Redirected { to: id, .. }
+            | Observed::Message { to: id, .. }
             | Observed::AttemptFailed { next: Some(id), .. }
             | Observed::LostHardState { vote: Some(id), .. } => *id = map(*id),
-            Observed::FailedElection(FailedElection {
+            Observed::SplitVote(SplitVote {
+                candidates: ids, ..
+            })
+            | Observed::FailedElection(FailedElection {
                 reason: Defeat::SplitVote(ids),
                 ..
             }) => ids.iter_mut().for_each(|id| *id = map(*id)),
@@ -122,10 +138,12 @@ impl Observed {
 #[derive(Clone, Debug, Default)]
 pub struct Observations {
     recent: VecDeque<Observation>,
-    /// These three hold the state as of the previous event.
+    /// These hold the state as of the previous event.
     clients: Vec<ClientProgress>,
     nodes: Vec<PersistentState>,
     candidates: Candidates,
+    split_term: Option<u64>,
+    messages: Vec<(u64, u64, Observed)>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -174,9 +192,13 @@ impl ClientProgress {
 
 impl Observations {
     /// Compares the world with its state before the last event.
-    pub(crate) fn record(&mut self, world: &World) {
+    /// `message` is the ID of the message that the event acted on, if any.
+    pub(crate) fn record(&mut self, world: &World, message: Option<u64>) {
         let group = world.main();
-        for (node, kind) in self.update(group) {
+        let before = std::mem::replace(&mut self.messages, messages::in_flight(group));
+        let target = before.into_iter().find(|(id, ..)| Some(*id) == message);
+        let target = target.map(|(_, node, kind)| (node, kind));
+        for (node, kind) in target.into_iter().chain(self.update(group)) {
             self.recent.push_back(Observation {
                 position: group.events(),
                 time: world.now(),
@@ -193,6 +215,7 @@ impl Observations {
         let position = world.main().events();
         self.recent.retain(|seen| seen.position <= position);
         self.nodes.clear();
+        self.messages = messages::in_flight(world.main());
         self.update(world.main());
     }
 
@@ -211,6 +234,14 @@ impl Observations {
         }
         for (node, election) in self.candidates.update(group) {
             changes.push((node, Observed::FailedElection(election)));
+        }
+        if let Some((node, election)) = self.candidates.futile_start(group) {
+            changes.push((node, Observed::FutileElection(election)));
+        }
+        let split = group.split_vote();
+        let known = std::mem::replace(&mut self.split_term, split.as_ref().map(|split| split.term));
+        if let Some(split) = split.filter(|split| Some(split.term) != known) {
+            changes.push((split.candidates[0], Observed::SplitVote(split)));
         }
         self.clients
             .resize(group.clients.len(), ClientProgress::default());

@@ -101,6 +101,9 @@ pub struct MessageView {
     /// Why it rejects an AppendEntries request. Not serialized.
     #[serde(skip)]
     pub rejection: Option<AppendRejection>,
+    /// The key and value that it returns for a read, such as `x=1`. Not serialized.
+    #[serde(skip)]
+    pub read: Option<String>,
 }
 
 /// Why a follower rejected an AppendEntries request.

@@ -89,7 +89,7 @@ const FAKE_CLOCK: &str = "let now = 0, waiting = [];
 const NO_ANIMATIONS_CSS: &str = "* { transition: none !important; animation: none !important } .ghost { display: none !important }";
 /// Hides everything except the cluster diagram, the logs and the event feed.
 const HIDE_CONTROLS_CSS: &str =
-    ".topbar, footer, .rule-sets, .tab-rows, .ask-why, .advice, .replay-controls, #live-notice { display: none !important }
+    ".topbar, footer, .rule-sets, .tab-rows, .ask-why, .show-steps, .advice, .replay-controls, #live-notice { display: none !important }
     .workspace .tab-rows + .pane { border: 0 }";
 /// Marks the last button pressed, instead of the suggested one.
 const PRESSED_BUTTON_CSS: &str = ".action-bar button { background: var(--paper) !important; color: var(--ink) !important; outline: none }

@@ -102,6 +102,54 @@ async fn playground(viewport: Viewport) -> Result<()> {
     visitor.inject_faults_and_read("read x=1").await
 }
 
+/// Presses only the highlighted button. Each outcome and its reason must be in view.
+async fn follow_hints(viewport: Viewport) -> Result<()> {
+    let server = FileServer::start(&dist())?;
+    let visitor = Visitor::arrive(&server.url(), viewport, "Playground").await?;
+    let browser = &visitor.browser;
+    // Native tests cover the pace of the default speed.
+    for _ in 0..6 {
+        browser.press("=").await?;
+    }
+    for (button, outcome) in [
+        ("Write", "x=1 is committed, because a majority stored it"),
+        ("Crash S5", "timed out, and a majority elected it"),
+        ("Partition", "choose which ones"),
+        ("Cut off", "Two leaders"),
+        ("Write to S", "reaches only 1 of 5 nodes"),
+        ("Heal", "No majority acknowledged x=2"),
+        ("Read", "reads x=1, after a majority confirmed"),
+    ] {
+        browser
+            .wait_for_text(".action-bar .primary", button)
+            .await?;
+        visitor.tap(".action-bar .primary").await?;
+        let is_in_view = format!(
+            "return [...document.querySelectorAll('.situation > *, .feed .sentence')].some(text => {{ \
+                const {{x, width, bottom}} = text.getBoundingClientRect(); \
+                return text.textContent.includes('{outcome}') && text.scrollHeight <= text.clientHeight + 1 \
+                    && text.contains(document.elementFromPoint(x + width / 2, bottom - 3)) }})"
+        );
+        browser.wait_for(&is_in_view).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn hints_explain_a_lost_write_on_a_laptop() -> Result<()> {
+    follow_hints(Viewport {
+        width: 1366,
+        height: 650,
+        mobile: false,
+    })
+    .await
+}
+
+#[tokio::test]
+async fn hints_explain_a_lost_write_on_a_phone() -> Result<()> {
+    follow_hints(PHONE).await
+}
+
 /// Starts a five-node cluster and opens its Live page.
 async fn arrive_live(viewport: Viewport) -> Result<(Raftwerk, String, Visitor)> {
     let port = free_port()?;
@@ -240,6 +288,12 @@ async fn feed_describes_a_write_and_steps_one_event_at_a_time() -> Result<()> {
     let settled = "return document.querySelectorAll('.cell.committed').length === 5";
     browser.wait_for(settled).await?;
     visitor.press("Write").await?;
+    browser
+        .wait_for_text(".feed .newest > .sentence", "x=1 is committed")
+        .await?;
+    browser
+        .click(".feed .newest .show-steps[aria-expanded=false]")
+        .await?;
     for sentence in ["sends x=1", "appends x=1", "commits x=1", "x=1 is written"] {
         browser.wait_for_text(".feed", sentence).await?;
     }
@@ -247,14 +301,16 @@ async fn feed_describes_a_write_and_steps_one_event_at_a_time() -> Result<()> {
         .find(line => line.textContent.includes('appends x=1')); line.click()";
     browser.script(appended).await?;
     browser
-        .wait_for_text(".feed .newest", "appends x=1")
+        .wait_for_text(".feed .latest", "appends x=1")
         .await?;
+    browser.find(".node.leader.named").await?;
+    browser.wait_for_text(".cell.named", "x=1").await?;
     visitor.press("Step").await?;
-    browser.wait_for_text(".feed .newest", "adds x=1").await?;
+    browser.wait_for_text(".feed .latest", "adds x=1").await?;
     visitor.press("Back").await?;
     browser
-        .wait_for_text(".feed .newest", "appends x=1")
+        .wait_for_text(".feed .latest", "appends x=1")
         .await?;
-    browser.click(".feed .newest .ask-why").await?;
+    browser.click(".feed .latest .ask-why").await?;
     browser.find(".feed .reason.open .chain").await.map(drop)
 }

@@ -1,4 +1,4 @@
-//! A presentation or an embed: stage, logs and one sentence, as large as the window allows.
+//! A presentation or an embed: stage, logs and the headline, as large as the window allows.
 //!
 //! A presentation without the action bar shows its playback controls only under the pointer.
 
@@ -6,8 +6,10 @@ use super::View;
 use crate::app::{App, display_mode};
 use crate::base::text::t;
 use crate::model::action::Action;
+use crate::model::narration::newest_step;
 use crate::model::page::DisplayMode;
 use crate::pages::learn::figure::Figure;
+use crate::pages::ranges;
 use crate::widgets::playback_controls::{self, Labels};
 use crate::widgets::sentence::emphasize_names;
 use crate::widgets::shortcuts::{self, Shortcut};
@@ -51,17 +53,28 @@ impl App {
         }
     }
 
-    /// The lesson's caption, else the latest narrated event.
+    /// The lesson's caption, else the headline and the latest episode.
     fn figure_caption(&self) -> Html {
         if self.has_lesson() {
             return self.lesson();
         }
+        let heading = self.live_caption().or_else(|| {
+            if self.router.shows_ranges {
+                return Some(ranges::headline(
+                    &self.range_props(&self.range_scene().into()),
+                ));
+            }
+            let headline = self.feed.headline.as_ref()?;
+            Some(html! { <><h2>{ headline.title.text() }</h2><p>{ headline.detail() }</p></> })
+        });
+        // A lecturer who steps through an episode talks about each step.
+        let step = newest_step(&self.feed.lines).map(|(_, step)| step);
+        let step =
+            step.filter(|step| !self.playing() && step.position == self.feed.position.current);
         html! {
             <section class="told" id="told" aria-label={t!("app.latest-event")}>
-                if let Some((summary, compared)) = self.latest_narration() {
-                    <p>{ emphasize_names(&summary) }</p>
-                    if let Some(compared) = compared { <p class="soft">{ compared }</p> }
-                }
+                { heading }
+                if let Some(line) = step.or(self.feed.lines.first()) { <p class="soft">{ emphasize_names(&line.text) }</p> }
             </section>
         }
     }

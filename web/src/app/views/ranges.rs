@@ -58,7 +58,7 @@ impl App {
         self.router.page == Page::Workspace && self.router.display_mode != DisplayMode::Embed
     }
 
-    fn range_props(&self, scene: &Rc<Scene>) -> RangesProps {
+    pub(super) fn range_props(&self, scene: &Rc<Scene>) -> RangesProps {
         let is_interactive = self.current_view() == View::Ranges && !self.is_past();
         RangesProps {
             scene: scene.clone(),
@@ -85,7 +85,7 @@ impl App {
             .is_simulated()
             .then(|| Sharded::FIRST_KEY.to_string());
         html! {
-            <Stage key="ranges" view={target.clone()} summary={(view == View::Ranges).then_some(target)} {caption} {toolbar}
+            <Stage key="ranges" view={target} headline={self.feed.headline.clone().filter(|_| view == View::Ranges)} {caption} {toolbar}
                 picture={html! { <Board ..props /> }} display={self.display_options()} selection={self.stage.selection}
                 caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu=0
                 layout={self.stage.layout.clone()} move_tool=false nudge={(0, 0, 0)} layer={self.shared.borrow().layer.clone()}

@@ -113,6 +113,10 @@ impl Truth {
                     world.main().committed() > committed
                 })
             }
+            Claim::SplitVote { term } => !reaches(&mut self.world.clone(), FOR_A_WHILE, |world| {
+                self.nodes()
+                    .any(|node| term_led(world, node) == Some(*term))
+            }),
             Claim::AwaitingAcks { node, entry, .. } => {
                 self.commits(*node, entry.index, EVENTUALLY) != Some(false)
             }
@@ -153,8 +157,8 @@ impl Truth {
             Advice::Read | Advice::Crash | Advice::Partition | Advice::Explore => {
                 leaders.len() == 1 && self.has_quorum(leaders[0])
             }
-            Advice::WriteToMinority => {
-                leaders.len() == 1 && !self.has_quorum(leaders[0]) && write(&mut world, leaders[0])
+            Advice::WriteToMinority(node) => {
+                leaders.contains(node) && !self.has_quorum(*node) && write(&mut world, *node)
             }
             Advice::WaitForLeader => reaches(&mut world, EVENTUALLY, |world| {
                 world

@@ -80,12 +80,41 @@ impl Truth {
                 nodes.iter().all(|node| directions(*leader, *node) == 1)
             }
             Claim::Leads { node, term } | Claim::Stale { node, term } => leads(node, term),
-            Claim::CommittingNoOp { node, term } => {
-                leads(node, term)
-                    && self
-                        .running(*node)
-                        .is_some_and(|view| view.noop() > Some(view.commit()))
+            Claim::SplitVote { term } => self.is_split(*term),
+            Claim::NextTerm { term } => self.is_split(term - 1),
+            Claim::SlowNetwork {
+                round_trip,
+                timeout,
+            } => {
+                let settings = group.settings();
+                let mut links = running()
+                    .flat_map(|a| running().map(move |b| (a, b)))
+                    .map(|(a, b)| settings.link(a, b));
+                round_trip > timeout
+                    && *timeout == settings.timeouts.election_min
+                    && links.any(|link| link.delay_min + link.delay_max == *round_trip)
             }
+            Claim::Unseated { old, node, term } => {
+                leads(node, term)
+                    && self.has_quorum(*old)
+                    && self.led.iter().any(|(id, led)| id == old && led < term)
+            }
+            Claim::Disrupted { old, by } => {
+                !group.setup().switches.pre_vote
+                    && self
+                        .led
+                        .iter()
+                        .any(|(id, led)| id == old && *led < self.highest[by].1)
+            }
+            Claim::TookOver { old, node } => {
+                leaders == [*node] && self.running(*old).is_none() && self.has_stepped_down(*old)
+            }
+            Claim::RequestLost { node, label } => (1..=group.setup().clients).any(|client| {
+                group
+                    .pending_operation(client)
+                    .is_some_and(|(op, _)| op.label() == *label)
+                    && self.has_met(client, (*node, raftwerk_sim::Obstacle::Down))
+            }),
             Claim::Committed { node, term, entry } => {
                 leads(node, term) && self.has(*node, entry) && is_committed(entry)
             }
@@ -172,6 +201,14 @@ impl Truth {
             Claim::NeverCommitted { entry } => !is_committed(entry),
             Claim::Deposed { old, node, term } => leads(node, term) && self.has_stepped_down(*old),
         }
+    }
+
+    /// Whether a term has several candidates, and no leader so far.
+    pub fn is_split(&self, term: u64) -> bool {
+        let candidates = self
+            .nodes()
+            .filter(|node| self.votes.contains(&(*node, term, *node)));
+        candidates.count() > 1 && self.led.iter().all(|(_, won)| *won != term)
     }
 
     fn has_stepped_down(&self, node: u64) -> bool {

@@ -4,15 +4,15 @@
 use super::{Report, Run};
 use crate::model::decisions::{Story, YOU};
 use crate::model::entry::{is_write, label};
-use crate::model::narration::{Claim, Statement, statements};
+use crate::model::narration::{Claim, Statement, episodes};
 use raftwerk_core::Refusal;
-use raftwerk_core::trace::Role;
+use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::{Action, GroupView, History, Obstacle, Op};
 use raftwerk_wire::view::{EntryView, NodeCondition};
 use std::collections::BTreeSet;
 
-/// The rows that fit the feed without scrolling.
-const VISIBLE_ROWS: usize = 6;
+/// The rows that fit a laptop screen. Their steps may be hidden, so only their sentences count.
+const VISIBLE_ROWS: usize = 3;
 
 /// Something that a reader who knows only Figure 2 would ask about.
 #[derive(Debug)]
@@ -49,6 +49,10 @@ enum Surprise {
         vote: Option<u64>,
         kept_term: u64,
     },
+    /// A leader has become a follower without a restart.
+    SteppedDown {
+        node: u64,
+    },
     /// The last candidate of a term has given up, and no node leads that term now.
     NoWinner {
         term: u64,
@@ -64,6 +68,18 @@ fn surprises(before: GroupView, after: GroupView, stalled: Stalled) -> Vec<Surpr
     let mut all =
         Vec::from_iter(clients.filter_map(|client| of_client(before, after, stalled, client)));
     all.extend((1..=before.setup().nodes).flat_map(|node| of_node(before, after, node)));
+    let role = |group: GroupView, node| group.raft(node).map(|raft| raft.view().role());
+    let has_booted = after
+        .world
+        .last_step_events()
+        .iter()
+        .any(|view| matches!(view.event.kind, Kind::Booted { .. }));
+    let deposed = (1..=before.setup().nodes).filter(|node| {
+        !has_booted
+            && role(before, *node) == Some(Role::Leader)
+            && role(after, *node) == Some(Role::Follower)
+    });
+    all.extend(deposed.map(|node| Surprise::SteppedDown { node }));
     let contested = &terms(after, Role::Candidate) | &terms(after, Role::Leader);
     let ended = &terms(before, Role::Candidate) - &contested;
     all.extend(ended.into_iter().map(|term| Surprise::NoWinner { term }));
@@ -284,24 +300,39 @@ impl Surprise {
                     && text.contains("disk")
                     && text.contains("vote") == vote.is_some()
             }
-            (Surprise::NoWinner { term }, Claim::FailedElection { election, .. }) => {
-                election.term == *term && text.contains(&format!("erm {term}"))
+            (Surprise::NoWinner { term }, Claim::SplitVote(split)) => {
+                split.term == *term && text.contains("split")
             }
+            (Surprise::SteppedDown { node }, Claim::Deposed { node: id, .. }) => {
+                node == id && text.contains("because")
+            }
+            (Surprise::SteppedDown { node }, Claim::Traced(event)) => {
+                event.node.0 == *node && (text.contains("steps down") || text.contains("halts"))
+            }
+            (
+                Surprise::NoWinner { term },
+                Claim::FailedElection { election, .. } | Claim::FutileElection { election, .. },
+            ) => election.term == *term && text.contains(&format!("erm {term}")),
             _ => false,
         }
     }
 }
 
-/// The feed's claims with their sentences, newest first.
-fn feed(run: &Run, story: Option<&Story>) -> Vec<(Statement, String)> {
+/// The claims that the visible rows report, each with its row's sentence.
+fn visible(run: &Run, story: Option<&Story>) -> Vec<(Claim, String)> {
     run.with_sources(|sources| match story {
-        None => statements(sources)
-            .into_iter()
-            .map(|statement| {
-                let text = statement.line(sources).text;
-                (statement, text)
+        None => episodes(sources)
+            .iter()
+            .take(VISIBLE_ROWS)
+            .flat_map(|episode| {
+                let text = episode.row(sources).text;
+                episode
+                    .reported()
+                    .iter()
+                    .map(move |step| (step.claim.clone(), text.clone()))
             })
             .collect(),
+        // A consequence is short enough to be visible as a whole.
         Some(story) => {
             let lines = story.lines(sources, run.history.position());
             let with_text = |statement: Statement| {
@@ -309,7 +340,7 @@ fn feed(run: &Run, story: Option<&Story>) -> Vec<(Statement, String)> {
                     .iter()
                     .filter(|line| line.position == statement.position);
                 let text = String::from_iter(own.map(|line| line.text.as_str()));
-                (statement, text)
+                (statement.claim, text)
             };
             story
                 .statements(sources)
@@ -332,6 +363,7 @@ pub(super) fn check(
     history.seek(0);
     let mut run = Run::new(history);
     let mut won = BTreeSet::new();
+    let mut elections = Vec::new();
     let mut stalled = BTreeSet::new();
     while run.history.position() < run.history.end() {
         let before = run.history.world().clone();
@@ -351,24 +383,30 @@ pub(super) fn check(
         if position <= start {
             continue;
         }
+        // That an election has no winner is often reported before its last candidate gives up.
+        let observations = run.history.recent_observations(1);
+        let has_candidates = [before.main(), after]
+            .iter()
+            .any(|group| !terms(*group, Role::Candidate).is_empty());
+        if has_candidates && observations.iter().any(|seen| seen.position == position) {
+            elections.extend(visible(&run, story));
+        }
         for surprise in surprises(before.main(), after, [&was_stalled, &stalled]) {
-            let rows = match surprise {
+            let earlier = match surprise {
                 Surprise::NoWinner { term } if won.contains(&term) => continue,
-                // A split vote is reported earlier, when its first candidate gives up.
-                Surprise::NoWinner { .. } => usize::MAX,
-                _ => VISIBLE_ROWS,
+                Surprise::SteppedDown { .. } if story.is_some() => continue,
+                Surprise::NoWinner { .. } => &elections[..],
+                _ => &[],
             };
             let description = format!("{surprise:?}");
             let kind = format!("Surprise {}", description.split(' ').next().unwrap());
-            let feed = feed(&run, story);
-            let mut visible = feed
+            let feed = visible(&run, story);
+            if !feed
                 .iter()
-                .enumerate()
-                .filter(|(row, (statement, _))| *row < rows || statement.position == position);
-            if !visible.any(|(_, (statement, text))| {
-                surprise.is_explained_by(&statement.claim, text, before.main())
-            }) {
-                let newest = Vec::from_iter(feed.iter().take(VISIBLE_ROWS).map(|(_, text)| text));
+                .chain(earlier)
+                .any(|(claim, text)| surprise.is_explained_by(claim, text, before.main()))
+            {
+                let newest = Vec::from_iter(feed.iter().map(|(_, text)| text));
                 let first = format!("{name}, event {position}: {description}, with {newest:?}");
                 report.omissions.entry(kind.clone()).or_insert((0, first)).0 += 1;
             }

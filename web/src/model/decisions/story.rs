@@ -34,7 +34,7 @@ impl Story {
         if position < self.start.0 {
             return crate::model::narration::narrate(sources);
         }
-        let mut lines = vec![plain_line(self.start, self.decision_text())];
+        let mut lines = vec![Line::new(self.start.0, self.start.1, self.decision_text())];
         let told = self.statements(sources);
         for (at, statement) in told.iter().enumerate() {
             let mut line = statement.line(sources);
@@ -68,7 +68,7 @@ impl Story {
         {
             lines.push(Line {
                 is_fault: true,
-                ..plain_line(self.end, format!("{}.", harm.describe().0))
+                ..Line::new(self.end.0, self.end.1, format!("{}.", harm.describe().0))
             });
         }
         lines.reverse();
@@ -255,17 +255,4 @@ fn replacement_text(leader: u64, deleted: &Removed, mut nodes: Vec<u64>) -> Stri
         YOU => t!("round.you.replace", entries, logs),
         _ => t!("round.replaces", leader, entries, logs),
     })
-}
-
-fn plain_line((position, time): (u64, u64), text: String) -> Line {
-    Line {
-        position,
-        time,
-        text,
-        event: None,
-        steps: Vec::new(),
-        reason: None,
-        rule: None,
-        is_fault: false,
-    }
 }

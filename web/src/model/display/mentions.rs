@@ -18,6 +18,8 @@ pub enum Mention {
     Term(u64),
     /// `index 5`, `entry 5`.
     Index(u64),
+    /// One node's entry. Only the feed points at these.
+    Cell { node: u64, index: u64 },
     /// `majority`.
     Majority,
     /// `timer`, and the `ring` that shows it.

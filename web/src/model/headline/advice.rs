@@ -14,7 +14,7 @@ pub enum Advice {
     Crash,
     Partition,
     /// Write to a leader that has no majority.
-    WriteToMinority,
+    WriteToMinority(u64),
     WaitForLeader,
     /// Healing is enough for writes to commit.
     Heal,
@@ -33,7 +33,7 @@ impl Advice {
             Advice::Read => t!("advice.read"),
             Advice::Crash => t!("advice.crash"),
             Advice::Partition => t!("advice.partition"),
-            Advice::WriteToMinority => t!("advice.write_minority"),
+            Advice::WriteToMinority(node) => return t!("advice.write_minority", node),
             Advice::WaitForLeader => t!("advice.watch_majority"),
             Advice::Heal => t!("advice.heal"),
             Advice::HealEntry(write) => {
@@ -49,7 +49,8 @@ impl Advice {
     #[must_use]
     pub fn suggestion(&self) -> Option<Suggestion> {
         match self {
-            Advice::Write | Advice::WriteToMinority => Some(Suggestion::Write),
+            Advice::Write => Some(Suggestion::Write),
+            Advice::WriteToMinority(node) => Some(Suggestion::WriteTo(*node)),
             Advice::Read => Some(Suggestion::Read),
             Advice::Crash => Some(Suggestion::Crash),
             Advice::Partition => Some(Suggestion::Partition),
@@ -144,45 +145,62 @@ impl<'a> Situation<'a> {
             if restart.is_some() && self.may_change_voters() {
                 return restart;
             }
-            let has_majority = self.running().any(|node| self.has_quorum(node));
-            return Some(match leaders[..] {
-                [_, older, ..] => self
-                    .last_pending_write(older)
-                    .map_or(Advice::Heal, |write| Advice::HealEntry(write.clone())),
-                [leader] if has_majority && !self.has_quorum(leader) => {
-                    if !is_waiting && self.has_idle_client() {
-                        Advice::WriteToMinority
-                    } else if self.has_independent_majority(leader) {
-                        Advice::WaitForLeader
-                    } else {
-                        Advice::Heal
-                    }
-                }
-                _ => Advice::Heal,
-            });
+            return self.next_step_in_partition(&leaders);
         }
-        // An election, a log repair or a request is in progress, so let the user watch it. A new
-        // leader's uncommitted no-op counts too, but does not delay the very first write.
+        // An election or a log repair is in progress, so let the user watch it.
         let [leader] = leaders[..] else {
             return None;
         };
-        if self.conflict(leader).is_some()
-            || is_waiting
-            || latest.is_some() && self.is_committing_no_op(leader)
-        {
+        if self.conflict(leader).is_some() {
             return None;
         }
-        if latest.is_none() && self.has_idle_client() {
-            Some(Advice::Write)
-        } else if !tried.crash {
+        let clients = || self.view.clients.iter();
+        let is_write = |op: &OperationView| op.mode.is_none();
+        let has_written = clients().flat_map(|client| &client.done).any(is_write)
+            || self.writes(leader).next().is_some() && !is_waiting;
+        let can_spare_leader = super::is_quorum(leader, |id| id != leader.id && self.may_run(id));
+        if !has_written {
+            let is_writing = clients().flat_map(|client| &client.current).any(is_write);
+            (!is_writing && self.has_idle_client()).then_some(Advice::Write)
+        } else if self.is_committing_no_op(leader) || self.recent.lost_request.is_some() {
+            None
+        } else if !can_spare_leader && restart.is_some() && !(tried.crash && tried.partition) {
+            restart
+        // In term 1, only followers can have crashed.
+        } else if !tried.crash || leader.term == 1 && can_spare_leader && !self.is_live {
             Some(Advice::Crash)
         } else if !tried.partition && self.view.nodes.len() > 1 {
             Some(Advice::Partition)
+        } else if is_waiting {
+            None
         } else if latest.is_some_and(|op| op.mode.is_none()) {
             // The latest operation was a write, since only reads have a mode.
             Some(Advice::Read)
         } else {
             restart.or(Some(Advice::Explore))
+        }
+    }
+
+    /// A write to the leader that is cut off, then the majority's new leader, then Heal.
+    fn next_step_in_partition(self, leaders: &[&'a NodeView]) -> Option<Advice> {
+        let has_majority = self.running().any(|node| self.has_quorum(node));
+        let Some(old) = leaders
+            .iter()
+            .find(|leader| has_majority && !self.has_quorum(leader))
+        else {
+            return Some(Advice::Heal);
+        };
+        let mut requests = self.view.clients.iter().flat_map(|client| &client.current);
+        let is_sent = requests.any(|op| op.node == old.id && op.mode.is_none());
+        let is_replaced = leaders.len() > 1;
+        match self.last_pending_write(old) {
+            Some(write) if is_replaced => Some(Advice::HealEntry(write.clone())),
+            None if is_replaced && self.is_live => Some(Advice::Heal),
+            None if !is_sent && self.has_idle_client() => Some(Advice::WriteToMinority(old.id)),
+            // After Heal, the request would find a follower, and nothing would be lost.
+            None if is_sent && is_replaced && !self.view.client_flights.is_empty() => None,
+            _ if !is_replaced && self.has_independent_majority(old) => Some(Advice::WaitForLeader),
+            _ => Some(Advice::Heal),
         }
     }
 

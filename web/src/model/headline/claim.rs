@@ -53,9 +53,37 @@ pub enum Claim {
         node: u64,
         term: u64,
     },
-    CommittingNoOp {
+    /// Predicts that the term gets no leader.
+    SplitVote {
+        term: u64,
+    },
+    NextTerm {
+        term: u64,
+    },
+    /// The mean round trip to a majority exceeds the shortest election timeout. Both are microseconds.
+    SlowNetwork {
+        round_trip: u64,
+        timeout: u64,
+    },
+    /// `old` stepped down although it reaches a majority. It may have won again.
+    Unseated {
+        old: u64,
         node: u64,
         term: u64,
+    },
+    Disrupted {
+        old: u64,
+        by: u64,
+    },
+    /// `node` was elected after `old` had stopped.
+    TookOver {
+        old: u64,
+        node: u64,
+    },
+    /// A client waits for a write that `node` will never acknowledge.
+    RequestLost {
+        node: u64,
+        label: String,
     },
     Committed {
         node: u64,
@@ -222,7 +250,21 @@ impl Claim {
                 count = nodes.len()
             ),
             Claim::Leads { node, term } => t!("bar.leader", id = node, term),
-            Claim::CommittingNoOp { node, term } => t!("headline.committing_no_op", node, term),
+            Claim::SplitVote { term } => t!("headline.split_vote", term),
+            Claim::NextTerm { term } => t!("headline.next_term", term),
+            Claim::SlowNetwork {
+                round_trip,
+                timeout,
+            } => t!(
+                "headline.slow_network",
+                round_trip = round_trip / 1_000,
+                timeout = timeout / 1_000
+            ),
+            Claim::Unseated { old, node, .. } if old == node => t!("headline.reelected", node),
+            Claim::Unseated { node, .. } => t!("headline.unseated", node),
+            Claim::Disrupted { old, by } => t!("headline.disrupted", old, by),
+            Claim::TookOver { node, .. } => t!("headline.took_over", node),
+            Claim::RequestLost { node, label } => t!("headline.request_lost", node, label),
             Claim::Committed { node, term, entry } => {
                 t!("headline.committed", node, term, entry = label(entry))
             }

@@ -2,13 +2,14 @@
 
 use super::requests::failure_text;
 use super::{
-    Deviation, Removed, Request, Setback, elections, join, losses, node_list, obstacle_text,
+    Deviation, Removed, Request, Setback, elections, join, losses, messages, node_list,
+    obstacle_text,
 };
 use crate::base::text::{sentence, t};
-use crate::model::display::truncate;
+use crate::model::display::{Mention, truncate};
 use crate::model::entry::{self, Copies};
 use raftwerk_core::trace::Event;
-use raftwerk_sim::{FailedElection, LossCause, Op, TimelineMarker};
+use raftwerk_sim::{Action, FailedElection, LossCause, MessageKind, Op, SplitVote, TimelineMarker};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::{CommandView, EntryView, OperationView};
 
@@ -110,6 +111,16 @@ pub enum Claim {
         sides: Vec<Vec<u64>>,
     },
     Healed,
+    Restarted {
+        node: u64,
+    },
+    /// An action on one message.
+    Message {
+        action: Action,
+        kind: MessageKind,
+        from: u64,
+        to: u64,
+    },
     /// Any other fault or recovery, in its own words.
     Fault(TimelineMarker),
     /// The node loses entries other than by AppendEntries.
@@ -136,6 +147,12 @@ pub enum Claim {
         node: u64,
         election: FailedElection,
     },
+    /// The node starts to campaign, although it reaches no majority.
+    FutileElection {
+        node: u64,
+        election: FailedElection,
+    },
+    SplitVote(SplitVote),
     EarlyPreVote {
         node: u64,
         leader: u64,
@@ -208,6 +225,10 @@ pub enum Claim {
         nodes: Vec<u64>,
         entry: NamedEntry,
     },
+    /// A majority has answered the heartbeats that the leader sent for a read.
+    Confirmed {
+        node: u64,
+    },
     /// The leader settles on a read index, with no claim that it still leads.
     ReadIndex {
         node: u64,
@@ -227,12 +248,65 @@ impl Claim {
             self,
             Claim::Partition { .. }
                 | Claim::Healed
+                | Claim::Restarted { .. }
+                | Claim::Message { .. }
                 | Claim::Fault(_)
                 | Claim::Lost { .. }
                 | Claim::Restored { .. }
                 | Claim::Forgot { .. }
                 | Claim::Deviation(_)
         )
+    }
+
+    /// The nodes and log cells that the sentence is about.
+    pub(super) fn focus(&self) -> Vec<Mention> {
+        use Claim::*;
+        let last = |entries: &Entries| entries.named.last().map(|entry| entry.index);
+        let (nodes, index) = match self {
+            Appended { node, entry, .. } => (vec![*node], Some(entry.index)),
+            Accepted { nodes, entries, .. } => (nodes.clone(), last(entries)),
+            Committed { node, entries, .. } => (vec![*node], last(entries)),
+            Learned { nodes, entry } => (nodes.clone(), Some(entry.index)),
+            Overwritten { node, index, .. } | Joint { node, index } => (vec![*node], Some(*index)),
+            Voted { nodes, .. } | StaleTerm { nodes, .. } => (nodes.clone(), None),
+            SplitVote(split) => (split.candidates.clone(), None),
+            Traced(event) => (vec![event.node.0], None),
+            Request { node, .. }
+            | Redirected { node, .. }
+            | Waiting {
+                cause: (node, _), ..
+            }
+            | Retry { next: node, .. }
+            | Restarted { node }
+            | Lost { node, .. }
+            | Restored { node, .. }
+            | Forgot { node, .. }
+            | FailedElection { node, .. }
+            | FutileElection { node, .. }
+            | EarlyPreVote { node, .. }
+            | Election { node, .. }
+            | Elected { node, .. }
+            | Deposed { node, .. }
+            | Truncated { node, .. }
+            | Confirmed { node }
+            | ReadIndex { node, .. } => (vec![*node], None),
+            Result { client, .. } => return vec![Mention::Client(*client)],
+            Partition { .. } | Healed | Message { .. } | Fault(_) | Deviation(_) => {
+                return Vec::new();
+            }
+        };
+        let cells = nodes.iter().filter_map(|&node| {
+            Some(Mention::Cell {
+                node,
+                index: index?,
+            })
+        });
+        nodes
+            .iter()
+            .copied()
+            .map(Mention::Node)
+            .chain(cells)
+            .collect()
     }
 
     /// The claim in the reader's language.
@@ -297,6 +371,13 @@ impl Claim {
                 _ => t!("narration.shatter", count = sides.len()),
             },
             Claim::Healed => t!("narration.heal").to_string(),
+            Claim::Restarted { node } => t!("narration.restarted", node),
+            Claim::Message {
+                action,
+                kind,
+                from,
+                to,
+            } => messages::text(action, *kind, *from, *to),
             Claim::Fault(marker) => sentence(&marker.text),
             Claim::Lost {
                 node,
@@ -322,6 +403,9 @@ impl Claim {
                 }
             }
             Claim::FailedElection { node, election } => elections::text(*node, election),
+            Claim::FutileElection { node, election } => elections::futile_text(*node, election),
+            Claim::SplitVote(_) => t!("narration.votes_used").to_string(),
+            Claim::Confirmed { node } => t!("narration.confirmed", node),
             Claim::EarlyPreVote { node, leader } => t!("narration.early_pre_vote", node, leader),
             Claim::Election {
                 node,

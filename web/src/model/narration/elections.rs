@@ -67,3 +67,11 @@ pub fn text(node: u64, election: &FailedElection) -> String {
         t!("narration.failed_election", node, term, reason)
     }
 }
+
+pub(super) fn futile_text(node: u64, election: &FailedElection) -> String {
+    if election.is_pre_vote {
+        t!("narration.futile_pre_vote", node)
+    } else {
+        t!("narration.futile", node, term = election.term)
+    }
+}

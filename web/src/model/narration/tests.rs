@@ -1,6 +1,7 @@
 //! Checks the narration against simulated runs.
 
 use super::*;
+use crate::model::claim_tests::{headline_of, with_sources};
 use crate::model::setup::default_setup;
 use raftwerk_sim::{History, Op, Setup};
 
@@ -44,23 +45,20 @@ impl Run {
         });
     }
 
+    fn rows(&self) -> Vec<Line> {
+        with_sources(&self.0, |sources| narrate(&sources))
+    }
+
+    /// The steps of all rows, newest first.
     fn lines(&self) -> Vec<Line> {
-        let history = &self.0;
-        let max_events = 400;
-        let max_actions = 9;
-        narrate(&Sources {
-            is_sampled: false,
-            view: &history.view(history.now()),
-            events: &history.recent_events(max_events),
-            actions: &[
-                history.recent_faults(max_actions),
-                history.requests(history.position(), max_actions),
-            ]
-            .concat(),
-            simulation: Simulation::of(history),
-            is_notable: &|view| is_narrated(&view.event.kind),
-            position_at: &|time| history.position_of_time(time).min(history.position()),
-        })
+        let mut steps = Vec::from_iter(self.rows().iter().rev().flat_map(Line::sentences).cloned());
+        steps.sort_by_key(|step| step.position);
+        steps.reverse();
+        steps
+    }
+
+    fn wait(&mut self, ms: u64) {
+        self.0.run_until(self.0.now() + ms * 1_000, u64::MAX);
     }
 
     fn has(&self, text: &str) -> bool {
@@ -192,8 +190,11 @@ fn follower_read_is_not_attributed_to_the_leader() {
     let mut run = Run::new();
     let follower = run.leader() % 5 + 1;
     run.act(SimAction::parse(&format!("ask 1 at {follower}: get x follower")).unwrap());
-    run.play_until("considers its leadership confirmed");
-    assert!(run.has("1 read can be served at index"));
+    run.play_until(&format!(
+        "A majority confirms that S{} still leads.",
+        run.leader()
+    ));
+    run.play_until(&format!("reads x=1 from S{follower}"));
 }
 
 /// Crashes the leader, and restarts the first voter in the step after its vote.
@@ -280,4 +281,122 @@ fn no_op_is_explained_before_it_is_named() {
         .rfind(|line| line.text.contains("no-op"))
         .unwrap();
     assert!(first.text.contains("an empty entry"), "{first:?}");
+}
+
+#[test]
+fn an_election_and_a_write_are_one_row_each() {
+    let mut run = Run::of(default_setup());
+    run.wait(200);
+    run.act(SimAction::Crash(5));
+    run.act(SimAction::TimeOut(2));
+    run.play_until("votes for S2");
+    assert!(run.rows()[0].is_running);
+    run.wait(600);
+    let rows = run.rows();
+    let texts = Vec::from_iter(rows.iter().map(|row| &row.text));
+    let expected = [
+        "wins term",
+        "S5 crashes",
+        "x=1 is committed",
+        "S5 wins term 1.",
+    ];
+    assert!(
+        texts.len() == 4
+            && texts
+                .iter()
+                .zip(expected)
+                .all(|(text, part)| text.contains(part)),
+        "{texts:#?}"
+    );
+    assert!(rows.iter().all(|row| !row.is_running));
+}
+
+#[test]
+fn cause_of_a_disruption_outlasts_the_election() {
+    let mut run = Run::of(default_setup());
+    run.wait(200);
+    run.act(SimAction::Isolate(3));
+    run.wait(900);
+    assert!(run.rows()[0].text.contains("in vain") && run.rows()[1].is_fault);
+    run.act(SimAction::Heal);
+    run.wait(1_000);
+    let headline = headline_of(&run.0);
+    assert!(
+        headline.title.text().contains("was healthy"),
+        "{headline:?}"
+    );
+    assert!(
+        headline
+            .detail()
+            .contains("S3's higher term made S5 step down")
+    );
+    assert!(
+        run.rows()[..3]
+            .iter()
+            .any(|row| row.text.contains("S5 steps down, because S3"))
+    );
+}
+
+#[test]
+fn a_dropped_vote_is_named() {
+    let mut run = Run::of(default_setup());
+    run.wait(200);
+    run.act(SimAction::Crash(5));
+    run.act(SimAction::TimeOut(2));
+    run.play_until("votes for S2");
+    let (id, _, vote) = run.0.world().main().messages().last().unwrap();
+    let expected = format!("{}'s vote for S2 is lost.", vote.from);
+    run.act(SimAction::Drop(id));
+    assert_eq!(run.rows()[0].text, expected);
+}
+
+#[test]
+fn a_request_that_a_crash_lost_is_explained_beside_the_new_leader() {
+    let mut run = Run::of(default_setup());
+    run.write("2");
+    run.play_until("appends x=2");
+    run.act(SimAction::Crash(5));
+    run.act(SimAction::Restart(5));
+    assert!(run.rows()[0].event.is_some() && run.has("must relearn what is committed"));
+    run.act(SimAction::TimeOut(5));
+    run.wait(200);
+    // Two followers have rejected the first AppendEntries, and get a row for catching up.
+    let top = Vec::from_iter(run.rows().into_iter().take(3).map(|row| row.text));
+    assert!(
+        top.concat().contains("x=2 is committed after all"),
+        "{top:#?}"
+    );
+    assert!(
+        headline_of(&run.0)
+            .detail()
+            .contains("A retry could write x=2 twice")
+    );
+}
+
+#[test]
+fn only_a_slow_network_is_blamed() {
+    for (delay, is_blamed) in [(200_000, true), (40_000, false)] {
+        let mut run = Run::of(default_setup());
+        let mut quality = run.0.world().main().settings().links;
+        quality.delay_min = delay;
+        quality.delay_max = delay;
+        run.act(SimAction::Link {
+            ends: None,
+            quality: Some(quality),
+        });
+        run.act(SimAction::Crash(5));
+        run.play_until("election for term 2");
+        assert_eq!(
+            headline_of(&run.0).detail().contains("round trip"),
+            is_blamed
+        );
+    }
+}
+
+#[test]
+fn a_leader_does_not_call_itself_its_leader() {
+    let mut run = Run::of(Setup::playground(5, 1));
+    let leader = run.leader();
+    run.act(SimAction::TimeOut(leader % 5 + 1));
+    run.play_until(&format!("S{leader} denies it: it is still the leader"));
 }

@@ -166,6 +166,10 @@ impl Rows<'_> {
         let replaces_lost =
             lost.is_some_and(|lost| lost.entry.index == index && lost.entry.term != term);
         let is_highlighted = props.display.highlights_value(entry::label(entry))
+            || props.display.highlights(&Mention::Cell {
+                node: node.id,
+                index,
+            })
             || props.display.key.is_none() && props.display.highlights(&Mention::Term(term));
         let class = classes!(
             cell::class(entry, status),

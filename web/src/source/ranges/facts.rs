@@ -96,11 +96,6 @@ impl Fact {
     pub fn line(&self, position: u64, time: u64) -> Line {
         let (reason, rule) = self.explanation().unzip();
         Line {
-            position,
-            time,
-            text: self.text(),
-            event: None,
-            steps: Vec::new(),
             reason: reason.map(String::from),
             rule: rule.flatten().map(|rule| RuleHighlight {
                 rule: rule.to_string(),
@@ -115,6 +110,7 @@ impl Fact {
                     | Fact::MajorityLost(_)
                     | Fact::Surprise(_, Surprise::Deleted { .. } | Surprise::Forgot { .. })
             ),
+            ..Line::new(position, time, self.text())
         }
     }
 

@@ -95,10 +95,7 @@ impl State {
 
     /// The feed, newest first.
     pub fn lines(&self) -> Vec<Line> {
-        let facts = self.facts.iter().rev();
-        facts
-            .map(|(tick, fact)| fact.line(*tick, tick * TICK))
-            .collect()
+        super::episodes::rows(&self.facts)
     }
 
     /// A violation, or the limit that the run has reached. Empty if all is well.

@@ -4,6 +4,7 @@ use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport};
 use crate::model::cluster::{Capabilities, Cluster, EventPosition, SeekOutcome, Undo};
 use crate::model::narration::Simulation;
+use crate::model::reading::Reader;
 use crate::model::replicas::Replicas;
 use crate::source::simulated::{Driver, Model};
 use raftwerk_sim::{Action as SimAction, BranchInfo, Timeline, TimelineMarker};
@@ -17,6 +18,8 @@ const MAX_LISTED_EVENTS: usize = 400;
 pub trait Playback: Cluster {
     /// Plays one animation frame of `real_ms` milliseconds. Returns whether an event ran.
     fn frame(&mut self, real_ms: f64) -> bool;
+    /// Playback waits for whatever this reader is shown.
+    fn reader(&mut self) -> &mut Reader;
     fn undo(&mut self, undo: Undo);
     fn status(&self) -> Status;
     /// The state hash at the current position.
@@ -44,6 +47,10 @@ pub struct Status {
 impl<M: Model> Playback for Driver<M> {
     fn frame(&mut self, real_ms: f64) -> bool {
         self.frame(real_ms)
+    }
+
+    fn reader(&mut self) -> &mut Reader {
+        self.reader.get_or_insert_default()
     }
 
     fn undo(&mut self, undo: Undo) {

@@ -34,6 +34,16 @@ impl Model for Group {
 
     const TIME_STEP: f64 = 10_000.0;
 
+    fn waits_for_reader(driver: &Driver) -> bool {
+        let is_scripted = driver.has_decision()
+            || driver
+                .model
+                .lesson
+                .as_ref()
+                .is_some_and(|lesson| !lesson.is_challenge());
+        driver.speed <= 0 && !is_scripted
+    }
+
     fn advance(driver: &mut Driver, until: u64) -> Advance {
         driver.run_next_event(until)
     }

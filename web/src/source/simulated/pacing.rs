@@ -1,14 +1,16 @@
 //! Playback pacing for a single Raft group: lessons, reduced motion, idle periods and violations.
 
-use super::Driver;
 use super::play::FRAME_BUDGET_MS;
+use super::{Driver, Group, Model};
 use crate::base::browser::real_now;
-use crate::model::message;
+use crate::model::{message, nodes};
 use raftwerk_sim::scenario::Advance;
 use raftwerk_wire::view::NodeCondition;
 
 /// Idle periods play this much faster.
 const IDLE_SPEEDUP: f64 = 20.0;
+/// The last microseconds of a race between election timers play at normal speed.
+const VISIBLE_RACE: f64 = 150_000.0;
 
 impl Driver {
     /// Plays a frame that lasts `remaining` simulated microseconds at normal speed.
@@ -90,6 +92,19 @@ impl Driver {
         }
     }
 
+    /// Whether a majority is connected, but has no leader.
+    fn has_timer_race(&self) -> bool {
+        let view = &self.view;
+        let leaders = nodes::leaders(view);
+        let is_up = |id: u64| nodes::condition(view, id) == NodeCondition::Up;
+        let all = view.nodes.iter().filter_map(|card| card.view.as_ref());
+        all.filter(|node| is_up(node.id)).any(|node| {
+            let hears = |id: u64| is_up(id) && !nodes::is_cut(view, id, node.id);
+            let heard = node.voters.iter().filter(|id| hears(**id)).count();
+            heard > node.voters.len() / 2 && !leaders.iter().any(|leader| hears(leader.id))
+        })
+    }
+
     /// The time until which the cluster is idle: no message is in flight and no timer is about to
     /// fire. `None` if it is not idle now.
     fn idle_until(&self) -> Option<f64> {
@@ -100,6 +115,9 @@ impl Driver {
         // Return to normal speed 2% of an election timeout before a timer fires, so that the user
         // sees the timer expire.
         let margin = self.history.setup().timing.election_min.0 as f64 / 50.0;
+        let shows_race =
+            self.reader.is_some() && Group::waits_for_reader(self) && self.has_timer_race();
+        let margin = if shows_race { VISIBLE_RACE } else { margin };
         let mut until = self.history.next_time()? as f64;
         for card in self
             .view

@@ -20,6 +20,9 @@ impl<M: Model> Driver<M> {
         if !self.playing {
             return false;
         }
+        if self.wait_for_reader(real_ms.max(0.0)) {
+            return false;
+        }
         let mut real_ms = real_ms.clamp(0.0, MAX_FRAME_MS);
         if self.reduced_motion {
             self.step_wait_ms += real_ms;
@@ -31,6 +34,27 @@ impl<M: Model> Driver<M> {
         }
         let span = real_ms * 1_000.0 * rate(self.speed);
         M::play(self, span)
+    }
+
+    /// Stretches the time until the next event over the rest of the wait, so that messages and timers
+    /// keep moving. Returns false once the reader has caught up.
+    fn wait_for_reader(&mut self, real_ms: f64) -> bool {
+        let waits = M::waits_for_reader(self);
+        let Some(reader) = &mut self.reader else {
+            return false;
+        };
+        if !waits {
+            reader.skip();
+        }
+        let Some(share) = reader.read_for(real_ms) else {
+            return false;
+        };
+        self.is_skipping_idle = false;
+        if let Some(next) = self.history.next_time().filter(|_| !self.reduced_motion) {
+            let at_full_speed = real_ms * 1_000.0 * rate(self.speed);
+            self.playhead += (share * (next as f64 - self.playhead)).clamp(0.0, at_full_speed);
+        }
+        true
     }
 
     /// Runs events up to `target`, within the frame's budget. Returns whether a redraw is needed.

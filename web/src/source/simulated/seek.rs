@@ -75,6 +75,8 @@ impl<M: Model> Driver<M> {
     /// Seeks to a time. Past the end of the recording, it simulates as far as one frame's budget
     /// allows.
     pub fn seek_time(&mut self, time: u64) {
+        // What a seek reveals is no reason to wait.
+        self.reader = None;
         let position = self.history.position_of_time(time);
         self.history.seek(position);
         self.playhead = time as f64;

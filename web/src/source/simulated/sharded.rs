@@ -41,6 +41,10 @@ impl Model for Sharded {
 
     const TIME_STEP: f64 = 10.0 * TICK as f64;
 
+    fn waits_for_reader(driver: &Driver<Self>) -> bool {
+        driver.speed <= DEFAULT_SPEED && !driver.model.in_lesson
+    }
+
     fn advance(driver: &mut Driver<Self>, until: u64) -> Advance {
         let step_before = driver.state().progress.step;
         let recorded_ticks_before = driver.history.end();

@@ -42,7 +42,7 @@ async fn first_lesson_does_not_mention_the_no_op() -> Result<()> {
         ensure!(!text.contains("no-op"), "{text}");
         assert_no_match(&browser, "/no-op/").await?;
     }
-    browser.wait_for_text(".feed", "sends x=1").await?;
+    browser.wait_for_text(".feed", "x=1 is committed").await?;
     browser.ensure_no_console_errors().await
 }
 

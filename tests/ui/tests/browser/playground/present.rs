@@ -108,9 +108,7 @@ async fn remote_steps_and_blanks_the_screen() -> Result<()> {
     browser.press("PageDown").await?;
     browser.wait_for(position).await?;
     browser.press("PageDown").await?;
-    browser
-        .wait_for("return document.querySelector('#told p') !== null")
-        .await?;
+    browser.wait_for_text("#told h2", "leads term 1").await?;
     let before = browser.script(position).await?;
     // In a presentation, the period key blanks the screen, as it does on a presenter's remote.
     browser.press(".").await?;

@@ -194,6 +194,10 @@ async fn write_drops_onto_the_axis_and_replicates_within_its_column() -> Result<
         "return [...document.querySelectorAll('.interval')].map(i => i.dataset.owner).join()";
     ensure!(script_text(&browser, owners).await? == "main,carts,items,orders,users,main");
     write(&browser, "kiwi").await?;
+    browser.wait_for_text(".feed", "has committed").await?;
+    browser
+        .script("document.querySelector('.feed .show-steps[aria-expanded=false]')?.click()")
+        .await?;
     browser
         .wait_for_text(".feed", "sorts between g and m")
         .await?;
@@ -215,7 +219,7 @@ async fn write_drops_onto_the_axis_and_replicates_within_its_column() -> Result<
             "return {copies} === {replicas} && {copies}.length === 5"
         ))
         .await?;
-    browser.click(".feed .newest .ask-why").await?;
+    browser.click(".feed .latest .ask-why").await?;
     browser
         .wait_for_text(".feed .reason.open", "a majority of its own voters")
         .await?;
@@ -495,7 +499,10 @@ async fn short_phone_shows_the_newest_sentence_and_its_reason() -> Result<()> {
     browser.tap("[data-action=write]").await?;
     browser.wait_for_text(".feed", "has committed").await?;
     wait_until_uncovered(&browser, ".feed .newest button").await?;
-    browser.tap(".feed .newest .ask-why").await?;
+    browser.tap(".feed .newest .show-steps").await?;
+    browser
+        .script("document.querySelector('.feed .latest .ask-why').click()")
+        .await?;
     wait_until_uncovered(&browser, ".feed .reason.open").await?;
     browser.ensure_no_console_errors().await
 }

@@ -36,10 +36,16 @@ async fn slow_network_prevents_elections() -> Result<()> {
         .wait_for_text("#knobs-advice", "no leader can be elected")
         .await?;
     browser.wait_for_text(".situation h2", "No leader").await?;
+    browser
+        .wait_for_text(".situation p", "a round trip takes")
+        .await?;
     let start_position = position(&browser).await?;
     until_true("three hundred events without a leader", async || {
         let text = browser.find(".situation h2").await?.text().await?;
-        ensure!(text.starts_with("No leader"), "{text}");
+        ensure!(
+            text.starts_with("No leader") || text.contains("nobody can win"),
+            "{text}"
+        );
         Ok(position(&browser).await? > start_position + 300)
     })
     .await?;

@@ -20,10 +20,12 @@ impl Live {
             time: change.at,
             text: change.sentence(history, replicas),
             event: replicas.events(vec![change.event.clone()]).pop(),
-            steps: replicas.events(change.steps.into_iter().cloned().collect()),
-            reason: None,
-            rule: None,
-            is_fault: false,
+            steps: replicas
+                .events(change.steps.into_iter().cloned().collect())
+                .into_iter()
+                .map(Line::of_event)
+                .collect(),
+            ..Line::default()
         };
         let changes = find(history, self.now()).into_iter();
         changes

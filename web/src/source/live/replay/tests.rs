@@ -220,7 +220,8 @@ fn narration() -> Vec<String> {
         is_notable: &|event| player.is_notable(event),
         position_at: &|time| time,
     });
-    lines.into_iter().rev().map(|line| line.text).collect()
+    let steps = lines.iter().rev().flat_map(|row| row.sentences());
+    steps.map(|step| step.text.clone()).collect()
 }
 
 #[test]

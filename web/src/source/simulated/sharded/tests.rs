@@ -71,7 +71,13 @@ fn an_action_in_the_past_starts_a_branch_that_links_keep() {
 fn stepping_visits_every_sentence_in_both_directions() {
     let mut driver = sample_run();
     let lines = driver.state().lines();
-    let mut marks = Vec::from_iter(lines.iter().rev().map(|line| line.position));
+    let mut marks = Vec::from_iter(
+        lines
+            .iter()
+            .flat_map(|row| row.sentences())
+            .map(|step| step.position),
+    );
+    marks.sort_unstable();
     marks.dedup();
     assert!(marks.len() > 3);
     driver.seek(0);
@@ -175,8 +181,7 @@ fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
 
 /// The feed, oldest first.
 fn feed(driver: &Driver<Sharded>) -> String {
-    let lines = driver.state().lines().into_iter().rev();
-    Vec::from_iter(lines.map(|line| line.text)).join("\n")
+    Vec::from_iter(driver.state().facts.iter().map(|(_, fact)| fact.text())).join("\n")
 }
 
 fn request(driver: &mut Driver<Sharded>, op: &str) {

@@ -1,0 +1,156 @@
+//! The row of an episode: one sentence with its outcome so far, and its steps.
+
+use super::episodes::{Episode, Topic, campaign};
+use super::{Claim, Line, Sources, Statement, client_name, node_list};
+use crate::base::text::t;
+use crate::model::display::truncate;
+use crate::model::entry::label;
+use raftwerk_core::trace::Kind;
+use raftwerk_sim::Obstacle;
+use std::collections::BTreeSet;
+
+const MAX_LABEL_CHARS: usize = 40;
+
+impl Episode {
+    #[must_use]
+    pub fn row(&self, sources: &Sources) -> Line {
+        let mut steps = Vec::from_iter(self.steps.iter().map(|step| step_line(step, sources)));
+        let mut row = steps[self.key_step].clone();
+        if let Some(text) = self.outcome(sources) {
+            row.text = text;
+        }
+        if matches!(self.topic, Topic::Fault(_))
+            || steps.len() == 1 && !self.is_running
+            || steps == [row.clone()]
+        {
+            steps.clear();
+        }
+        Line {
+            steps,
+            is_running: self.is_running,
+            ..row
+        }
+    }
+
+    /// The steps that the row's sentence reports.
+    #[must_use]
+    pub fn reported(&self) -> &[Statement] {
+        match self.topic {
+            Topic::Fault(_) | Topic::Overwrite(_) => &self.steps,
+            _ => &self.steps[self.key_step..=self.key_step],
+        }
+    }
+
+    /// The nodes that the steps name, as a list and its length.
+    fn nodes<I: IntoIterator<Item = u64>>(&self, named: impl Fn(&Claim) -> I) -> (String, usize) {
+        let nodes = Vec::from_iter(BTreeSet::from_iter(self.claims().flat_map(named)));
+        (node_list(&nodes), nodes.len())
+    }
+
+    /// `None` if the key step's own sentence serves.
+    fn outcome(&self, sources: &Sources) -> Option<String> {
+        let followers = |claim: &Claim| match claim {
+            Claim::Accepted { nodes, .. } => nodes.clone(),
+            Claim::Overwritten { node, .. } => vec![*node],
+            _ => Vec::new(),
+        };
+        Some(match (&self.topic, &self.steps[self.key_step].claim) {
+            (Topic::Fault(_), _) => {
+                let sentences = self
+                    .reported()
+                    .iter()
+                    .map(|step| step.claim.text(sources.has_one_client()));
+                Vec::from_iter(sentences).join(" ")
+            }
+            (Topic::Request(_), claim) => self.request_outcome(claim, sources)?,
+            (Topic::Overwrite(deleted), Claim::Overwritten { leader, .. }) => {
+                let (nodes, count) = self.nodes(followers);
+                deleted.with_commit_status(t!(
+                    "episode.overwritten",
+                    nodes,
+                    count,
+                    entries = deleted.text(),
+                    leader
+                ))
+            }
+            (Topic::CatchUp, Claim::Accepted { .. }) => {
+                let (nodes, count) = self.nodes(followers);
+                t!("episode.catches_up", nodes, count)
+            }
+            (_, Claim::Election { term, .. }) => {
+                let (nodes, count) = self.nodes(|claim| campaign(claim).map(|(node, _)| node));
+                t!("episode.campaign", nodes, count, term)
+            }
+            (_, Claim::Elected { node, term, .. }) => t!("episode.elected", node, term),
+            (_, Claim::SplitVote(split)) => t!(
+                "episode.tie",
+                nodes = node_list(&split.candidates),
+                term = split.term
+            ),
+            _ => return None,
+        })
+    }
+
+    fn request_outcome(&self, claim: &Claim, sources: &Sources) -> Option<String> {
+        let (client, request) = self.request()?;
+        let client = client_name(client, sources.has_one_client());
+        let entry = truncate(&request.label(), MAX_LABEL_CHARS);
+        let keeps_rules = sources.simulation.as_ref()?.setup.mutant_name().is_none();
+        match claim {
+            Claim::Result { op, .. } if keeps_rules && op.outcome.as_deref() == Some("ok") => {
+                if op.mode.is_none() {
+                    return Some(t!("episode.written", entry));
+                }
+                let result = truncate(op.read.as_ref()?, MAX_LABEL_CHARS);
+                self.claims().find_map(|claim| match claim {
+                    Claim::Confirmed { node } if *node == op.node => {
+                        Some(t!("episode.read", client, result, node))
+                    }
+                    _ => None,
+                })
+            }
+            Claim::Committed { entries, .. } => {
+                let mut committed = entries.named.iter().flat_map(|named| &named.contents);
+                committed
+                    .any(|other| label(other) == request.label())
+                    .then(|| t!("episode.unacknowledged", entry))
+            }
+            Claim::Waiting {
+                request,
+                cause: (node, Obstacle::Down),
+                ..
+            } if sources.is_sessionless() && !request.is_read => {
+                Some(t!("episode.request_lost", client, entry, node))
+            }
+            Claim::Waiting {
+                request,
+                cause: (node, Obstacle::NoMajority { reached, all }),
+                ..
+            } if !request.is_read => {
+                Some(t!("episode.no_majority", client, entry, node, reached, all))
+            }
+            _ => None,
+        }
+    }
+}
+
+fn step_line(step: &Statement, sources: &Sources) -> Line {
+    let mut line = step.line(sources);
+    let is_win = line
+        .event
+        .as_ref()
+        .is_some_and(|view| matches!(view.event.kind, Kind::BecameLeader { .. }));
+    // Figure 2 has no no-op, and the following steps name it.
+    if is_win && sources.simulation.is_some() {
+        line.text = format!("{} {}", line.text, t!("narration.appends_no_op"));
+    }
+    let is_unanswered_write = match &step.claim {
+        Claim::Waiting { request, .. } => !request.is_read,
+        Claim::Result { op, .. } => op.mode.is_none() && op.outcome.as_deref() == Some("unknown"),
+        _ => false,
+    };
+    if is_unanswered_write && sources.is_sessionless() {
+        line.reason = Some(t!("narration.why_no_retry").to_string());
+    }
+    line
+}
