@@ -18,7 +18,7 @@ use crate::model::display::DisplayOptions;
 use crate::model::entry::{self, CommittedLog};
 use crate::model::foresight::Foresight;
 use crate::model::headline::{Advice, Claim, Headline, Tried};
-use crate::model::narration::{self, Simulation, Sources, is_narrated, statements};
+use crate::model::narration::{self, LISTED_EVENTS, Sources, is_narrated, statements};
 use crate::model::{broken_rules, challenges, lessons};
 use marks::Mark;
 use raftwerk_sim::History;
@@ -28,9 +28,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use truth::Truth;
 
-/// As many as the app passes to the narrator.
-const LISTED_EVENTS: usize = 400;
-const LISTED_ACTIONS: usize = 60;
 const DEFAULT_SEEDS: u64 = 300;
 /// These found false claims about a stale pre-vote, and during membership changes, and an
 /// unexplained election.
@@ -117,7 +114,7 @@ impl Run {
     }
 
     fn with_sources<T>(&self, read: impl FnOnce(&Sources) -> T) -> T {
-        with_events(&self.history, self.listed_events(), |sources| {
+        Sources::with_events(&self.history, self.listed_events(), |sources| {
             read(&sources)
         })
     }
@@ -175,34 +172,6 @@ impl Run {
             }
         }
     }
-}
-
-fn with_events<T>(history: &History, events: &[EventView], read: impl FnOnce(Sources) -> T) -> T {
-    let requests = history.requests(history.position(), LISTED_ACTIONS);
-    read(Sources {
-        view: &history.view(history.now()),
-        events,
-        is_sampled: false,
-        actions: &[history.recent_faults(LISTED_ACTIONS), requests].concat(),
-        simulation: Simulation::of(history),
-        is_notable: &|view| is_narrated(&view.event.kind),
-        position_at: &|time| history.position_of_time(time).min(history.position()),
-    })
-}
-
-/// Calls `read` with what the app would pass to the narrator.
-pub(crate) fn with_sources<T>(history: &History, read: impl FnOnce(Sources) -> T) -> T {
-    with_events(history, &history.recent_events(LISTED_EVENTS), read)
-}
-
-pub(crate) fn headline_of(history: &History) -> Headline {
-    with_sources(history, |sources| {
-        Headline::of(
-            &sources,
-            Foresight::of(history.world()),
-            Tried::of(sources.actions),
-        )
-    })
 }
 
 fn assert_has_wording(said: &Said) {

@@ -14,7 +14,7 @@ use crate::model::membership;
 use crate::model::narration::Sources;
 use crate::model::nodes::{self, condition, is_cut};
 use raftwerk_core::trace::Role;
-use raftwerk_sim::{Action, TimelineMarker};
+use raftwerk_sim::{Action, History, TimelineMarker};
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition, NodeView};
 use recent::Recent;
 
@@ -92,6 +92,17 @@ impl Headline {
             details,
             advice: situation.next_step(tried),
         }
+    }
+
+    #[must_use]
+    pub fn of_run(history: &History) -> Headline {
+        Sources::with(history, |sources| {
+            Headline::of(
+                &sources,
+                Foresight::of(history.world()),
+                Tried::of(sources.actions),
+            )
+        })
     }
 
     /// The details in the reader's language. May be empty.
@@ -661,8 +672,7 @@ impl<'a> Situation<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::claim_tests::{headline_of as headline, with_sources};
-    use raftwerk_sim::{History, Op, Setup};
+    use raftwerk_sim::{Op, Setup};
     use raftwerk_wire::view::NodeCard;
 
     #[test]
@@ -703,7 +713,7 @@ mod tests {
             nodes: (1..=5).map(card).collect(),
             ..ClusterView::default()
         };
-        let headline = with_sources(&History::new(Setup::playground(5, 1)), |sources| {
+        let headline = Sources::with(&History::new(Setup::playground(5, 1)), |sources| {
             Headline::of(
                 &Sources {
                     view: &view,
@@ -730,7 +740,7 @@ mod tests {
         let mut history = History::new(setup);
         // Steps the simulation until the title contains the expected text.
         let play_until = |history: &mut History, text: &str| {
-            while !headline(history).title.text().contains(text) {
+            while !Headline::of_run(history).title.text().contains(text) {
                 assert!(
                     history.forward() && history.position() < 5_000,
                     "never: {text}"
@@ -761,7 +771,7 @@ mod tests {
         );
         play_until(&mut history, "Two leaders, but only");
         assert_eq!(
-            headline(&history).advice.unwrap().text(),
+            Headline::of_run(&history).advice.unwrap().text(),
             "Press Heal to see what happens to x=2."
         );
         // After healing, the old leader steps down and loses its uncommitted write.

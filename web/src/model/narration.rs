@@ -37,6 +37,9 @@ use raftwerk_sim::{
 use raftwerk_wire::view::{ClientView, ClusterView, EntryView, EventView, NodeView};
 use std::collections::BTreeSet;
 
+/// The events and actions of a simulated run that the narrator reads.
+pub const LISTED_EVENTS: usize = 400;
+const LISTED_ACTIONS: usize = 60;
 const MAX_LINES: usize = 40;
 /// The steps of all rows together.
 const MAX_STATEMENTS: usize = 120;
@@ -61,6 +64,29 @@ pub struct Sources<'a> {
 }
 
 impl Sources<'_> {
+    /// Calls `read` with the sources of a simulated run.
+    pub fn with<T>(history: &History, read: impl FnOnce(Sources) -> T) -> T {
+        Self::with_events(history, &history.recent_events(LISTED_EVENTS), read)
+    }
+
+    /// Like [`Sources::with`], for a caller that has already decoded the events.
+    pub fn with_events<T>(
+        history: &History,
+        events: &[EventView],
+        read: impl FnOnce(Sources) -> T,
+    ) -> T {
+        let requests = history.requests(history.position(), LISTED_ACTIONS);
+        read(Sources {
+            view: &history.view(history.now()),
+            events,
+            is_sampled: false,
+            actions: &[history.recent_faults(LISTED_ACTIONS), requests].concat(),
+            simulation: Simulation::of(history),
+            is_notable: &|view| is_narrated(&view.event.kind),
+            position_at: &|time| history.position_of_time(time).min(history.position()),
+        })
+    }
+
     /// Whether clients have no session, and so never repeat a write that may have been executed.
     #[must_use]
     pub fn is_sessionless(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Checks the narration against simulated runs.
 
 use super::*;
-use crate::model::claim_tests::{headline_of, with_sources};
+use crate::model::headline::Headline;
 use crate::model::setup::default_setup;
 use raftwerk_sim::{History, Op, Setup};
 
@@ -46,7 +46,7 @@ impl Run {
     }
 
     fn rows(&self) -> Vec<Line> {
-        with_sources(&self.0, |sources| narrate(&sources))
+        Sources::with(&self.0, |sources| narrate(&sources))
     }
 
     /// The steps of all rows, newest first.
@@ -320,7 +320,7 @@ fn cause_of_a_disruption_outlasts_the_election() {
     assert!(run.rows()[0].text.contains("in vain") && run.rows()[1].is_fault);
     run.act(SimAction::Heal);
     run.wait(1_000);
-    let headline = headline_of(&run.0);
+    let headline = Headline::of_run(&run.0);
     assert!(
         headline.title.text().contains("was healthy"),
         "{headline:?}"
@@ -367,7 +367,7 @@ fn a_request_that_a_crash_lost_is_explained_beside_the_new_leader() {
         "{top:#?}"
     );
     assert!(
-        headline_of(&run.0)
+        Headline::of_run(&run.0)
             .detail()
             .contains("A retry could write x=2 twice")
     );
@@ -387,7 +387,7 @@ fn only_a_slow_network_is_blamed() {
         run.act(SimAction::Crash(5));
         run.play_until("election for term 2");
         assert_eq!(
-            headline_of(&run.0).detail().contains("round trip"),
+            Headline::of_run(&run.0).detail().contains("round trip"),
             is_blamed
         );
     }

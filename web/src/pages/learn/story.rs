@@ -17,6 +17,7 @@ use crate::model::action::{Action, LessonCommand, Selection};
 use crate::model::cluster::Capabilities;
 use crate::model::display::DisplayOptions;
 use crate::model::foresight::Foresight;
+use crate::model::headline::Headline;
 use crate::model::{broken_rules, lessons};
 use crate::pages::learn::figure::Figure;
 use crate::pages::learn::lesson_strip::LessonStrip;
@@ -231,7 +232,7 @@ impl Component for Chapter {
             side_panel: display.logs.then(|| html! { <Logs ..logs /> }),
             stage: html! {
                 <Stage view={ViewProp(self.driver.view())} display={display.clone()} selection={self.free_play.selection}
-                    summary={is_free_play.then(|| ViewProp(self.full_view.clone()))} actions={is_free_play} picked={self.free_play.picked.clone()}
+                    headline={is_free_play.then(|| Rc::new(Headline::of_run(self.driver.history())))} actions={is_free_play} picked={self.free_play.picked.clone()}
                     caps={Capabilities::SIMULATED} past=false reduced_motion={reduced_motion} menu=0 layout={self.layout.clone()}
                     move_tool=false nudge={(0, 0, 0)} layer={self.layer.clone()} large=true dispatch={dispatch.clone()} />
             },

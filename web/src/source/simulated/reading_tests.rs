@@ -2,9 +2,8 @@
 
 use super::Driver;
 use super::cluster::Playback;
-use crate::model::claim_tests::{headline_of, with_sources};
-use crate::model::headline::{Advice, Claim, Suggestion};
-use crate::model::narration::narrate;
+use crate::model::headline::{Advice, Claim, Headline, Suggestion};
+use crate::model::narration::{Sources, narrate};
 use crate::model::reading::Screen;
 use crate::model::setup::default_setup;
 use raftwerk_sim::{Action, Setup};
@@ -41,8 +40,8 @@ impl Visit {
 
     /// Returns the new text.
     fn render(&mut self) -> String {
-        let headline = headline_of(self.driver.history());
-        let rows = with_sources(self.driver.history(), |sources| narrate(&sources));
+        let headline = Headline::of_run(self.driver.history());
+        let rows = Sources::with(self.driver.history(), |sources| narrate(&sources));
         self.driver
             .reader()
             .show(Screen::of(Some(&headline), &rows));
@@ -170,7 +169,7 @@ fn step_stops_at_a_tie() {
         }
         while visit.driver.next_notable_event() {
             if matches!(
-                headline_of(visit.driver.history()).title,
+                Headline::of_run(visit.driver.history()).title,
                 Claim::SplitVote { .. }
             ) {
                 let view = visit.driver.view();
