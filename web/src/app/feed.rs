@@ -81,6 +81,8 @@ pub struct Feed {
     pub hash: AttrValue,
     /// The simulation's position as of `snapshot`.
     pub position: EventPosition,
+    /// That position, if a simulation is paused there.
+    pub paused_at: Option<u64>,
     /// The sentence that screen readers read out.
     pub announcement: AttrValue,
     /// When each part was last updated, in milliseconds since page load.
@@ -282,9 +284,10 @@ impl Feed {
             // The last announcement described another cluster.
             self.announcement = AttrValue::default();
         }
+        self.paused_at =
+            (shared.live.is_none() && !cluster.is_running()).then_some(self.position.current);
         // Announce the newest sentence to screen readers, at a limited rate.
-        if let Some(newest) = lines
-            .first()
+        if let Some(newest) = narration::current_line(&lines, self.paused_at)
             .filter(|line| line.text != self.announcement.as_str())
             && now - self.announced_at >= ANNOUNCE_INTERVAL
         {

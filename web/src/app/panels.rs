@@ -201,8 +201,7 @@ impl App {
                     .into_iter()
                     .flat_map(|live| live.request_replays());
                 let recorded_requests = Vec::from_iter(replays.map(|(ended, _)| ended));
-                let paused_at = (self.caps().is_simulated() && !self.playing())
-                    .then_some(self.feed.position.current);
+                let paused_at = self.feed.paused_at;
                 html! { <NarrationFeed {paused_at} lost_elections={self.feed.lost_elections.clone()} lines={self.feed.lines.clone()} {recorded_requests} panel={props} /> }
             }
             Tab::Figure2 => html! { <Figure2Panel ..props /> },

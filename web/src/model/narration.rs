@@ -21,7 +21,7 @@ pub use claim::{Claim, Entries, NamedEntry, client_name};
 pub use deviation::Deviation;
 pub use elections::text as failed_election_text;
 pub use episodes::episodes;
-pub use line::{Line, newest_step};
+pub use line::{Line, current_line, newest_step};
 pub use losses::Removed;
 pub use requests::{Request, Setback, failure_text, obstacle_text};
 

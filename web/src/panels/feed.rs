@@ -53,7 +53,7 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
         props,
         newest: newest_step(&props.lines),
         explained: use_state_eq(|| None),
-        toggled: use_state_eq(Vec::new),
+        expanded: use_state_eq(Vec::new),
     };
     use_effect_with((*rows.explained).clone(), |_| reveal_open_reason());
     html! {
@@ -68,8 +68,8 @@ struct Rows<'a> {
     props: &'a FeedProps,
     newest: Option<(usize, &'a Line)>,
     explained: UseStateHandle<Option<Subject>>,
-    /// The episodes that the user has opened (true) or closed, by their first step.
-    toggled: UseStateHandle<Vec<(Subject, bool)>>,
+    /// The episodes that show all of their steps, by their first step.
+    expanded: UseStateHandle<Vec<Subject>>,
 }
 
 impl Rows<'_> {
@@ -81,16 +81,11 @@ impl Rows<'_> {
         let is_current = self.newest.is_some_and(|(at, step)| {
             at == index && (row.is_running || self.props.paused_at == Some(step.position))
         });
-        let choice = self
-            .toggled
-            .iter()
-            .find(|(other, _)| *other == id)
-            .map(|(_, is_open)| *is_open);
-        let is_open = !row.steps.is_empty() && choice.unwrap_or(is_current);
-        let toggled = self.toggled.clone();
+        let is_expanded = self.expanded.contains(&id);
+        let expanded = self.expanded.clone();
         let onclick = move |_| {
-            let others = toggled.iter().filter(|(other, _)| *other != id).cloned();
-            toggled.set(others.chain([(id.clone(), !is_open)]).collect());
+            let others = expanded.iter().filter(|other| **other != id).cloned();
+            expanded.set(others.chain((!is_expanded).then(|| id.clone())).collect());
         };
         let replay = row.replay.or_else(|| replay_of(row, self.props));
         html! {
@@ -105,8 +100,8 @@ impl Rows<'_> {
                         <button class="replay-election" onclick={panel.on_click(Action::Replay(replay))}>{ t!("replay.play") }</button>
                     }
                     if !row.steps.is_empty() {
-                        <button class="show-steps" aria-expanded={is_open.to_string()} {onclick}>
-                            if is_open { { t!("episode.hide_steps") } } else { { t!("episode.steps", count = row.steps.len()) } }
+                        <button class="show-steps" aria-expanded={is_expanded.to_string()} {onclick}>
+                            if is_expanded { { t!("episode.hide_steps") } } else { { t!("episode.steps", count = row.steps.len()) } }
                         </button>
                     } else if replay.is_none() {
                         { self.why_button(row) }
@@ -115,12 +110,12 @@ impl Rows<'_> {
                 if let Some(url) = &row.link {
                     <a href={url.clone()}>{ url.split('/').nth(2).unwrap_or(url) }</a>
                 }
-                if is_open {
-                    <ol class={classes!("episode", choice.is_none().then_some("following"))}>
+                if row.steps.is_empty() {
+                    { self.reason(row) }
+                } else if is_expanded || is_current {
+                    <ol class={classes!("episode", (!is_expanded).then_some("following"))}>
                         { for row.steps.iter().map(|step| self.step(step, row)) }
                     </ol>
-                } else if row.steps.is_empty() {
-                    { self.reason(row) }
                 }
             </li>
         }

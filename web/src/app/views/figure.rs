@@ -6,7 +6,7 @@ use super::View;
 use crate::app::{App, display_mode};
 use crate::base::text::t;
 use crate::model::action::Action;
-use crate::model::narration::newest_step;
+use crate::model::narration::current_line;
 use crate::model::page::DisplayMode;
 use crate::pages::learn::figure::Figure;
 use crate::pages::ranges;
@@ -67,14 +67,10 @@ impl App {
             let headline = self.feed.headline.as_ref()?;
             Some(html! { <><h2>{ headline.title.text() }</h2><p>{ headline.detail() }</p></> })
         });
-        // A lecturer who steps through an episode talks about each step.
-        let step = newest_step(&self.feed.lines).map(|(_, step)| step);
-        let step =
-            step.filter(|step| !self.playing() && step.position == self.feed.position.current);
         html! {
             <section class="told" id="told" aria-label={t!("app.latest-event")}>
                 { heading }
-                if let Some(line) = step.or(self.feed.lines.first()) { <p class="soft">{ emphasize_names(&line.text) }</p> }
+                if let Some(line) = current_line(&self.feed.lines, self.feed.paused_at) { <p class="soft">{ emphasize_names(&line.text) }</p> }
             </section>
         }
     }
@@ -82,7 +78,7 @@ impl App {
     /// The latest narration line, and the values that the node compared to reach its decision, if
     /// any, such as two terms.
     pub fn latest_narration(&self) -> Option<(String, Option<String>)> {
-        let line = self.feed.lines.first()?;
+        let line = current_line(&self.feed.lines, self.feed.paused_at)?;
         let compared = line
             .event
             .as_ref()

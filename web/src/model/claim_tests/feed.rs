@@ -114,22 +114,42 @@ impl Truth {
             }
             Claim::FailedElection { node, election } => self.defeat_holds(*node, election),
             Claim::FutileElection { node, election } => {
-after(node).term().0 + u64::from(election.is_pre_vote) == election.term && !self.has_quorum(*node)
-}
-Claim::SplitVote(split) => self.is_split(split.term)
-&& split.candidates.iter().all(|node| self.votes.contains(&(*node, split.term, *node))),
-Claim::Restarted { node } => self.action == Some(Action::Restart(*node)),
-Claim::Message { action, from, to, .. } => {
-let (Action::Drop(id) | Action::Hold(id) | Action::Release(id) | Action::Duplicate(id) | Action::Deliver(id)) = action else { return false; };
-let stage = self.before.main().stage(0, None);
-let peers = stage.flights.iter().map(|sent| (sent.id, sent.from, sent.to));
-let clients = stage.client_flights.iter().map(|sent| (sent.id, sent.node, sent.node));
-self.action.as_ref() == Some(action) && peers.chain(clients).any(|sent| sent == (*id, *from, *to))
-}
-Claim::Confirmed { node } => self.world.last_step_events().iter().any(|view| {
-matches!(view.event.kind, Kind::ReadConfirmed { proof: ReadProof::Round(round), .. } if self.has_echoed(*node, round.0))
-}),
-Claim::Partition { sides } => {
+                after(node).term().0 + u64::from(election.is_pre_vote) == election.term
+                    && !self.has_quorum(*node)
+            }
+            Claim::SplitVote(split) => {
+                self.is_split(split.term)
+                    && split
+                        .candidates
+                        .iter()
+                        .all(|node| self.votes.contains(&(*node, split.term, *node)))
+            }
+            Claim::Restarted { node } => self.action == Some(Action::Restart(*node)),
+            Claim::Message {
+                action, from, to, ..
+            } => {
+                let (Action::Drop(id)
+                | Action::Hold(id)
+                | Action::Release(id)
+                | Action::Duplicate(id)
+                | Action::Deliver(id)) = action
+                else {
+                    return false;
+                };
+                let stage = self.before.main().stage(0, None);
+                let peers = stage
+                    .flights
+                    .iter()
+                    .map(|sent| (sent.id, sent.from, sent.to));
+                let clients = stage
+                    .client_flights
+                    .iter()
+                    .map(|sent| (sent.id, sent.node, sent.node));
+                self.action.as_ref() == Some(action)
+                    && peers.chain(clients).any(|sent| sent == (*id, *from, *to))
+            }
+            Claim::Confirmed { node } => self.is_confirmed(*node),
+            Claim::Partition { sides } => {
                 let side_of = |node: u64| sides.iter().position(|side| side.contains(&node));
                 let cuts = group.stage(0, None).cuts;
                 sides.concat().len() == self.nodes().count()
@@ -347,6 +367,17 @@ Claim::Partition { sides } => {
                         .any(|view| view.event == **event)
             }
         }
+    }
+
+    fn is_confirmed(&self, node: u64) -> bool {
+        let mut events = self.world.last_step_events().iter();
+        events.any(|view| match view.event.kind {
+            Kind::ReadConfirmed {
+                proof: ReadProof::Round(round),
+                ..
+            } => self.has_echoed(node, round.0),
+            _ => false,
+        })
     }
 
     /// Whether a majority has answered a leader's heartbeat round.

@@ -4,7 +4,7 @@ use super::Run;
 use super::future::TIMEOUTS;
 use crate::model::broken_rules;
 use crate::model::headline::Tried;
-use crate::model::setup::preset;
+use crate::model::setup::{for_new_run, preset};
 use raftwerk_sim::{Action, History, Op, Purpose, Setup, Stream};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::LinkQuality;
@@ -84,6 +84,10 @@ fn start(seed: u64, random: &mut Stream, scripts: &[History]) -> History {
     }
     if random.below(4) == 0 {
         setup.disk.keep_per_million = 500_000;
+    }
+    // The regression seeds keep the rules under which they failed.
+    if seed % 5 < 2 && !super::REGRESSION_SEEDS.contains(&seed) {
+        setup = for_new_run(setup);
     }
     let rules = broken_rules::all();
     if seed % 8 == 1 && !rules.is_empty() {

@@ -37,6 +37,14 @@ impl Recent {
             lost_request: lost_request(sources),
             ..Recent::default()
         };
+        // An earlier election may have had a good reason, which the user's action has removed.
+        let is_needless = |start: &EventView| {
+            let mut observations = sources.simulation.iter().flat_map(|run| &run.observations);
+            start.step >= since
+                || observations.any(|seen| {
+                    seen.position == start.step && matches!(seen.kind, Observed::FutileElection(_))
+                })
+        };
         let mut silent = None;
         let events = sources.events.iter().enumerate();
         for (index, view) in events.filter(|(_, view)| view.step >= since) {
@@ -61,8 +69,8 @@ impl Recent {
                     reason,
                 } => {
                     recent.deposed = Some(node);
-                    recent.disruption =
-                        disruptor(reason, &sources.events[..index]).map(|by| (node, by));
+                    recent.disruption = disruptor(reason, &sources.events[..index], is_needless)
+                        .map(|by| (node, by));
                 }
                 Kind::CutLog { .. } => recent.truncations.push(view.clone()),
                 _ => {}
@@ -73,33 +81,32 @@ impl Recent {
 }
 
 /// The node that deposed a leader with a term that began without a pre-vote, and that nobody has won.
-fn disruptor(reason: &FollowerReason, earlier: &[EventView]) -> Option<u64> {
+fn disruptor(
+    reason: &FollowerReason,
+    earlier: &[EventView],
+    is_needless: impl Fn(&EventView) -> bool,
+) -> Option<u64> {
     let FollowerReason::HigherTerm { from, mine, theirs } = reason else {
         return None;
     };
-    let newer = || {
-        earlier
-            .iter()
-            .map(|view| &view.event)
-            .filter(|event| event.term > *mine)
-    };
-    let began_by_timeout = newer().any(|event| {
-        event.term == *theirs
+    let newer = || earlier.iter().filter(|view| view.event.term > *mine);
+    let start = newer().find(|view| {
+        view.event.term == *theirs
             && matches!(
-                event.kind,
+                view.event.kind,
                 Kind::StartedElection {
                     reason: ElectionReason::Timeout,
                     ..
                 }
             )
-    });
-    let has_successor = newer().any(|event| {
+    })?;
+    let has_successor = newer().any(|view| {
         matches!(
-            event.kind,
+            view.event.kind,
             Kind::BecameLeader { .. } | Kind::AcceptedAppend { .. }
         )
     });
-    (began_by_timeout && !has_successor).then_some(from.0)
+    (is_needless(start) && !has_successor).then_some(from.0)
 }
 
 fn lost_request(sources: &Sources) -> Option<OperationView> {

@@ -70,3 +70,11 @@ pub fn newest_step(rows: &[Line]) -> Option<(usize, &Line)> {
     rows.filter_map(|(index, row)| Some((index, row.sentences().last()?)))
         .max_by_key(|(_, step)| step.position)
 }
+
+/// The step at which a run is paused, or else the newest row.
+#[must_use]
+pub fn current_line(rows: &[Line], paused_at: Option<u64>) -> Option<&Line> {
+    let step = newest_step(rows).map(|(_, step)| step);
+    step.filter(|step| Some(step.position) == paused_at)
+        .or(rows.first())
+}

@@ -338,6 +338,16 @@ fn cause_of_a_disruption_outlasts_the_election() {
 }
 
 #[test]
+fn a_leader_that_was_cut_off_is_not_called_healthy() {
+    let mut run = Run::of(default_setup());
+    run.act(SimAction::Isolate(5));
+    run.play_until("election for term 2");
+    run.act(SimAction::Heal);
+    run.wait(1_000);
+    assert!(run.has("S5 steps down") && !Headline::of_run(&run.0).title.text().contains("healthy"));
+}
+
+#[test]
 fn a_dropped_vote_is_named() {
     let mut run = Run::of(default_setup());
     run.wait(200);
