@@ -102,6 +102,8 @@ pub struct Sources {
     pub options: TlsOptions,
     /// The directory of the built-in CA, which signs a certificate if none was provided.
     pub ca_dir: PathBuf,
+    /// Where a generated certificate is kept. `ca_dir` may be shared or read-only.
+    pub data_dir: PathBuf,
     /// The host names and addresses for a generated certificate.
     pub hosts: Vec<String>,
     /// The host at which other nodes reach this one, if nodes use TLS among themselves.
@@ -214,7 +216,7 @@ impl Tls {
     pub fn watch_files(self: &Arc<Self>) {
         if self.sources.needs_built_in_ca() {
             let ca = self.sources.ca_dir.join(authority::CERTIFICATE);
-            info!("generated a certificate signed by {}", ca.display());
+            info!("using a generated certificate signed by {}", ca.display());
         }
         if let Some(err) = self.current().own_cert_error() {
             warn!("{err}");

@@ -1,29 +1,35 @@
 //! The built-in certificate authority, for nodes that are not given a certificate.
 //!
 //! It is a directory with a certificate and a key. The first node creates it, and the operator
-//! copies it to the others, so anyone who has the key is a node. At every start, a node signs a new
-//! certificate for its current names and keeps it in memory. Nothing expires, because access to a
-//! node's key implies access to the CA's key.
+//! copies it to the others, so anyone who has the key is a node. A node signs a certificate for its
+//! current names, and keeps it in its data directory, because a browser's exception covers only one
+//! certificate. Nothing expires, because every node's host has the CA's key anyway.
 
 use super::files::{Files, file_error};
-use super::{TlsError, provider};
+use super::{Sources, TlsError, provider};
 
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use sha2::{Digest, Sha256};
 use std::error::Error;
 use std::fs::{DirBuilder, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
+use tracing::warn;
 
 /// The CA certificate, which clients need.
 pub const CERTIFICATE: &str = "ca.pem";
 
 /// The CA key, which only nodes may have.
 const KEY: &str = "ca.key";
+/// The node's certificate and key. It is hidden, so that a new data directory still counts as empty.
+const NODE_FILE: &str = ".node-cert.pem";
 
 /// Creates the CA, unless it exists.
 pub fn create(dir: &Path) -> Result<(), TlsError> {
@@ -50,32 +56,64 @@ pub fn create(dir: &Path) -> Result<(), TlsError> {
     create().map_err(|err| file_error(dir, err))
 }
 
-/// Signs a new certificate for a node with these names and addresses.
-pub fn issue(
-    files: &mut Files,
-    dir: &Path,
-    hosts: &[String],
-) -> Result<Arc<CertifiedKey>, TlsError> {
-    let authority = files.key(&dir.join(KEY))?;
+/// The node's stored certificate, or a new one if its names or the CA have changed.
+pub fn node_identity(files: &mut Files, sources: &Sources) -> Result<Arc<CertifiedKey>, TlsError> {
+    let dir = &sources.ca_dir;
+    let ca_key = files.key(&dir.join(KEY))?;
     let issue = || -> Result<_, Box<dyn Error>> {
-        let issuer = Issuer::new(ca_params(), KeyPair::try_from(&authority)?);
-        let mut node = CertificateParams::new(hosts)?;
-        node.distinguished_name
-            .push(DnType::CommonName, "Raftwerk node");
-        // A host without a battery clock boots in 1970.
-        node.not_before = rcgen::date_time_ymd(1970, 1, 1);
-        node.key_usages = vec![DigitalSignature];
-        node.extended_key_usages = vec![ServerAuth, ClientAuth];
-        node.use_authority_key_identifier_extension = true;
-        let key = new_key()?;
-        let chain = vec![node.signed_by(&key, &issuer)?.into()];
-        Ok(CertifiedKey::from_der(chain, key.into(), &provider())?)
+        let pem = load_or_sign(
+            &KeyPair::try_from(&ca_key)?,
+            &sources.hosts,
+            &sources.data_dir,
+        )?;
+        let chain = vec![CertificateDer::from_pem_slice(pem.as_bytes())?];
+        let key = PrivateKeyDer::from_pem_slice(pem.as_bytes())?;
+        Ok(CertifiedKey::from_der(chain, key, &provider())?)
     };
     let failed = |err: Box<dyn Error>| TlsError::Generate {
         ca_dir: dir.to_path_buf(),
         reason: err.to_string(),
     };
     issue().map(Arc::new).map_err(failed)
+}
+
+/// A certificate and its key as PEM. The file's first line ties them to the CA and the names, and
+/// also detects corruption.
+fn load_or_sign(ca_key: &KeyPair, hosts: &[String], dir: &Path) -> Result<String, rcgen::Error> {
+    let checksum = |pem: &str| {
+        let digest = Sha256::digest([&ca_key.public_key_pem(), &hosts.join(" "), pem].concat());
+        String::from_iter(digest.iter().map(|byte| format!("{byte:02x}")))
+    };
+    let path = dir.join(NODE_FILE);
+    let stored = Files::default().read(&path).unwrap_or_default();
+    if let Some((first_line, pem)) = String::from_utf8_lossy(&stored).split_once('\n')
+        && first_line == checksum(pem)
+    {
+        return Ok(pem.to_string());
+    }
+    let pem = sign(ca_key, hosts)?;
+    let text = format!("{}\n{pem}", checksum(&pem));
+    if let Err(err) = create_private_dir(dir).and_then(|()| write(dir, NODE_FILE, &text)) {
+        warn!(
+            "cannot save {}, so the certificate will change at the next start: {err}",
+            path.display()
+        );
+    }
+    Ok(pem)
+}
+
+fn sign(ca_key: &KeyPair, hosts: &[String]) -> Result<String, rcgen::Error> {
+    let mut node = CertificateParams::new(hosts)?;
+    node.distinguished_name
+        .push(DnType::CommonName, "Raftwerk node");
+    // A host without a battery clock boots in 1970.
+    node.not_before = rcgen::date_time_ymd(1970, 1, 1);
+    node.key_usages = vec![DigitalSignature];
+    node.extended_key_usages = vec![ServerAuth, ClientAuth];
+    node.use_authority_key_identifier_extension = true;
+    let key = new_key()?;
+    let certificate = node.signed_by(&key, &Issuer::new(ca_params(), ca_key))?;
+    Ok(certificate.pem() + &key.serialize_pem())
 }
 
 /// P-256, since it is the one curve that every client offers; Envoy does not offer P-384.
@@ -112,11 +150,42 @@ fn create_private_dir(dir: &Path) -> io::Result<()> {
 /// Writes a private file atomically.
 fn write(dir: &Path, name: &str, text: &str) -> io::Result<()> {
     let temp = dir.join(format!("{name}.new"));
+    // A leftover would keep its mode. If it cannot be removed, opening fails.
+    let _ = std::fs::remove_file(&temp);
     let mut options = File::options();
-    options.write(true).create(true).truncate(true).mode(0o600);
+    options.write(true).create_new(true).mode(0o600);
     let mut file = options.open(&temp)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     std::fs::rename(&temp, dir.join(name))?;
     File::open(dir)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::MetadataExt;
+
+    #[test]
+    fn certificate_is_kept_until_its_ca_names_or_file_change() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path().join("data");
+        let file = dir.join(NODE_FILE);
+        let [ca, other_ca] = [new_key().unwrap(), new_key().unwrap()];
+        let start = |ca, host: &str| load_or_sign(ca, &[host.to_string()], &dir).unwrap();
+        let mut previous = String::new();
+        for (ca, host) in [(&ca, "a"), (&ca, "b"), (&other_ca, "b")] {
+            let pem = start(ca, host);
+            assert_ne!(pem, previous);
+            assert_eq!(start(ca, host), pem);
+            assert_eq!(file.metadata().unwrap().mode() & 0o777, 0o600);
+            previous = pem;
+        }
+        std::fs::write(&file, &std::fs::read(&file).unwrap()[..200]).unwrap();
+        assert!(start(&other_ca, "b").contains("PRIVATE KEY"));
+        // A node that cannot save its certificate still gets one.
+        std::fs::remove_file(&file).unwrap();
+        std::fs::create_dir(&file).unwrap();
+        assert_ne!(start(&ca, "a"), start(&ca, "a"));
+    }
 }

@@ -196,6 +196,7 @@ impl TlsOptions {
             let sources = Sources {
                 options: self.clone(),
                 ca_dir: PathBuf::new(),
+                data_dir: PathBuf::new(),
                 hosts: Vec::new(),
                 node_host: nodes_use_tls.then(String::new),
             };
@@ -229,11 +230,11 @@ pub fn client_config(options: &ClientTlsOptions) -> Result<Option<Arc<ClientConf
     Ok(Some(Arc::new(dial_config(identity, ca, &mut files)?)))
 }
 
-/// The peer certificate from the flags, or else a new one from the built-in CA.
+/// The peer certificate from the flags, or else one from the built-in CA.
 fn node_identity(sources: &Sources, files: &mut Files) -> Result<Arc<CertifiedKey>, TlsError> {
     match (&sources.options.peer_cert, &sources.options.peer_key) {
         (Some(cert), Some(key)) => files.identity(cert, key),
-        _ => authority::issue(files, &sources.ca_dir, &sources.hosts),
+        _ => authority::node_identity(files, sources),
     }
 }
 

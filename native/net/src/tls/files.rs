@@ -108,7 +108,7 @@ impl Files {
         self.expiries.extend(new);
     }
 
-    fn read(&mut self, path: &Path) -> Result<Vec<u8>, TlsError> {
+    pub fn read(&mut self, path: &Path) -> Result<Vec<u8>, TlsError> {
         // A pipe would block, and could not be read a second time.
         let metadata = path.metadata().map_err(|err| file_error(path, err))?;
         if !metadata.is_file() || metadata.len() > FILE_BYTES {

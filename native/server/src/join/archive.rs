@@ -17,7 +17,7 @@ pub(super) const ARCHIVE_DIR: &str = "before-removal";
 const STAGING_DIR: &str = "before-removal.new";
 
 /// Entries that are not tied to a node ID, and so are not archived.
-const PRESERVED: [&str; 4] = [STAGING_DIR, "lock", "tls", "lost+found"];
+const PRESERVED: [&str; 5] = [STAGING_DIR, "lock", "tls", ".node-cert.pem", "lost+found"];
 
 /// Makes the next start archive the data.
 pub fn schedule(data: &Path) -> Result<(), NodeError> {

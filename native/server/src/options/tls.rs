@@ -114,6 +114,7 @@ impl NodeOptions {
         let loaded = Tls::load(Sources {
             options: self.tls.clone(),
             ca_dir: self.tls.tls_dir.clone().unwrap_or(self.data.join("tls")),
+            data_dir: self.data.clone(),
             hosts: hosts.into_iter().collect(),
             node_host: peer_url.map(|url| url.host().replace(['[', ']'], "")),
         });
