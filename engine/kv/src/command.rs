@@ -6,6 +6,7 @@
 use std::fmt;
 
 use crate::import::ImportStep;
+use crate::labels;
 use crate::lease_checkpoint::LeaseCheckpoint;
 use crate::lease_log::{LeaseStep, SharedLease};
 use crate::limits::{
@@ -364,19 +365,19 @@ impl Request {
             Command::RevokeLeases { leases } => match &leases[..] {
                 // This is no real revocation: a leader encodes its checkpoints of lease deadlines
                 // as this command, and the store ignores them.
-                _ if LeaseCheckpoint::payload(self).is_some() => "note on leases".to_owned(),
+                _ if LeaseCheckpoint::payload(self).is_some() => "lease TTLs".to_owned(),
                 [only] => format!("revoke lease {only}"),
                 more => format!("revoke {} leases", more.len()),
             },
             // Settings contain secrets, so the value is not shown.
-            Command::SetSettings { .. } => "change settings".to_owned(),
+            Command::SetSettings { .. } => labels::CHANGE_SETTINGS.to_owned(),
             Command::Import { .. } => "restore a backup".to_owned(),
             Command::Migration { step, .. } => String::from(match step {
-                MigrationStep::Seal { .. } => "seal keys",
-                MigrationStep::Receive { .. } => "await keys",
-                MigrationStep::Add { .. } => "copy keys",
-                MigrationStep::Activate { .. } => "serve keys",
-                MigrationStep::Drop { .. } => "drop keys",
+                MigrationStep::Seal { .. } => labels::SEAL_KEYS,
+                MigrationStep::Receive { .. } => labels::AWAIT_KEYS,
+                MigrationStep::Add { .. } => labels::COPY_KEYS,
+                MigrationStep::Activate { .. } => labels::SERVE_KEYS,
+                MigrationStep::Drop { .. } => labels::DROP_KEYS,
                 MigrationStep::Recover { .. } => "recover a range",
             }),
             Command::SharedLeases { .. } => "update shared leases".to_owned(),

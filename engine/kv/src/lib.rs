@@ -37,6 +37,7 @@ mod digest;
 mod entry;
 mod history;
 mod import;
+pub mod labels;
 mod lease_checkpoint;
 #[cfg(not(feature = "mutants"))]
 mod lease_log;

@@ -3,6 +3,7 @@
 //! `PUT` and `GET /v1/kv/{key}` carry values as raw bytes. Lists, status and errors are JSON, in
 //! which a key or value that is not valid text also appears in base64.
 
+pub mod console;
 pub mod health;
 
 use crate::ids::NodeId;
@@ -206,6 +207,9 @@ pub struct Problem {
     /// requested range.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub range: Option<String>,
+    /// For `not_everywhere`, the nodes that did not confirm the fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<Box<[u64]>>,
 }
 
 /// Response to `GET /v1/cluster`: one node's view of itself and the cluster.

@@ -324,6 +324,7 @@ impl Cluster {
     }
 
     /// Runs until the next client result arrives.
+    #[expect(clippy::result_large_err, reason = "patterns cannot match a box")]
     fn next_result(&mut self) -> Result<CommandResult, AttemptError> {
         self.run_until(|cluster| !cluster.results.is_empty());
         match self.results.remove(0) {

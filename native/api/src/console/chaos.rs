@@ -148,16 +148,23 @@ async fn inject_everywhere(
             ));
         }
     }
-    let mut failures: Vec<String> = requests.join_all().await.into_iter().flatten().collect();
+    let mut failures: Vec<(NodeId, String)> =
+        requests.join_all().await.into_iter().flatten().collect();
     if failures.is_empty() {
         return Ok(());
     }
     failures.sort_unstable();
+    let reasons = failures
+        .iter()
+        .map(|(node, reason)| format!("node {node}: {reason}"));
     let message = format!(
         "the fault was not injected everywhere: {}",
-        failures.join("; ")
+        Vec::from_iter(reasons).join("; ")
     );
-    Err(ApiError::new(ErrorKind::NotEverywhere, message))
+    Err(ApiError::from_problem(Problem {
+        nodes: Some(failures.iter().map(|(node, _)| node.0).collect()),
+        ..Problem::new(ErrorKind::NotEverywhere, message)
+    }))
 }
 
 /// Only the sender can cut a link.
@@ -199,7 +206,7 @@ async fn forward_fault(
     url: String,
     headers: HeaderMap,
     body: Bytes,
-) -> Option<String> {
+) -> Option<(NodeId, String)> {
     let url = format!("{url}/v1/chaos");
     let limits = Limits {
         connect: CHAOS_FORWARD_TIMEOUT,
@@ -215,8 +222,8 @@ async fn forward_fault(
             let detail = serde_json::from_slice::<Problem>(&response.body);
             let detail =
                 detail.map_or_else(|_| response.status.to_string(), |problem| problem.detail);
-            Some(format!("node {node}: {detail}"))
+            Some((node, detail))
         }
-        Err(err) => Some(format!("node {node}: {err}")),
+        Err(err) => Some((node, err.to_string())),
     }
 }

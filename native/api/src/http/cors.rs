@@ -1,32 +1,13 @@
 //! CORS between nodes, so that the console and the poll app keep working after the node that served
 //! them fails.
 
-use crate::console::{poll, probe};
+use crate::console::poll;
 use crate::service::local_node::LocalNode;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, Uri, header};
 use raftwerk_net::tls::Remote;
-use raftwerk_wire::client::HEADER_CLUSTER;
+use raftwerk_wire::client::{HEADER_CLUSTER, console};
 use std::sync::Arc;
-
-/// The routes that the console uses besides those of the poll app. A final slash marks a prefix.
-const CONSOLE_API: [&str; 15] = [
-    "/v1/browse",
-    "/v1/chaos",
-    probe::PATH,
-    "/v1/cluster/transfer",
-    "/v1/figures",
-    "/v1/kv/",
-    "/v1/leases",
-    "/v1/leases/",
-    "/v1/observe",
-    "/v1/past",
-    "/v1/ranges",
-    "/v1/ranges/plan",
-    "/v1/sessions/",
-    "/v1/versions",
-    "/v3/maintenance/status",
-];
 
 /// The origin of a web page, in a form that can be compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,8 +81,7 @@ fn accept_origin(request: &mut Request<Body>, is_member: bool) -> Option<HeaderV
 }
 
 fn is_used_by_pages(path: &str) -> bool {
-    let mut routes = poll::API.into_iter().chain(CONSOLE_API);
-    routes.any(|route| path == route || route.ends_with('/') && path.starts_with(route))
+    poll::API.contains(&path) || path.strip_prefix('/').is_some_and(console::is_route)
 }
 
 /// Lets a page that was loaded from `origin`, another node, read the response.
@@ -177,8 +157,8 @@ mod tests {
     }
 
     #[test]
-    fn pages_cannot_use_node_or_etcd_routes() {
-        assert!(is_used_by_pages("/v1/kv/a/b"));
+    fn pages_can_use_only_their_own_routes() {
+        assert!(is_used_by_pages("/v1/kv/a/b") && is_used_by_pages("/v3/kv/txn"));
         for path in ["/v1/peer", "/v1/cluster/ids", "/v1/restore", "/v3/kv/put"] {
             assert!(!is_used_by_pages(path), "{path}");
         }

@@ -14,6 +14,7 @@ fn put() -> Call {
 
 impl Cluster {
     /// Runs a put whose permissions were checked against this settings revision.
+    #[expect(clippy::result_large_err, reason = "patterns cannot match a box")]
     fn put_with_settings(
         &mut self,
         node_index: usize,
