@@ -16,6 +16,7 @@ pub mod fired_rules;
 pub mod foresight;
 pub mod headline;
 pub mod lessons;
+pub mod live;
 pub mod local_view;
 pub mod membership;
 pub mod message;

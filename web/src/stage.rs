@@ -345,16 +345,14 @@ impl Component for Stage {
         let suggestion = headline
             .as_ref()
             .and_then(|headline| headline.advice.as_ref()?.suggestion());
-        let is_feasible = match props.faults {
-            FaultSupport::None => suggestion == Some(Suggestion::Write),
-            FaultSupport::Unsupervised => headline
-                .as_ref()
-                .is_none_or(|headline| headline.advice != Some(Advice::Restart)),
-            FaultSupport::All => true,
-        };
-        let shows_advice =
-            display.suggestions && props.has_action_bar() && !props.past && is_feasible;
-        let suggestion = suggestion.filter(|_| shows_advice);
+        let shows_advice = display.suggestions && props.has_action_bar() && !props.past;
+        // A real cluster gets no advice to break it.
+        let suggestion = props
+            .caps
+            .is_live()
+            .then_some(Suggestion::Write)
+            .or(suggestion)
+            .filter(|_| shows_advice);
         html! {
             <div {class} lang={display.lang} style={format!("--scale:{:.2}", self.scale)}>
                 if let Some(headline) = &headline { { heading(props, headline, shows_advice) } }

@@ -105,6 +105,7 @@ impl App {
             Action::SpaceTime => self.toggle_spacetime(),
             Action::Ranges(open) => self.show_ranges(ctx, open),
             Action::LivePage(page) => self.open_live_page(ctx, page),
+            Action::SearchKeys(text) => self.console.data_search = text,
             Action::Browse(location) => self.browse(ctx, location),
             Action::SelectGroup(name) => self.select_group(name),
             Action::ShowGroup(name) => self.show_group(ctx, name),

@@ -9,12 +9,12 @@ use crate::model::display::Mention;
 use crate::model::foresight::Foresight;
 use crate::model::headline::{Headline, Tried};
 use crate::model::lessons;
+use crate::model::live::Journal;
+use crate::model::live::text::Takeover;
 use crate::model::narration::{self, Line, Sources};
 use crate::model::periods;
 use crate::model::reading::Screen;
 use crate::model::replicas::Replicas;
-use crate::source::live::endpoint;
-use crate::source::live::replay::takeover::Takeover;
 use crate::source::live::timeline_data::LiveTimeline;
 use crate::widgets::timeline::Axis;
 use raftwerk_sim::{BranchInfo, Timeline, TimelineMarker};
@@ -68,12 +68,13 @@ pub struct Feed {
     pub headline: Option<Rc<Headline>>,
     /// The nodes and log cells that the newest step is about.
     pub focus: Rc<Vec<Mention>>,
-    /// The positions of the elections in `lines` that have no replay.
-    pub lost_elections: Vec<u64>,
-    /// Replaces the headline while a live cluster's previous leader is down.
+    /// The states of a real cluster up to `journal_end`. Everything that describes it uses them.
+    pub journal: Journal,
+    journal_end: u64,
+    /// Set while a live cluster's previous leader is down.
     pub takeover: Option<Takeover>,
     pub timeline: Rc<Timeline>,
-    /// The phases of the replay that is shown.
+    /// The phases of the real cluster or the replay that is shown.
     pub phases: Option<Rc<periods::ReplayPhases>>,
     pub live_timeline: Rc<LiveTimeline>,
     pub branches: Rc<Vec<BranchInfo>>,
@@ -107,7 +108,8 @@ impl Feed {
         self.view = self.replicas.view(view);
         let live_behind_replay = shared.live.as_ref().filter(|_| shared.replay.is_some());
         self.present = live_behind_replay.map(Cluster::stage_view);
-        let roles_changed = !same_roles(&self.view, &self.snapshot.view);
+        let has_new_state = self.update_journal(shared);
+        let roles_changed = has_new_state || !same_roles(&self.view, &self.snapshot.view);
         let is_live = cluster.capabilities().is_live();
         // The minimum time between snapshots. A paused view, a slow-motion replay and a role change
         // in a live cluster get a snapshot at once.
@@ -167,12 +169,31 @@ impl Feed {
         }
     }
 
+    /// Returns whether a real cluster's present state has changed.
+    fn update_journal(&mut self, shared: &Shared) -> bool {
+        let Some(live) = &shared.live else {
+            return false;
+        };
+        let shown = self.present.as_mut().unwrap_or(&mut self.view);
+        self.journal_end = if live.is_following() {
+            shown.now
+        } else {
+            live.latest_time()
+        };
+        let old = std::mem::replace(
+            &mut self.journal,
+            live.journal(&self.replicas, self.journal_end),
+        );
+        self.journal.at(shown.now).1.apply(Rc::make_mut(shown));
+        old.at(u64::MAX).1 != self.journal.at(u64::MAX).1
+    }
+
     /// Rebuilds the timeline of whichever source is shown: a replay, a live cluster or the
     /// simulator. The last two are rebuilt only if `is_due`. If a live cluster's nodes go silent,
     /// its timeline is also rebuilt whenever the `age` of their last report changes.
     fn update_timeline(&mut self, shared: &mut Shared, now: f64, is_due: bool) {
         let replicas = &self.replicas;
-        self.phases = None;
+        self.phases.take_if(|_| shared.live.is_none());
         if let Some(player) = &shared.replay {
             let (timeline, phases) = player.replay().timeline();
             shared.timeline_start = 0;
@@ -185,7 +206,11 @@ impl Feed {
             .filter(|live| is_due || live.age() != self.live_timeline.age)
         {
             self.timeline_at = now;
-            self.live_timeline = Rc::new(live.timeline_data(replicas));
+            self.live_timeline = Rc::new(live.timeline_data(replicas, self.journal_end));
+            self.phases = Some(Rc::new(periods::ReplayPhases {
+                periods: self.live_timeline.overview.periods.clone(),
+                bracket: None,
+            }));
             self.timeline = Rc::new(self.live_timeline.timeline());
             shared.timeline_start = self.live_timeline.overview.from;
             shared.timeline_axis = Axis::linear(self.timeline.end_time);
@@ -222,8 +247,13 @@ impl Feed {
             faults: Rc::new(cluster.recent_faults(MAX_LISTED_ACTIONS, replicas)),
         };
         let mut actions = self.snapshot.faults.to_vec();
-        if shared.live.is_some() && shared.replay.is_none() && !cluster.is_recording() {
-            actions.extend(endpoint::moves(self.snapshot.view.now));
+        if shared.live.is_some() && shared.replay.is_none() {
+            self.journal
+                .at(self.view.now)
+                .1
+                .apply(Rc::make_mut(&mut self.snapshot.view));
+            // The journal has the faults.
+            actions.clear();
         }
         let mut simulation = None;
         // Only the simulator also knows the client requests and what no node traces.
@@ -275,9 +305,7 @@ impl Feed {
         self.takeover = None;
         if let Some(live) = shared.live.as_ref().filter(|_| shared.replay.is_none()) {
             self.takeover = live.poll_takeover(&self.snapshot.view);
-            live.personalize_results(&mut lines);
-            lines = narration::with_summaries(lines, live.change_lines(replicas));
-            self.lost_elections = live.lost_elections();
+            lines = live.feed(lines, &self.journal, replicas, self.view.now);
         }
         let lines = shared.with_range_lines(lines);
         if lines.is_empty() {

@@ -278,9 +278,9 @@ impl Shared {
         if self.live.is_none() {
             return false;
         }
-        // A hidden tab gets its frame, and so renders, once it is shown again.
+        // A hidden tab gets no frames, but its title shows the health.
         self.live_changed =
-            self.is_frame_requested() || document().is_some_and(|document| document.hidden());
+            self.is_frame_requested() && !document().is_some_and(|document| document.hidden());
         !self.live_changed
     }
 

@@ -66,6 +66,7 @@ impl App {
                 .console
                 .shows_data
                 .then(|| self.console.data_location.clone()),
+            search: self.console.data_search.clone(),
         }
     }
 
@@ -140,6 +141,7 @@ impl App {
         self.console.shows_data = state.data.is_some();
         if let Some(location) = state.data {
             self.console.data_location = location;
+            self.console.data_search.clone_from(&state.search);
         }
         self.console.shows_metrics = state.metrics && !self.console.shows_data;
         self.router.shows_ranges = state.ranges.is_some();
@@ -254,6 +256,7 @@ impl App {
             ranges,
             group: None,
             data: None,
+            search: String::new(),
             metrics: false,
         };
         let playing_override = None;
@@ -301,7 +304,7 @@ impl App {
 
     /// Copies the link to the clipboard, or opens the Share popover if that is not possible.
     pub(super) fn copy_link(&mut self) {
-        let (link, fits) = self.current_url_state().to_url(DisplayMode::Normal);
+        let (link, fits) = self.current_url_state().to_link();
         if fits {
             share::copy(&link, self.callbacks.dispatch.clone());
         }
@@ -315,7 +318,7 @@ impl App {
         if !self.overlays.sharing {
             return html! {};
         }
-        let (link, fits) = self.current_url_state().to_url(DisplayMode::Normal);
+        let (link, fits) = self.current_url_state().to_link();
         let driver = &self.shared.borrow().driver;
         let annotation = driver.history().annotation_here().unwrap_or_default();
         // An export would reveal the cluster behind a question.

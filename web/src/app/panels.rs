@@ -140,37 +140,29 @@ impl App {
         }
     }
 
-    /// The tabs and the open panel of a simulated run.
-    pub(super) fn side_tabs(&self, ctx: &Context<Self>) -> Html {
-        let (basic, advanced) = TABS.split_at(FIRST_ADVANCED_TAB);
+    /// Renders the tabs and the open tab's panel. Falls back to the first tab.
+    pub fn tabs(&self, ctx: &Context<Self>, tabs: &[Tab]) -> Html {
+        let (advanced, basic): (Vec<Tab>, Vec<Tab>) = tabs
+            .iter()
+            .partition(|tab| TABS[FIRST_ADVANCED_TAB..].contains(tab));
         let shown = Some(self.panels.tab)
-            .filter(|tab| TABS.contains(tab))
-            .unwrap_or(Tab::Feed);
-        let open = ctx.link().callback(|_| Msg::Tab(TABS[FIRST_ADVANCED_TAB]));
+            .filter(|tab| tabs.contains(tab))
+            .unwrap_or(tabs[0]);
+        let open = advanced
+            .first()
+            .map(|&first| ctx.link().callback(move |_| Msg::Tab(first)));
         let is_advanced = advanced.contains(&shown);
         html! { <>
             <div class="tab-rows">
                 <div class="segments" role="tablist">
                     { for basic.iter().map(|tab| self.tab(ctx, *tab, shown)) }
-                    <button role="tab" id="tab-more" aria-selected={is_advanced.to_string()} onclick={open}>{ t!("panel.more") }</button>
+                    if let Some(open) = open {
+                        <button role="tab" id="tab-more" aria-selected={is_advanced.to_string()} onclick={open}>{ t!("panel.more") }</button>
+                    }
                 </div>
                 if is_advanced {
                     <div class="tabs" role="tablist">{ for advanced.iter().map(|tab| self.tab(ctx, *tab, shown)) }</div>
                 }
-            </div>
-            { self.tab_panel(shown) }
-        </> }
-    }
-
-    /// Renders a row of tabs and the open tab's panel. Falls back to the first tab.
-    pub fn tabs(&self, ctx: &Context<Self>, tabs: &[Tab]) -> Html {
-        let shown = *tabs
-            .iter()
-            .find(|tab| **tab == self.panels.tab)
-            .unwrap_or(&tabs[0]);
-        html! { <>
-            <div class="tab-rows">
-                <div class="segments" role="tablist">{ for tabs.iter().map(|tab| self.tab(ctx, *tab, shown)) }</div>
             </div>
             { self.tab_panel(shown) }
         </> }
@@ -196,13 +188,7 @@ impl App {
         let props = self.props();
         match tab {
             Tab::Feed => {
-                let replays = self
-                    .live()
-                    .into_iter()
-                    .flat_map(|live| live.request_replays());
-                let recorded_requests = Vec::from_iter(replays.map(|(ended, _)| ended));
-                let paused_at = self.feed.paused_at;
-                html! { <NarrationFeed {paused_at} lost_elections={self.feed.lost_elections.clone()} lines={self.feed.lines.clone()} {recorded_requests} panel={props} /> }
+                html! { <NarrationFeed paused_at={self.feed.paused_at} lines={self.feed.lines.clone()} panel={props} /> }
             }
             Tab::Figure2 => html! { <Figure2Panel ..props /> },
             Tab::Inspect => html! { <Inspector ..props /> },

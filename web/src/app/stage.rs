@@ -128,7 +128,7 @@ impl App {
             },
             View::Console => DisplayOptions {
                 members: self.cached_metrics().health_log.names.clone(),
-                suggestions: self.feed.takeover.is_none(),
+
                 clients: !self.shows_recording()
                     && self.phone_replay().is_none_or(|replay| replay.is_request()),
                 ..basic
@@ -148,6 +148,7 @@ impl App {
             .is_none()
             .then(|| shared.driver.history().world());
         DisplayOptions {
+            labels: self.live_labels(),
             details: options.details || inspector_adds_details,
             disks: simulated.is_none_or(|world| {
                 !world.main().setup().atomic_steps || world.main().has_hidden_faults()

@@ -18,6 +18,7 @@ use crate::model::page::{DataLocation, DisplayMode, Page};
 use crate::model::setup::{DEFAULT_CLIENTS, DEFAULT_NODES, default_setup};
 use crate::model::{answers, broken_rules, lessons};
 use crate::source::host::Host;
+use crate::source::live::endpoint;
 use crate::source::ranges::link::{self, Link};
 use crate::source::ranges::script::lesson_named;
 use crate::source::ranges::start::Preset;
@@ -59,6 +60,7 @@ const PARAMETERS: &[&str] = &[
     "group",
     "data",
     "key",
+    "search",
     "metrics",
     "check",
 ];
@@ -84,6 +86,8 @@ pub struct UrlState {
     pub group: Option<String>,
     /// The location on a live cluster's Data tab, if that tab is open.
     pub data: Option<DataLocation>,
+    /// The search text on that tab.
+    pub search: String,
     /// Whether the Metrics tab of a live cluster is open.
     pub metrics: bool,
 }
@@ -199,11 +203,22 @@ impl UrlState {
             ranges,
             group: get("group").filter(|_| !is_decision),
             data: DataLocation::read(get("data"), get("key")).filter(|_| live),
+            search: get("search").unwrap_or_default(),
             metrics: live && get("metrics").is_some(),
             time: get("time").and_then(|time| time.parse().ok()),
             layout: Layout::parse(&get("at").unwrap_or_default()),
             selection: selection::parse(&get("select").unwrap_or_default()),
         }
+    }
+
+    /// Like [`UrlState::to_url`], but at the node in use, because the page's own may be down.
+    #[must_use]
+    pub fn to_link(&self) -> (String, bool) {
+        let (mut url, fits) = self.to_url(DisplayMode::Normal);
+        if let Some(page) = endpoint::console_url() {
+            url.replace_range(..url.find(['?', '#']).unwrap_or(url.len()), &page);
+        }
+        (url, fits)
     }
 
     /// Returns the URL of this state, and whether the run fits in it. An oversized run is left out.
@@ -266,6 +281,9 @@ impl UrlState {
             }
             if let Some(DataLocation { prefix, key }) = &self.data {
                 params.set("data", prefix);
+                if !self.search.is_empty() {
+                    params.set("search", &self.search);
+                }
                 key.iter().for_each(|key| params.set("key", key));
             }
             if self.page.has_run() && !self.layout.is_ring() {

@@ -241,6 +241,8 @@ pub enum Action {
     LivePage(LivePage),
     /// Shows a prefix or a key on the Data tab.
     Browse(crate::model::page::DataLocation),
+    /// Sets the Data tab's search text.
+    SearchKeys(String),
     /// Applies an event to the sharded cluster.
     ChangeRanges(raftwerk_sim::ranges::Event),
     /// Restarts the simulated sharded cluster.

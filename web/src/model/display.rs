@@ -11,9 +11,11 @@ pub use mentions::Mention;
 use crate::model::action::Action;
 use crate::model::decisions::Choice;
 use crate::model::foresight::Foresight;
+use crate::model::live::text::NodeLabel;
 use crate::model::names::MemberNames;
 use raftwerk_sim::scenario::ScenarioFile;
 use raftwerk_wire::view::{ItemView, NodeCard, NodeCondition};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -56,6 +58,8 @@ pub struct DisplayOptions {
     pub key: Option<Rc<str>>,
     /// The names of a live cluster's members.
     pub members: MemberNames,
+    /// The conditions and addresses of those members.
+    pub labels: BTreeMap<u64, NodeLabel>,
     /// The elements to highlight.
     pub highlighted: Rc<Vec<Mention>>,
     /// What the headline and the logs may predict.
@@ -85,6 +89,7 @@ impl Default for DisplayOptions {
             choices: Rc::default(),
             key: None,
             members: MemberNames::default(),
+            labels: BTreeMap::new(),
             highlighted: Rc::default(),
             foresight: Foresight::default(),
             lang: crate::base::text::language(),

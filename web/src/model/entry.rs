@@ -5,13 +5,11 @@ use crate::model::display::DisplayOptions;
 use crate::model::foresight::Foresight;
 use crate::model::membership;
 use raftwerk_core::trace::Kind;
+use raftwerk_kv::labels;
 use raftwerk_wire::view::{
     ClusterView, CommandView, EntryView, EventView, NodeCard, NodeCondition, NodeView,
 };
 use std::collections::{BTreeMap, BTreeSet};
-
-/// How a node describes a change to the cluster's own settings, which has no short form.
-const SETTINGS_TEXT: &str = "change settings";
 
 /// An entry's short label, such as `x=1`, `no-op` or `config`.
 #[must_use]
@@ -23,12 +21,12 @@ pub fn label(entry: &EntryView) -> &str {
         (None, "noop") => "no-op",
         (Some(CommandView::Configuration(_)), _) | (None, "members") => t!("entry.config"),
         (None, _) => match entry.text.as_str() {
-            SETTINGS_TEXT => t!("entry.settings"),
-            "seal keys" => t!("ranges.entry-seal"),
-            "await keys" => t!("ranges.entry-await"),
-            "copy keys" => t!("ranges.entry-copy"),
-            "serve keys" => t!("ranges.entry-serve"),
-            "drop keys" => t!("ranges.entry-drop"),
+            labels::CHANGE_SETTINGS => t!("entry.settings"),
+            labels::SEAL_KEYS => t!("ranges.entry-seal"),
+            labels::AWAIT_KEYS => t!("ranges.entry-await"),
+            labels::COPY_KEYS => t!("ranges.entry-copy"),
+            labels::SERVE_KEYS => t!("ranges.entry-serve"),
+            labels::DROP_KEYS => t!("ranges.entry-drop"),
             text => text,
         },
     }
@@ -81,7 +79,7 @@ pub fn labeled_copy<'a>(entry: &'a EntryView, nodes: &'a [NodeCard]) -> &'a Entr
 pub fn is_write(entry: &EntryView) -> bool {
     entry.kind == "command"
         && entry.command != Some(CommandView::Session)
-        && entry.text != SETTINGS_TEXT
+        && entry.text != labels::CHANGE_SETTINGS
 }
 
 /// The nodes that deleted an entry in these events.

@@ -14,6 +14,7 @@ pub enum Phase {
     /// Real nodes did not report.
     Unknown,
     NoLeader,
+    NoMajority,
     Election,
     Led {
         term: u64,

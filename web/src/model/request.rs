@@ -7,6 +7,9 @@ use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::ClusterView;
 
+/// In place of a node ID, lets a real cluster route the request. It knows its leader before the page does.
+pub const ANY_NODE: u64 = 0;
+
 /// The longest key and value in characters. Every request becomes part of the run's link.
 const MAX_KEY_CHARS: usize = 256;
 const MAX_VALUE_CHARS: usize = 1_024;

@@ -64,6 +64,10 @@ pub struct DataProps {
     pub unlocked: bool,
     /// Whether the Cluster tab is showing history rather than the present.
     pub past: bool,
+    /// The search text.
+    pub search: String,
+    /// The console that links open, if the page has left its own server.
+    pub console_url: Option<String>,
     pub drafts: Drafts,
     pub bulk: Bulk,
     pub dispatch: Callback<Action>,
@@ -72,6 +76,7 @@ pub struct DataProps {
 impl PartialEq for DataProps {
     fn eq(&self, other: &DataProps) -> bool {
         (&self.location, self.unlocked, self.past) == (&other.location, other.unlocked, other.past)
+            && (&self.search, &self.console_url) == (&other.search, &other.console_url)
     }
 }
 
@@ -93,7 +98,8 @@ impl DataProps {
 
     /// A real link, so that it can be copied or opened in another tab. A plain click stays in the page.
     fn link(&self, target: DataLocation, class: &'static str, inner: Html) -> Html {
-        let mut href = format!("?mode=live&data={}", encode(&target.prefix));
+        let page = self.console_url.as_deref().unwrap_or_default();
+        let mut href = format!("{page}?mode=live&data={}", encode(&target.prefix));
         if let Some(key) = &target.key {
             href += &format!("&key={}", encode(key));
         }
@@ -173,6 +179,7 @@ impl Component for Data {
     fn create(ctx: &Context<Data>) -> Data {
         ctx.props().bulk.borrow_mut().on_update = ctx.link().callback(Msg::Bulk);
         let mut data = Data::default();
+        data.query.search.clone_from(&ctx.props().search);
         data.load_first_page(ctx, NO_DELAY);
         data
     }
@@ -182,7 +189,13 @@ impl Component for Data {
         if *location != old.location {
             ctx.props().bulk.borrow_mut().close();
         }
-        if location.prefix != old.location.prefix {
+        // The browser's Back button can change the search.
+        let has_new_search =
+            ctx.props().search != old.search && ctx.props().search != self.query.search;
+        if has_new_search {
+            self.query.search.clone_from(&ctx.props().search);
+        }
+        if location.prefix != old.location.prefix || has_new_search {
             self.load_first_page(ctx, NO_DELAY);
         }
         if ctx.props().unlocked && !old.unlocked && ctx.props().bulk.borrow().is_open() {
@@ -200,6 +213,7 @@ impl Component for Data {
     fn update(&mut self, ctx: &Context<Data>, msg: Msg) -> bool {
         match msg {
             Msg::Search(text) => {
+                ctx.props().dispatch.emit(Action::SearchKeys(text.clone()));
                 self.query.search = text;
                 self.load_first_page(ctx, SEARCH_DEBOUNCE_MS);
             }
@@ -210,6 +224,7 @@ impl Component for Data {
             Msg::SetMode(mode) => {
                 self.query.mode = mode;
                 if mode == ListMode::Folders {
+                    ctx.props().dispatch.emit(Action::SearchKeys(String::new()));
                     self.query.search.clear();
                 }
                 self.load_first_page(ctx, NO_DELAY);

@@ -2,14 +2,12 @@
 
 use crate::base::browser::find;
 use crate::base::text::t;
-use crate::model::action::{Action, ReplayAction};
-use crate::model::cluster::Capabilities;
+use crate::model::action::Action;
 use crate::model::narration::{Line, newest_step};
 use crate::panels::explanation::Causes;
 use crate::panels::figure2::{citation, rule_text};
 use crate::panels::panel::PanelProps;
 use crate::widgets::sentence::emphasize_nodes;
-use raftwerk_core::trace::Kind;
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
 use std::rc::Rc;
@@ -21,10 +19,6 @@ pub struct FeedProps {
     pub lines: Rc<Vec<Line>>,
     /// The position of a paused simulation.
     pub paused_at: Option<u64>,
-    /// The positions of the results that have a replay.
-    pub recorded_requests: Vec<u64>,
-    /// The positions of the elections that have none.
-    pub lost_elections: Vec<u64>,
     pub panel: PanelProps,
 }
 
@@ -87,7 +81,7 @@ impl Rows<'_> {
             let others = expanded.iter().filter(|other| **other != id).cloned();
             expanded.set(others.chain((!is_expanded).then(|| id.clone())).collect());
         };
-        let replay = row.replay.or_else(|| replay_of(row, self.props));
+        let replay = row.replay;
         html! {
             <li class={classes!((index == 0).then_some("newest"), row.is_fault.then_some("fault"))}>
                 <button class="sentence" data-step={row.position.to_string()} title={t!("why.go_moment")}
@@ -174,20 +168,6 @@ fn reveal_open_reason() {
         let options = ScrollIntoViewOptions::new();
         options.set_block(ScrollLogicalPosition::Nearest);
         row.scroll_into_view_with_scroll_into_view_options(&options);
-    }
-}
-
-/// The replay of a live election or request. Nodes record only the `main` Raft group, not the ranges.
-fn replay_of(line: &Line, props: &FeedProps) -> Option<ReplayAction> {
-    match &line.event {
-        _ if props.panel.caps != Capabilities::LIVE => None,
-        Some(_) if !line.steps.is_empty() || props.lost_elections.contains(&line.position) => None,
-        Some(view) => matches!(view.event.kind, Kind::BecameLeader { .. })
-            .then_some(ReplayAction::Election(line.position)),
-        None => props
-            .recorded_requests
-            .contains(&line.position)
-            .then_some(ReplayAction::Request(line.position)),
     }
 }
 

@@ -61,7 +61,10 @@ pub fn Inspector(props: &PanelProps) -> Html {
 fn overview(props: &PanelProps) -> Html {
     let non_members = membership::non_members(&props.view);
     let line = |card: &raftwerk_wire::view::NodeCard| {
-        let text = match (&card.view, fields::condition_name(card.condition)) {
+        let text = match (
+            &card.view,
+            fields::condition_name(card.condition, props.caps.is_live()),
+        ) {
             (Some(view), None) => t!(
                 "inspector.summary",
                 role = fields::role_label(view, non_members.contains(&card.id)),

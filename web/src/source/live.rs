@@ -15,6 +15,7 @@
 //! | `peer_streams` | Streams from the other nodes, when a single node serves the UI |
 //! | `aggregator` | Builds the view of any time from reports, with `node`, `shared_view` and `flights` |
 //! | `history` | The reports of the last few minutes |
+//! | `outages`, `journal`, `feed` | Which nodes are down, the resulting `model::live` states, and their rows |
 //! | `changes`, `crashes` | Membership changes and transfers in that history, and the user's crashes |
 //! | `demo_key` | Checks that the suggested key holds none of the user's data |
 //! | `backfill` | The history that the nodes recorded before the UI connected |
@@ -36,12 +37,15 @@ mod crashes;
 mod cursor;
 pub mod demo_key;
 pub mod endpoint;
+mod feed;
 mod flights;
 pub mod health_log;
 mod history;
 pub mod http;
+mod journal;
 mod node;
 mod obstacle;
+mod outages;
 pub mod overview;
 mod peer_streams;
 mod reader;
@@ -55,13 +59,14 @@ mod status;
 pub mod timeline_data;
 
 pub use clock::browser_now;
-pub use crashes::CRASH_DOWNTIME;
+
 pub use history::is_routine;
 pub use status::STALE_AFTER;
 
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::cluster::SeekOutcome;
+use crate::model::live::Journal;
 use crate::model::replicas::Replicas;
 use aggregator::Aggregator;
 use clients::ClientTable;
@@ -75,7 +80,7 @@ use raftwerk_wire::view::{ClientView, ClusterView, EventView};
 use recorded::Recorded;
 use socket::Socket;
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use timeline_data::LiveTimeline;
 use yew::Callback;
@@ -94,6 +99,8 @@ struct Inner {
     recorded: Option<Recorded>,
     /// The key range whose Raft group is observed, or `None` for the default group, `main`.
     range: Option<String>,
+    /// The nodes of its replicas.
+    replicas: RefCell<Replicas>,
     /// The time being viewed.
     cursor: Cell<Cursor>,
     clients: RefCell<ClientTable>,
@@ -106,6 +113,17 @@ struct Inner {
     /// The fault injection requests to send, with one list per user action. The list at the front
     /// is being sent.
     pending_faults: RefCell<VecDeque<Vec<Chaos>>>,
+    /// The latest faults that the server has accepted, each with the time of its request.
+    requested_faults: RefCell<Vec<(u64, Chaos)>>,
+    /// The latest measured failovers in microseconds, by the term that they began.
+    failover_times: RefCell<BTreeMap<u64, u64>>,
+    /// The time of the last tick, and the [`endpoint::epoch`] that it saw.
+    ticked_at: Cell<u64>,
+    epoch: Cell<u64>,
+    /// When a tick last emitted `changed`.
+    announced_at: Cell<u64>,
+    /// The timers that tick in a hidden tab after its streams have fallen silent.
+    wakeups: RefCell<Vec<Timeout>>,
     socket: RefCell<Option<Socket>>,
     /// The base URL at which `socket` was last opened.
     base: RefCell<String>,
@@ -168,8 +186,7 @@ impl Live {
     pub fn now(&self) -> u64 {
         let playback_time = self.0.recorded.as_ref().and_then(Recorded::playback_time);
         let moment = playback_time.or(self.0.cursor.get().paused_at);
-        // While the connection is lost, the view stays at the time of the last report.
-        moment.or(self.0.lost_at.get()).unwrap_or_else(browser_now)
+        moment.unwrap_or_else(browser_now)
     }
 
     /// The current time, or the end of the recording. An opened recording ends at `PAGE_LOAD_TIME`.
@@ -265,22 +282,41 @@ impl Live {
         self.0.changed.emit(());
     }
 
+    pub fn set_replicas(&self, replicas: Replicas) {
+        self.0.replicas.replace(replicas);
+    }
+
     /// Sets the faults that the feed and the timeline show.
     pub fn set_health(&self, health: Rc<health_log::HealthLog>) {
         self.0.aggregator.borrow_mut().set_health(health);
     }
 
+    /// The cluster's states up to `now`.
+    #[must_use]
+    pub fn journal(&self, replicas: &Replicas, now: u64) -> Journal {
+        journal::build(self.0.aggregator.borrow().history(), replicas, now)
+    }
+
+    /// The time until a node restarts by itself after the user's crash.
+    #[must_use]
+    pub fn restarts_in(&self, node: u64, moment: u64) -> Option<u64> {
+        let aggregator = self.0.aggregator.borrow();
+        let crash = aggregator.history().crash_at(node, moment)?;
+        Some((crash.at + crashes::CRASH_DOWNTIME).saturating_sub(moment))
+    }
+
     /// The data for the timeline below the stage.
     #[must_use]
-    pub fn timeline_data(&self, replicas: &Replicas) -> LiveTimeline {
+    pub fn timeline_data(&self, replicas: &Replicas, now: u64) -> LiveTimeline {
         let aggregator = self.0.aggregator.borrow();
         let cursor = self.0.cursor.get().paused_at;
-        let mut overview = overview::overview(aggregator.history(), replicas, self.latest_time());
-        // An election's mark is a replay button.
+        let mut overview = overview::overview(aggregator.history(), replicas, now);
         let lost = self.lost_elections();
-        overview
-            .marks
-            .retain(|mark| mark.kind != overview::MarkKind::Election || !lost.contains(&mark.at));
+        for mark in &mut overview.marks {
+            if let overview::MarkKind::Election { has_replay } = &mut mark.kind {
+                *has_replay &= !lost.contains(&mark.at);
+            }
+        }
         LiveTimeline {
             age: self.age(),
             overview,
@@ -289,7 +325,6 @@ impl Live {
             events_from: aggregator.history().events_from(),
             messages_from: aggregator.flights_from(),
         }
-        .by_node(replicas)
     }
 }
 
@@ -299,12 +334,19 @@ impl Inner {
             aggregator: RefCell::new(aggregator),
             recorded: None,
             range: None,
+            replicas: RefCell::default(),
             cursor: Cell::default(),
             clients: RefCell::default(),
             request_replays: RefCell::default(),
             failover_term: Cell::default(),
             failover_replay: RefCell::default(),
             pending_faults: RefCell::default(),
+            requested_faults: RefCell::default(),
+            failover_times: RefCell::default(),
+            ticked_at: Cell::default(),
+            epoch: Cell::new(endpoint::epoch()),
+            announced_at: Cell::default(),
+            wakeups: RefCell::default(),
             socket: RefCell::default(),
             base: RefCell::default(),
             abandoned_node: Cell::default(),

@@ -4,6 +4,7 @@ use super::{Msg, NARROW, Stage, StageProps, menus};
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::headline::Suggestion;
+use crate::model::request::ANY_NODE;
 use crate::model::{nodes, partition};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
@@ -47,6 +48,7 @@ impl Stage {
         let Some(node) = nodes::likely_leader(props.target_view()) else {
             return html! {};
         };
+        let node = if props.caps.is_live() { ANY_NODE } else { node };
         let max_width = if props.caps.is_live() {
             MAX_WIDE_FIELD_WIDTH
         } else {
@@ -75,10 +77,10 @@ impl Stage {
             (event.key() == "Enter").then_some(Msg::Write(writer))
         });
         // With one leader, the buttons need not name their target.
-        let target = (nodes::leaders(props.target_view()).len() > 1)
+        let target = (nodes::leaders(props.target_view()).len() > 1 && node != ANY_NODE)
             .then(|| html! { <span class="target">{ format!(" \u{2192} S{node}") }</span> });
         // In the picture of the ranges, the key decides where a request goes.
-        let names_node = props.picture.is_none();
+        let names_node = props.picture.is_none() && node != ANY_NODE;
         let draft = self.draft.borrow();
         html! { <>
             <button data-action="write" class={suggests_write.then_some("primary")} title={names_node.then(|| t!("stage.write_to", node = writer))}

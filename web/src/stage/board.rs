@@ -10,7 +10,7 @@ use super::{Msg, Stage, StageProps, gesture};
 use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::{membership, nodes};
-use crate::source::live::CRASH_DOWNTIME;
+use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::NodeCondition;
 use yew::prelude::*;
@@ -111,11 +111,13 @@ impl Stage {
             && props
                 .display
                 .allows(&Action::Intervene(SimAction::Restart(id)));
-        if props.faults == FaultSupport::Unsupervised && card.condition == NodeCondition::Crashed {
-            model.note = Some(match CRASH_DOWNTIME.saturating_sub(card.age) / 1_000_000 {
-                0 => t!("change.restarting").to_string(),
-                seconds => t!("change.restarts_in", seconds),
-            });
+        if let Some(label) = props.display.labels.get(&id) {
+            model.live = label.clone();
+            // An outdated report must not show a second crown, or an election that cannot be won.
+            if card.condition == NodeCondition::Up && label.status.is_some() && !label.leads {
+                model.role = Some(Role::Follower);
+            }
+            model.votes.take_if(|_| label.status.is_some());
         }
         // Historical states are sampled seconds apart, so their age does not indicate a problem.
         if props.past {

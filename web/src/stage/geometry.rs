@@ -41,6 +41,8 @@ const SMALL_MESSAGE_SCALE: f64 = 0.8;
 /// How much space each node's label has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LabelSize {
+    /// Like `Full`, with a second line.
+    WithAddress,
     /// For "follower, term 2".
     #[default]
     Full,
@@ -51,9 +53,14 @@ pub enum LabelSize {
 
 impl LabelSize {
     #[must_use]
+    pub fn is_wide(self) -> bool {
+        matches!(self, LabelSize::Full | LabelSize::WithAddress)
+    }
+
+    #[must_use]
     pub fn width(self) -> f64 {
         match self {
-            LabelSize::Full => 164.0,
+            LabelSize::Full | LabelSize::WithAddress => 164.0,
             LabelSize::Short => 88.0,
             LabelSize::Hidden => 0.0,
         }
@@ -63,6 +70,7 @@ impl LabelSize {
     #[must_use]
     pub fn height(self) -> f64 {
         match self {
+            LabelSize::WithAddress => 45.0,
             LabelSize::Full => 26.0,
             LabelSize::Short => 21.0,
             LabelSize::Hidden => 0.0,
@@ -71,7 +79,7 @@ impl LabelSize {
 
     fn min_node_radius(self) -> u32 {
         match self {
-            LabelSize::Full => 30,
+            LabelSize::Full | LabelSize::WithAddress => 30,
             LabelSize::Short => 25,
             LabelSize::Hidden => 12,
         }
@@ -79,7 +87,7 @@ impl LabelSize {
 
     fn min_node_gap(self) -> f64 {
         match self {
-            LabelSize::Full => 56.0,
+            LabelSize::Full | LabelSize::WithAddress => 56.0,
             LabelSize::Short => 40.0,
             LabelSize::Hidden => 18.0,
         }
@@ -148,6 +156,8 @@ impl Slot {
 /// What the stage contains.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Contents {
+    /// The label size to use if there is space for it.
+    pub max_labels: LabelSize,
     pub nodes: Vec<u64>,
     /// The sides of a partition. Empty if there is no partition.
     pub islands: Vec<Vec<u64>>,
@@ -162,6 +172,7 @@ pub struct Geometry {
     /// The outer radius of a node, including its timer.
     pub radius: f64,
     pub labels: LabelSize,
+    pub max_labels: LabelSize,
     pub slots: Vec<Slot>,
     /// From left to right, each with its index in [`Contents::islands`].
     pub islands: Vec<(usize, Rect)>,
@@ -175,6 +186,7 @@ impl Geometry {
         let mut geometry = Geometry {
             width,
             height,
+            max_labels: contents.max_labels,
             ..Geometry::default()
         };
         // The row of clients (the dock) takes the bottom of the stage, and the nodes get the rest.
@@ -332,6 +344,7 @@ mod tests {
             nodes: (1..=nodes).collect(),
             islands: if cut_off == 0 { Vec::new() } else { islands },
             clients: vec![(1, None)],
+            ..Contents::default()
         }
     }
 

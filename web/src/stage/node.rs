@@ -6,6 +6,7 @@ use super::geometry::{LabelSize, SIDE_LABEL_GAP, Side, Slot};
 use crate::base::palette::term_class;
 use crate::base::text::t;
 use crate::model::display::{DisplayOptions, Mention, truncate};
+use crate::model::live::text::NodeLabel;
 use crate::source::live::STALE_AFTER;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
@@ -16,6 +17,7 @@ use yew::prelude::*;
 pub const CROWN: &str = "M-10 6l-2-12 7 5 5-8 5 8 7-5-2 12z";
 const RESTART: &str = "M4.6-2.6A5.3 5.3 0 1 0 5.3 1M5.2-6.4V-2.2H1";
 const MAX_VALUE_CHARS: usize = 9;
+const MAX_HOST_CHARS: usize = 17;
 /// From this radius on, the Restart button has room for its text.
 const RESTART_TEXT_RADIUS: f64 = 36.0;
 /// From this radius on, a term that is not in the label is printed inside the node.
@@ -27,6 +29,7 @@ pub struct NodeModel {
     pub id: u64,
     /// Its member name, if that differs from its ID.
     pub name: Option<String>,
+    pub live: NodeLabel,
     pub condition: NodeCondition,
     /// `None` if it has crashed or has never reported.
     pub role: Option<Role>,
@@ -136,6 +139,7 @@ impl NodeModel {
     fn status(&self) -> &'static str {
         match (self.condition, self.role) {
             _ if self.is_hidden => t!("be.hidden"),
+            _ if let Some((status, _)) = self.live.status => status,
             // A machine that is not a member may never have been started.
             (NodeCondition::Crashed, _) if self.is_non_member => t!("node.off"),
             (NodeCondition::Crashed, _) => t!("node.crashed"),
@@ -167,7 +171,7 @@ impl NodeModel {
         let status = self.status();
         // The vote count fits beside "candidate" in a full label. Elsewhere it would replace the
         // role, so only the dots inside the node show it, except in a lesson that hides terms.
-        let fits_beside_role = size == LabelSize::Full && self.role == Some(Role::Candidate);
+        let fits_beside_role = size.is_wide() && self.role == Some(Role::Candidate);
         let vote_count = self
             .vote_count()
             .filter(|_| fits_beside_role || !self.shows_term);
@@ -177,11 +181,16 @@ impl NodeModel {
         let status_and_term = self.term_text().as_ref().map(with_status);
         let max_chars = match size {
             _ if self.is_hidden => return Label::without_term(String::new()),
-            LabelSize::Full => 24,
+            LabelSize::Full | LabelSize::WithAddress => 24,
             LabelSize::Short => 13,
             LabelSize::Hidden => return Label::without_term(String::new()),
         };
         let fits = |text: &String| text.chars().count() <= max_chars;
+        if let Some((_, long)) = &self.live.status {
+            let named = self.name.as_ref().map(|name| format!("{name}, {long}"));
+            let text = named.into_iter().chain([long.clone()]).find(fits);
+            return Label::without_term(text.unwrap_or_else(|| truncate(status, max_chars)));
+        }
         if self.is_own {
             let you = t!("be.you");
             let prefixed = |text: &str| Some(format!("{you}: {text}")).filter(fits);
@@ -226,6 +235,7 @@ impl NodeModel {
         let parts = [
             Some(format!("S{}", self.id)),
             self.name.clone(),
+            self.live.address.clone(),
             Some(self.status().to_string()),
             self.vote_count(),
             self.term_text(),
@@ -322,7 +332,26 @@ pub fn Node(props: &NodeProps) -> Html {
         .filter(|_| !has_term && model.role.is_some());
     let term_fits_inside =
         radius >= INNER_TERM_RADIUS && model.value.is_none() && model.votes.is_none();
-    let height = props.labels.height();
+    let has_address = props.labels == LabelSize::WithAddress;
+    let height = if has_address {
+        LabelSize::Full
+    } else {
+        props.labels
+    }
+    .height();
+    // The address is on the far side of the label.
+    let address = model
+        .live
+        .address
+        .as_deref()
+        .filter(|_| has_address)
+        .map(shorten_address);
+    let line_height = props.labels.height() - height;
+    let address_offset = if label_side == Side::Above {
+        -line_height
+    } else {
+        line_height
+    };
     let (label_x, baseline, alignment) = match label_side {
         Side::Above => (0.0, 16.0 - radius - height, None),
         Side::Below => (0.0, radius + height - 6.0, None),
@@ -352,10 +381,21 @@ pub fn Node(props: &NodeProps) -> Html {
                 }
                 if !label.is_empty() {
                     <text class={classes!("label", alignment, (props.labels == LabelSize::Short).then_some("short"))}
-                        data-label={model.id.to_string()} x={px(label_x)} y={px(baseline)}>{ label }</text>
+                        data-label={model.id.to_string()} x={px(label_x)} y={px(baseline)}>
+                        { label }
+                        if let Some(address) = address { <tspan class="address" x={px(label_x)} dy={px(address_offset)}>{ address }</tspan> }
+                    </text>
                 }
             </g>
         </g>
+    }
+}
+
+/// Keeps the port, which tells the nodes of one host apart.
+fn shorten_address(address: &str) -> String {
+    match address.rsplit_once(':') {
+        Some((host, port)) => format!("{}:{port}", truncate(host, MAX_HOST_CHARS)),
+        None => truncate(address, MAX_HOST_CHARS),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Keeps the layout up to date, and slides the nodes into and out of islands.
 
-use super::geometry::{Contents, Geometry};
+use super::geometry::{Contents, Geometry, LabelSize};
 use super::{Msg, Stage, clients, islands};
 use crate::base::browser::real_now;
 use gloo_render::request_animation_frame;
@@ -25,7 +25,17 @@ impl Stage {
         };
         self.scale = (width / natural.0).min(height / natural.1).clamp(1.0, 3.0);
         self.islands = islands::of(&props.view);
+        let has_addresses = props
+            .display
+            .labels
+            .values()
+            .any(|label| label.address.is_some());
         let contents = Contents {
+            max_labels: if has_addresses {
+                LabelSize::WithAddress
+            } else {
+                LabelSize::Full
+            },
             nodes: props.view.nodes.iter().map(|card| card.id).collect(),
             islands: self
                 .islands

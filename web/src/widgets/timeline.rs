@@ -54,7 +54,7 @@ pub struct TimelineProps {
     /// Whether the run follows a decision in "Be a node". It cannot grow, so it fills the width.
     #[prop_or_default]
     pub has_decision: bool,
-    /// A replay's phases, which replace the periods derived from the nodes' roles in `data.lanes`.
+    /// The phases of a real cluster or a replay, which replace those derived from `data.lanes`.
     #[prop_or_default]
     pub replay: Option<Rc<ReplayPhases>>,
     /// The playhead, which the frame loop moves.
@@ -309,7 +309,8 @@ fn measurement_labels(measured: Measurement) -> Vec<String> {
 /// gets the color of term 0.
 fn labels(phase: Phase) -> (u64, Vec<String>) {
     match phase {
-        Phase::Unknown => (0, vec![t!("live.no_reports").to_string()]),
+        Phase::Unknown => (0, vec![t!("node.no_contact").to_string()]),
+        Phase::NoMajority => (0, vec![t!("timeline.no_majority").to_string()]),
         Phase::Measured(measured) => (0, measurement_labels(measured)),
         Phase::NoLeader => (0, vec![t!("timeline.no_leader").to_string()]),
         Phase::Election => (0, vec![t!("timeline.election").to_string()]),

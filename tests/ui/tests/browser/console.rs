@@ -90,7 +90,7 @@ async fn failover_test_loses_no_write_and_fits_a_phone() -> Result<()> {
     browser.resize(Viewport::DESKTOP).await?;
     browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     browser
-        .wait_for_text("#health", &format!("S{old_leader} does not respond"))
+        .wait_for_text("#health", &format!("S{old_leader} is down"))
         .await?;
     browser.wait_for_text("#health", "One more failure").await?;
     browser.wait_for_text("#nodes .absent", "down").await?;
@@ -109,7 +109,7 @@ async fn failover_test_loses_no_write_and_fits_a_phone() -> Result<()> {
     // The suggested remedy restarts the killed node.
     browser.click("#remedy").await?;
     browser.find("#health[data-state='well']").await?;
-    let restart = format!("#curve-store .mark.recovery[title*='S{old_leader} was started']");
+    let restart = format!("#curve-store .mark.recovery[title*='S{old_leader} back']");
     browser.find(&restart).await?;
     browser.find("#kill:enabled").await.map(drop)
 }
@@ -126,7 +126,7 @@ async fn suspended_server_is_shown_as_no_contact_and_no_leader() -> Result<()> {
     play.process().signal(Signal::STOP)?;
     let while_stopped = async {
         browser.wait_for_text("#identity", "No contact").await?;
-        let unknown = "return document.querySelector('.situation h2').textContent === 'Leader unknown' \
+        let unknown = "return document.querySelector('.situation h2').textContent === 'No contact with any node' \
             && !document.querySelector('.node .crown')";
         browser.wait_for(unknown).await
     };

@@ -347,3 +347,21 @@ async fn older_server_and_lost_quorum_are_reported() -> Result<()> {
     browser.wait_for_text(".keys", "may be stale").await?;
     wait_for_keys(&browser, &["city", "user/"]).await
 }
+
+#[tokio::test]
+async fn a_search_is_part_of_the_link() -> Result<()> {
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let nodes =
+        raftwerk_launcher::Cluster::start(&raftwerk_tests::binary()?.to_string_lossy(), 1, &[]);
+    cli(&nodes.url(1), &["put", "swiss/city", "Basel"])?;
+    browser
+        .goto(&format!("{}/?mode=live&data=&search=cit", nodes.url(1)))
+        .await?;
+    browser.find("[data-key='swiss/city']").await?;
+    browser.click("#data-find").await?;
+    browser.press("y").await?;
+    browser
+        .wait_for("return location.search.includes('search=city')")
+        .await
+        .map(drop)
+}

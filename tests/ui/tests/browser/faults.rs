@@ -37,13 +37,13 @@ async fn chaos(browser: &Browser, fault: Value) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the feed lists exactly these faults, recoveries and later elections, oldest first.
+/// Waits until the feed's rows from the first fault on match these patterns, oldest first.
 async fn wait_for_feed(browser: &Browser, expected: &[String]) -> Result<()> {
     let script = format!(
-        "const rows = [...document.querySelectorAll('.feed li:is(.fault, :has(.replay-election))')].reverse() \
-            .map(row => row.matches('.fault') ? row.querySelector('.sentence span').textContent : 'election'); \
-         return rows.slice(rows.findIndex(row => row !== 'election')).join('|') === '{}'",
-        expected.join("|")
+        "const rows = [...document.querySelectorAll('.feed > ol > li')].reverse(); \
+         return /^{}$/.test(rows.slice(rows.findIndex(row => row.matches('.fault'))) \
+            .map(row => row.querySelector('.sentence span').textContent).join('\\n'))",
+        expected.join("\\n")
     );
     browser.wait_for(&script).await.map(drop)
 }
@@ -66,10 +66,15 @@ async fn check(fault: Fault, victim: Victim) -> Result<()> {
         Fault::Freeze => nodes.signal(node, Signal::STOP),
         Fault::CutOff => chaos(&browser, json!({"fault": "partition", "groups": [[node]]})).await?,
     }
-    let mut expected = vec![format!("S{node} stopped responding.")];
-    if victim == Victim::Leader {
-        expected.push("election".to_string());
-    }
+    let (began, ended) = match fault {
+        Fault::CutOff => ("was cut off", "The network healed".to_string()),
+        Fault::Kill | Fault::Freeze => ("went down", format!("S{node} came back")),
+    };
+    let outcome = match victim {
+        Victim::Leader => ", and S. took over in .*",
+        Victim::Follower => ".",
+    };
+    let mut expected = vec![format!("S{node} {began}{outcome}")];
     wait_for_feed(&browser, &expected).await?;
 
     match fault {
@@ -77,7 +82,7 @@ async fn check(fault: Fault, victim: Victim) -> Result<()> {
         Fault::Freeze => nodes.signal(node, Signal::CONT),
         Fault::CutOff => chaos(&browser, json!({"fault": "heal"})).await?,
     }
-    expected.push(format!("S{node} is responding again."));
+    expected.push(format!("{ended} after .* s."));
     browser.wait_for_text("#identity", "Healthy").await?;
     wait_for_feed(&browser, &expected).await?;
 
@@ -132,9 +137,8 @@ async fn the_crash_button_restarts_a_node_from_its_disk() -> Result<()> {
         .wait_for_text(&format!("[data-label='{node}']"), "restarts in")
         .await?;
     let expected = [
-        format!("You crashed S{node}, the leader."),
-        "election".to_string(),
-        format!("S{node} is responding again."),
+        format!("You crashed S{node}, and S. took over in .*"),
+        format!("S{node} came back after .* s."),
     ];
     wait_for_feed(&browser, &expected).await?;
     browser.wait_for_text("#live-status", "3 of 3").await?;
@@ -163,7 +167,7 @@ async fn partition_and_heal_skip_a_dead_node() -> Result<()> {
     browser.click("#arm").await?;
     browser.click("[data-action=partition]").await?;
     browser.click("[data-action=cut-off]").await?;
-    browser.find(".island").await?;
+    browser.wait_for_text(".feed", "You cut off").await?;
     browser.click("[data-action=heal]").await?;
     browser
         .wait_for("return !document.querySelector('.island')")
@@ -171,4 +175,72 @@ async fn partition_and_heal_skip_a_dead_node() -> Result<()> {
     let has_error = "return document.body.textContent.includes('not injected')";
     ensure!(browser.script(has_error).await? == false);
     Ok(())
+}
+
+#[tokio::test]
+async fn a_lost_majority_and_a_full_restart_have_one_account() -> Result<()> {
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let mut nodes = Cluster::start(&binary()?.to_string_lossy(), 3, &FLAGS);
+    until("a leader", async || Ok(leader(&nodes.url(1)).ok())).await?;
+    browser.goto(&nodes.url(1)).await?;
+    browser.wait_for_text("#identity", "Healthy").await?;
+    browser.click("#arm").await?;
+    nodes.kill(3);
+    nodes.kill(1);
+    browser
+        .wait_for_text(".situation h2", "No majority: S1 and S3 are down")
+        .await?;
+    browser.wait_for_text("#identity", "No majority").await?;
+    browser
+        .wait_for_text("[data-label='1']", "down for")
+        .await?;
+    browser.wait_for_text(".feed", "lost its majority").await?;
+    browser.find("#timeline [title='no majority']").await?;
+    let survivor = nodes.url(2);
+    browser
+        .find(&format!(".feed a[href^='{survivor}']"))
+        .await?;
+    browser.click("#share-open").await?;
+    browser
+        .wait_for(&format!(
+            "return document.querySelector('#share-link')?.value.startsWith('{survivor}')"
+        ))
+        .await?;
+    browser.click("#share-open").await?;
+
+    nodes.kill(2);
+    browser
+        .wait_for_text(".situation h2", "No contact with any node")
+        .await?;
+    browser.click("[data-action=write]").await?;
+    browser.wait_for_text(".feed", "nothing was sent").await?;
+    (1..=3).for_each(|id| nodes.restart(id));
+    for id in 1..=3 {
+        browser
+            .wait_for_text(".feed", &format!("S{id} came back after"))
+            .await?;
+    }
+    browser.wait_for_text("#identity", "Healthy").await
+}
+
+#[tokio::test]
+async fn a_hidden_tab_follows_a_failover_without_repeating_timers() -> Result<()> {
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let mut nodes = Cluster::start(&binary()?.to_string_lossy(), 3, &FLAGS);
+    until("a leader", async || Ok(leader(&nodes.url(1)).ok())).await?;
+    let source = "const repeat = setInterval; setInterval = (run, delay) => repeat(() => document.hidden || run(), delay)";
+    browser
+        .devtools(
+            "Page.addScriptToEvaluateOnNewDocument",
+            json!({"source": source}),
+        )
+        .await?;
+    browser.goto(&nodes.url(1)).await?;
+    browser.wait_for_text("#identity", "Healthy").await?;
+    browser.script("Object.defineProperty(document, 'hidden', {value: true}); requestAnimationFrame = () => 0").await?;
+    nodes.kill(1);
+    browser
+        .wait_for("return document.title.startsWith('Degraded')")
+        .await
+        .map(drop)
 }

@@ -71,7 +71,10 @@ impl Visitor {
         self.browser.find(".island:not(.quorum)").await?;
         self.press("Heal").await?;
         self.browser.wait_for(HEALED).await?;
-        self.wait_for_stage_text("Read the value back").await?;
+        // Only the playground suggests steps.
+        self.browser
+            .find(".is-live #identity[data-health=Degraded], [data-action=read].primary")
+            .await?;
         self.press("Read").await?;
         self.wait_for_stage_text(value).await?;
         self.browser.find(".stage:not(.sliding)").await?;

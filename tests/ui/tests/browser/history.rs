@@ -72,12 +72,12 @@ async fn history_before_page_load_is_shown_and_can_be_saved() -> Result<()> {
 
     // A page opened after the incident shows the election, and can seek to before the crash.
     browser.goto(&format!("{url}/?mode=live")).await?;
-    browser.wait_for_text(".feed", "wins term").await?;
+    browser.wait_for_text(".feed", "took over").await?;
     browser.find("#timeline .event.election").await?;
     browser.screenshot(&artifact("late-live.png")).await?;
     let click_crash_line = format!(
         "const line = [...document.querySelectorAll('.feed .sentence')] \
-         .find(line => line.textContent.includes('S{old_leader} crashed')); line?.click(); return !!line"
+         .find(line => line.textContent.includes('S{old_leader} went down')); line?.click(); return !!line"
     );
     browser.wait_for(&click_crash_line).await?;
     let crashed = format!("[data-node='{old_leader}'][data-condition='crashed']");

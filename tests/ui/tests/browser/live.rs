@@ -249,15 +249,13 @@ async fn timeline_seeks_into_history_and_survives_reconnects() -> Result<()> {
         .wait_for_text("#live-notice", "Connection lost")
         .await?;
     browser
-        .wait_for_text(".stale .situation", "Last known state")
+        .wait_for_text(".stale .situation", "No contact with any node")
         .await?;
     browser.find(".stale [data-role='leader']").await?;
     live.cluster.restart()?;
     browser.find(".is-live:not(.stale)").await?;
     leader(&browser).await?;
-    browser
-        .find("#timeline [title^='No reports'], #timeline [title='no reports']")
-        .await?;
+    browser.find("#timeline [title='no contact']").await?;
 
     // On a phone, the status line and the top bar fit without horizontal scrolling.
     browser.resize(Viewport::PHONE).await?;
@@ -380,7 +378,7 @@ async fn send_operation(
     key: &str,
     value: &str,
 ) -> Result<()> {
-    browser.click("#tab-clients").await?;
+    browser.click("#tab-more").await?;
     let node = node.to_string();
     let mut fields = vec![("kv-op", op), ("kv-node", node.as_str()), ("kv-key", key)];
     if op == "put" {

@@ -75,6 +75,7 @@ async fn stream_is_flow_controlled_and_sampled_under_load() -> Result<()> {
     ensure!(count("drawn") <= 12 && spy["lost"] == false, "{spy}");
 
     // Routine events are hidden until the user asks for them.
+    browser.click("#tab-more").await?;
     browser.click("#tab-events").await?;
     let lines = "return document.querySelector('.events').textContent";
     let lines = browser.script(lines).await?.to_string();
@@ -111,8 +112,9 @@ async fn blocked_page_catches_up_and_misses_no_fault() -> Result<()> {
         let term = browser.script(&incident).await?;
         let feed_has_incident = format!(
             "const lines = [...document.querySelectorAll('.feed .sentence')].map(one => one.textContent); \
-             return lines.filter(line => line.includes('crashed')).length === {round} + 1 \
-                && lines.some(line => line.includes('wins term {term} '))"
+             return lines.filter(line => line.includes('went down')).length === {round} + 1 \
+                && lines.filter(line => line.includes('took over')).length === {round} + 1 \
+                && document.querySelector('.situation h2').textContent.includes('term {term}')"
         );
         browser.wait_for(&feed_has_incident).await?;
         wait_until_current(&browser, &url).await?;
@@ -163,10 +165,10 @@ async fn seeking_to_an_earlier_crash_shows_the_feed_and_logs_of_that_time() -> R
 
     browser.goto(&format!("{url}/?mode=live")).await?;
     let click_crash_line = "const line = [...document.querySelectorAll('.feed .fault .sentence')] \
-        .find(line => line.textContent.includes('crashed')); line?.click(); return !!line";
+        .find(line => line.textContent.includes('went down')); line?.click(); return !!line";
     browser.wait_for(click_crash_line).await?;
     browser.find("#live-moment[data-live='false']").await?;
-    let crashed = format!("S{first} crashed.");
+    let crashed = format!("S{first} went down");
     browser.wait_for_text(".feed li", &crashed).await?;
     browser
         .screenshot(&artifact("live-crash-later.png"))

@@ -117,7 +117,7 @@ async fn range_can_be_added_inspected_and_drained() -> Result<()> {
     // Draining moves a node's replicas elsewhere. With only three nodes, that happens only if the
     // node is down.
     nodes.kill(3);
-    browser.wait_for_text("#ranges", "silent").await?;
+    browser.wait_for_text("#ranges", "down").await?;
     browser
         .wait_for("return document.querySelectorAll('#ranges .is-leader').length >= 2")
         .await?;

@@ -41,7 +41,7 @@ pub async fn wait_for_key(browser: &Browser, key: &str) -> Result<()> {
 async fn click_in_row(browser: &Browser, button: &str, text: &str) -> Result<()> {
     let script = format!(
         "const button = [...document.querySelectorAll('.feed {button}')] \
-            .find(button => button.parentNode.textContent.includes('{text}')); \
+            .find(button => button.closest('li').textContent.includes('{text}')); \
          button?.click(); return !!button"
     );
     browser.wait_for(&script).await.map(drop)
@@ -84,7 +84,7 @@ async fn writes_and_a_failover_are_replayed_after_the_serving_leader_dies() -> R
     nodes[0].process().kill()?;
     browser.wait_for_text(".feed", "This page now uses").await?;
     browser
-        .wait_for_text(".feed", "S1 (alpha) stopped responding")
+        .wait_for_text(".feed", "S1 (alpha) went down")
         .await?;
     browser
         .wait_for_text(".situation h2", "took over in")
@@ -168,10 +168,8 @@ async fn the_feed_has_one_sentence_for_each_change() -> Result<()> {
     browser
         .wait_for("return !document.querySelector('[data-node=\"4\"]')")
         .await?;
-    click_in_row(&browser, ".ask-why", "S4 is removed").await?;
-    browser
-        .wait_for_text(".feed .reason.open", "committed")
-        .await
+    click_in_row(&browser, ".show-steps", "S4 is removed").await?;
+    browser.wait_for_text(".feed .episode", "committed").await
 }
 
 #[tokio::test]

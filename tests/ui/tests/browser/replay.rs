@@ -111,7 +111,7 @@ async fn a_write_and_a_read_are_replayed_and_the_present_returns() -> Result<()>
 }
 
 #[tokio::test]
-async fn election_before_page_load_is_replayed_and_names_the_unrecorded_node() -> Result<()> {
+async fn election_before_page_load_is_replayed_without_its_dead_leader() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let url = |node: u64| format!("http://127.0.0.1:{}", ports[node as usize - 1]);
     let old = until("a leader", async || Ok(leader(&url(1)).ok())).await?;
@@ -126,11 +126,15 @@ async fn election_before_page_load_is_replayed_and_names_the_unrecorded_node() -
     let browser = Browser::open(Viewport::PHONE).await?;
     browser.goto(&survivor).await?;
     browser.wait_for("const button = document.querySelector('.replay-election'); button?.click(); return !!button").await?;
-    let gap = format!("Nothing was recorded from S{old}");
-    browser.wait_for_text("#replay-gaps", &gap).await?;
     for phase in ["detection", "first commit"] {
         browser.wait_for_text("#replay-details", phase).await?;
     }
+    ensure!(
+        browser
+            .script("return document.body.textContent.includes('Nothing was recorded')")
+            .await?
+            == false
+    );
     step_until(&browser, "[data-flight][data-kind=Vote]").await
 }
 

@@ -125,12 +125,12 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         .wait_for("return document.title.startsWith('Sign in')")
         .await?;
     sign_in(&browser, "root", "changed").await?;
-    browser.wait_for(&title("Critical")).await?;
+    browser.wait_for(&title("No majority")).await?;
     browser.find("[data-node='1'][data-condition='up']").await?;
     nodes.kill(1);
     browser.wait_for(&title("No contact")).await?;
     browser
-        .find(".stale [data-node='1'][data-condition='up']")
+        .find(".stale [data-node='1'][data-condition='unknown']")
         .await?;
     browser
         .find(&format!("#other-consoles a[href$=':{}']", ports[1]))

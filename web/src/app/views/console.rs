@@ -9,10 +9,10 @@ use crate::model::page::DataLocation;
 use crate::pages::console::failover_test::FailoverTest;
 use crate::pages::console::{Console, health};
 use crate::pages::data::{Data, Drafts};
-use crate::source::live::Live;
 use crate::source::live::demo_key::DemoKeyCheck;
 use crate::source::live::replay::Player;
 use crate::source::live::stats::{self, Access, CachedStats, Poller};
+use crate::source::live::{Live, endpoint};
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -27,6 +27,7 @@ pub struct ConsoleState {
     pub shows_metrics: bool,
     /// The key prefix and key that the Data tab shows, or showed last.
     pub data_location: DataLocation,
+    pub data_search: String,
     drafts: Drafts,
     pub demo_key: DemoKeyCheck,
     pub poller: Handle<Poller>,
@@ -39,7 +40,7 @@ impl App {
         if self.shows_recording() {
             &[Feed, Figure2, Inspect, Events]
         } else {
-            &[Feed, Figure2, Inspect, Events, Clients]
+            &[Feed, Figure2, Inspect, Clients, Events]
         }
     }
 
@@ -78,6 +79,7 @@ impl App {
         if let Some(live) = self.live().filter(|live| live.recorded_at().is_none()) {
             self.leave_replaced_cluster();
             stats::poll(&self.console.poller, &live);
+            live.set_replicas(self.feed.replicas.clone());
             live.set_health(self.cached_metrics().health_log.clone());
         }
         let demo_key = self
@@ -125,6 +127,9 @@ impl App {
         } else if self.live_page() != page {
             self.start_browser_history_entry(ctx);
         }
+        if page != LivePage::Data {
+            self.console.data_search.clear();
+        }
         self.console.shows_data = page == LivePage::Data && !self.shows_recording();
         self.console.shows_metrics = page == LivePage::Metrics;
     }
@@ -139,6 +144,12 @@ impl App {
         self.console.data_location = location;
     }
 
+    pub(super) fn has_lost_contact(&self) -> bool {
+        self.live()
+            .is_some_and(|live| live.disconnected_for().is_some())
+            && !self.is_past()
+    }
+
     /// The Cluster tab. It is marked as stale while the connection is lost.
     fn cluster_page(&self, ctx: &Context<Self>) -> Html {
         let cards = Cards {
@@ -148,11 +159,7 @@ impl App {
             side: Some(self.tabs(ctx, self.console_tabs())),
             footer: self.footer(),
         };
-        let is_stale = self
-            .live()
-            .is_some_and(|live| live.disconnected_for().is_some())
-            && !self.is_past();
-        let scope = classes!("is-live", is_stale.then_some("stale"));
+        let scope = classes!("is-live", self.has_lost_contact().then_some("stale"));
         self.workspace(ctx, scope, self.notice(), cards)
     }
 
@@ -160,6 +167,7 @@ impl App {
         html! {
             <main class="data-page">
                 <Data key={language()} location={self.console.data_location.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
+                    search={self.console.data_search.clone()} console_url={endpoint::console_url()}
                     drafts={self.console.drafts.clone()} bulk={self.lock.bulk.clone()} dispatch={self.callbacks.dispatch.clone()} />
             </main>
         }
@@ -183,7 +191,7 @@ impl App {
         html! { <>
             <main class="console">
                 <h1 class="visually-hidden">{ t!("console.metrics") }</h1>
-                { health::summary(&cached, undoable, dispatch) }
+                { health::summary(self.feed.journal.at(u64::MAX), &cached, undoable, dispatch) }
                 if allows_faults && status.total > 0 {
                     <FailoverTest {past} {has_spare} run={self.lock.load.clone()} {dispatch} />
                 }

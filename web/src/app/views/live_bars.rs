@@ -1,12 +1,15 @@
 //! The parts that all tabs of Live mode share: the header status, the notice below it, and the
 //! footer.
 
+use super::View;
 use crate::app::App;
 use crate::app::lock::load_console;
 use crate::base::text::{self, t};
-use crate::base::units::{format_coarse, format_duration};
+use crate::base::units::format_duration;
 use crate::model::action::{Action, LivePage, Mode};
-use crate::pages::console::identity::Identity;
+use crate::model::live::text::{Headline, NodeLabel};
+use crate::model::live::{Condition, State};
+use crate::pages::console::identity::{Identity, Summary};
 use crate::pages::console::other_nodes::other_consoles;
 use crate::source::live::stats::Access;
 use crate::source::live::{Live, endpoint};
@@ -14,6 +17,7 @@ use crate::widgets::playback_controls::{self, Labels};
 use crate::widgets::shortcuts::{self, Shortcut};
 use crate::widgets::timeline::TimelineBar;
 use raftwerk_wire::ranges::MAIN;
+use std::collections::BTreeMap;
 use yew::prelude::*;
 
 impl App {
@@ -31,6 +35,7 @@ impl App {
             html! { <button {id} aria-current={current} onclick={dispatch.reform(move |_| Action::LivePage(page))}>{ name }</button> }
         };
         let status = live.status();
+        let (since, state) = self.feed.journal.at(u64::MAX);
         let unlocked = self.lock.unlocked;
         // A user without the root role may only see the Data tab, and so gets no tab bar.
         let has_tabs = self.cached_metrics().access != Access::KeysOnly;
@@ -40,7 +45,7 @@ impl App {
             (t!("lock.unlock"), t!("lock.unlock_short"))
         };
         html! { <>
-            <Identity live={live.clone()} poller={self.console.poller.clone()} connected={(status.connected_nodes, status.total)} lang={text::language()} />
+            <Identity summary={Summary::of(&state, since, &self.cached_metrics())} lang={text::language()} />
             if has_tabs {
                 <div class="segments pages" role="navigation" aria-label={t!("console.name")}>
                     { tab("tab-cluster", t!("console.cluster_tab"), LivePage::Cluster) }
@@ -104,28 +109,67 @@ impl App {
         html! { <p id="live-notice" class={classes!("notice", is_alone.then_some("alone"))} role="status">{ content }</p> }
     }
 
-    /// A caption that replaces the diagram's headline during a replay or a lost connection, because
-    /// the headline describes the present. After a failover, it says who took over.
+    /// The state that the stage shows, unless it shows a simulation, a replay or a failed check.
+    pub(in crate::app) fn live_state(&self) -> Option<State> {
+        let is_shown = self.live().is_some()
+            && self.shared.borrow().replay.is_none()
+            && self.current_view() != View::Check;
+        is_shown.then(|| self.feed.journal.at(self.feed.view.now).1)
+    }
+
+    /// The headline of a real cluster or of its replay.
     pub(in crate::app) fn live_caption(&self) -> Option<Html> {
-        let takeover = self.feed.takeover.as_ref();
-        if let Some(takeover) =
-            takeover.filter(|_| self.shows_cluster() && self.stage.partition_side.is_none())
-        {
-            return Some(html! { <>
-                <h2 title={takeover.title.clone()}>{ &takeover.title }</h2>
-                <p>{ &takeover.detail }</p>
-            </> });
+        let Some((live, state)) = self.live().zip(self.live_state()) else {
+            return self.replay_caption();
+        };
+        // Ranges has a headline for all groups.
+        if self.router.shows_ranges && !self.has_lost_contact() {
+            return None;
         }
-        self.replay_caption().or_else(|| {
-            let time_since_update = self
-                .live()?
-                .disconnected_for()
-                .filter(|_| !self.is_past())?;
-            Some(html! { <>
-                <h2>{ t!("live.last_known") }</h2>
-                <p>{ t!("live.last_update", time = format_coarse(time_since_update)) }</p>
-            </> })
-        })
+        let takeover = self.feed.takeover;
+        let Headline {
+            title,
+            detail,
+            mut remedy,
+        } = state.headline(takeover, live.status().supervisor);
+        let down = state.nodes(Condition::Down);
+        let restarts = |id: &u64| live.restarts_in(*id, self.feed.view.now).is_some();
+        if self.is_past() {
+            remedy.clear();
+        } else if !down.is_empty() && state.cuts.is_empty() && down.iter().all(restarts) {
+            remedy = t!("remedy.wait").to_string();
+        }
+        Some(html! { <>
+            <h2 data-leader={state.leader().map(|id| id.to_string())} title={title.clone()}>{ title }</h2>
+            if self.stage.partition_side.is_some() {
+                <p>{ t!("stage.hint_pick") }</p>
+            } else {
+                <p><span class="detail">{ detail }</span>if !remedy.is_empty() { { " " }<span class="advice">{ remedy }</span> }</p>
+            }
+        </> })
+    }
+
+    /// The condition and address of each real node on the stage.
+    pub(in crate::app) fn live_labels(&self) -> BTreeMap<u64, NodeLabel> {
+        let Some(live) = self.live_state().and(self.live()) else {
+            return BTreeMap::new();
+        };
+        let now = self.feed.view.now;
+        let mut labels = self.feed.journal.labels(now);
+        let metrics = self.cached_metrics();
+        for (id, label) in &mut labels {
+            let member = metrics.info.members.iter().find(|member| member.id == *id);
+            label.address =
+                member.and_then(|member| Some(member.url.split_once("://")?.1.to_string()));
+            if let Some(((_, long), micros)) = label.status.as_mut().zip(live.restarts_in(*id, now))
+            {
+                *long = match micros / 1_000_000 {
+                    0 => t!("change.restarting").to_string(),
+                    seconds => t!("change.restarts_in", seconds),
+                };
+            }
+        }
+        labels
     }
 
     /// The playback controls and the timeline of the current replay, or else of the recent history.

@@ -44,7 +44,7 @@ impl App {
             _ if scene.is_live => "is-live",
             _ => "playground",
         };
-        let stale = self.live_caption().map(|_| "stale");
+        let stale = self.has_lost_contact().then_some("stale");
         self.workspace(
             ctx,
             classes!(scope, stale, "with-ranges"),

@@ -24,7 +24,7 @@ impl App {
         let cards = Cards {
             stage: self.stage(),
             logs: self.display_options().logs.then(|| self.pane(Tab::Logs)),
-            side: Some(self.side_tabs(ctx)),
+            side: Some(self.tabs(ctx, crate::app::panels::TABS)),
             lesson,
             footer: self.footer(),
         };

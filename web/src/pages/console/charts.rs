@@ -234,6 +234,7 @@ pub fn charts_view(props: &ConsoleProps, console: &Console, send: &Callback<Msg>
                 <span><i class="mark leads" />{ t!("timeline.election") }</span>
                 <span><i class="mark fault" />{ t!("chart.fault") }</span>
                 <span><i class="mark recovery" />{ t!("chart.recovery") }</span>
+                <span><i class="mark commit" />{ t!("chart.membership") }</span>
             </p>
             { for charts().iter().map(|chart| plot.figure(chart)) }
         </section>
@@ -373,17 +374,19 @@ impl<'a> Plot<'a> {
         line(series.class, &mut points.into_iter())
     }
 
-    /// An election's mark opens its replay. Other marks go to their moment.
+    /// An election's mark opens its replay, if it has one. Other marks go to their moment.
     fn marks(&self) -> Vec<Html> {
         let mut row = lanes::MarkerRow::default();
         let mut marks = Vec::new();
         for mark in &self.overview.marks {
             let (class, action) = match mark.kind {
-                MarkKind::Election => ("leads", Action::Replay(ReplayAction::Election(mark.at))),
-                MarkKind::Fault => ("fault", Action::SeekTime(mark.at)),
-                MarkKind::Recovery | MarkKind::Membership => {
-                    ("recovery", Action::SeekTime(mark.at))
+                MarkKind::Election { has_replay: false } => ("leads", Action::SeekTime(mark.at)),
+                MarkKind::Election { has_replay: true } => {
+                    ("leads", Action::Replay(ReplayAction::Election(mark.at)))
                 }
+                MarkKind::Fault => ("fault", Action::SeekTime(mark.at)),
+                MarkKind::Membership => ("commit", Action::SeekTime(mark.at)),
+                MarkKind::Recovery => ("recovery", Action::SeekTime(mark.at)),
             };
             // Skip a mark only if it would overlap the previous mark of the same class.
             let yields_to_other_classes = false;

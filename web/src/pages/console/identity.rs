@@ -2,57 +2,46 @@
 
 use super::health::Health;
 use crate::base::browser::document;
-use crate::base::handle::Handle;
 use crate::base::text::t;
+use crate::model::live::{Condition, State};
 use crate::source::host::Host;
+use crate::source::live::endpoint;
 use crate::source::live::health_log::sentence;
-use crate::source::live::stats::{self, CachedStats, Poller};
-use crate::source::live::{Live, endpoint};
-use gloo_timers::callback::Interval;
+use crate::source::live::stats::CachedStats;
 use yew::prelude::*;
 
-/// The update interval in milliseconds. Unlike animation frames, timers also run in background tabs.
-const INTERVAL: u32 = 500;
 /// How many digits of the cluster ID make up its name.
 const NAME_DIGITS: usize = 8;
 
 #[derive(Properties, PartialEq)]
 pub struct IdentityProps {
-    pub live: Live,
-    pub poller: Handle<Poller>,
-    /// The number of nodes that report, and of all nodes.
-    pub connected: (usize, usize),
+    pub summary: Summary,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
 }
 
-struct Summary {
+#[derive(PartialEq)]
+pub struct Summary {
     cluster: Option<String>,
     user: Option<String>,
     health: Health,
+    /// The number of members that are up, and of all members.
+    up: (usize, usize),
     /// The most severe problem.
     problem: Option<String>,
 }
 
 impl Summary {
-    fn of(live: &Live, cached: &CachedStats) -> Summary {
-        let is_lost = live.is_silent() || live.disconnected_for().is_some();
-        let health = match Health::of(cached) {
-            Health::Healthy | Health::Warning | Health::Degraded | Health::Critical
-                if is_lost && cached.error.is_some() =>
-            {
-                Health::NoContact
-            }
-            health => health,
-        };
+    /// `state` is the present one, which began at `since`.
+    #[must_use]
+    pub fn of(state: &State, since: u64, cached: &CachedStats) -> Summary {
+        let (health, problem) = Health::of_state(state, since, cached);
         Summary {
             cluster: cached.info.cluster.clone(),
             user: cached.info.user.clone(),
             health,
-            problem: cached
-                .current()
-                .and_then(|metrics| metrics.problems.first())
-                .map(sentence),
+            up: (state.nodes(Condition::Up).len(), state.members.len()),
+            problem: problem.map(sentence),
         }
     }
 
@@ -77,15 +66,7 @@ impl Summary {
 
 #[function_component]
 pub fn Identity(props: &IdentityProps) -> Html {
-    let summary = Summary::of(&props.live, &props.poller.borrow().cached);
-    let poller = props.poller.clone();
-    let live = props.live.clone();
-    use_effect(move || stats::poll(&poller, &live));
-    let redraw = use_force_update();
-    use_effect_with((), |()| {
-        let timer = Interval::new(INTERVAL, move || redraw.force_update());
-        || drop(timer)
-    });
+    let summary = &props.summary;
     use_effect_with(summary.title(), |title| {
         let previous = document().map(|document| {
             let previous = document.title();
@@ -98,10 +79,7 @@ pub fn Identity(props: &IdentityProps) -> Html {
             }
         }
     });
-    // The number of nodes that are reporting, and of all known nodes.
-    let (count, all) = props.connected;
-    // Reports and health arrive separately, so they can disagree briefly, as in "Healthy, 1 of 3 up".
-    let is_unsettled = summary.health == Health::Healthy && count < all;
+    let (count, all) = summary.up;
     let can_sign_out = Host::current() == Host::Cluster
         && (summary.user.is_some() || summary.health == Health::SignedIn);
     let sign_out = |event: MouseEvent| {
@@ -112,7 +90,7 @@ pub fn Identity(props: &IdentityProps) -> Html {
         <p id="identity" data-health={format!("{:?}", summary.health)} title={summary.problem.clone()}>
             <span class="state">
                 <b>{ summary.health.name() }</b>
-                if count > 0 { <span id="live-status" class={is_unsettled.then_some("unsettled")}>{ t!("console.nodes_up", count, all) }</span> }
+                if count > 0 { <span id="live-status">{ t!("console.nodes_up", count, all) }</span> }
             </span>
             <span class="names">
                 if let Some(problem) = &summary.problem { <span class="problem">{ problem }</span> }

@@ -63,7 +63,7 @@ pub fn nodes(props: &ConsoleProps) -> Option<Html> {
             .unwrap_or(&unknown);
         let (class, role) = match (card.condition, &card.view) {
             (NodeCondition::Crashed, _) => ("absent", t!("console.down")),
-            (NodeCondition::Frozen, _) => ("absent", t!("console.frozen")),
+            (NodeCondition::Frozen, _) => ("absent", t!("node.frozen")),
             (NodeCondition::Unknown, _) | (_, None) => ("absent", t!("console.no_contact")),
             _ if newest.learners.contains(&card.id) => ("", t!("console.learner")),
             (_, Some(view)) if view.role == Role::Leader => ("leader", role_name(view.role)),

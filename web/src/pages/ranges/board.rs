@@ -132,9 +132,10 @@ impl RangesProps {
         );
         let placement = self.scene.view.map.label(node);
         let status = match condition {
+            NodeCondition::Crashed if self.scene.is_live => t!("console.down").to_string(),
             NodeCondition::Crashed => t!("node.crashed").to_string(),
             NodeCondition::Frozen => t!("node.frozen").to_string(),
-            NodeCondition::Unknown => t!("ranges.silent").to_string(),
+            NodeCondition::Unknown => t!("node.no_contact").to_string(),
             NodeCondition::Up if placement.leaving => t!("ranges.leaving").to_string(),
             NodeCondition::Up if placement.draining => self.drain_status(node).to_string(),
             NodeCondition::Up => match self.scene.led_by(node).len() {

@@ -125,7 +125,7 @@ impl RangesProps {
             (!placement.zone.is_empty(), &zone),
             (condition == NodeCondition::Crashed, t!("node.crashed")),
             (condition == NodeCondition::Frozen, t!("node.frozen")),
-            (health == Some(Health::Silent), t!("ranges.silent")),
+            (health == Some(Health::Silent), t!("console.down")),
             (health == Some(Health::Dead), t!("ranges.dead")),
             (placement.full, t!("ranges.disk-full")),
             (placement.draining, self.drain_status(node)),

@@ -36,9 +36,10 @@ pub(super) fn untracked(name: &'static str, value: String) -> Field {
 
 /// The label for an abnormal condition. `None` if the node is running.
 #[must_use]
-pub fn condition_name(condition: NodeCondition) -> Option<&'static str> {
+pub fn condition_name(condition: NodeCondition, is_live: bool) -> Option<&'static str> {
     match condition {
         NodeCondition::Up => None,
+        NodeCondition::Crashed if is_live => Some(t!("console.down")),
         NodeCondition::Crashed => Some(t!("node.crashed")),
         NodeCondition::Frozen => Some(t!("node.frozen")),
         NodeCondition::Unknown => Some(t!("node.no_contact")),

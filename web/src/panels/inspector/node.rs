@@ -222,7 +222,7 @@ fn extensions(view: &NodeView) -> Html {
 
 /// The pane for a node that has not reported its state.
 fn unknown(props: &PanelProps, card: &NodeCard) -> Html {
-    let line = condition_name(card.condition).unwrap_or(t!("common.unknown"));
+    let line = condition_name(card.condition, props.caps.is_live()).unwrap_or(t!("common.unknown"));
     html! { <>
         <div class="head node-head">
             <span class="badge unknown">{ format!("S{}", card.id) }</span>

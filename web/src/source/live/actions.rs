@@ -2,6 +2,8 @@
 
 use super::{Inner, Live, browser_now, demo_key, http, requests};
 use crate::base::text::t;
+use crate::model::nodes::likely_leader;
+use crate::model::request::ANY_NODE;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::view::NodeCondition;
@@ -9,6 +11,8 @@ use std::rc::Rc;
 
 /// Maximum faults in one action, and maximum queued actions.
 const MAX_FAULTS: usize = 64;
+/// The feed attributes this many faults to the user.
+const MAX_REMEMBERED_FAULTS: usize = 512;
 
 impl Live {
     /// Starts a client operation or a transfer, or queues a fault. Later failures go to `notice`.
@@ -48,15 +52,29 @@ impl Live {
         Ok(())
     }
 
+    /// The node that a request for `node` is expected to reach.
+    pub(super) fn recipient(&self, node: u64) -> u64 {
+        if node != ANY_NODE {
+            return node;
+        }
+        let view = self
+            .0
+            .replicas
+            .borrow()
+            .view(Rc::new(self.stage_snapshot()));
+        likely_leader(&view).unwrap_or(node)
+    }
+
     /// Sends a client operation in the background and records its outcome in the client table.
     fn start_operation(&self, client: u64, node: u64, op: &Op) -> Result<(), String> {
         op.validate()?;
         demo_key::remember_write(op);
-        let request_id = self
-            .0
-            .clients
-            .borrow_mut()
-            .start(browser_now(), client, node, op)?;
+        let shown_node = self.recipient(node);
+        let request_id =
+            self.0
+                .clients
+                .borrow_mut()
+                .start(browser_now(), client, shown_node, op)?;
         self.0.dirty.set(true);
         let inner = self.0.clone();
         let op = op.clone();
@@ -112,6 +130,9 @@ async fn send_faults(inner: Rc<Inner>) {
                 *inner.last_rejection.borrow_mut() = Some((browser_now(), err));
                 break;
             }
+            let mut requested = inner.requested_faults.borrow_mut();
+            requested.insert(0, (sent_at, fault.clone()));
+            requested.truncate(MAX_REMEMBERED_FAULTS);
             if let Chaos::Crash { node } = fault {
                 inner.aggregator.borrow_mut().on_crash(sent_at, *node);
             }

@@ -17,7 +17,7 @@ use raftwerk_core::trace::{Event, Kind, Role};
 use raftwerk_wire::observe::{ProcessView, Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::partitions::find_partitions;
 use raftwerk_wire::recording::{EventPriority, priority};
-use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition};
+use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition, NodeView};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
@@ -276,6 +276,14 @@ impl Aggregator {
             node.boot = boot;
             node.clock_offset = None;
             node.cuts.clear();
+            // Its last report stays on screen, but a new process knows no leader.
+            node.view = node.view.as_ref().map(|view| {
+                view.with_summary(NodeView {
+                    role: Role::Follower,
+                    leader: None,
+                    ..view.cloned_summary()
+                })
+            });
         }
         node.last_seen = Some(previously_seen.map_or(alive_until, |seen| seen.max(alive_until)));
         // An offset is the browser's time minus the node's time, and includes the report's network
@@ -475,6 +483,19 @@ impl Aggregator {
             });
         }
         members
+    }
+
+    /// Handles a change of the node in use.
+    pub fn on_move(&mut self, now: u64) {
+        self.history.witnessed.moved_at = Some(now);
+    }
+
+    /// Handles the list of members to which the node in use has no connection.
+    pub fn on_disconnected_peers(&mut self, now: u64, disconnected: &[u64]) {
+        for id in self.members_at(now) {
+            self.history
+                .on_peer_state(now, id, !disconnected.contains(&id));
+        }
     }
 
     /// Records a crash that the user requested at `at`. A supervisor reports crashes itself.

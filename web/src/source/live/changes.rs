@@ -63,12 +63,6 @@ struct Reconfiguration<'a> {
 }
 
 impl Change<'_> {
-    /// Whether this change had removed `node` by `moment`.
-    #[must_use]
-    pub fn has_removed(&self, node: u64, moment: u64) -> bool {
-        matches!(self.kind, ChangeKind::Removed(id, _) if id.0 == node) && self.at <= moment
-    }
-
     /// Whether this is the leadership transfer of a node that then shut down, causing `outage`.
     #[must_use]
     pub fn explains(&self, outage: &Outage, history: &LiveHistory) -> bool {

@@ -3,7 +3,9 @@
 use super::Live;
 use super::flights::{TRAVEL_TIME, flight_id};
 use crate::base::text::t;
+use crate::model::action::ReplayAction;
 use crate::model::display::truncate;
+use crate::model::live::{Condition, Journal, State, Status};
 use crate::model::narration::{Line, node_list};
 use raftwerk_sim::Op;
 use raftwerk_wire::view::{ClientView, InFlightClientMessage, MessageView, OperationView};
@@ -14,32 +16,37 @@ const CLIENT_COUNT: u64 = 3;
 const MAX_COMPLETED: usize = 20;
 /// The longest key or result in the feed. A write's value is shown only if it fits beside its key.
 const MAX_FEED_CHARS: usize = 40;
+const MAX_REASON_CHARS: usize = 240;
 
 impl Live {
-    /// Words the results of successful writes and reads as the user's own, which they are in Live.
-    pub fn personalize_results(&self, lines: &mut [Line]) {
+    /// One row for each of the user's requests up to `moment`.
+    pub(super) fn request_lines(&self, journal: &Journal, moment: u64) -> Vec<Line> {
         let table = self.0.clients.borrow();
         let replays = self.request_replays();
-        for line in lines
-            .iter_mut()
-            .filter(|line| line.event.is_none() && !line.is_fault)
-        {
-            let mut done = table.clients.iter().flat_map(|client| &client.done);
-            let operation = done.find(|operation| operation.view.ended == Some(line.time));
-            let Some(sentence) = operation.and_then(Operation::sentence) else {
-                continue;
-            };
-            let replay = replays.iter().find(|(ended, _)| *ended == line.time);
-            line.text = match replay.and_then(|(_, replay)| replay.write_quorum()) {
-                Some(nodes) => t!(
+        let line = |operation: &Operation| {
+            let view = operation.at(moment)?;
+            let at = view.ended.unwrap_or(view.started);
+            let mut text = operation.sentence(&view, &journal.at(at).1);
+            let replay = replays.iter().find(|(ended, _)| *ended == at);
+            if let Some(nodes) = replay.and_then(|(_, replay)| replay.write_quorum()) {
+                text = t!(
                     "own.stored",
-                    sentence,
+                    sentence = text,
                     nodes = node_list(&nodes),
                     count = nodes.len()
-                ),
-                None => sentence,
-            };
-        }
+                );
+            }
+            Some(Line {
+                replay: replay.map(|_| ReplayAction::Request(at)),
+                ..Line::new(at, at, text)
+            })
+        };
+        table
+            .clients
+            .iter()
+            .flat_map(Client::operations)
+            .filter_map(line)
+            .collect()
     }
 }
 
@@ -189,22 +196,31 @@ impl Client {
 }
 
 impl Operation {
-    /// `None` unless it is a successful write or read.
-    fn sentence(&self) -> Option<String> {
+    /// Describes `view`, this operation at some time. `cluster` is the state at that time.
+    fn sentence(&self, view: &OperationView, cluster: &State) -> String {
         let key = truncate(self.op.key(), MAX_FEED_CHARS);
-        match &self.op {
-            _ if self.view.outcome.as_deref() != Some("ok") => None,
-            Op::Put { value, .. } => {
+        let response = view.answer.as_deref().unwrap_or_default();
+        let result = truncate(response, MAX_FEED_CHARS);
+        let reason = truncate(response.trim_end_matches('.'), MAX_REASON_CHARS);
+        // With no node up, the request was not even sent.
+        let lacks_majority =
+            cluster.status() == Status::NoMajority && !cluster.nodes(Condition::Up).is_empty();
+        match (view.outcome.as_deref(), &self.op) {
+            (None, Op::Get { .. }) => t!("own.reading", key),
+            (None, _) => t!("own.writing", key),
+            (Some("ok"), Op::Put { value, .. } | Op::CompareAndSet { value, .. }) => {
                 let pair = format!("{key}={value}");
                 let fits = pair.chars().count() <= MAX_FEED_CHARS;
                 let write = if fits { pair } else { key };
-                Some(t!("own.wrote", write))
+                t!("own.wrote", write)
             }
-            Op::Get { .. } => {
-                let result = truncate(self.view.answer.as_ref()?, MAX_FEED_CHARS);
-                Some(t!("own.read", key, result))
-            }
-            Op::Delete { .. } | Op::CompareAndSet { .. } => None,
+            (Some("ok"), Op::Get { .. }) => t!("own.read", key, result),
+            (Some("ok"), Op::Delete { .. }) => t!("own.deleted", key, result),
+            (Some("unknown"), _) => t!("own.unknown", key),
+            (_, Op::Get { .. }) if lacks_majority => t!("own.read_no_majority", key),
+            (_, Op::Get { .. }) => t!("own.read_failed", key, reason),
+            _ if lacks_majority => t!("own.write_no_majority", key),
+            _ => t!("own.write_failed", key, reason),
         }
     }
 

@@ -13,8 +13,12 @@ use std::cell::Cell;
 use std::rc::{Rc, Weak};
 use yew::Callback;
 
-/// The UI redraws after this many ticks even without changes, so that displayed ages advance.
-const MAX_IDLE_TICKS: u32 = 8;
+/// The UI redraws after this many microseconds even without changes, so that displayed ages advance.
+const MAX_IDLE_TIME: u64 = 400_000;
+/// A ticker that is this late is being throttled (microseconds).
+const MAX_TICK_DELAY: u64 = 500_000;
+/// After a hidden tab's last message, these ticks suffice to leave a dead or frozen node.
+const WAKEUPS_MS: [u32; 5] = [1_000, 2_000, 4_000, 6_000, 8_000];
 /// The bounds of the reconnection backoff.
 pub const MIN_RETRY_DELAY_MS: u32 = 500;
 pub const MAX_RETRY_DELAY_MS: u32 = 8_000;
@@ -34,30 +38,52 @@ impl Live {
             ..Inner::new(Aggregator::new(browser_now()), on_change, notice)
         });
         let weak = Rc::downgrade(&inner);
-        let idle_ticks = Cell::new(0);
-        let mut epoch = endpoint::epoch();
-        *inner.ticker.borrow_mut() = Some(Interval::new(TICK_MS, move || {
-            let Some(inner) = weak.upgrade() else { return };
-            endpoint::tick();
-            if epoch != endpoint::epoch() {
-                epoch = endpoint::epoch();
-                on_endpoint_change(&inner);
-            }
-            idle_ticks.set(idle_ticks.get() + 1);
-            // The cursor is set while the user views an earlier time. New reports do not change
-            // that view, so it is only redrawn occasionally, to update the label with its age.
-            let paused = inner.cursor.get().paused_at.is_some();
-            if (inner.dirty.replace(false) && !paused) || idle_ticks.get() >= MAX_IDLE_TICKS {
-                idle_ticks.set(0);
-                if inner.open.get() && inner.gap_start.get().is_none() {
-                    peer_streams::follow(&inner);
-                }
-                inner.changed.emit(());
-            }
-        }));
+        *inner.ticker.borrow_mut() = Some(Interval::new(TICK_MS, move || tick(&weak)));
         open(&inner);
         Live(inner)
     }
+}
+
+fn tick(weak: &Weak<Inner>) {
+    let Some(inner) = weak.upgrade() else { return };
+    let now = browser_now();
+    inner.ticked_at.set(now);
+    endpoint::tick();
+    if inner.epoch.replace(endpoint::epoch()) != endpoint::epoch() {
+        on_endpoint_change(&inner);
+    }
+    let is_streaming = inner.open.get() && inner.gap_start.get().is_none();
+    // The cursor is set while the user views an earlier time. New reports do not change
+    // that view, so it is only redrawn occasionally, to update the label with its age.
+    let paused = inner.cursor.get().paused_at.is_some();
+    if (inner.dirty.replace(false) && !paused) || now >= inner.announced_at.get() + MAX_IDLE_TIME {
+        inner.announced_at.set(now);
+        if is_streaming {
+            peer_streams::follow(&inner);
+        }
+        // A range's reports name replicas instead of nodes.
+        if is_streaming && inner.range.is_none() && !Live(inner.clone()).is_silent() {
+            inner
+                .aggregator
+                .borrow_mut()
+                .on_disconnected_peers(now, &endpoint::disconnected());
+        }
+        inner.changed.emit(());
+    }
+}
+
+/// In a hidden tab, browsers run repeating timers as rarely as once a minute. They still deliver
+/// socket events, and run the timers that those set.
+fn tick_if_throttled(inner: &Rc<Inner>) {
+    if browser_now() < inner.ticked_at.get() + MAX_TICK_DELAY {
+        return;
+    }
+    let wakeup = |delay_ms| {
+        let weak = Rc::downgrade(inner);
+        Timeout::new(delay_ms, move || tick(&weak))
+    };
+    inner.wakeups.replace(WAKEUPS_MS.map(wakeup).into());
+    tick(&Rc::downgrade(inner));
 }
 
 /// Reconnects at once, after the page has changed nodes or its node has come back.
@@ -90,6 +116,7 @@ fn open(inner: &Rc<Inner>) {
     let previous_node = inner.serving_node.get();
     if inner.base.replace(endpoint::base()) != endpoint::base() {
         inner.abandoned_node.set(previous_node);
+        inner.aggregator.borrow_mut().on_move(browser_now());
     }
     // When a key range is observed, a different replica may serve the stream this time, so do not
     // resume.
@@ -101,6 +128,7 @@ fn open(inner: &Rc<Inner>) {
     let socket = Socket::open(inner.range.as_deref(), relayed_node, resume, move |event| {
         if let Some(inner) = weak.upgrade() {
             on_socket_event(&inner, event);
+            tick_if_throttled(&inner);
         }
     });
     match socket {
@@ -114,6 +142,12 @@ fn on_socket_event(inner: &Rc<Inner>, event: SocketEvent) {
     if !matches!(event, SocketEvent::Message(_)) {
         close(inner);
         if inner.open.get() {
+            if let Some(node) = inner.serving_node.get() {
+                inner
+                    .aggregator
+                    .borrow_mut()
+                    .on_stream_closed(browser_now(), node);
+            }
             endpoint::on_failure(&inner.base.borrow());
         }
     }

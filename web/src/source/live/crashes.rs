@@ -1,12 +1,11 @@
 //! The crashes that this page has injected into nodes without a supervisor. No report describes them.
 
 use super::history::LiveHistory;
-use raftwerk_core::trace::Role;
 
 /// How long a node stays down after an injected crash (microseconds).
 pub const CRASH_DOWNTIME: u64 = 10_000_000;
-/// The state of a node that takes this much longer to report again is unknown.
-const RESTART_TIME: u64 = 6_000_000;
+/// The state of a node that has not reported again by then is unknown.
+pub const MAX_DOWNTIME: u64 = CRASH_DOWNTIME + 6_000_000;
 /// Older crashes are forgotten.
 const MAX_CRASHES: usize = 64;
 
@@ -15,7 +14,7 @@ pub struct Crash {
     pub node: u64,
     /// When it was requested.
     pub at: u64,
-    pub was_leader: bool,
+
     /// The boot ID of the process that crashed.
     boot: u64,
 }
@@ -29,9 +28,6 @@ impl LiveHistory {
         let crash = Crash {
             node,
             at,
-            was_leader: state
-                .reported_state()
-                .is_some_and(|view| view.role == Role::Leader),
             boot: state.boot,
         };
         self.crashes.push_front(crash);
@@ -43,7 +39,7 @@ impl LiveHistory {
     pub fn crash_at(&self, node: u64, moment: u64) -> Option<&Crash> {
         let boot = self.state_at(node, moment)?.boot;
         self.crashes.iter().find(|crash| {
-            let downtime = crash.at..crash.at + CRASH_DOWNTIME + RESTART_TIME;
+            let downtime = crash.at..crash.at + MAX_DOWNTIME;
             (crash.node, crash.boot) == (node, boot) && downtime.contains(&moment)
         })
     }

@@ -37,8 +37,8 @@ impl Cursor {
             Action::TogglePlay | Action::Play(false) => Some(current),
             Action::Back => history.adjacent_event_time(current, backward),
             Action::Forward => history.adjacent_event_time(current, forward),
-            Action::PreviousNotableEvent => nearest_mark(history, current, backward),
-            Action::NextNotableEvent => nearest_mark(history, current, forward),
+            Action::PreviousNotableEvent => nearest_mark(history, now, current, backward),
+            Action::NextNotableEvent => nearest_mark(history, now, current, forward),
             Action::BackTime => Some(current.saturating_sub(TIME_STEP)),
             Action::ForwardTime => Some(current.saturating_add(TIME_STEP)),
             // There is no start until the first report has arrived.

@@ -13,7 +13,6 @@ use super::requests::{Request, problem};
 use super::{browser_now, http};
 use crate::base::browser::{document, real_now, store, stored};
 use crate::base::text::t;
-use raftwerk_sim::{TimelineMarker, TimelineMarkerKind};
 use raftwerk_wire::problem::ErrorKind;
 use selection::{HOME, Probe, Selection};
 use std::cell::RefCell;
@@ -40,8 +39,7 @@ thread_local! {
     };
     /// Aborts the requests to the address in use.
     static REQUESTS: RefCell<Option<AbortController>> = RefCell::new(AbortController::new().ok());
-    /// The time and the new node of each move, oldest first.
-    static MOVES: RefCell<VecDeque<(u64, u64)>> = RefCell::default();
+    static MOVES: RefCell<VecDeque<Move>> = RefCell::default();
 }
 
 /// Where and how to send a request. The default is the page's own server, for any cluster.
@@ -102,16 +100,28 @@ pub fn node() -> Option<u64> {
     SELECTION.with_borrow(|selection| selection.node)
 }
 
-/// Whether the node in use has no connection to `peer`.
+/// The members to which the node in use has no connection.
 #[must_use]
-pub fn is_disconnected_from(peer: u64) -> bool {
-    SELECTION.with_borrow(|selection| selection.disconnected.contains(&peer))
+pub fn disconnected() -> Vec<u64> {
+    SELECTION.with_borrow(|selection| selection.disconnected.clone())
 }
 
 /// The node in use, if the page reaches neither it nor another member.
 #[must_use]
 pub fn lost_node() -> Option<u64> {
     node().filter(|_| SELECTION.with_borrow(|selection| selection.is_lost(real_now())))
+}
+
+/// Whether the page has reached its cluster before, and reaches none of its addresses now.
+#[must_use]
+pub fn is_lost() -> bool {
+    SELECTION.with_borrow(|selection| selection.cluster.is_some() && selection.is_lost(real_now()))
+}
+
+/// The URL of the console that links must open, if the page has left its own server for a member.
+#[must_use]
+pub fn console_url() -> Option<String> {
+    Some(base()).filter(|base| base.starts_with("http"))
 }
 
 /// Whether `id` is the page's cluster. The first ID always is.
@@ -138,23 +148,19 @@ pub fn on_failure(failed: &str) {
     }
 }
 
-/// The feed's rows for the moves up to `moment`.
+/// A change of the node in use.
+#[derive(Clone)]
+pub struct Move {
+    pub at: u64,
+    pub node: u64,
+    /// Its [`console_url`].
+    pub url: Option<String>,
+}
+
+/// The latest moves, oldest first.
 #[must_use]
-pub fn moves(moment: u64) -> Vec<TimelineMarker> {
-    let marker = |&(at, node): &(u64, u64)| TimelineMarker {
-        time: at,
-        position: at,
-        kind: TimelineMarkerKind::Fault,
-        text: t!("connection.moved", node),
-        action: None,
-    };
-    MOVES.with_borrow(|moves| {
-        moves
-            .iter()
-            .filter(|(at, _)| *at <= moment)
-            .map(marker)
-            .collect()
-    })
+pub fn moves() -> VecDeque<Move> {
+    MOVES.with_borrow(VecDeque::clone)
 }
 
 /// Makes all tabs drop their tokens, and leaves the console. Only the page's own server can make the
@@ -210,7 +216,11 @@ pub fn tick() {
 
 fn on_move() {
     MOVES.with_borrow_mut(|moves| {
-        moves.extend(node().map(|node| (browser_now(), node)));
+        moves.extend(node().map(|node| Move {
+            at: browser_now(),
+            node,
+            url: console_url(),
+        }));
         if moves.len() > MAX_MOVES {
             moves.pop_front();
         }

@@ -10,6 +10,7 @@ mod events;
 use super::crashes::Crash;
 use super::health_log::HealthLog;
 use super::node::Node;
+use super::outages::Witnessed;
 pub use events::is_routine;
 use events::{EventLog, EventRecord, LEVELS, closest};
 use raftwerk_wire::view::{EventView, NodeCondition, NodeView};
@@ -79,6 +80,7 @@ pub struct LiveHistory {
     pub health: Rc<HealthLog>,
     /// Newest first.
     pub crashes: VecDeque<Crash>,
+    pub witnessed: Witnessed,
     /// The URLs of current and former members.
     pub urls: BTreeMap<u64, String>,
     nodes: BTreeMap<u64, NodeHistory>,

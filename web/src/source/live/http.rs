@@ -10,7 +10,7 @@ use crate::source::host::Host;
 use gloo_events::EventListener;
 use raftwerk_sim::Op;
 use raftwerk_wire::client::{
-    HEADER_AGE, HEADER_CLUSTER, HEADER_NODE, HEADER_REVISION, Problem, ReadMode,
+    HEADER_AGE, HEADER_CLUSTER, HEADER_NODE, HEADER_REVISION, Problem, ReadMode, console,
 };
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::problem::ErrorKind;
@@ -132,10 +132,11 @@ pub async fn fault(fault: &Chaos, required: &[u64]) -> Result<(), String> {
     };
     let reply = send(&request).await?;
     let problem = problem(&reply);
-    let has_failed = |node: &u64| problem.detail.contains(&format!("node {node}: "));
+    let are_optional = |failed: &[u64]| !failed.iter().any(|node| required.contains(node));
+    // Releases up to 0.7.0 do not list the nodes.
     let is_sufficient = problem.error_kind() == ErrorKind::NotEverywhere
         && !required.is_empty()
-        && !required.iter().any(has_failed);
+        && problem.nodes.as_deref().is_none_or(are_optional);
     match reply.status {
         200..=299 => Ok(()),
         _ if is_sufficient => Ok(()),
@@ -212,8 +213,13 @@ async fn send_within(
     if !request.path.starts_with("v1/") && !request.path.starts_with("v3/") {
         return send(&Target::default()).await;
     }
+    if !console::is_route(&request.path) {
+        return Err(HttpError::Failed);
+    }
     let is_read = request.method == "GET";
     let target = match endpoint::settled_target().await {
+        // A browser reports a refused connection like a cut one, which leaves the outcome unknown.
+        Some(_) if !is_read && endpoint::is_lost() => return Ok(not_sent()),
         Some(target) => target,
         None if is_read => return Err(HttpError::ConnectionFailed),
         None => return Ok(not_sent()),

@@ -31,8 +31,8 @@ fn describe(reply: &Reply, host: Host) -> String {
     let status = reply.status;
     match problem.error_kind() {
         ErrorKind::WrongMethod => t!("connection.no_websocket").to_string(),
-        // `raftwerk play` has no error kind for this.
-        _ if problem.detail.starts_with("cross-origin") => {
+        // `raftwerk play` has one kind for a foreign origin and a foreign host.
+        ErrorKind::ForeignOrigin | ErrorKind::Forbidden => {
             t!("connection.host_changed").to_string()
         }
         _ if !problem.kind.is_empty() => t!("connection.rejected", reason = problem.detail),

@@ -124,7 +124,7 @@ fn schedule_retry(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
         // Only a failed attempt marks the node as down. In a range, `node` is a replica ID.
         let may_wait = retry_delay_ms > 0 && inner.range.is_none() && browser_now() < overdue_at;
         let members = inner.aggregator.borrow().members_at(browser_now());
-        if !members.contains(&node) || may_wait && endpoint::is_disconnected_from(node) {
+        if !members.contains(&node) || may_wait && endpoint::disconnected().contains(&node) {
             schedule_retry(&inner, node, MIN_RETRY_DELAY_MS);
         } else {
             open(&inner, node, next_delay_ms);

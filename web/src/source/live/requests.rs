@@ -2,6 +2,7 @@
 //! It does no I/O, so it can be tested without a browser.
 
 use crate::base::text::t;
+use crate::model::request::ANY_NODE;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::{Problem, ReadMode};
 use raftwerk_wire::observe::Chaos;
@@ -84,6 +85,9 @@ pub fn executor_description(action: &SimAction) -> String {
         SimAction::Restore { from, to } => t!("effect.restore", from, to),
         SimAction::Partition(_) | SimAction::CutOff(_) => t!("effect.partition").into(),
         SimAction::Heal => t!("effect.heal").into(),
+        SimAction::Request {
+            node: ANY_NODE, op, ..
+        } => t!("effect.request_any", op),
         SimAction::Request { node, op, .. } => t!("effect.request", node, op),
         SimAction::Transfer { node, .. } => t!("effect.transfer", node),
         SimAction::Reconfigure { .. } => t!("effect.use_cli").into(),
@@ -151,7 +155,7 @@ impl Request {
 /// An operation's first request. Only a compare-and-set with an expected value needs a second.
 #[must_use]
 pub fn first_request(op: &Op, node: u64) -> Request {
-    let path = |key: &str, query: &str| format!("v1/kv/{}?{query}node={node}", encode(key));
+    let path = |key: &str, query: &str| key_path(key, query, node);
     match op {
         Op::Put { key, value } => put(path(key, ""), value),
         Op::CompareAndSet {
@@ -172,11 +176,19 @@ pub fn first_request(op: &Op, node: u64) -> Request {
 /// The write that follows a compare-and-set's read. The HTTP API compares revisions, not values.
 #[must_use]
 pub fn conditional_write(key: &str, value: &str, revision: &str, node: u64) -> Request {
-    let key = encode(key);
     put(
-        format!("v1/kv/{key}?if_revision={}&node={node}", encode(revision)),
+        key_path(key, &format!("if_revision={}&", encode(revision)), node),
         value,
     )
+}
+
+/// Each parameter in `query` ends with `&`.
+fn key_path(key: &str, query: &str, node: u64) -> String {
+    let path = format!("v1/kv/{}?{query}", encode(key));
+    match node {
+        ANY_NODE => path.trim_end_matches(['?', '&']).to_string(),
+        node => format!("{path}node={node}"),
+    }
 }
 
 fn put(path: String, value: &str) -> Request {
@@ -384,6 +396,7 @@ mod tests {
             first_request(&create, 2).path,
             "v1/kv/x?if_revision=0&node=2"
         );
+        assert_eq!(first_request(&write(), ANY_NODE).path, "v1/kv/x");
         assert_eq!(first_request(&write(), 2).body.as_deref(), Some("1"));
     }
 

@@ -74,7 +74,7 @@ pub struct CachedStats {
     pub is_unreachable: bool,
     pub access: Access,
     /// When the last successful response arrived, on the timeline's clock.
-    arrived: u64,
+    pub arrived: u64,
     /// The timeline's clock minus the cluster's clock (microseconds).
     clock_offset: i64,
 }

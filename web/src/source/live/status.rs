@@ -27,7 +27,7 @@ pub struct LiveStatus {
 }
 
 impl Live {
-    /// The age of the last known state, while the connection is lost.
+    /// The age of the last report, while the connection is lost.
     #[must_use]
     pub fn disconnected_for(&self) -> Option<u64> {
         Some(browser_now().saturating_sub(self.0.lost_at.get()?))

@@ -1,12 +1,9 @@
 //! The last minutes of a live cluster, in the form that the timeline and the charts draw.
 
-use super::overview::{MarkKind, Overview, Span, SpanState};
+use super::overview::{MarkKind, Overview};
 use crate::base::text::t;
 use crate::base::units::format_coarse;
-use crate::model::replicas::Replicas;
-use raftwerk_core::trace::Role;
-use raftwerk_sim::{Lane, Timeline, TimelineMarker, TimelineMarkerKind};
-use raftwerk_wire::view::NodeCondition;
+use raftwerk_sim::{Timeline, TimelineMarker, TimelineMarkerKind};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LiveTimeline {
@@ -24,18 +21,6 @@ pub struct LiveTimeline {
 }
 
 impl LiveTimeline {
-    /// Translates a range's lanes to node IDs, keeping only the lane of each node's newest replica.
-    #[must_use]
-    pub fn by_node(mut self, replicas: &Replicas) -> LiveTimeline {
-        self.overview.lanes.retain_mut(|lane| {
-            let replica = lane.node;
-            lane.node = replicas.node(replica);
-            replicas.replica_on(lane.node) == replica
-        });
-        self.overview.lanes.sort_by_key(|lane| lane.node);
-        self
-    }
-
     /// Converts to the timeline widget's format. Times count from `overview.from`, and positions
     /// are absolute times on the timeline clock.
     #[must_use]
@@ -48,38 +33,22 @@ impl LiveTimeline {
             text,
             action: None,
         };
-        let mut lanes = Vec::new();
         let mut marks = Vec::new();
-        for lane in &overview.lanes {
-            let node = lane.node;
-            let spans = lane
-                .spans
-                .iter()
-                .map(|period| span(period, overview.from))
-                .collect();
-            lanes.push(Lane { node, spans });
-            for (from, to) in &lane.gaps {
-                let text = t!(
-                    "live.gap",
-                    node,
-                    time = format_coarse(to.saturating_sub(*from))
-                );
-                marks.push(mark(*from, TimelineMarkerKind::Fault, text));
-            }
-        }
         for overview_mark in &overview.marks {
             let kind = match overview_mark.kind {
-                MarkKind::Election => TimelineMarkerKind::Leader,
+                // An election's mark is a replay button.
+                MarkKind::Election { has_replay: false } => continue,
+                MarkKind::Election { has_replay: true } => TimelineMarkerKind::Leader,
                 MarkKind::Fault | MarkKind::Recovery | MarkKind::Membership => {
                     TimelineMarkerKind::Fault
                 }
             };
             marks.push(mark(overview_mark.at, kind, overview_mark.text.clone()));
         }
-        marks.sort_by_key(|mark| mark.position);
+
         Timeline {
             end_time: overview.to - overview.from,
-            lanes,
+            lanes: Vec::new(),
             marks,
         }
     }
@@ -106,24 +75,5 @@ impl LiveTimeline {
             cursor if cursor < self.messages_from => Some(t!("live.no_messages")),
             _ => None,
         }
-    }
-}
-
-fn span(span: &Span, origin: u64) -> raftwerk_sim::Span {
-    let (role, condition) = match span.state {
-        SpanState::Leader => (Role::Leader, NodeCondition::Up),
-        SpanState::Candidate => (Role::Candidate, NodeCondition::Up),
-        SpanState::Follower => (Role::Follower, NodeCondition::Up),
-        SpanState::Crashed => (Role::Follower, NodeCondition::Crashed),
-        SpanState::Frozen => (Role::Follower, NodeCondition::Frozen),
-        SpanState::Unknown => (Role::Follower, NodeCondition::Unknown),
-    };
-    raftwerk_sim::Span {
-        from: span.from.saturating_sub(origin),
-        to: span.to.saturating_sub(origin),
-        position: span.from,
-        term: span.term,
-        role,
-        condition,
     }
 }

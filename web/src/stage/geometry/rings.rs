@@ -33,7 +33,7 @@ struct Style {
 
 impl Style {
     /// The best style for these groups of nodes, each in its area.
-    fn choose(areas: &[(Rect, &[u64])]) -> Style {
+    fn choose(areas: &[(Rect, &[u64])], max_labels: LabelSize) -> Style {
         let is_island = areas.len() > 1;
         // The style with the largest nodes that fits every area, if any does.
         let largest = |labels: LabelSize, side_labels: bool, flatness: usize| {
@@ -60,7 +60,12 @@ impl Style {
             let styles = (0..ASPECTS.len()).filter_map(stacked);
             styles.max_by(|a, b| a.score().total_cmp(&b.score()))
         };
-        let sizes = [LabelSize::Full, LabelSize::Short, LabelSize::Hidden];
+        let sizes = [
+            max_labels,
+            LabelSize::Full,
+            LabelSize::Short,
+            LabelSize::Hidden,
+        ];
         let stacked = sizes.into_iter().find_map(best_stacked).unwrap_or(Style {
             radius: MIN_RADIUS,
             labels: LabelSize::Hidden,
@@ -82,10 +87,10 @@ impl Style {
         let side_label_size = if is_island && areas.iter().any(is_narrow) {
             LabelSize::Short
         } else {
-            LabelSize::Full
+            max_labels
         };
         // Do not give up full labels for short ones.
-        if side_label_size == LabelSize::Short && stacked.labels == LabelSize::Full {
+        if side_label_size == LabelSize::Short && stacked.labels.is_wide() {
             return stacked;
         }
         // Prefer a round ring with labels beside the nodes to the `stacked` option, which has them
@@ -132,7 +137,7 @@ impl Style {
 impl Geometry {
     /// Puts each group on a ring in its area, with one node size and label size for all.
     pub(super) fn place_nodes(&mut self, areas: &[(Rect, &[u64])]) {
-        let style = Style::choose(areas);
+        let style = Style::choose(areas, self.max_labels);
         let rings = areas.iter().map(|(area, nodes)| ring(*area, nodes, style));
         let mut slots = Vec::from_iter(rings.flat_map(|ring| self.rotated(ring)));
         slots.sort_by_key(|slot| slot.id);
@@ -208,7 +213,7 @@ fn ring(area: Rect, nodes: &[u64], style: Style) -> Vec<Slot> {
     // messages.
     let min_aspect = if style.is_island && nodes.len() > 2 {
         ISLAND_ASPECT
-    } else if labels == LabelSize::Hidden {
+    } else if labels == LabelSize::Hidden || labels == LabelSize::WithAddress && ry < 2.5 * radius {
         ASPECTS[1]
     } else {
         1.0

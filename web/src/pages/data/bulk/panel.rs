@@ -108,7 +108,9 @@ fn failure(bulk: &Bulk, task: &Task, message: &str) -> Html {
 /// Describes the keys that a plan leaves alone, and those that Undo will not restore.
 fn notes(task: &Task, plan: &Plan) -> Vec<String> {
     let mut notes = Vec::new();
-    if plan.changes.is_empty() {
+    if plan.changes.is_empty() && plan.leased > 0 {
+        notes.push(t!("bulk.only_leased").to_string());
+    } else if plan.changes.is_empty() {
         notes.push(t!("bulk.no_changes").to_string());
     }
     if plan.unchanged > 0 {

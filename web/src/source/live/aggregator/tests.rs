@@ -599,10 +599,10 @@ fn a_crash_that_peers_notice_late_is_one_fault() {
         outages: Some(vec![outage]),
         ..HealthLog::default()
     }));
-    let faults = last_faults(aggregator.history(), &Replicas::default(), u64::MAX, 9);
+    let faults = last_faults(aggregator.history(), &Replicas::default(), 6_000_000, 9);
     assert_eq!(
         Vec::from_iter(faults.into_iter().map(|fault| fault.text)),
-        ["S2 crashed"]
+        ["S2 down"]
     );
 }
 

@@ -1,7 +1,8 @@
 //! Tests that a UI that connects late, or reconnects, shows the history that it missed.
 
 use super::*;
-use crate::source::live::overview::{Lane, Overview, SpanState, overview};
+use crate::model::periods::Phase;
+use crate::source::live::overview::{Mark, Overview, overview};
 use raftwerk_core::trace::{Cause, FollowerReason, Kind, Role};
 use raftwerk_core::{NodeId, Term, Time};
 use raftwerk_wire::observe::ProcessView;
@@ -91,15 +92,23 @@ fn became_leader() -> Kind {
     Kind::BecameLeader { votes: Vec::new() }
 }
 
-/// A lane's leader spans as `(term, start, end)`, with the times in seconds before `NOW`.
-fn leader_spans(lane: &Lane) -> Vec<(u64, u64, u64)> {
-    let spans = lane
-        .spans
-        .iter()
-        .filter(|span| span.state == SpanState::Leader);
-    let ago = |at: u64| (NOW - at) / SECOND;
-    spans
-        .map(|span| (span.term, ago(span.from), ago(span.to)))
+/// The marks that name a node. The reports of these tests are too sparse to keep contact.
+fn node_marks(aggregator: &Aggregator) -> Vec<Mark> {
+    let mut marks = overview(aggregator.history(), &Default::default(), NOW).marks;
+    marks.retain(|mark| mark.text.starts_with('S'));
+    marks
+}
+
+/// The terms on a timeline as `(term, leader, start)`, with the start in seconds before `NOW`.
+fn terms(timeline: &Overview) -> Vec<(u64, u64, u64)> {
+    let periods = timeline.periods.iter();
+    periods
+        .filter_map(|period| match period.phase {
+            Phase::Led { term, leader } => {
+                Some((term, leader, (NOW - timeline.from - period.from) / SECOND))
+            }
+            _ => None,
+        })
         .collect()
 }
 
@@ -150,13 +159,15 @@ fn late_ui_shows_earlier_leaders_and_events() {
     aggregator.backfill(rebuild(recorded, NOW + SECOND), before_page_load, NOW);
     assert_eq!(aggregator.history().complete_from(), NOW - 299 * SECOND);
     let timeline: Overview = overview(aggregator.history(), &Default::default(), NOW + SECOND);
-    let led_term = |index: usize| leader_spans(&timeline.lanes[0])[index].0;
-    assert_eq!((led_term(0), led_term(1)), (2, 3));
-    assert_eq!(timeline.marks.len(), 2, "one mark per election");
+    assert_eq!(terms(&timeline), [(2, 1, 249), (3, 1, 199), (4, 2, 197)]);
+    assert_eq!(timeline.marks.len(), 3, "one mark per election");
     // Sparse states must not be mistaken for gaps: the node was running throughout.
-    assert_eq!(timeline.lanes[0].gaps, []);
-    let unknown = |span: &&crate::source::live::overview::Span| span.state == SpanState::Unknown;
-    assert_eq!(timeline.lanes[0].spans.iter().find(unknown), None);
+    assert!(
+        timeline
+            .periods
+            .iter()
+            .all(|period| period.phase != Phase::Unknown)
+    );
     let then = aggregator.view(NOW - 220 * SECOND, WITH_DETAILS);
     assert_eq!(then.nodes[0].condition, NodeCondition::Up);
     // The events are S1's two wins, its stepping down, and its discovery of the next leader.
@@ -176,11 +187,10 @@ fn peers_reveal_leadership_before_a_restart() {
     let aggregator = rebuild(recorded, NOW);
     let timeline = overview(aggregator.history(), &Default::default(), NOW);
     // S1 led term 5 from 300 s ago until 100 s ago.
-    assert_eq!(leader_spans(&timeline.lanes[0]), [(5, 300, 100)]);
+    assert_eq!(terms(&timeline)[..2], [(5, 1, 300), (6, 2, 100)]);
     // S1's own reports are missing from the start of the history until its restart.
-    let (gap_start, gap_end) = timeline.lanes[0].gaps[0];
-    assert_eq!((NOW - gap_start) / SECOND, 300);
-    assert_eq!((NOW - gap_end) / SECOND, 50);
+    let in_gap = |ago: u64| aggregator.history().in_gap(1, NOW - ago * SECOND);
+    assert_eq!([299, 51, 49].map(in_gap), [true, true, false]);
 }
 
 #[test]
@@ -214,9 +224,9 @@ fn supervisor_process_states_are_backfilled() {
         (at(150), at(98)),
         (NodeCondition::Crashed, NodeCondition::Up)
     );
-    let marks = overview(aggregator.history(), &Default::default(), NOW).marks;
+    let marks = node_marks(&aggregator);
     let marks: Vec<&str> = marks.iter().map(|mark| mark.text.as_str()).collect();
-    assert_eq!(marks, ["S1 crashed", "S1 was started"]);
+    assert_eq!(marks, ["S1 down", "S1 back"]);
 }
 
 #[test]
@@ -254,7 +264,7 @@ fn election_during_disconnect_is_backfilled() {
         event_item(30, 1, 2, became_leader()),
     ];
     aggregator.backfill(rebuild(recording(items), NOW), NOW - 50 * SECOND, NOW);
-    let marks = overview(aggregator.history(), &Default::default(), NOW).marks;
+    let marks = node_marks(&aggregator);
     let marks: Vec<&str> = marks.iter().map(|mark| mark.text.as_str()).collect();
     let leader_lost = "S2, the leader, is unreachable from S1";
     assert_eq!(marks, [leader_lost, "S1 leads in term 2"]);
@@ -272,7 +282,7 @@ fn a_failover_without_a_timeout_marks_the_lost_leader() {
         recording(vec![state_item(50, 1, Role::Follower, 1, Some(2)), early]),
         NOW,
     );
-    let marks = overview(aggregator.history(), &Default::default(), NOW).marks;
+    let marks = node_marks(&aggregator);
     assert_eq!(marks[0].text, "S2, the leader, is unreachable from S1");
 }
 
@@ -290,7 +300,7 @@ fn a_leader_is_not_blamed_when_its_frozen_followers_wake() {
         event_item(30, 1, 2, became_leader()),
     ];
     let aggregator = rebuild(recording(items), NOW);
-    let marks = overview(aggregator.history(), &Default::default(), NOW).marks;
+    let marks = node_marks(&aggregator);
     let texts = Vec::from_iter(marks.into_iter().map(|mark| mark.text));
     assert_eq!(texts, ["S1 leads in term 2"]);
 }
@@ -307,11 +317,10 @@ fn only_a_lost_leader_is_marked_and_before_the_election() {
         state_item(48, 1, Role::Follower, 1, Some(2)),
         event_item(31, 1, 1, timeout()),
         event_item(30, 1, 2, became_leader()),
+        state_item(1, 2, Role::Follower, 2, Some(1)),
     ];
     let mut aggregator = rebuild(recording(items), NOW);
-    let marks =
-        |aggregator: &Aggregator| overview(aggregator.history(), &Default::default(), NOW).marks;
-    assert_eq!(marks(&aggregator)[0].at, NOW - 31 * SECOND);
+    assert_eq!(node_marks(&aggregator)[0].at, NOW - 31 * SECOND);
 
     // By the server's clock, the outage began just after the election.
     let outage = raftwerk_wire::metrics::Outage {
@@ -325,13 +334,6 @@ fn only_a_lost_leader_is_marked_and_before_the_election() {
         ..Default::default()
     };
     aggregator.set_health(health.into());
-    let texts = Vec::from_iter(marks(&aggregator).into_iter().map(|mark| mark.text));
-    assert_eq!(
-        texts,
-        [
-            "S2 stopped responding",
-            "S1 leads in term 2",
-            "S2 is responding again"
-        ]
-    );
+    let texts = Vec::from_iter(node_marks(&aggregator).into_iter().map(|mark| mark.text));
+    assert_eq!(texts, ["S2 down", "S1 leads in term 2", "S2 back"]);
 }

@@ -1,10 +1,11 @@
 //! Checks the sentences against reports whose meaning is known.
 
 use super::*;
+use crate::model::periods::Phase;
 use crate::model::replicas::Replicas;
 use crate::source::live::aggregator::Aggregator;
 use crate::source::live::health_log::HealthLog;
-use crate::source::live::overview::{SpanState, last_faults, overview};
+use crate::source::live::overview::{last_faults, overview};
 use raftwerk_core::trace::Event;
 use raftwerk_core::{Term, Time};
 use raftwerk_wire::observe::{Report, ReportKind};
@@ -185,40 +186,41 @@ fn a_shutdown_is_one_sentence_and_no_fault() {
 #[test]
 fn a_removed_leader_keeps_its_term_on_the_timeline() {
     let reports = Reports::new();
-    let lanes = overview(
+    let periods = overview(
         reports.aggregator.history(),
         &Replicas::default(),
         reports.now,
     )
-    .lanes;
-    assert_eq!(
-        (lanes[0].node, lanes[0].spans[0].state),
-        (1, SpanState::Leader)
-    );
+    .periods;
+    assert_eq!(periods[0].phase, Phase::Led { term: 2, leader: 1 });
 }
 
 #[test]
 fn a_crash_does_not_hide_a_failure_just_after_the_restart() {
     let mut reports = Reports::new();
     reports.aggregator.on_crash(1_000, 2);
-    let outages = [(100_000, Some(10_500_000)), (11_000_000, None)].map(|(start, end)| Outage {
+    let restarted = Report {
         node: 2,
-        peer: None,
-        start,
-        end,
-    });
-    reports.aggregator.set_health(Rc::new(HealthLog {
-        outages: Some(outages.into()),
-        ..HealthLog::default()
-    }));
+        boot: 2,
+        number: 0,
+        clock: 0,
+        kind: ReportKind::Cuts { to: Vec::new() },
+    };
+    reports.aggregator.on_report(10_500_000, restarted);
+    reports.aggregator.on_stream_closed(11_000_000, 2);
+    reports.now = 11_000_000;
+    reports.send(3, ReportKind::Cuts { to: Vec::new() });
+    reports.aggregator.on_disconnected_peers(reports.now, &[2]);
     let faults = last_faults(
         reports.aggregator.history(),
         &Replicas::default(),
-        u64::MAX,
+        reports.now,
         9,
     );
+    // S2 is the only node that reports at first, so the page also loses contact.
+    let texts = faults.iter().map(|fault| &fault.text);
     assert_eq!(
-        Vec::from_iter(faults.iter().map(|fault| fault.time)),
-        [1_000, 10_500_000, 11_000_000]
+        Vec::from_iter(texts.filter(|text| text.starts_with("S2"))),
+        ["S2 down", "S2 back", "S2 down"]
     );
 }

@@ -62,8 +62,13 @@ impl Change<'_> {
         }
     }
 
-    fn is_shutdown(&self, history: &LiveHistory) -> bool {
-        let mut outages = history.health.outages.iter().flatten();
+    pub fn is_shutdown(&self, history: &LiveHistory) -> bool {
+        let mut outages = history
+            .health
+            .outages
+            .iter()
+            .flatten()
+            .chain(&history.witnessed.outages);
         outages.any(|outage| self.explains(outage, history))
     }
 

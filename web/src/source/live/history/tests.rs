@@ -3,9 +3,10 @@
 use super::*;
 use crate::model::action::Action;
 use crate::model::cluster::SeekOutcome;
+use crate::model::periods::Phase;
 use crate::source::live::aggregator::Aggregator;
 use crate::source::live::cursor::Cursor;
-use crate::source::live::overview::{SpanState, overview};
+use crate::source::live::overview::overview;
 use raftwerk_core::trace::{Cause, Event, Kind, Role};
 use raftwerk_core::{NodeId, Span, Term, Time};
 use raftwerk_wire::observe::{ProcessView, Report, ReportKind, SupervisorEvent};
@@ -176,22 +177,21 @@ fn timeline_shows_roles_faults_and_gaps() {
         relayed(0, 9 * SECOND, state_report(2, Role::Follower, 1)),
     );
     let timeline = overview(aggregator.history(), &Default::default(), 20 * SECOND);
-    let states: Vec<SpanState> = timeline.lanes[0]
-        .spans
-        .iter()
-        .map(|span| span.state)
-        .collect();
-    use SpanState::{Crashed, Follower, Leader, Unknown};
-    // The node is unknown from each start until its first report, and again once it falls silent.
+    use Phase::{Led, NoLeader, NoMajority, Unknown};
+    let phases = Vec::from_iter(timeline.periods.iter().map(|period| period.phase));
+    // The node is unknown from its restart until its first report, and again once it falls silent.
     assert_eq!(
-        states,
+        phases,
         [
-            Unknown, Follower, Leader, Crashed, Unknown, Follower, Unknown
+            NoLeader,
+            Led { term: 1, leader: 1 },
+            NoMajority,
+            Unknown,
+            NoLeader,
+            Unknown
         ]
     );
-    let last = timeline.lanes[0].spans.last().unwrap();
-    // The final `Unknown` span starts once S1 has been silent for five seconds.
-    assert!(last.to == 20 * SECOND && last.from - 9 * SECOND <= 5 * SECOND + 1);
+    assert_eq!(timeline.periods[5].from / SECOND, 9 + 5);
     let marks: Vec<&str> = timeline
         .marks
         .iter()
@@ -199,7 +199,7 @@ fn timeline_shows_roles_faults_and_gaps() {
         .collect();
     assert_eq!(
         marks,
-        ["S1 leads in term 1", "S1 crashed", "S1 was started"]
+        ["S1 leads in term 1", "S1 down", "S1 back", "no contact"]
     );
 }
 
@@ -283,9 +283,15 @@ fn timeline_keeps_every_recent_leadership() {
         "all ten minutes"
     );
     let timeline = overview(aggregator.history(), &Default::default(), now);
-    let leaderships = timeline.lanes[0].spans.iter();
-    let leaderships = leaderships.filter(|span| span.state == SpanState::Leader);
-    let terms: Vec<u64> = leaderships.map(|span| span.term).collect();
+    let terms = Vec::from_iter(
+        timeline
+            .periods
+            .iter()
+            .filter_map(|period| match period.phase {
+                Phase::Led { term, .. } => Some(term),
+                _ => None,
+            }),
+    );
     // Of the 20 s periods in the last ten minutes, S1 led in every third.
     let periods = (3_000 / 20..3_600 / 20).filter(|period| period % 3 == 1);
     assert_eq!(

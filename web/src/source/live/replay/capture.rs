@@ -183,7 +183,9 @@ impl Live {
             .await
             .and_then(|excerpt| {
                 let subject = match op {
-                    Op::Get { .. } => ReplaySubject::Read { node: *node },
+                    Op::Get { .. } => ReplaySubject::Read {
+                        node: self.recipient(*node),
+                    },
                     _ => ReplaySubject::Write {
                         index: find_write(&excerpt.recording, &op.label())
                             .ok_or(ReplayError::NotRecorded)?,

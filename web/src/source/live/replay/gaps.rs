@@ -1,7 +1,7 @@
 //! Finds what a recording lacks, so that a replay can say so instead of guessing.
 
 use super::order::RecordedStep;
-use super::scope::{PhaseKind, Scope};
+use super::scope::{Leader, PhaseKind, Scope};
 use super::state::ClusterState;
 use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::view::NodeCondition;
@@ -36,6 +36,13 @@ pub fn find(steps: &[RecordedStep], scope: &Scope, initial: &ClusterState) -> Ve
         let has_messages = node_steps().any(|step| step.sent().or(step.received()).is_some());
         let has_events = node_steps().any(|step| step.event().is_some());
         let (kind, time) = if !has_events && initial.condition(node) == NodeCondition::Unknown {
+            // The failed leader took no part in its replacement, so nothing of it is missing.
+            let is_replaced = |old: Leader| {
+                old.node == node && scope.new_leader.is_some_and(|new| new.node != node)
+            };
+            if scope.old_leader.is_some_and(is_replaced) {
+                return None;
+            }
             (GapKind::NoRecording, scope.start)
         } else if has_events && !has_messages && nodes.len() > 1 && !has_any_message(steps, node) {
             (GapKind::NoMessages, scope.start)

@@ -1,11 +1,10 @@
-//! The headline of a live cluster whose previous leader is still down. Its time is that of the
-//! election's replay, which is loaded in the background.
+//! Measures the failover of a live cluster whose previous leader is still down. Its time is that of
+//! the election's replay, which is loaded in the background.
 
 use super::Replay;
 use super::capture::{AFTER_ELECTION, SETTLE_TIME, is_win};
 use super::scope::PhaseKind;
-use crate::base::text::t;
-use crate::base::units::format_millis;
+use crate::model::live::text::Takeover;
 use crate::model::nodes::{condition, newest_leader};
 use crate::source::live::Live;
 use raftwerk_wire::view::{ClusterView, NodeCondition};
@@ -14,12 +13,8 @@ use yew::platform::time::sleep;
 /// A leader that still reported this long after the election did not cause it by stopping (microseconds).
 const MAX_REPORT_DELAY: u64 = 2_000_000;
 
-pub struct Takeover {
-    pub title: String,
-    pub detail: String,
-    /// The election's position on the timeline.
-    pub position: u64,
-}
+/// The feed keeps the times of this many failovers.
+const MAX_TIMES: usize = 40;
 
 impl Live {
     /// Describes the failover that led to `view`. The first call for a term starts loading its replay.
@@ -57,7 +52,13 @@ impl Live {
         if old.and_then(|node| node.last_seen) > Some(position + MAX_REPORT_DELAY) {
             return None;
         }
-        replay.takeover(view, position)
+        let takeover = replay.takeover(view, position)?;
+        let mut times = self.0.failover_times.borrow_mut();
+        times.insert(leader.term, takeover.micros);
+        if times.len() > MAX_TIMES {
+            times.pop_first();
+        }
+        Some(takeover)
     }
 }
 
@@ -82,26 +83,10 @@ impl Replay {
         {
             return None;
         }
-        let is_down = match condition(view, old) {
-            NodeCondition::Up => return None,
-            NodeCondition::Crashed => true,
-            NodeCondition::Frozen => false,
-            NodeCondition::Unknown => self.scope.refused_reconnect.is_some(),
-        };
-        let node = leader.id;
-        let time = format_millis(self.phases().map(|(_, micros)| micros).sum());
-        let title = if is_down {
-            t!("takeover.down", old, node, time)
-        } else {
-            t!("takeover.silent", old, node, time)
-        };
-        let mut detail = t!("takeover.majority", count, all);
-        if self.scope.is_lower_bound {
-            detail = format!("{} {detail}", t!("takeover.since_detection"));
-        }
-        Some(Takeover {
-            title,
-            detail,
+        (condition(view, old) != NodeCondition::Up).then(|| Takeover {
+            old_leader: old,
+            micros: self.phases().map(|(_, micros)| micros).sum(),
+            is_lower_bound: self.scope.is_lower_bound,
             position,
         })
     }

@@ -1,0 +1,115 @@
+//! Decides when a node that does not report is down. The page alone cannot tell, because only its
+//! stream may have failed. So the node in use must have lost its connection to that node too.
+
+use super::history::LiveHistory;
+use super::node::{Node, shifted};
+use raftwerk_wire::metrics::{MAX_LISTED, Outage};
+use raftwerk_wire::view::NodeCondition;
+use std::collections::BTreeMap;
+
+/// A working node reports more often than this. All times are in microseconds.
+pub const MAX_SILENCE: u64 = 1_500_000;
+/// How long a stream may take to open.
+const CONNECT_TIME: u64 = 3_000_000;
+/// A node may work for this long after its last report.
+const REPORT_DELAY: u64 = 700_000;
+
+/// The outages that this page has seen. They outlive the nodes that confirmed them.
+#[derive(Default)]
+pub struct Witnessed {
+    pub outages: Vec<Outage>,
+    /// For each node whose evidence contradicts `outages`, since when it does.
+    doubts: BTreeMap<u64, u64>,
+    /// When the page last changed nodes.
+    pub moved_at: Option<u64>,
+}
+
+impl LiveHistory {
+    /// Takes note of whether the node in use has a connection to the member `id`.
+    pub fn on_peer_state(&mut self, now: u64, id: u64, is_connected: bool) {
+        let node = self.state_at(id, u64::MAX);
+        let last_seen = node.and_then(|node| node.last_seen);
+        let is_reporting = node.is_some_and(|node| node.connected)
+            && last_seen.is_some_and(|seen| now < seen + MAX_SILENCE);
+        let seems_down =
+            !is_connected && !is_reporting && !self.responds_to_leader(id, last_seen, now);
+        // A node that is joining or cut off has no connection either.
+        let is_certain = last_seen.is_some() && !self.has_cut(id, now);
+        // A process that reports as soon as the page has changed nodes was never down. The previous node was isolated.
+        if is_reporting
+            && self
+                .witnessed
+                .moved_at
+                .is_some_and(|at| now < at + CONNECT_TIME)
+        {
+            let boot = |moment| self.state_at(id, moment).map(|node| node.boot);
+            let is_false = |outage: &Outage| {
+                outage.node == id && outage.end.is_none() && boot(outage.start) == boot(u64::MAX)
+            };
+            if let Some(index) = self.witnessed.outages.iter().position(is_false) {
+                self.witnessed.outages.remove(index);
+            }
+        }
+        let Witnessed {
+            outages, doubts, ..
+        } = &mut self.witnessed;
+        let last = outages.iter_mut().rfind(|outage| outage.node == id);
+        let previous_end = last.as_ref().and_then(|outage| outage.end);
+        let open = last.filter(|outage| outage.end.is_none());
+        if open.is_some() == seems_down {
+            doubts.remove(&id);
+            return;
+        }
+        let since = *doubts.entry(id).or_insert(now);
+        let has_lasted = now >= since + CONNECT_TIME;
+        match open {
+            Some(outage) if is_reporting || has_lasted => outage.end = Some(now),
+            None if is_certain || has_lasted => {
+                let start = last_seen.filter(|seen| Some(seen + MAX_SILENCE) > previous_end);
+                let start = start.map_or(since, |seen| seen + 1);
+                outages.push(Outage {
+                    node: id,
+                    peer: None,
+                    start,
+                    end: None,
+                });
+                if outages.len() > MAX_LISTED
+                    && let Some(oldest) = outages.iter().position(|outage| outage.end.is_some())
+                {
+                    outages.remove(oldest);
+                }
+            }
+            _ => return,
+        }
+        doubts.remove(&id);
+    }
+
+    /// Whether a leader has heard from a node recently, and after the page last did.
+    fn responds_to_leader(&self, id: u64, last_seen: Option<u64>, now: u64) -> bool {
+        let contact = |leader: &Node| {
+            let peer = leader
+                .reported_state()?
+                .peers
+                .iter()
+                .find(|peer| peer.id == id)?;
+            Some(shifted(peer.last_contact?, leader.clock_offset?))
+        };
+        let nodes = self
+            .nodes()
+            .filter_map(|(other, _)| self.state_at(other, now));
+        nodes
+            .filter(|node| node.condition(now) == NodeCondition::Up)
+            .filter_map(contact)
+            .any(|at| {
+                at.saturating_add(MAX_SILENCE) > now && at > last_seen.unwrap_or(0) + REPORT_DELAY
+            })
+    }
+
+    /// Whether fault injection had cut a link of this node.
+    pub fn has_cut(&self, id: u64, moment: u64) -> bool {
+        self.nodes().any(|(from, _)| {
+            let node = self.state_at(from, moment);
+            node.is_some_and(|node| node.cuts.iter().any(|to| from == id || *to == id))
+        })
+    }
+}
