@@ -45,6 +45,10 @@ type Socket = WebSocketStream<Stream>;
 /// The maximum backoff after this node has rejected the peer.
 const MAX_REJECTED_BACKOFF: Duration = Duration::from_secs(10);
 
+/// A handshake takes two round trips, so a distant peer needs longer than for connecting. The timeout
+/// doubles up to this value each time that it expires.
+const MAX_HANDSHAKE_TIMEOUT: Duration = PEER_CONNECT.saturating_mul(2);
+
 /// The initial backoff.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(10);
 
@@ -133,6 +137,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     // A hung connection attempt or handshake should not outlast an election timeout. The lower
     // bound leaves it enough time if that timeout is very short.
     let connect_timeout = duration(peers.timing.election_min).clamp(PEER_CONNECT / 4, PEER_CONNECT);
+    let mut handshake_timeout = connect_timeout;
     let mut backoff = Backoff::new(&peers.timing);
     let mut url = link.url();
     // The errors that were logged for candidate addresses since the last connection.
@@ -148,7 +153,8 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     let mut framing = Framing::Whole;
     let first_attempt = Instant::now().into_std();
     loop {
-        let disconnect = match open(peers, link, &url, connect_timeout).await {
+        let opened = open(peers, link, &url, connect_timeout, &mut handshake_timeout).await;
+        let disconnect = match opened {
             Err(disconnect) => {
                 peers.links.on_attempt_failed(link, first_attempt);
                 let seems_stopped = matches!(disconnect, Disconnect::Lost(_))
@@ -169,6 +175,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                 }
                 peers.links.on_connected(link);
                 candidate_errors.clear();
+                handshake_timeout = connect_timeout;
                 duplicate_check = DuplicateCheck::default();
                 backoff = Backoff::new(&peers.timing);
                 let mut last_response = Instant::now();
@@ -242,6 +249,7 @@ async fn open(
     link: &Link,
     url: &PeerUrl,
     connect_timeout: Duration,
+    handshake_timeout: &mut Duration,
 ) -> Result<Socket, Disconnect> {
     let authority = url.authority.as_str();
     // A DNS lookup that exceeds this timeout continues in the background, and the next attempt uses
@@ -256,12 +264,14 @@ async fn open(
     client::limit_unsent(&stream, PEER_UNSENT_BYTES);
     let remote_address = client::address(&stream);
     let handshake_result = timeout(
-        connect_timeout,
+        *handshake_timeout,
         exchange_handshakes(peers, link, url, stream),
     )
     .await;
-    let handshake_result = handshake_result
-        .unwrap_or_else(|_| Err(Disconnect::Lost("handshake timed out".to_string())));
+    let handshake_result = handshake_result.unwrap_or_else(|_| {
+        *handshake_timeout = (*handshake_timeout * 2).min(MAX_HANDSHAKE_TIMEOUT);
+        Err(Disconnect::Lost("handshake timed out".to_string()))
+    });
     // This step has no timeout, because it may wait for this node's own disk.
     let handshake_result = match handshake_result {
         Ok(handshake) => admit(peers, link, url, handshake).await,
@@ -525,6 +535,18 @@ mod tests {
             socket,
             WebSocket::from_raw_socket(accepted, Role::Server, None),
         )
+    }
+
+    #[tokio::test]
+    async fn handshake_gets_more_time_after_timing_out() {
+        let peers = &harness().peers;
+        let link = peers.links.find(NodeId(2)).unwrap();
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = PeerUrl::parse(&format!("http://{}", silent.local_addr().unwrap())).unwrap();
+        let mut limit = Duration::from_millis(10);
+        let opened = open(peers, &link, &url, Duration::from_secs(60), &mut limit).await;
+        assert!(opened.is_err());
+        assert_eq!(limit, Duration::from_millis(20));
     }
 
     #[tokio::test]
