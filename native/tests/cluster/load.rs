@@ -244,10 +244,15 @@ async fn waiting_gateway_calls_do_not_block_requests() {
     for _ in 0..2 {
         let connection = Http2::to(&cluster).await;
         for _ in 0..512 {
-            // Like a contended lock, a watch stream without any watch sends no response.
+            // Like a contended lock, the observer of an election without candidates gets no response.
             waiting.push(
                 connection
-                    .post("/v3/watch", "application/json", b"{}", COMPLETE_BODY)
+                    .post(
+                        "/v3/election/observe",
+                        "application/json",
+                        b"{}",
+                        COMPLETE_BODY,
+                    )
                     .await,
             );
         }

@@ -49,7 +49,7 @@ const TICKS_PER_PROGRESS: u8 = 2;
 /// The watches of one stream.
 struct WatchStream {
     call: EtcdCall,
-    requests: Requests<WatchRequest>,
+    requests: stream::Fuse<Requests<WatchRequest>>,
     /// Requests that were received, and run in order once `permission_sync` has completed.
     received: VecDeque<WatchRequest>,
     /// The read of `main` that makes the permissions current for new watches.
@@ -108,7 +108,7 @@ pub fn watch(
     let watches = Box::new(WatchStream {
         settings: call.group.node.local_settings.subscribe(),
         call,
-        requests,
+        requests: requests.fuse(),
         received: VecDeque::new(),
         permission_sync: Fuse::terminated(),
         watches: BTreeMap::new(),
@@ -123,14 +123,14 @@ pub fn watch(
         closed: async move { group.closed().await }.boxed().fuse(),
     });
     stream::unfold(watches, async |mut watches| {
-        Some((watches.next().await.map(Shared), watches))
+        Some((watches.next().await.transpose()?.map(Shared), watches))
     })
 }
 
 impl WatchStream {
     /// Produces the stream's next response, handling requests, wakeups and timers until there is
-    /// one.
-    async fn next(&mut self) -> Result<WatchResponse, Status> {
+    /// one. Returns `None` once the client has finished sending and no watch is left.
+    async fn next(&mut self) -> Result<Option<WatchResponse>, Status> {
         // A queued response and the events of the priority watch go before everything else.
         let mut response = self.queued_response.take();
         if response.is_none()
@@ -139,7 +139,7 @@ impl WatchStream {
             response = self.events(id).await?;
         }
         loop {
-            if let Some(response) = response {
+            if response.is_some() {
                 return Ok(response);
             }
             if self.closed.is_terminated() {
@@ -152,12 +152,16 @@ impl WatchStream {
                 response = self.request(request).await?;
                 continue;
             }
+            let is_empty = self.watches.is_empty() && self.received.is_empty() && !self.has_work();
+            if is_empty && self.requests.is_done() {
+                return Ok(None);
+            }
             response = tokio::select! {
                 () = &mut self.closed => None,
-                // Once the client has finished sending, this branch never matches. The open watches
-                // continue.
-                Some(request) = self.requests.next(), if self.received.is_empty() => {
-                    self.receive(request?)?;
+                request = self.requests.next(), if self.received.is_empty() && !self.requests.is_done() => {
+                    if let Some(request) = request {
+                        self.receive(request?)?;
+                    }
                     None
                 }
                 confirmed = &mut self.permission_sync => confirmed.map(|()| None)?,
