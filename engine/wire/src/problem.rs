@@ -102,7 +102,7 @@ kinds! {
     NoSuchSession = 404 "unknown_session": "The session is already closed or was evicted.",
     WrongMethod = 405 "wrong_method":
         "The route does not support this method. See the `Allow` header.",
-    SlowBody = 408 "slow_body": "The body did not arrive within 5 seconds.",
+    SlowBody = 408 "slow_body": "The body stalled for 15 minutes, or arrived too slowly for an overloaded node.",
     UnknownSession = 409 "unknown_session":
         "The session was closed or evicted, so open a new one. An earlier attempt may have been \
          applied.",

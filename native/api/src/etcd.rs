@@ -124,6 +124,10 @@ impl Etcd {
         listener.map(|(_, name)| name.as_str())
     }
 
+    pub(crate) fn lock_call_count(&self) -> usize {
+        LOCK_CALLS as usize - self.lock_calls.available_permits()
+    }
+
     /// On shutdown, waits briefly until the cancelled lock calls have removed their keys. Each
     /// releases its permit when it is done, so this waits for all permits.
     pub(crate) async fn finish_lock_cleanups(&self) {

@@ -12,7 +12,7 @@ pub(crate) const MEMORY_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval between reads of the cgroup's memory limit.
 pub(crate) const MEMORY_LIMIT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A subscriber that does not accept a write within this time is disconnected.
+/// At the subscriber limit, one that does not accept a write within this time is disconnected.
 pub(crate) const OBSERVE_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The interval between the batches of events that an observer gets, in microseconds.

@@ -11,7 +11,7 @@ use raftwerk_disk::flusher::FileChecker;
 use raftwerk_disk::monitor::FileStatus;
 use raftwerk_disk::wal::DirFiles;
 use raftwerk_kv::Store;
-use raftwerk_net::open_files::SocketLimits;
+use raftwerk_net::limits::WATCHES;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
@@ -200,7 +200,6 @@ impl Progress {
 
     /// The open watches of the group's store.
     pub fn watches(&self) -> &Watches {
-        self.watches
-            .get_or_init(|| Watches::new(SocketLimits::current().watches()))
+        self.watches.get_or_init(|| Watches::new(WATCHES))
     }
 }

@@ -57,6 +57,8 @@ const NODE_PORT_OFFSET: u16 = 23;
 /// Runs until Ctrl-C, SIGTERM or SIGHUP. When it returns, every process that it started is gone.
 pub async fn run(flags: PlayFlags) -> Result<()> {
     let mut signals = Signals::catch().and_then(Signals::catch_hangup)?;
+    // The listener logs the clients that it rejects.
+    raftwerk_server::logging::start(Default::default());
     let file_limit_warning = open_files::raise();
     let listener = inherited_listener(flags.port).map_or_else(|| flags.listen(), Ok)?;
     let listener = into_async(listener)?;

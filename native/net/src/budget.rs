@@ -283,6 +283,28 @@ impl Budget {
         Box::pin(reservation).await.ok()
     }
 
+    /// The memory that is currently reserved.
+    #[must_use]
+    pub fn reserved_bytes(&self) -> usize {
+        let free_units =
+            self.pools.medium.available_permits() + self.pools.large.available_permits();
+        (4 * self.quarter_units - free_units) * UNIT
+    }
+
+    /// Whether a request may be waiting for the current connection's share. Behind a proxy, that
+    /// request can be another client's.
+    pub(crate) fn is_share_exhausted(&self) -> bool {
+        let is_exhausted = |share: &Share| {
+            let pools = self
+                .connection_pools
+                .and_then(|pools_of| pools_of(share).get());
+            pools.is_some_and(|pools| {
+                pools.medium.available_permits() == 0 || pools.large.available_permits() == 0
+            })
+        };
+        share::with(is_exhausted) == Some(true)
+    }
+
     /// Whether a request may be waiting for memory. A semaphore assigns its free permits to its
     /// first waiter, so it has none available while anyone waits.
     #[must_use]
@@ -300,6 +322,9 @@ impl Budget {
 }
 
 async fn acquire(semaphore: Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit {
+    if semaphore.available_permits() < count as usize {
+        crate::pace::recheck();
+    }
     let permit = semaphore.acquire_many_owned(count).await;
     permit.expect("a budget is never closed")
 }

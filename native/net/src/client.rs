@@ -37,7 +37,7 @@ use tokio::time::Instant;
 const MAX_IDLE: usize = 16;
 /// Addresses for which idle connections are kept.
 const MAX_IDLE_ADDRESSES: usize = 32;
-/// Older idle connections are not reused, because the server may be about to close them.
+/// Older idle connections are not reused, because a proxy or an older node may be about to close them.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(30);
 
 /// Limits of one request.

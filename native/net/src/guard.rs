@@ -14,6 +14,7 @@
 mod forwarded_host;
 
 use crate::problem::ApiError;
+use crate::rejections::Limit;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, Method, header};
 use raftwerk_wire::problem::ErrorKind;
@@ -60,8 +61,9 @@ impl Guard {
             && (is_upgrade || !is_read)
             && !same_origin(origin, host)
         {
-            let message =
-                format!("cross-origin request from {origin:?} rejected; use this server's web UI");
+            let message = format!(
+                "cross-origin request from {origin:?} rejected; see the node's --console-urls"
+            );
             return Err(ApiError::new(ErrorKind::ForeignOrigin, message));
         }
         Ok(())
@@ -80,6 +82,14 @@ impl Guard {
     fn is_known(&self, host: &str) -> bool {
         let mut names = self.names.iter();
         names.any(|name| name.eq_ignore_ascii_case(without_port(host)))
+    }
+}
+
+/// Counts and logs an error of [`Guard::check`] that is final.
+pub fn record_rejection(error: &ApiError, headers: &HeaderMap) {
+    match error.kind() {
+        ErrorKind::ForeignHost => Limit::Host.record_with(text(headers, &header::HOST)),
+        _ => Limit::Origin.record_with(text(headers, &header::ORIGIN)),
     }
 }
 

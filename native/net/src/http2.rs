@@ -24,6 +24,7 @@ use crate::grpc::{self, CallHeaders, Messages, Responses};
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, HTTP2_BUFFER_BYTES, HTTP2_PING_INTERVAL, REQUEST_HEAD_BYTES,
 };
+use crate::rejections::Limit;
 use axum::body::Body;
 use axum::http::{Request, Response};
 use bytes::{Buf, BytesMut};
@@ -135,6 +136,7 @@ pub async fn serve(
                     http_requests.push(respond);
                 } else {
                     // Too many non-gRPC requests are already running or queued.
+                    Limit::Requests.record();
                     streams.lock().reset(id, frames::REFUSED_STREAM);
                 }
                 continue;

@@ -16,6 +16,8 @@
 //! | `percent`      | Percent-decoding for URLs and gRPC errors                         |
 //! | `etag`, `dns`  | Entity tags, and DNS framing over TCP                             |
 //! | `budget`       | Memory budgets for requests and responses                         |
+//! | `pace`         | How long to wait for a client that has stalled                    |
+//! | `rejections`   | Counts and logs what the limits reject                            |
 //! | `background`   | Low-priority threads for large messages and slow client work      |
 //! | `open_files`   | Divides the file descriptor limit                                 |
 //! | `shutdown`     | The phases of a graceful shutdown                                 |
@@ -31,9 +33,11 @@ pub mod http2;
 pub mod limits;
 pub mod listener;
 pub mod open_files;
+pub mod pace;
 pub mod percent;
 pub mod problem;
 pub mod proxy;
+pub mod rejections;
 pub mod request_body;
 pub mod shutdown;
 pub mod tls;

@@ -8,8 +8,15 @@ pub const OBSERVE_RELAYS: usize = 64;
 /// During shutdown, an idle connection stays open this long, because a request may be in flight.
 pub const LAST_REQUEST_GRACE: Duration = Duration::from_millis(25);
 
-/// The maximum number of client connections. A low file descriptor limit reduces it (`open_files`).
+/// The client connections that are allowed regardless of free memory. A low file descriptor limit
+/// reduces them (`open_files`).
 pub const CONNECTIONS: usize = 2_048;
+
+/// Each further connection needs this much free memory, about twice the size of its full buffers.
+pub const CONNECTION_HEADROOM_BYTES: u64 = 512 << 10;
+
+/// The kernel starts to probe a connection after this long without traffic, to detect a dead client.
+pub const TCP_KEEPALIVE_TIME: Duration = Duration::from_secs(127);
 
 /// Additional connections for peers, probes, operators and forwarded requests.
 pub const CONNECTIONS_RESERVED: usize = 256;
@@ -26,15 +33,18 @@ pub const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for an incoming TLS handshake.
 pub const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The slow-reader timeout: a connection is closed if its client reads less than [`SLOW_BYTES`] of
-/// a pending response in this time.
+/// A pending request or response body may make no progress for this long, if nothing is short
+/// ([`pace`](crate::pace)). It is not a round period, which would race with clients' own timers.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(937);
+
+/// The slow-reader timeout: during a shortage, a connection is closed if its client reads less than
+/// [`SLOW_BYTES`] of a pending response in this time.
 pub const SLOW_TIME: Duration = Duration::from_secs(10);
 
 /// The slow-reader timeout while other requests are waiting for memory.
 pub const SLOW_TIME_UNDER_PRESSURE: Duration = Duration::from_secs(1);
 
-/// A gRPC call is reset if its client reads nothing of a large message for this long. The message
-/// may keep an old copy of the store in memory.
+/// During a shortage, a gRPC call is reset if its client reads nothing of a large message for this long.
 pub const GRPC_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// While other requests are waiting for memory, a client must also read the whole response in time:
@@ -53,8 +63,9 @@ pub const SLOW_BYTES: usize = 64 << 10;
 /// clients could exhaust the kernel's socket memory, which peers need too.
 pub const UNSENT_BYTES: u32 = 128 << 10;
 
-/// The timeout for receiving request headers, which also limits idle time between requests.
-pub const REQUEST_HEAD_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout for receiving request headers, from their first byte or the start of the connection.
+/// Idle time between requests is unlimited.
+pub const REQUEST_HEAD_TIMEOUT: Duration = Duration::from_secs(67);
 
 /// The maximum size of request headers, and of a connection's read buffer.
 pub const REQUEST_HEAD_BYTES: usize = 64 << 10;
@@ -158,11 +169,11 @@ pub const QUEUE_WAIT: Duration = Duration::from_secs(30);
 /// Bytes read and discarded after a body that is too long, so that the client gets the error.
 pub const BODY_DRAIN_BYTES: usize = 8 << 20;
 
-/// The maximum number of watches on a node. A low file descriptor limit reduces it (`open_files`).
+/// The maximum number of watches on a node.
 pub const WATCHES: usize = 16_384;
 
 /// The maximum JSON size of one revision that the CLI reads from a watch.
 pub const WATCH_EVENT_BYTES: usize = 256 << 20;
 
-/// The body of a request, or each [`SLOW_BYTES`] of a large gRPC message, must arrive within this time.
+/// During a shortage, an upload may pause for this long, and take [`SLOW_TIME`] in total.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(5);

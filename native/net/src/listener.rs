@@ -7,8 +7,9 @@ mod permits;
 mod policy;
 mod socket;
 
-pub use connection::{Endless, FORWARDING_PATH, FORWARDING_PROTOCOL, UNBUFFERED, is_reserved_for};
+pub use connection::{FORWARDING_PATH, FORWARDING_PROTOCOL, UNBUFFERED, is_reserved_for};
 pub use hangup::Hangup;
+pub use permits::Endless;
 pub use policy::ListenerPolicy;
 
 use crate::grpc::{CallHeaders, Messages, Responses};

@@ -59,7 +59,8 @@ impl SocketLimits {
         }
     }
 
-    /// The maximum number of watches. They may also use half of the client connections.
+    /// The maximum number of connections with watches. They may also use half of the client
+    /// connections.
     #[must_use]
     pub fn watches(self) -> usize {
         (self.watch_connections + self.clients / 2).min(WATCHES)

@@ -1,13 +1,45 @@
 //! Reads a request body within a size limit, a timeout and the inbound memory budget.
 
-use crate::budget::INBOUND;
-use crate::limits::{BODY_DRAIN_BYTES, BODY_TIMEOUT};
+use crate::budget::{INBOUND, share};
+use crate::limits::{BODY_DRAIN_BYTES, BODY_TIMEOUT, SLOW_TIME};
+use crate::pace::{self, REQUEST_SHORTAGE};
 use crate::problem::ApiError;
+use crate::rejections::Limit;
 use axum::body::{Body, Bytes, HttpBody};
 use http_body_util::BodyExt;
 use hyper::body::Frame;
 use raftwerk_wire::problem::ErrorKind;
-use tokio::time::timeout;
+use tokio::time::Instant;
+
+/// Times a request body or message, for every protocol.
+pub struct Upload(Instant);
+
+impl Upload {
+    /// Starts the clock.
+    #[must_use]
+    pub fn start() -> Upload {
+        Upload(Instant::now())
+    }
+
+    /// Waits for the next input. Returns `None` if the client is too slow. `is_contended` tells whether
+    /// other connections are waiting for something that this upload holds.
+    pub async fn receive<T>(
+        &self,
+        input: impl Future<Output = T>,
+        is_contended: impl Fn() -> bool,
+    ) -> Option<T> {
+        let must_yield = move |pause| {
+            let has_paused = pause >= BODY_TIMEOUT;
+            let is_slow = has_paused || pace::since(self.0) > SLOW_TIME;
+            // Requests on the same connection share its link, so they gain nothing if a steady
+            // upload fails.
+            (is_slow && (is_contended() || pace::is_node_under_pressure()))
+                || (has_paused && (INBOUND.is_share_exhausted() || share::is_at_request_limit()))
+        };
+        let input = pace::unless_stalled(input, must_yield).await;
+        input.or_else(|| Limit::SlowUpload.reject(None))
+    }
+}
 
 /// Reads the whole body.
 ///
@@ -17,38 +49,28 @@ pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiErro
     // Without a known length, reserve memory for the largest allowed body.
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limit, |length| length.unwrap_or(limit));
-    let timed_out = |_| {
-        let message = "timed out reading the body. Nothing was done; send it again";
-        ApiError::new(ErrorKind::SlowBody, message)
-    };
     // Reserve memory only after the first chunk, so that merely announcing a large body takes none.
-    let first = timeout(BODY_TIMEOUT, body.frame())
-        .await
-        .map_err(timed_out)?;
+    let first = next_frame(&mut body, &Upload::start(), || false).await?;
     let reservation = INBOUND.wait_with_timeout(length.min(limit)).await;
-    // Without memory the body is read and discarded, so that the client gets the error.
-    let effective_limit = if reservation.is_some() { limit } else { 0 };
-    // Restart the timeout, because the wait for memory was not the client's fault.
-    let collected = timeout(BODY_TIMEOUT, collect(first, body, effective_limit)).await;
-    match (reservation, collected.map_err(timed_out)?) {
-        (None, _) => Err(ApiError::new(
-            ErrorKind::Overloaded,
-            "too many large requests are in progress. Nothing was done; try again shortly",
-        )),
-        (Some(reservation), Ok(Some(bytes))) => Ok(reservation.attach_to(bytes)),
-        (Some(_), Ok(None)) => Err(ApiError::new(
-            ErrorKind::TooLarge,
-            format!("the body exceeds the limit of {limit} bytes. Nothing was done"),
-        )),
-        (Some(_), Err(error)) => Err(read_error(error)),
-    }
+    let Some(reservation) = reservation else {
+        // Read and discard the body, so that the client gets the error.
+        let _ = collect(first, body, 0, || true).await;
+        let message =
+            "too many large requests are in progress. Nothing was done; try again shortly";
+        return Err(Limit::RequestMemory.overloaded(message));
+    };
+    let Some(bytes) = collect(first, body, limit, || reservation.is_contended()).await? else {
+        let message = format!("the body exceeds the limit of {limit} bytes. Nothing was done");
+        return Err(Limit::RequestSize.reject(ApiError::new(ErrorKind::TooLarge, message)));
+    };
+    Ok(reservation.attach_to(bytes))
 }
 
 /// Reads and discards the body of a request that will be rejected. A client that is still sending
 /// would otherwise lose the response along with the connection.
 pub async fn discard(body: Body) {
     // Every body that is not empty exceeds this limit, and is drained.
-    let _ = read_limited(body, 0).await;
+    let _ = collect(Some(Frame::data(Bytes::new())), body, 0, || false).await;
 }
 
 /// Maps a read error. HTTP/2 drops input for which it has no memory, which is overload rather than
@@ -65,18 +87,32 @@ fn read_error(error: axum::Error) -> ApiError {
 }
 
 /// The next frame of a body, or `None` at its end.
-type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
+async fn next_frame(
+    body: &mut Body,
+    upload: &Upload,
+    is_contended: impl Fn() -> bool,
+) -> Result<Option<Frame<Bytes>>, ApiError> {
+    let is_contended = move || is_contended() || REQUEST_SHORTAGE.is_active();
+    let Some(frame) = upload.receive(body.frame(), is_contended).await else {
+        let message = "timed out reading the body. Nothing was done; send it again";
+        return Err(ApiError::new(ErrorKind::SlowBody, message));
+    };
+    frame.transpose().map_err(read_error)
+}
 
 /// Collects the body. Returns `None` if it exceeds `limit`.
 async fn collect(
-    mut next: NextFrame,
+    mut next: Option<Frame<Bytes>>,
     mut body: Body,
     limit: usize,
-) -> Result<Option<Vec<u8>>, axum::Error> {
+    is_contended: impl Fn() -> bool + Copy,
+) -> Result<Option<Vec<u8>>, ApiError> {
+    // The clock starts here, because the wait for memory was not the client's fault.
+    let upload = Upload::start();
     let mut bytes = Vec::new();
     let mut total = 0_usize;
     while let Some(frame) = next {
-        if let Ok(data) = frame?.into_data() {
+        if let Ok(data) = frame.into_data() {
             total = total.saturating_add(data.len());
             if total <= limit {
                 bytes.extend_from_slice(&data);
@@ -84,7 +120,7 @@ async fn collect(
                 break;
             }
         }
-        next = body.frame().await;
+        next = next_frame(&mut body, &upload, is_contended).await?;
     }
     // Only the body's length stays reserved in the memory budget, but a vector that has grown may
     // have allocated twice as much.

@@ -2,6 +2,7 @@
 //!
 //! The nodes run with a low open-file limit, so that a few clients are enough to reach it.
 
+use crate::common::grpc::{pb, response, watch_key_request};
 use crate::common::{Cluster, TIMEOUT, problem, wait_for};
 use futures_util::future::join_all;
 use hyper::http::Request;
@@ -234,9 +235,6 @@ async fn stalled_readers_use_bounded_memory() {
     peak = peak.max(cluster.memory(1));
     // A 4 MiB page for each of the 40 stalled clients would take 160 MiB.
     assert!(peak < before + (130 << 20), "{before} bytes before, {peak}");
-    // The stalled clients are disconnected.
-    let closed = async || cluster.open_files(1) < slow.len();
-    wait_for("clients that do not read are disconnected", closed).await;
 }
 
 #[tokio::test]
@@ -248,4 +246,35 @@ async fn stalled_uploads_do_not_block_writes() {
     let value = "x".repeat(1_000_000);
     let written = cluster.client(1).put("/v1/kv/key", &value).await;
     assert_eq!(written.status, 200);
+}
+
+#[tokio::test]
+async fn watches_on_one_connection_need_no_files() {
+    let cluster = start_with_file_limit(1, FILES).await;
+    let client = cluster.client(1);
+    let mut watches = Vec::new();
+    for _ in 0..2 * FILES {
+        let mut watch = client
+            .grpc("etcdserverpb.Watch/Watch", watch_key_request("a"))
+            .await;
+        assert!(!response::<pb::WatchResponse>(&mut watch).await.canceled);
+        watches.push(watch);
+    }
+}
+
+#[tokio::test]
+async fn stalled_clients_make_way_at_the_connection_limit() {
+    for request in [
+        UPLOAD,
+        "GET /v1/kv/large HTTP/1.1\r\nhost: localhost\r\n\r\n",
+    ] {
+        let mut cluster = start_with_file_limit(1, FILES).await;
+        cluster
+            .put_with_retry(1, "large", &"x".repeat(1_000_000))
+            .await;
+        cluster.close_idle_connections();
+        let _held = open_idle_connections(&cluster, 1, FILES, request).await;
+        let is_served = async || get(&cluster, 1, "/v1/kv/missing").await == 404;
+        wait_for("a new client is served", is_served).await;
+    }
 }

@@ -27,6 +27,7 @@ use raftwerk_net::background;
 use raftwerk_net::budget::response;
 use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::Permissions;
 use raftwerk_wire::access::PermissionType;
 use raftwerk_wire::problem::ErrorKind;
@@ -305,7 +306,7 @@ where
     let work = prepare()?;
     let permit = timeout(QUEUE_WAIT, PERMITS.acquire()).await.map_err(|_| {
         let message = "too many concurrent searches; try again shortly or use another node";
-        ApiError::new(ErrorKind::Overloaded, message)
+        Limit::Console.overloaded(message)
     })?;
     // The task holds the permit, because it continues if the client disconnects.
     let done = background::run(move || (found.map(|store| work(&store)), permit));

@@ -17,6 +17,7 @@ use raftwerk_channels::history::{Timestamp, sort_by_time};
 use raftwerk_net::background;
 use raftwerk_net::budget::{Reservation, response};
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::observe::SupervisorEvent;
 use raftwerk_wire::problem::ErrorKind;
@@ -42,7 +43,7 @@ pub(crate) async fn history_handler(
     if !is_local_only {
         let message = "too many concurrent recording requests; try again shortly";
         let acquired = PERMITS.try_acquire();
-        permit = Some(acquired.map_err(|_| ApiError::new(ErrorKind::Overloaded, message))?);
+        permit = Some(acquired.map_err(|_| Limit::Console.overloaded(message))?);
         other_nodes.extend(main.node.peers.links.ids());
     }
     let end = Timestamp::now();

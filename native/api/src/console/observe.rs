@@ -24,6 +24,7 @@ use raftwerk_channels::clock;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::observe::{ItemsAfter, Observer};
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::client::HEADER_CLUSTER;
 use raftwerk_wire::ids::{NodeId, ReplicaId};
@@ -130,6 +131,7 @@ async fn stream(
 ) -> Result<(), CloseReason> {
     let observer = &group.local().observer;
     let Some(mut subscription) = observer.subscribe() else {
+        super::subscriber::report_too_many();
         return Err(close_reason(TRY_AGAIN, "too many subscribers"));
     };
     let mut settings_changes = group.node.local_settings.subscribe();
@@ -230,6 +232,7 @@ async fn send_after(
 ) -> Result<u64, CloseReason> {
     loop {
         let ItemsAfter::Items(items) = observer.after(position) else {
+            Limit::SlowReader.record();
             let message = "too slow: items were lost; reconnect with ?after= and ?boot=";
             return Err(close_reason(TOO_SLOW, message));
         };

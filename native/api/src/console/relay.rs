@@ -59,6 +59,7 @@ pub(crate) async fn relay(
     upgrade: WebSocketUpgrade,
 ) -> HttpResult {
     let Ok(permit) = Arc::clone(&console.relays).try_acquire_owned() else {
+        super::subscriber::report_too_many();
         let message = "too many relayed streams on this node; try again shortly";
         return Err(ApiError::new(ErrorKind::Overloaded, message));
     };

@@ -27,6 +27,7 @@ use raftwerk_channels::history::Timestamp;
 use raftwerk_channels::stats::{GroupSample, Sample, by_second, groups, seconds, total};
 use raftwerk_disk::limits::SNAPSHOT_BYTES;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::Caller;
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::client::health::PEER_UNREACHABLE;
@@ -34,7 +35,6 @@ use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::metrics::{
     ClusterMetrics, HISTORY_SECONDS, MAX_LISTED, NodeMetrics, RangeMetrics,
 };
-use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -164,7 +164,7 @@ pub async fn cluster_stats_handler(
 fn permit(permits: &Semaphore) -> Result<SemaphorePermit<'_>, ApiError> {
     let message = "too many concurrent statistics requests; try again shortly";
     let acquired = permits.try_acquire();
-    acquired.map_err(|_| ApiError::new(ErrorKind::Overloaded, message))
+    acquired.map_err(|_| Limit::Console.overloaded(message))
 }
 
 fn wanted_seconds(call: &HttpCall) -> Result<u64, ApiError> {

@@ -13,8 +13,18 @@ pub use batch::Class;
 use batch::SubscriberBatch;
 use futures_util::SinkExt;
 use raftwerk_channels::clock;
+use raftwerk_net::pace::{Shortage, unless_stalled};
+use raftwerk_net::rejections::Limit;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
+
+static SHORTAGE: Shortage = Shortage::new();
+
+/// Records that a subscriber was rejected, so that stalled ones make way for its next attempt.
+pub fn report_too_many() {
+    Limit::Console.record();
+    SHORTAGE.report();
+}
 
 /// The close code and reason that end a stream, or `None` if the subscriber has disconnected.
 pub type CloseReason = Option<(u16, Utf8Bytes)>;
@@ -56,6 +66,7 @@ impl<'a> Subscriber<'a> {
         };
         batch.add(clock::now().0, class_and_time(), text);
         if batch.is_overfull() {
+            Limit::SlowReader.record();
             return Err(close_reason(
                 TOO_SLOW,
                 "too slow: the send buffer is full; reconnect",
@@ -101,8 +112,10 @@ impl<'a> Subscriber<'a> {
 }
 
 async fn write(write: impl Future<Output = Result<(), axum::Error>>) -> Result<(), CloseReason> {
-    match timeout(OBSERVE_WRITE_TIMEOUT, write).await {
-        Ok(written) => written.map_err(|_| None),
-        Err(_) => Err(close_reason(TOO_SLOW, "too slow: timed out sending events")),
-    }
+    let must_yield = |pause| pause >= OBSERVE_WRITE_TIMEOUT && SHORTAGE.is_active();
+    let Some(written) = unless_stalled(write, must_yield).await else {
+        Limit::SlowReader.record();
+        return Err(close_reason(TOO_SLOW, "too slow: timed out sending events"));
+    };
+    written.map_err(|_| None)
 }

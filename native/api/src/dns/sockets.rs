@@ -5,6 +5,7 @@ use super::reply::{Responder, Transport};
 use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::dns::{UDP_BYTES, read_frame, write_frame};
+use raftwerk_net::pace::{Shortage, unless_stalled};
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use std::time::Duration;
 use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::info;
 
 /// The maximum number of concurrent UDP queries. More wait in the socket's buffer.
@@ -21,11 +22,13 @@ const MAX_UDP_QUERIES: usize = 128;
 /// The maximum number of open TCP connections. More wait in the socket's backlog.
 const MAX_CONNECTIONS: usize = 32;
 
-/// The time limit for one TCP query, measured from the previous response.
+/// At that limit, the time for one TCP query, measured from the previous response.
 const TCP_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Queries per connection, so that one client cannot hold a slot forever.
+/// At that limit, the queries per connection, so that one client cannot hold a slot forever.
 const MAX_QUERIES_PER_CONNECTION: usize = 128;
+
+static SHORTAGE: Shortage = Shortage::new();
 
 /// Pause after an error such as "too many open files".
 const ERROR_BACKOFF: Duration = Duration::from_millis(100);
@@ -132,7 +135,7 @@ impl Sockets {
         let mut tasks = JoinSet::new();
         loop {
             if tasks.len() >= MAX_CONNECTIONS {
-                tasks.join_next().await;
+                SHORTAGE.wait_for(tasks.join_next()).await;
             }
             match self.tcp.accept().await {
                 Ok((stream, _)) => {
@@ -149,13 +152,16 @@ async fn serve_connection(
     responder: Arc<Responder<impl DnsSource>>,
 ) -> Option<()> {
     stream.set_nodelay(true).ok()?;
-    for _ in 0..MAX_QUERIES_PER_CONNECTION {
+    let mut queries = 0;
+    while queries < MAX_QUERIES_PER_CONNECTION || !SHORTAGE.is_active() {
+        queries += 1;
         let exchange = async {
             let question = read_frame(&mut stream).await.ok()?;
             let reply = responder.reply(&question, Transport::Tcp).await?;
             write_frame(&mut stream, &reply).await.ok()
         };
-        timeout(TCP_QUERY_TIMEOUT, exchange).await.ok()??;
+        let must_yield = |pause| pause >= TCP_QUERY_TIMEOUT && SHORTAGE.is_active();
+        unless_stalled(exchange, must_yield).await??;
     }
     Some(())
 }

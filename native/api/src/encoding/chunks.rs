@@ -8,6 +8,7 @@ use raftwerk_net::budget::Reservation;
 use raftwerk_net::budget::delivery::Delivery;
 use raftwerk_net::grpc::Chunks;
 use raftwerk_net::limits::BUDGET_SMALL;
+use raftwerk_net::rejections::Limit;
 use std::io::ErrorKind::TimedOut;
 use std::iter::from_fn;
 use tokio::task::yield_now;
@@ -30,7 +31,8 @@ pub fn coalesce(parts: impl Iterator<Item = Bytes> + Send + 'static) -> Chunks {
 
 /// An HTTP body that holds `reservation` until it has been sent.
 pub fn body(chunks: Chunks, reservation: Reservation) -> Body {
-    body_for(chunks, Delivery::new(reservation, Instant::now()))
+    let delivery = Delivery::new(reservation, Instant::now());
+    body_for(chunks, delivery.holding_copy(true))
 }
 
 /// Streams `chunks`, and fails if the client reads too slowly while others need the memory. It
@@ -46,6 +48,7 @@ fn body_for(chunks: Chunks, mut delivery: Delivery) -> Body {
         async move {
             yield_now().await;
             if is_overdue {
+                Limit::SlowReader.record();
                 Err(std::io::Error::from(TimedOut))
             } else {
                 Ok(chunk)

@@ -10,6 +10,7 @@ use raftwerk_net::grpc::Code::{
 use raftwerk_net::grpc::Status;
 pub use raftwerk_net::grpc::errors::{BUSY, STOPPED, TIMED_OUT, TOO_LARGE, is_timeout};
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_wire::access::AccessError;
 
 pub const COMPACTED: Status =
@@ -60,12 +61,13 @@ impl From<EtcdError> for Status {
 
 impl From<TooExpensive> for Status {
     fn from(error: TooExpensive) -> Status {
-        ResourceExhausted.with_message(error.0)
+        Limit::ResponseSize.reject(ResourceExhausted.with_message(error.0))
     }
 }
 
 /// The status for a command that fails validation.
 pub fn invalid(error: CommandError) -> Status {
+    crate::http::kv::record_if_too_large(&error);
     match error {
         CommandError::EmptyKey => InvalidArgument.with_static("etcdserver: key is not provided"),
         CommandError::KeyTooLong { .. } => InvalidArgument.with_message(error),

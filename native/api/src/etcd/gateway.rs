@@ -3,6 +3,7 @@
 
 mod duplex;
 mod json;
+mod lenient;
 mod websocket;
 
 use super::EtcdCall;
@@ -19,15 +20,16 @@ use axum::response::IntoResponse;
 use futures_util::{FutureExt, Stream, StreamExt, stream};
 use json::JsonEncoder;
 use prost::Message as _;
-use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor};
+use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, MethodDescriptor};
 use raftwerk_net::background;
 use raftwerk_net::budget::{OUTBOUND, Reservation, delivery, share};
 use raftwerk_net::grpc::{CallHeaders, Code, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::http2::Duplex;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::listener::{Endless, Hangup, UNBUFFERED};
+use raftwerk_net::pace::CONNECTION_SHORTAGE;
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::convert::Infallible;
 use std::sync::{Arc, LazyLock};
 
@@ -78,7 +80,12 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     };
     // A request may also select its range by the port at which it arrived.
     let call = call.select_range(remote.map_or(0, |remote| remote.port));
-    if let Some((response, upgrade)) = websocket::accept(&mut request) {
+    let endless = match method.name() {
+        "Watch" | "Observe" => Endless::Watch,
+        _ => Endless::Other,
+    };
+    if let Some((mut response, upgrade)) = websocket::accept(&mut request) {
+        response.extensions_mut().insert(endless);
         let socket = websocket::serve(call, method, upgrade, max_bytes);
         tokio::spawn(background::serve(share::scope(socket)));
         return response;
@@ -131,13 +138,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     if is_duplex {
         response.extensions_mut().insert(Duplex);
     }
-    // `Endless` keeps a long-lived response from counting as an idle connection, which the node may
-    // close when connections run short. But it also adds `Connection: close`, which breaks the
-    // client Patroni: it reuses one connection for lease renewals, and cannot interrupt a watch
-    // that has this header. So renewals and watches are not marked.
-    if !path.ends_with("KeepAlive") && !path.ends_with("Watch") {
-        response.extensions_mut().insert(Endless);
-    }
+    response.extensions_mut().insert(endless);
     response
 }
 
@@ -225,10 +226,10 @@ fn first_message(text: &mut Bytes, input: MessageDescriptor) -> Option<serde_jso
     let mut json = serde_json::Deserializer::from_slice(&object);
     // etcd ignores unknown fields but rejects unknown enum values. The library can only ignore both
     // or neither, and ignoring an invalid enum value could change what a comparison tests. So parse
-    // strictly, and if that fails, remove the unknown fields and parse again.
+    // strictly, and if that fails, normalize the request and parse again.
     let message = match DynamicMessage::deserialize(input.clone(), &mut json) {
         Err(error) if error.is_data() => serde_json::from_slice(&object).and_then(|mut json| {
-            drop_unknown_fields(&mut json, &input);
+            lenient::normalize(&mut json, &input);
             DynamicMessage::deserialize(input, json)
         }),
         message => message,
@@ -254,24 +255,6 @@ impl AsRef<[u8]> for Translated {
     }
 }
 
-/// Removes the fields that a message does not have, at any depth.
-fn drop_unknown_fields(json: &mut Value, message: &MessageDescriptor) {
-    match json {
-        Value::Array(items) => items
-            .iter_mut()
-            .for_each(|item| drop_unknown_fields(item, message)),
-        Value::Object(fields) => fields.retain(|name, value| {
-            let field = message.get_field_by_json_name(name);
-            let field = field.or_else(|| message.get_field_by_name(name));
-            if let Some(Kind::Message(inner)) = field.as_ref().map(|field| field.kind()) {
-                drop_unknown_fields(value, &inner);
-            }
-            field.is_some()
-        }),
-        _ => {}
-    }
-}
-
 /// Runs a call, within the gateway's limit on concurrent calls. `hangup` cancels the call when the
 /// client disconnects.
 fn responses(call: EtcdCall, requests: Messages, hangup: Option<Hangup>) -> Responses {
@@ -279,6 +262,7 @@ fn responses(call: EtcdCall, requests: Messages, hangup: Option<Hangup>) -> Resp
         // If the deadline passes first, the call runs without a permit and only reports the
         // timeout.
         let permit = Arc::clone(&call.etcd.gateway_streams).acquire_owned();
+        let permit = std::pin::pin!(CONNECTION_SHORTAGE.wait_for(permit));
         let permit = deadline::before(call.head.deadline, permit).await;
         methods::run(call, requests).inspect(move |_| {
             // Capturing the permit holds it until the response stream is dropped.

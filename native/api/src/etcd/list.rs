@@ -110,7 +110,9 @@ fn paged(store: Store, range: Range, header: Option<pb::ResponseHeader>, count: 
     };
     // Field 2 of `RangeResponse` is `kvs`.
     let length = keys().map(|key| encoded_len(2, &key)).sum::<usize>() + response.encoded_len();
-    Outgoing::from_chunks(length, coalesce(range_with(response, keys())))
+    let mut outgoing = Outgoing::from_chunks(length, coalesce(range_with(response, keys())));
+    outgoing.holds_copy = true;
+    outgoing
 }
 
 /// Iterates over all keys of `range`, ignoring its limit, and reads them one page at a time.

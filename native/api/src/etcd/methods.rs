@@ -14,6 +14,8 @@ use futures_util::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
 use raftwerk_net::budget::response::Account;
 use raftwerk_net::grpc::{Code, Messages, Responses, Status, deadline};
+use raftwerk_net::pace::CONNECTION_SHORTAGE;
+use raftwerk_net::rejections::Limit;
 use std::sync::Arc;
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
@@ -175,6 +177,8 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
     // `call.group` is still `main` here. For a call that names a range, `run_in_range` checks for a
     // leader once it has found that range.
     let responses = if permit.is_err() {
+        CONNECTION_SHORTAGE.report();
+        Limit::Requests.record();
         reject(BUSY)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         reject(NO_LEADER)
@@ -404,7 +408,7 @@ fn decode<Q: Message + Default>(call: &EtcdCall, request: Bytes) -> Result<Q, St
 
 fn decode_within<Q: Message + Default>(max_bytes: usize, request: Bytes) -> Result<Q, Status> {
     if request.len() > max_bytes {
-        return Err(TOO_LARGE);
+        return Err(Limit::RequestSize.reject(TOO_LARGE));
     }
     Q::decode(request).map_err(|error| Code::InvalidArgument.with_message(error))
 }

@@ -13,6 +13,7 @@ use raftwerk_net::budget::OUTBOUND;
 use raftwerk_net::client::channel::{self, CallError};
 use raftwerk_net::grpc::{CallHeaders, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::future::pending;
@@ -101,7 +102,9 @@ fn metadata(call: &EtcdCall, caller: &Caller) -> HeaderMap {
 async fn send(mut requests: Messages, mut upstream: channel::Requests, max_bytes: usize) -> Status {
     while let Some(message) = requests.next().await {
         match message {
-            Ok(message) if message.len() > max_bytes => return TOO_LARGE,
+            Ok(message) if message.len() > max_bytes => {
+                return Limit::RequestSize.reject(TOO_LARGE);
+            }
             Ok(message) => upstream.send(&message).await,
             Err(status) => return status,
         }

@@ -2,7 +2,8 @@
 //! backup of a cluster with ranges comes from the leaders of all groups (`consistent_cut`, `pins`).
 //!
 //! The node keeps serving meanwhile. At most [`BACKUPS`] run at a time, because each retains
-//! overwritten values until it ends. A client that stops reading is disconnected.
+//! overwritten values until it ends. A client that stops reading is disconnected when its permit or
+//! that memory is needed.
 
 mod consistent_cut;
 mod download;
@@ -20,7 +21,10 @@ use raftwerk_channels::inbox::reply::QueryResult;
 use raftwerk_disk::backup::{BackupHeader, BackupSource, StoreBackup};
 use raftwerk_kv::{Keys, Payload, Store, StoreError};
 use raftwerk_net::background;
+use raftwerk_net::limits::{SLOW_BYTES, SLOW_TIME};
+use raftwerk_net::pace::{self, Memory, Shortage};
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::{Access, Secret};
 use raftwerk_node::settings::Settings;
 use raftwerk_node::unapplied::Unapplied;
@@ -30,16 +34,16 @@ use std::io::{self, BufWriter, Write};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
 
 /// The maximum number of concurrent backups per process.
 const BACKUPS: usize = 2;
 
-/// A client that reads nothing for this long is disconnected.
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The maximum duration of a download.
+/// The maximum duration of a download, if another backup is waiting or memory is high.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+/// How long a backup waits for a stalled one to release its permit.
+const PERMIT_WAIT: Duration = Duration::from_secs(1);
 
 /// The longest wait for other backups to finish.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(600);
@@ -49,6 +53,7 @@ const QUEUED_CHUNKS: usize = 4;
 const CHUNK_BYTES: usize = 256 << 10;
 
 static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
+static SHORTAGE: Shortage = Shortage::new();
 
 /// The query for a [`BackupSource`]. After a linearizable read, the store has every acknowledged
 /// write. A stale read also needs the unapplied log entries, which may hold some of them.
@@ -116,22 +121,22 @@ impl Operation for Export {
 }
 
 /// A permit for one backup.
-fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
-    PERMITS.try_acquire().map_err(|_| {
-        let message = format!(
-            "this node is already serving {BACKUPS} backups; try again later or use another node"
-        );
-        ApiError::new(ErrorKind::Overloaded, message)
-    })
+async fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
+    permit_within(PERMIT_WAIT).await
 }
 
 /// Waits for a permit, for callers that do not retry. The number of waiters needs no limit here,
 /// because concurrent etcd calls are already limited.
 pub(crate) async fn queued_permit() -> Result<SemaphorePermit<'static>, ApiError> {
-    match timeout_at(Instant::now() + QUEUE_TIMEOUT, PERMITS.acquire()).await {
+    permit_within(QUEUE_TIMEOUT).await
+}
+
+async fn permit_within(limit: Duration) -> Result<SemaphorePermit<'static>, ApiError> {
+    match timeout(limit, SHORTAGE.wait_for(PERMITS.acquire())).await {
         Ok(Ok(permit)) => Ok(permit),
-        // Try once more, which normally fails with the error for too many backups.
-        _ => permit(),
+        _ => Err(Limit::Backups.overloaded(format!(
+            "this node is already serving {BACKUPS} backups; try again later or use another node"
+        ))),
     }
 }
 
@@ -212,7 +217,7 @@ pub(crate) fn stream(
     let client = ChunkWriter {
         sender,
         runtime: Handle::current(),
-        deadline: Instant::now() + DOWNLOAD_TIMEOUT,
+        started_at: Instant::now(),
     };
     background::run(move || {
         // If the client is gone or does not read, the body ends early, which a client can detect.
@@ -252,17 +257,29 @@ impl Write for UntilDiverged<'_> {
 struct ChunkWriter {
     sender: mpsc::Sender<Bytes>,
     runtime: Handle,
-    deadline: Instant,
+    started_at: Instant,
 }
 
 impl Write for ChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let length = bytes.len().min(CHUNK_BYTES);
         let send = self.sender.send(Bytes::copy_from_slice(&bytes[..length]));
-        let deadline = self.deadline.min(Instant::now() + STALL_TIMEOUT);
-        match self.runtime.block_on(timeout_at(deadline, send)) {
-            Ok(Ok(())) => Ok(length),
-            Ok(Err(_)) | Err(_) => Err(io::ErrorKind::BrokenPipe.into()),
+        let before = Memory::current();
+        let must_yield = |pause: Duration| {
+            let memory = Memory::current();
+            let is_overdue = pace::since(self.started_at) >= DOWNLOAD_TIMEOUT;
+            // A steady reader needs longer for a chunk than for the unit in which others are timed.
+            memory.needs_copy_back(before, pause / (CHUNK_BYTES / SLOW_BYTES) as u32)
+                || (memory.is_high && is_overdue)
+                || (SHORTAGE.is_active() && (is_overdue || pause >= SLOW_TIME))
+        };
+        match self
+            .runtime
+            .block_on(pace::unless_stalled(send, must_yield))
+        {
+            Some(Ok(())) => Ok(length),
+            Some(Err(_)) => Err(io::ErrorKind::BrokenPipe.into()),
+            None => Err(Limit::SlowReader.reject(io::ErrorKind::TimedOut.into())),
         }
     }
 

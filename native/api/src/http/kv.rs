@@ -27,6 +27,7 @@ use raftwerk_kv::{
 use raftwerk_net::budget::response;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::AppliedWrite;
 use raftwerk_wire::client::{
     HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ReadMode, WriteResult,
@@ -253,7 +254,7 @@ fn precondition_error(current: Option<&KeyValue>) -> ApiError {
 pub(crate) fn session_error(result: &Stored) -> ApiError {
     match result {
         Stored::UnknownSession => ApiError::new(
-            ErrorKind::UnknownSession,
+            Limit::Sessions.reject(ErrorKind::UnknownSession),
             "session not found: it was never opened, was closed, or was evicted. Nothing was done \
              by this attempt, but an earlier attempt may have been executed. Open a new session \
              with POST /v1/sessions",
@@ -395,6 +396,7 @@ fn checked_key(call: &HttpCall) -> Result<Payload, ApiError> {
 
 /// The error for a command that breaks a limit.
 pub(crate) fn validation_error(error: &CommandError) -> ApiError {
+    record_if_too_large(error);
     match error {
         CommandError::EmptyKey | CommandError::KeyTooLong { .. } => {
             ApiError::new(ErrorKind::BadKey, error.to_string())
@@ -406,6 +408,16 @@ pub(crate) fn validation_error(error: &CommandError) -> ApiError {
             ApiError::new(ErrorKind::BadTxn, format!("{error}. Nothing was done"))
         }
         CommandError::BadLeaseTime => ApiError::new(ErrorKind::BadLease, error.to_string()),
+    }
+}
+
+/// Records a validation error that is due to a size limit.
+pub(crate) fn record_if_too_large(error: &CommandError) {
+    use CommandError::{KeyTooLong, TooManyOperations, TransactionTooLong, ValueTooLong};
+    if let KeyTooLong { .. } | ValueTooLong { .. } | TransactionTooLong { .. } | TooManyOperations =
+        error
+    {
+        Limit::RequestSize.record();
     }
 }
 

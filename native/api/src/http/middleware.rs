@@ -17,10 +17,12 @@ use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode,
 use axum::middleware::Next;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_net::budget::{response, share};
-use raftwerk_net::guard::Guard;
+use raftwerk_net::guard::{Guard, record_rejection};
 use raftwerk_net::limits::{FORWARDED_REQUESTS, QUEUE_WAIT};
 use raftwerk_net::listener::is_reserved_for;
+use raftwerk_net::pace::REQUEST_SHORTAGE;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
 use raftwerk_wire::problem::ErrorKind;
 use std::future::poll_fn;
@@ -138,7 +140,7 @@ async fn acquire(permits: &Semaphore, version: Version) -> Option<Permits<'_>> {
         Ok(permit) => Some((connection_permit, permit)),
         Err(_) => Some((
             connection_permit,
-            with_queue_timeout(permits.acquire()).await?,
+            with_queue_timeout(REQUEST_SHORTAGE.wait_for(permits.acquire())).await?,
         )),
     }
 }
@@ -153,7 +155,7 @@ fn with_queue_timeout<T, E>(
 fn overloaded() -> ApiError {
     let message =
         "this node has too many requests in progress. Nothing was done; try again shortly";
-    ApiError::new(ErrorKind::Overloaded, message)
+    Limit::Requests.overloaded(message)
 }
 
 /// Checks `Host` and `Origin`. A local proxy's forwarded host only gives a rejected request a second
@@ -165,6 +167,7 @@ fn check_host(guard: &Guard, request: &mut Request<Body>) -> Result<(), ApiError
             guard.restore_host(request.headers_mut());
             guard.check(request.method(), request.headers())
         })
+        .inspect_err(|error| record_rejection(error, request.headers()))
 }
 
 /// Rejects a request for another cluster, whose revisions and leases are meaningless here.

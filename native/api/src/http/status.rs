@@ -14,6 +14,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::metrics::Scrape;
+use raftwerk_net::budget::{INBOUND, OUTBOUND};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_net::tls::Remote;
@@ -80,6 +81,12 @@ pub async fn metrics(
     let alarms = main.node.settings().alarms.len();
     gauges.push(("alarms", "Number of active cluster alarms", alarms));
     gauges.extend(health::gauges(&main.node));
+    let help = "Memory reserved for request bodies";
+    gauges.push(("request_memory_bytes", help, INBOUND.reserved_bytes()));
+    let help = "Memory reserved for responses and cached watch events";
+    gauges.push(("response_memory_bytes", help, OUTBOUND.reserved_bytes()));
+    let help = "Lock and election calls in progress";
+    gauges.push(("lock_calls", help, etcd.lock_call_count()));
     if let Some(limit) = *main.node.memory_limit.borrow() {
         let help = "Memory limit of this node. Absent if there is no limit";
         gauges.push(("memory_limit_bytes", help, limit as usize));

@@ -23,6 +23,7 @@ use raftwerk_kv::{
 };
 use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::transaction::{self as wire, Condition, Step, StepResult, Txn, TxnResult};
 use std::sync::Arc;
@@ -120,6 +121,7 @@ fn limits(max_request_bytes: usize) -> Limits {
 pub(crate) async fn page_bytes(bytes: usize) -> usize {
     timeout(EXECUTED_WAIT, response::wait(bytes))
         .await
+        .inspect_err(|_| Limit::ResponseMemory.record())
         .map_or(0, |()| LIST_BYTES)
 }
 

@@ -9,6 +9,7 @@ use crate::service::groups::GroupRouter;
 use raftwerk_channels::memory::{HIGH_PERCENT, MemoryGauge, memory_limit, resident_memory};
 use raftwerk_channels::node::NodeInput;
 use raftwerk_kv::{COMPACTION_STEP, Command};
+use raftwerk_net::pace::Memory;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::MemoryUsage;
 use raftwerk_node::alarms::{AlarmChange, MemoryAlarm};
@@ -83,6 +84,14 @@ async fn measure(main: &GroupHandle, usage_sender: watch::Sender<Option<MemoryUs
         };
         measured_at = Instant::now();
         usage.headroom = gauge.headroom(resident);
+        // Stalled readers go first: the history is shortened only at half of the headroom, and the
+        // alarm is raised well above `is_high`.
+        let memory = Memory {
+            headroom: usage.headroom,
+            is_high: gauge.is_high(resident),
+            is_history_at_risk: usage.history > usage.headroom / 4,
+        };
+        memory.publish();
         node.handle.send(NodeInput::Memory(usage));
         usage_sender.send_replace(Some(usage));
         let is_full = gauge.update(resident, store_bytes);

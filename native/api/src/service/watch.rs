@@ -9,11 +9,12 @@ use raftwerk_channels::watches::Watcher;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Compacted, EVENT_BYTES, Event, Keys, Update, Watch};
 use raftwerk_net::budget::response;
+use raftwerk_net::pace::CONNECTION_SHORTAGE;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::Caller;
 use raftwerk_node::watches::OpenWatchError;
 use raftwerk_wire::access::PermissionType;
-use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::task::coop::consume_budget;
 
@@ -69,11 +70,12 @@ impl Operation for Subscribe {
             }),
             Err(OpenWatchError::Compacted(compacted)) => Err(compacted),
             Err(OpenWatchError::TooMany(limit)) => {
+                CONNECTION_SHORTAGE.report();
                 let message = format!(
                     "this node has reached its limit of {limit} watches; close one or use another \
                      node"
                 );
-                return Err(ApiError::new(ErrorKind::Overloaded, message));
+                return Err(Limit::Watches.overloaded(message));
             }
         }))
     }

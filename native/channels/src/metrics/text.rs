@@ -146,6 +146,10 @@ impl Metrics {
         let series = series.map(|(status, count)| (vec![("status", status.to_string())], count));
         let help = "HTTP requests by status";
         registry.register("http_requests", help, Counts(series.collect()));
+        let series = raftwerk_net::rejections::counts();
+        let series = series.map(|(limit, count)| (vec![("limit", limit.to_string())], count));
+        let help = "Requests and connections that a limit rejected or cut off";
+        registry.register("limit_rejections", help, Counts(series.collect()));
     }
 }
 

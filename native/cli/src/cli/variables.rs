@@ -14,7 +14,7 @@ const CLIENT_VARIABLES: [&str; 8] = ["ENDPOINT", "USER", "PASSWORD_FILE", "CACER
 
 /// Variables that the build and the tests use, without the prefix.
 #[rustfmt::skip]
-const BUILD_VARIABLES: [&str; 12] = ["AXE", "BASELINE", "BIN", "BLESS", "DIST", "NO_PAGE", "PAGE", "RELEASED", "SCHEMATHESIS", "SEED", "TEST_INSIDE", "VERSION"];
+const BUILD_VARIABLES: [&str; 13] = ["AXE", "BASELINE", "BIN", "BLESS", "DIST", "NO_PAGE", "PAGE", "RELEASED", "SCHEMATHESIS", "SEED", "TEST_INSIDE", "TEST_SPEEDUP", "VERSION"];
 
 /// Warns about each `RAFTWERK_` variable that is unknown. `is_node` selects the help page that
 /// the warning refers to.

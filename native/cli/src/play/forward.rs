@@ -10,8 +10,10 @@ use raftwerk_api::limits::GRACE;
 use raftwerk_channels::leadership;
 use raftwerk_net::client::{Client, ClientError};
 use raftwerk_net::open_files::SocketLimits;
+use raftwerk_net::pace::CONNECTION_SHORTAGE;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::proxy::ProxyRequest;
+use raftwerk_net::rejections::Limit;
 use raftwerk_wire::client::{HEADER_NODE, Problem};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
@@ -53,9 +55,10 @@ static WATCHES: LazyLock<Semaphore> =
 /// Proxies a watch until its node freezes or exits. The client then resumes at another node.
 pub async fn watch(State(forwarder): State<Forwarder>, request: Request) -> Response {
     let Ok(permit) = WATCHES.try_acquire() else {
+        CONNECTION_SHORTAGE.report();
         let message =
             "too many watches are open on this port; close one or connect directly to a node";
-        return ApiError::new(ErrorKind::Overloaded, message).into_response();
+        return Limit::Watches.overloaded(message).into_response();
     };
     let response = forward(State(forwarder.clone()), request).await;
     let node = response.headers().get(HEADER_NODE);

@@ -56,6 +56,7 @@ pub async fn observe(
         Err(error) => return error.into_response(),
     };
     let Ok(permit) = Arc::clone(&state.permits).try_acquire_owned() else {
+        raftwerk_api::console::subscriber::report_too_many();
         let detail = format!(
             "the limit of {MAX_CONNECTIONS} web UI connections is reached; close a tab and \
                               reload"

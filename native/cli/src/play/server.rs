@@ -18,8 +18,10 @@ use raftwerk_api::http::validation;
 use raftwerk_api::wrong_method;
 use raftwerk_net::client::Client;
 use raftwerk_net::guard::Guard;
+use raftwerk_net::pace::REQUEST_SHORTAGE;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::proxy::take_node;
+use raftwerk_net::rejections::Limit;
 use raftwerk_wire::problem::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -133,12 +135,14 @@ async fn admit(
     // Behind a local reverse proxy, check the host that the browser asked for.
     admission.guard.restore_host(request.headers_mut());
     if let Err(error) = admission.guard.check(request.method(), request.headers()) {
+        raftwerk_net::guard::record_rejection(&error, request.headers());
         // Clients of the supervisor expect the same error kind for a bad origin and a bad host.
         return ApiError::new(ErrorKind::Forbidden, &error.problem().detail).into_response();
     }
     let Ok(_permit) = admission.permits.try_acquire() else {
+        REQUEST_SHORTAGE.report();
         let message = "too many requests are in progress. Nothing was done; try again shortly";
-        return ApiError::new(ErrorKind::Overloaded, message).into_response();
+        return Limit::Requests.overloaded(message).into_response();
     };
     let path = request.uri().path();
     let query = request.uri().query().unwrap_or_default();

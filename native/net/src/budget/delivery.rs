@@ -1,4 +1,4 @@
-//! The slow-reader timeout, for every protocol.
+//! The slow-reader timeout, for every protocol. It is short only during a [shortage](crate::pace).
 //!
 //! A transport that is blocked on its client races the write against [`Delivery::stalled`] if it
 //! sends one message in chunks, or otherwise against the connection's [`stalled`].
@@ -8,13 +8,12 @@ use crate::limits::{
     BUDGET_SMALL, GRPC_STALL_TIMEOUT, READ_RATE_BYTES, SLOW_TIME, SLOW_TIME_UNDER_PRESSURE,
     SLOW_WRITE_TIME,
 };
+use crate::pace::{self, Memory, wait_for_stall};
+use crate::rejections::Limit;
 use bytes::Bytes;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
-
-/// How often a stalled response checks for memory pressure.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+use tokio::time::Instant;
 
 /// The time in which a client must read this many bytes, if other requests are waiting for memory.
 /// The response to a write gets longer, because losing it would hide that the write was executed.
@@ -33,6 +32,8 @@ pub struct Delivery {
     /// For the response to a write: its entry in the connection's list of unread responses. While
     /// that exists, a short pause does not close the connection.
     _unread_write: Option<Arc<Unread>>,
+    /// For a response that holds a copy of the store: its entry in the same list.
+    unread_copy: Option<Arc<Unread>>,
 }
 
 impl Delivery {
@@ -40,15 +41,28 @@ impl Delivery {
     #[must_use]
     pub fn new(reservation: Reservation, started_at: Instant) -> Delivery {
         let unread_write = Unread {
-            deadline: None,
             is_write: true,
+            ..Unread::default()
         };
         Delivery {
             _unread_write: reservation.is_write.then(|| unread_write.register()),
             reservation,
             started_at,
             bytes: 0,
+            unread_copy: None,
         }
+    }
+
+    /// Sets whether the response holds a copy of the store, or of many of its values. No budget counts
+    /// those, so a stalled reader loses the response when the node's memory runs short.
+    #[must_use]
+    pub fn holding_copy(mut self, holds_copy: bool) -> Delivery {
+        let unread = Unread {
+            holds_copy,
+            ..Unread::default()
+        };
+        self.unread_copy = (holds_copy && !self.reservation.is_write).then(|| unread.register());
+        self
     }
 
     /// Records that more bytes were offered to the client.
@@ -71,9 +85,15 @@ impl Delivery {
     /// reservation, as watch events do.
     pub async fn stalled(&self, is_charged_elsewhere: bool) {
         let holds_memory = is_charged_elsewhere || self.reservation.is_counted();
-        wait_for_stall(GRPC_STALL_TIMEOUT, |since, now| {
-            self.is_overdue()
-                || (holds_memory && is_pause_too_long(now - since, self.reservation.is_write))
+        let before = Memory::current();
+        wait_for_stall(|pause| {
+            let blocks_others = holds_memory
+                && OUTBOUND.is_exhausted()
+                && is_pause_too_long(pause, self.reservation.is_write);
+            blocks_others
+                || self.is_overdue()
+                || (pause >= GRPC_STALL_TIMEOUT && is_under_pressure())
+                || (self.unread_copy.is_some() && Memory::current().needs_copy_back(before, pause))
         })
         .await;
     }
@@ -89,17 +109,24 @@ pub fn track_buffered(body: Bytes, is_write: bool) -> Bytes {
     let deadline = Some(Instant::now() + time_for(body.len(), is_write));
     Bytes::from_owner(BodyBytes {
         bytes: body,
-        _guard: Unread { deadline, is_write }.register(),
+        _guard: Unread {
+            deadline,
+            is_write,
+            holds_copy: false,
+        }
+        .register(),
     })
 }
 
 /// A large response that its client has not finished reading.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Unread {
     /// The time by which the client must have read the response, if other requests are waiting for
     /// memory. `None` for a response that has a [`Delivery`], which checks the time itself.
     deadline: Option<Instant>,
     is_write: bool,
+    /// See [`Delivery::holding_copy`].
+    holds_copy: bool,
 }
 
 impl Unread {
@@ -132,20 +159,31 @@ impl UnreadResponses {
 /// Completes when the client has read nothing for so long that its HTTP stream or connection should
 /// be closed. The caller drops this future when the client makes progress.
 pub async fn stalled() {
-    wait_for_stall(SLOW_TIME, must_release_memory).await;
+    let before = Memory::current();
+    let stalled_since = Instant::now();
+    wait_for_stall(|pause| {
+        let holds_copy = || any_unread(|response| response.holds_copy) && !has_unread_write();
+        (OUTBOUND.is_exhausted() && must_release_memory(stalled_since, Instant::now()))
+            || (pause >= SLOW_TIME && is_under_pressure())
+            || (Memory::current().needs_copy_back(before, pause) && holds_copy())
+    })
+    .await;
+    Limit::SlowReader.record();
 }
 
-/// Waits while a client reads nothing, for at most `limit`. While other requests are waiting for
-/// memory, it returns as soon as `gives_up_early(stalled_since, now)` is true.
-async fn wait_for_stall(limit: Duration, gives_up_early: impl Fn(Instant, Instant) -> bool) {
-    let started_at = Instant::now();
-    while started_at.elapsed() < limit
-        && !(OUTBOUND.is_exhausted() && gives_up_early(started_at, Instant::now()))
-    {
-        // Do not check again until the client has paused for at least `SLOW_TIME_UNDER_PRESSURE`.
-        let grace_left = SLOW_TIME_UNDER_PRESSURE.saturating_sub(started_at.elapsed());
-        sleep(POLL_INTERVAL.max(grace_left)).await;
-    }
+/// Whether anything that a stalled reader on the current connection may hold is short.
+fn is_under_pressure() -> bool {
+    OUTBOUND.is_exhausted() || OUTBOUND.is_share_exhausted() || pace::is_node_under_pressure()
+}
+
+/// Whether any unread response of the current connection passes `test`.
+fn any_unread(test: impl Fn(&Unread) -> bool) -> bool {
+    let matches = |weak: &Weak<Unread>| weak.upgrade().is_some_and(|response| test(&response));
+    share::with(|share| share.unread.lock().iter().any(matches)) == Some(true)
+}
+
+fn has_unread_write() -> bool {
+    any_unread(|response| response.is_write)
 }
 
 /// Whether a pause in reading is too long while other requests wait for memory. The response to a
@@ -157,14 +195,8 @@ fn is_pause_too_long(pause: Duration, is_write: bool) -> bool {
 /// Whether the current connection must release its memory to waiting requests: either one of its
 /// responses is past its deadline, or its client has paused for too long since `stalled_since`.
 fn must_release_memory(stalled_since: Instant, now: Instant) -> bool {
-    // Whether any unread response of this connection passes `test`.
-    let any_unread = |test: &dyn Fn(&Unread) -> bool| {
-        let matches = |weak: &Weak<Unread>| weak.upgrade().is_some_and(|response| test(&response));
-        share::with(|share| share.unread.lock().iter().any(matches)) == Some(true)
-    };
     let is_late = |response: &Unread| response.deadline.is_some_and(|deadline| deadline < now);
-    let has_unread_write = || any_unread(&|response| response.is_write);
-    any_unread(&is_late) || is_pause_too_long(now - stalled_since, has_unread_write())
+    any_unread(is_late) || is_pause_too_long(now - stalled_since, has_unread_write())
 }
 
 #[cfg(test)]
@@ -176,11 +208,12 @@ mod tests {
     use std::pin::pin;
 
     const MIB: usize = 1 << 20;
+    const MARGIN: Duration = Duration::from_millis(100);
 
     #[tokio::test]
     async fn slow_reader_is_overdue_only_under_contention() {
         let budget = Budget::new(8 * MIB);
-        let long_ago = Instant::now() - SLOW_TIME - POLL_INTERVAL;
+        let long_ago = Instant::now() - SLOW_TIME - MARGIN;
         let mut huge = Delivery::new(budget.wait(100 * MIB).await, long_ago);
         let other = Delivery::new(budget.wait(MIB).await, long_ago);
         // Both responses are past their time, but nobody is waiting for their memory.
@@ -214,7 +247,7 @@ mod tests {
                 // The client has read the first bytes. Passing the same time twice to
                 // `must_release_memory` means that it has not paused, so only the deadline applies.
                 let rest = track_buffered(body.clone(), is_write).slice(9..);
-                let late = Instant::now() + time + POLL_INTERVAL;
+                let late = Instant::now() + time + MARGIN;
                 assert!(!must_release_memory(in_time, in_time) && must_release_memory(late, late));
                 drop(rest);
                 assert!(!must_release_memory(late, late));

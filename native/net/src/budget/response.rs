@@ -8,10 +8,10 @@
 use super::{OUTBOUND, Reservation};
 use crate::limits::{BUDGET_SMALL, HTTP2_BUFFER_BYTES};
 use crate::problem::ApiError;
+use crate::rejections::Limit;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::{Response, header};
 use futures_util::{FutureExt, TryStreamExt};
-use raftwerk_wire::problem::ErrorKind;
 use std::cell::RefCell;
 use std::future::poll_fn;
 
@@ -121,7 +121,7 @@ pub async fn allocate(bytes: usize) -> Result<Reservation, ApiError> {
     OUTBOUND
         .wait_with_timeout(bytes)
         .await
-        .ok_or_else(|| ApiError::new(ErrorKind::Overloaded, message))
+        .ok_or_else(|| Limit::ResponseMemory.overloaded(message))
 }
 
 /// Ensures that the current request has reserved this many bytes.

@@ -48,3 +48,8 @@ pub fn requests(max: usize) -> Option<Arc<Semaphore>> {
     let new = || Arc::new(Semaphore::new(max));
     with(|share| Arc::clone(share.requests.get_or_init(new)))
 }
+
+/// Whether the current connection runs as many requests as [`requests`] allows.
+pub(crate) fn is_at_request_limit() -> bool {
+    with(|share| Some(share.requests.get()?.available_permits())).flatten() == Some(0)
+}

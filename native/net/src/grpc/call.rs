@@ -9,14 +9,16 @@ use crate::budget::delivery::Delivery;
 use crate::http2::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
 use crate::http2::hpack;
 use crate::http2::streams::SharedStreams;
-use crate::limits::{BODY_TIMEOUT, BUDGET_SMALL, HTTP2_BUFFER_BYTES, SLOW_BYTES, SLOW_TIME};
+use crate::limits::{BUDGET_SMALL, HTTP2_BUFFER_BYTES};
+use crate::rejections::Limit;
+use crate::request_body::Upload;
 use bytes::{Buf, Bytes};
 use futures_util::{StreamExt, stream};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 use tokio::task::yield_now;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 /// HPACK-encoded response headers: a dynamic table size of 0, `:status: 200` and the content type.
 const RESPONSE_HEADERS: &[u8] = b"\x20\x88\x0f\x10\x10application/grpc";
@@ -61,6 +63,7 @@ async fn receive(
         _ => return Err(TRUNCATED),
     };
     if length > max_bytes {
+        Limit::RequestSize.record();
         return Err(Code::ResourceExhausted.with_message(format!(
             "grpc: received message larger than max ({length} vs. {max_bytes})"
         )));
@@ -81,29 +84,20 @@ async fn receive(
 /// Receives a message that is large enough to need memory from the budget for requests. A slow
 /// client is tolerated unless other requests are waiting for that memory.
 async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Result<Bytes, Status> {
-    let reservation = INBOUND.wait_with_timeout(length).await.ok_or(BUSY)?;
+    let reservation = INBOUND.wait_with_timeout(length).await;
+    let reservation = reservation.ok_or_else(|| Limit::RequestMemory.reject(BUSY))?;
     streams.lock().grow_window(id, length);
     let mut message = Vec::with_capacity(length);
-    let started_at = Instant::now();
+    let upload = Upload::start();
     while message.len() < length {
-        if started_at.elapsed() > SLOW_TIME && reservation.is_contended() {
-            return Err(READ_TIMEOUT);
+        let input = streams.take_input(id, 1..=length - message.len());
+        let input = upload.receive(input, || reservation.is_contended()).await;
+        match input.ok_or(READ_TIMEOUT)? {
+            // The server has dropped the stream's input for lack of memory.
+            None => return Err(BUSY),
+            Some(chunk) if chunk.is_empty() => return Err(TRUNCATED),
+            Some(chunk) => message.extend_from_slice(&chunk),
         }
-        // Each `SLOW_BYTES` of the message has its own timeout.
-        let goal = length.min(message.len() + SLOW_BYTES);
-        let step = async {
-            while message.len() < goal {
-                let missing_bytes = length - message.len();
-                match streams.take_input(id, 1..=missing_bytes).await {
-                    // The server has dropped the stream's input for lack of memory.
-                    None => return Err(BUSY),
-                    Some(chunk) if chunk.is_empty() => return Err(TRUNCATED),
-                    Some(chunk) => message.extend_from_slice(&chunk),
-                }
-            }
-            Ok(())
-        };
-        timeout(BODY_TIMEOUT, step).await.or(Err(READ_TIMEOUT))??;
     }
     Ok(reservation.attach_to(message))
 }
@@ -130,7 +124,10 @@ pub async fn respond(
         match deadline::before(deadline, pin!(send(&streams, id, message))).await {
             Some(true) => {}
             // The client read the message too slowly.
-            Some(false) => return streams.lock().reset(id, INTERNAL_ERROR),
+            Some(false) => {
+                Limit::SlowReader.record();
+                return streams.lock().reset(id, INTERNAL_ERROR);
+            }
             // The call's deadline has passed.
             None => return streams.lock().reset(id, CANCEL),
         }
@@ -165,8 +162,9 @@ async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
     let holds_memory = message.reservation.is_counted();
     // A `Delivery` cancels the response if the client reads it too slowly. A small message that
     // holds no reserved memory needs none, and may wait indefinitely.
-    let mut delivery = (holds_memory || !is_small)
-        .then(|| Delivery::new(message.reservation.clone(), Instant::now()));
+    let mut delivery = (holds_memory || !is_small).then(|| {
+        Delivery::new(message.reservation.clone(), Instant::now()).holding_copy(message.holds_copy)
+    });
     let mut bytes_since_yield = 0;
     for chunk in message {
         // A large message moves this connection to the low-priority threads. That happens only

@@ -46,6 +46,7 @@ impl From<ApiError> for Status {
             ErrorKind::Overloaded => BUSY,
             ErrorKind::TooLarge => TOO_LARGE,
             // etcd has no equivalent for the remaining errors.
+            ErrorKind::SlowBody => Unavailable.with_message(&error.problem().detail),
             kind if kind.status() < 500 => FailedPrecondition.with_message(&error.problem().detail),
             _ => Unavailable.with_message(&error.problem().detail),
         }

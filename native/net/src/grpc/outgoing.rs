@@ -4,8 +4,12 @@ use super::{Code, Status};
 use crate::background;
 use crate::budget::{Reservation, response};
 use crate::limits::{BUDGET_MEDIUM, BUDGET_SMALL};
+use crate::rejections::Limit;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
+
+/// A larger message keeps enough values in memory to count as a copy of the store.
+const COPY_BYTES: usize = 4 << 20;
 
 /// The responses of a call. An error ends them.
 pub type Responses = BoxStream<'static, Result<Outgoing, Status>>;
@@ -22,6 +26,8 @@ pub struct Outgoing {
     chunks: Option<Chunks>,
     /// The memory that is reserved until the message is sent.
     pub reservation: Reservation,
+    /// Whether the chunks come from a copy of the store, or of many of its values.
+    pub holds_copy: bool,
 }
 
 type Encoder = Box<dyn FnOnce() -> Outgoing + Send>;
@@ -58,7 +64,9 @@ impl Outgoing {
     fn within_limit(self) -> Result<Outgoing, Status> {
         let too_large =
             Code::ResourceExhausted.with_static("the response exceeds 2 GiB; set a limit");
-        i32::try_from(self.length).map(|_| self).or(Err(too_large))
+        i32::try_from(self.length)
+            .map(|_| self)
+            .map_err(|_| Limit::ResponseSize.reject(too_large))
     }
 
     /// Moves the request's reservation to this message.
@@ -77,6 +85,7 @@ impl Outgoing {
             length,
             buffered: None,
             chunks: Some(chunks),
+            holds_copy: length > COPY_BYTES,
             reservation: Reservation::default(),
         }
     }
@@ -94,6 +103,7 @@ impl From<Bytes> for Outgoing {
             length: buffered.len(),
             buffered: Some(buffered),
             chunks: None,
+            holds_copy: false,
             reservation: Reservation::default(),
         }
     }

@@ -7,6 +7,7 @@ use super::hpack::Field;
 use crate::limits::{
     HTTP2_QUEUE_BYTES, HTTP2_REQUESTS_OF_CONNECTION, HTTP2_REQUESTS_OF_NODE, QUEUE_WAIT,
 };
+use crate::pace::CONNECTION_SHORTAGE;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
@@ -77,7 +78,7 @@ impl Admission {
         let connection = Some(self.connection_permits.acquire().await.ok()?);
         let _node_permit = tokio::select! {
             permit = self.exempt_permit.acquire() => permit.ok()?,
-            permit = NODE_PERMITS.acquire() => permit.ok()?,
+            permit = CONNECTION_SHORTAGE.wait_for(NODE_PERMITS.acquire()) => permit.ok()?,
         };
         Some(Permit {
             connection,

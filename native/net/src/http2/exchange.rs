@@ -10,6 +10,7 @@ use crate::budget::delivery::stalled;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, HTTP2_BODY_WINDOW_BYTES, SLOW_BYTES};
 use crate::listener::UNBUFFERED;
 use crate::problem::ApiError;
+use crate::rejections::Limit;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::response::Parts;
 use axum::http::uri::PathAndQuery;
@@ -173,6 +174,7 @@ pub async fn respond(
         permit = ticket.admitted() => permit,
     };
     let Some(mut permit) = permit else {
+        Limit::Requests.record();
         return streams.lock().reset(id, REFUSED_STREAM);
     };
     let is_head = request.as_ref().map(Request::method) == Some(&Method::HEAD);

@@ -3,6 +3,7 @@
 use super::hpack::{Decoder, Field};
 use super::streams::{Streams, wake};
 use crate::limits::REQUEST_HEAD_BYTES;
+use crate::rejections::Limit;
 use bytes::{Buf, BytesMut};
 use futures_util::future::AbortRegistration;
 
@@ -125,7 +126,7 @@ impl Reader {
                 (SETTINGS | PING, _) if flags & ACK != 0 => {}
                 // The client has exceeded the rate limit on these frames.
                 (SETTINGS | PING, _) if !streams.ping_limit.take_token() => {
-                    return Err(ENHANCE_YOUR_CALM);
+                    return Err(Limit::Flood.reject(ENHANCE_YOUR_CALM));
                 }
                 (SETTINGS, _) => settings(streams, payload)?,
                 (PING, _) => streams.frame(PING, ACK, CONNECTION_ID, payload),
@@ -189,7 +190,7 @@ impl Reader {
     ) -> Result<Option<NewRequest>, u32> {
         self.block.extend_from_slice(fragment);
         if self.block.len() > REQUEST_HEAD_BYTES {
-            return Err(PROTOCOL_ERROR);
+            return Err(Limit::RequestSize.reject(PROTOCOL_ERROR));
         }
         let ends_block = flags & END_HEADERS != 0;
         let Some((id, first_frame_flags)) = self.unfinished_block.take_if(|_| ends_block) else {
@@ -211,6 +212,9 @@ impl Reader {
         self.last_id = id;
         // Refuse the stream if GOAWAY has been sent, or if too many streams are open.
         if self.goaway_last_id.is_some() || streams.open.len() >= streams.max_streams {
+            if self.goaway_last_id.is_none() {
+                Limit::Requests.record();
+            }
             streams.reset(id, REFUSED_STREAM);
             return count_reset(streams).map(|()| None);
         }
@@ -247,7 +251,7 @@ fn count_reset(streams: &mut Streams) -> Result<(), u32> {
     if is_allowed {
         Ok(())
     } else {
-        Err(ENHANCE_YOUR_CALM)
+        Err(Limit::Flood.reject(ENHANCE_YOUR_CALM))
     }
 }
 

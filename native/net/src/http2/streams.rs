@@ -10,6 +10,7 @@ use super::unread::Share;
 use crate::limits::{
     HTTP2_BUFFER_BYTES, HTTP2_PING_RATE, HTTP2_RESET_RATE, HTTP2_WINDOW_BYTES, REQUEST_HEAD_BYTES,
 };
+use crate::rejections::Limit;
 use bytes::{Buf, BufMut, BytesMut};
 use futures_util::future::{AbortHandle, AbortRegistration};
 use std::collections::BTreeMap;
@@ -314,6 +315,7 @@ impl Streams {
         for stream in streams.filter(|stream| stream.input_capacity > 0) {
             self.unread_bytes -= mem::take(&mut stream.input_capacity);
             stream.input = None;
+            Limit::RequestMemory.record();
             wake(&mut stream.input_waker);
             if self.unread_bytes <= granted {
                 break;

@@ -3,13 +3,12 @@
 use super::Protocols;
 use super::hangup::Hangup;
 use super::parse_errors::{ExplainErrors, ResponsePhase};
-use super::permits::{ConnectionPermit, ConnectionState, Permits};
+use super::permits::{ConnectionPermit, ConnectionState, Endless, Permits};
 use super::policy::{ListenerPolicy, Stream};
 use crate::grpc::{self, Code};
 use crate::http2;
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, HTTP2_REQUESTS_OF_CONNECTION, PERMIT_WAIT, REQUEST_HEAD_BYTES,
-    REQUEST_HEAD_TIMEOUT,
 };
 use crate::problem::ApiError;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
@@ -97,12 +96,13 @@ fn opens_forwarding<T>(request: &Request<T>) -> bool {
 /// The header that stops nginx from buffering a streamed response.
 pub const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
 
-/// Marks a response that may never end.
-#[derive(Clone, Copy)]
-pub struct Endless;
-
-/// The gRPC methods that count as watches: their clients keep them open for as long as they run.
-const ENDLESS_CALLS: [&[u8]; 3] = [b"/Watch", b"/Observe", b"/LeaseKeepAlive"];
+/// The gRPC methods whose clients keep them open for as long as they run.
+const ENDLESS_CALLS: [(&[u8], Endless); 4] = [
+    (b".Watch/Watch", Endless::Watch),
+    (b"/Observe", Endless::Watch),
+    (b".Health/Watch", Endless::Other),
+    (b"/LeaseKeepAlive", Endless::Other),
+];
 
 /// The service of an HTTP/2 connection.
 struct Http2<'a> {
@@ -124,12 +124,16 @@ impl http2::Service for Http2<'_> {
             remote,
             ..
         } = self.context;
-        let is_endless = ENDLESS_CALLS.iter().any(|name| head.path.ends_with(name));
+        let endless = ENDLESS_CALLS
+            .iter()
+            .find(|(name, _)| head.path.ends_with(name));
+        let Some((_, kind)) = endless else {
+            return protocols.call(head, remote, requests);
+        };
+        let Some(permit) = permits.begin_stream(state, *kind) else {
+            return stream::iter([Err(grpc::errors::BUSY)]).boxed();
+        };
         let responses = protocols.call(head, remote, requests);
-        if !is_endless {
-            return responses;
-        }
-        let permit = permits.begin_watch(state);
         // The closure keeps the permit alive until the response stream is dropped.
         let hold = move |_: &_| {
             let _held = &permit;
@@ -209,11 +213,11 @@ pub async fn connection(
     let response_phase = ResponsePhase::default();
     let mut http = Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(if context.was_accepted_over_limit {
-            FIRST_REQUEST_TIMEOUT
-        } else {
-            REQUEST_HEAD_TIMEOUT
-        })
+        .header_read_timeout(
+            context
+                .was_accepted_over_limit
+                .then_some(FIRST_REQUEST_TIMEOUT),
+        )
         .max_buf_size(REQUEST_HEAD_BYTES)
         // A client that has shut down its sending side may still want its response. Requests that
         // can wait forever detect disconnects themselves (`hangup`).
@@ -313,20 +317,18 @@ impl Context {
         let mut response = self.handle(request.map(Body::new)).await;
         // A WebSocket keeps its permit and is never idle.
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            if is_event_stream(&response) {
+            let has_events = is_event_stream(&response);
+            if has_events {
                 response = response.map(|events| self.hangup.clone().end_after_disconnect(events));
             }
-            // The connection is idle now, unless it goes on streaming a watch.
-            let is_watching = is_watch(&response);
-            self.state.set_busy(is_watching);
+            self.state.set_busy(false);
             // Close the connection after this response in three cases:
             // - It was accepted beyond the client limit, so permits are scarce.
-            // - It carries a watch. It stays marked as busy after the watch ends, so it could not
-            //   be evicted.
+            // - It carries server-sent events.
             // - The node is shutting down. The client then sends its next request to another node,
             //   instead of racing with the shutdown here.
             let is_shutting_down = *self.phases.borrow() >= ShutdownPhase::Draining;
-            if self.was_accepted_over_limit || is_watching || is_shutting_down {
+            if self.was_accepted_over_limit || has_events || is_shutting_down {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(header::CONNECTION, close);
             }
@@ -367,22 +369,31 @@ impl Context {
             let (name, value) = UNBUFFERED;
             let value = HeaderValue::from_static(value);
             response.headers_mut().insert(name, value);
+            response.extensions_mut().insert(Endless::Watch);
         }
-        if is_watch(&response) {
-            let permit = self.permits.begin_watch(&self.state);
-            // The closure keeps the permit alive until the body is dropped.
-            let hold = move |frame| {
-                let _held = &permit;
-                frame
-            };
-            response = response.map(|body| Body::new(body.map_frame(hold)));
+        match response.extensions().get::<Endless>().copied() {
+            Some(kind) if !self.state.has_reserved_permit() => self.admit_stream(response, kind),
+            _ => response,
         }
-        response
     }
-}
 
-fn is_watch(response: &Response<Body>) -> bool {
-    is_event_stream(response) || response.extensions().get::<Endless>().is_some()
+    /// Ties a permit to an endless response, or replaces the response with an error.
+    fn admit_stream(&self, response: Response<Body>, kind: Endless) -> Response<Body> {
+        let Some(permit) = self.permits.begin_stream(&self.state, kind) else {
+            let message = "too many connections carry watches; close one or use another node";
+            return ApiError::new(ErrorKind::Overloaded, message).into_response();
+        };
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+            self.state.set_websocket_permit(Some(permit));
+            return response;
+        }
+        // The closure keeps the permit alive until the body is dropped.
+        let hold = move |frame| {
+            let _held = &permit;
+            frame
+        };
+        response.map(|body| Body::new(body.map_frame(hold)))
+    }
 }
 
 fn is_event_stream(response: &Response<Body>) -> bool {

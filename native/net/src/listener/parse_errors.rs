@@ -4,12 +4,17 @@
 //! no body, and closes the connection. This module replaces such a response as it is written. It is
 //! recognized by its timing: a route's response is only written between calling the route and the
 //! next flush.
+//!
+//! Unfinished headers also time out here, because hyper's own timeout would close idle connections.
 
-use crate::limits::REQUEST_HEAD_BYTES;
+use crate::limits::{REQUEST_HEAD_BYTES, REQUEST_HEAD_TIMEOUT};
+use crate::pace::wait_for_stall;
 use crate::problem::ApiError;
+use crate::rejections::Limit;
 use axum::body::{Body, Bytes};
 use axum::http::{Request, Response, StatusCode, Version, header};
 use axum::response::IntoResponse;
+use futures_util::future::BoxFuture;
 use hyper::body::{Frame, SizeHint};
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
@@ -20,16 +25,18 @@ use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// What is being written to a connection: [`IDLE`], [`RESPONDING`] or [`FLUSHING`].
+/// The state of a connection: [`RECEIVING`], [`RESPONDING`], [`FLUSHING`] or [`IDLE`].
 #[derive(Clone, Default)]
 pub struct ResponsePhase(Arc<AtomicU8>);
 
-/// No route's response is pending, so any output is hyper's own.
-const IDLE: u8 = 0;
+/// The connection is new, or a request has begun to arrive.
+const RECEIVING: u8 = 0;
 /// A route was called, or a WebSocket has taken over.
 const RESPONDING: u8 = 1;
 /// hyper has the whole response, but may not have sent all of it.
 const FLUSHING: u8 = 2;
+/// Nothing has arrived since the last response.
+const IDLE: u8 = 3;
 
 impl ResponsePhase {
     /// Calls `route`, and tracks when its response has been written.
@@ -53,8 +60,13 @@ impl ResponsePhase {
         self.0.store(phase, Relaxed);
     }
 
+    fn get(&self) -> u8 {
+        self.0.load(Relaxed)
+    }
+
+    /// Whether no route's response is pending, so that any output is hyper's own.
     fn is_idle(&self) -> bool {
-        self.0.load(Relaxed) == IDLE
+        matches!(self.get(), IDLE | RECEIVING)
     }
 
     /// If a route's whole response was waiting for this flush, the connection is now idle.
@@ -114,6 +126,8 @@ pub struct ExplainErrors<S> {
     phase: ResponsePhase,
     /// The unsent part of the replacement response.
     replacement: Vec<u8>,
+    /// Runs while the connection waits for the rest of a request's headers.
+    head_timeout: Option<BoxFuture<'static, ()>>,
 }
 
 impl<S> ExplainErrors<S> {
@@ -123,6 +137,7 @@ impl<S> ExplainErrors<S> {
             stream,
             phase,
             replacement: Vec::new(),
+            head_timeout: None,
         }
     }
 
@@ -167,6 +182,9 @@ fn replacement_for(status: &[u8]) -> Option<Vec<u8>> {
         ),
         _ => return None,
     };
+    if kind != ErrorKind::BadRequest {
+        Limit::RequestSize.record();
+    }
     closing_response(kind, &detail)
 }
 
@@ -189,7 +207,24 @@ impl<S: AsyncRead + Unpin> AsyncRead for ExplainErrors<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
+        let read = Pin::new(&mut self.stream).poll_read(context, buffer);
+        match self.phase.get() {
+            IDLE if read.is_ready() => {
+                self.phase.set(RECEIVING);
+                self.head_timeout = None;
+            }
+            RECEIVING if read.is_pending() => {
+                let timeout = self.head_timeout.get_or_insert_with(|| {
+                    Box::pin(wait_for_stall(|time| time >= REQUEST_HEAD_TIMEOUT))
+                });
+                ready!(timeout.as_mut().poll(context));
+                self.head_timeout = None;
+                Limit::Handshake.record();
+                return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+            }
+            _ => {}
+        }
+        read
     }
 }
 

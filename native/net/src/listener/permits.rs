@@ -6,16 +6,20 @@
 //! - A new connection takes a client permit if one is free, and otherwise a reserved permit.
 //! - A reserved permit serves only cluster and operator requests. For any other request, the
 //!   connection takes over the client permit of the longest idle connection, which is evicted. If
-//!   none is idle, the response is 503.
+//!   none is idle, stalled clients are disconnected, and failing that the response is 503.
 //! - When all reserved permits are taken too, new connections wait in the accept queue.
-//! - A connection with a watch is never idle. It counts against a separate allowance for watches
-//!   while that lasts, which frees its client permit.
+//! - A connection with an [`Endless`] response is never idle. It counts against a separate allowance
+//!   while that lasts, which frees its client permit. While memory is plentiful, any connection may
+//!   use that allowance.
+//! - Connections with watches leave half of the client permits to others.
 //!
 //! A pool that leaks connections therefore loses its oldest ones, instead of locking out other
 //! clients.
 
-use crate::limits::{IDLE_CLOSED_AFTER, PERMIT_WAIT};
+use crate::limits::{CONNECTION_HEADROOM_BYTES, IDLE_CLOSED_AFTER, PERMIT_WAIT};
 use crate::open_files::SocketLimits;
+use crate::pace::{CONNECTION_SHORTAGE, Memory};
+use crate::rejections::Limit;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,11 +30,22 @@ use tokio::time::timeout;
 /// How often a waiter rechecks, since nothing notifies it when a connection becomes idle.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Marks a response that may never end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Endless {
+    /// A watch or an election observer. Only a limited number of connections may carry these.
+    Watch,
+    /// Any other stream, such as lease renewals.
+    Other,
+}
+
 /// All permits of one server.
 pub struct Permits {
     max_clients: usize,
     max_reserved: usize,
-    /// How many connections with a watch may be open in addition to `max_clients`.
+    /// How many connections may be open in addition to `max_clients`.
+    max_extra: usize,
+    /// How many connections may carry a watch.
     max_watching: usize,
     table: Mutex<PermitTable>,
     freed: Notify,
@@ -44,7 +59,9 @@ struct PermitTable {
     open: BTreeMap<u64, Arc<ConnectionState>>,
     /// How many of them hold one of the permits that are reserved for peers and operators.
     reserved_count: usize,
-    /// How many of the others carry a watch.
+    /// How many of the others carry an endless response.
+    streaming_count: usize,
+    /// How many of those carry a watch.
     watching_count: usize,
 }
 
@@ -55,8 +72,11 @@ pub struct ConnectionState {
     epoch: Instant,
     /// Whether its permit is a reserved one, which serves only peers and operators.
     reserved: AtomicBool,
+    stream_count: AtomicUsize,
     watch_count: AtomicUsize,
-    /// A request is in progress, or the connection is a WebSocket or a watch.
+    /// The permit of a WebSocket, which has no response body to hold it.
+    websocket: Mutex<Option<StreamPermit>>,
+    /// A request is in progress, or the connection is a WebSocket.
     busy: AtomicBool,
     /// Part of a response is waiting for the client to read it.
     writing: AtomicBool,
@@ -72,8 +92,9 @@ pub struct ConnectionPermit {
     state: Arc<ConnectionState>,
 }
 
-/// Counts one watch. Once a connection's last watch is dropped, it needs a client permit again.
-pub struct WatchPermit {
+/// Counts one endless response. After a connection's last one, it needs a client permit again.
+pub struct StreamPermit {
+    kind: Endless,
     permits: Arc<Permits>,
     state: Arc<ConnectionState>,
 }
@@ -85,7 +106,8 @@ impl Permits {
         Permits {
             max_clients: limits.clients,
             max_reserved: limits.reserved,
-            max_watching: limits.watch_connections,
+            max_extra: limits.watch_connections,
+            max_watching: limits.watches(),
             table: Mutex::default(),
             freed: Notify::new(),
             epoch: Instant::now(),
@@ -98,8 +120,9 @@ impl Permits {
         loop {
             match self.try_acquire() {
                 Some(permit) => return permit,
-                None => drop(timeout(POLL_INTERVAL, self.freed.notified()).await),
+                None => CONNECTION_SHORTAGE.report(),
             }
+            let _ = timeout(POLL_INTERVAL, self.freed.notified()).await;
         }
     }
 
@@ -117,7 +140,9 @@ impl Permits {
             id: table.last_id,
             epoch: self.epoch,
             reserved: AtomicBool::new(is_reserved),
+            stream_count: AtomicUsize::new(0),
             watch_count: AtomicUsize::new(0),
+            websocket: Mutex::default(),
             busy: AtomicBool::new(false),
             writing: AtomicBool::new(false),
             last_activity_ms: AtomicU64::new(0),
@@ -147,10 +172,14 @@ impl Permits {
                 }
                 // An evicted connection frees its permit soon, so that is always worth waiting for.
                 let has_evicted = table.evict_longest_idle();
+                if !has_evicted {
+                    CONNECTION_SHORTAGE.report();
+                }
                 // This connection keeps its reserved permit while it waits. Waiting clients must
                 // not lock out peers, so it gives up if over half of those permits are in use.
                 let are_reserved_scarce = table.reserved_count > self.max_reserved / 2;
                 if !has_evicted && (are_reserved_scarce || started_at.elapsed() >= PERMIT_WAIT) {
+                    Limit::Connections.record();
                     return false;
                 }
             }
@@ -158,28 +187,41 @@ impl Permits {
         }
     }
 
-    /// Records that a connection carries a watch, until the result is dropped. Up to `max_watching`
-    /// such connections need no client permit, so this may free one for another connection. Returns
-    /// `None` if the connection holds only a permit that is reserved for peers and operators.
+    /// Records that a connection carries an endless response, until the result is dropped. This may
+    /// free its client permit. Returns `None` if too many other connections carry watches.
     #[must_use]
-    pub fn begin_watch(self: &Arc<Self>, state: &Arc<ConnectionState>) -> Option<WatchPermit> {
-        if state.has_reserved_permit() {
-            return None;
+    pub fn begin_stream(
+        self: &Arc<Self>,
+        state: &Arc<ConnectionState>,
+        kind: Endless,
+    ) -> Option<StreamPermit> {
+        let mut table = self.lock();
+        // The table counts connections, so only the first response of each kind adds one.
+        if kind == Endless::Watch {
+            let is_first = state.watch_count.load(Relaxed) == 0;
+            if is_first && table.watching_count >= self.max_watching {
+                CONNECTION_SHORTAGE.report();
+                return Limit::WatchConnections.reject(None);
+            }
+            state.watch_count.fetch_add(1, Relaxed);
+            table.watching_count += usize::from(is_first);
         }
-        // The table counts connections with watches, so only the first watch adds one.
-        let is_first_watch = state.watch_count.fetch_add(1, Relaxed) == 0;
-        self.lock().watching_count += usize::from(is_first_watch);
+        table.streaming_count += usize::from(state.stream_count.fetch_add(1, Relaxed) == 0);
         self.freed.notify_waiters();
         let permits = Arc::clone(self);
         let state = Arc::clone(state);
-        Some(WatchPermit { permits, state })
+        Some(StreamPermit {
+            kind,
+            permits,
+            state,
+        })
     }
 
-    /// Whether a client permit is free. Up to `max_watching` connections with watches need none.
     fn has_free_client_permit(&self, table: &PermitTable) -> bool {
         let client_count = table.open.len() - table.reserved_count;
-        let exempt_count = table.watching_count.min(self.max_watching);
-        client_count < self.max_clients + exempt_count
+        let affordable_count = (Memory::current().headroom / CONNECTION_HEADROOM_BYTES) as usize;
+        let extra_count = table.streaming_count.saturating_add(affordable_count);
+        client_count < self.max_clients + extra_count.min(self.max_extra)
     }
 
     fn lock(&self) -> MutexGuard<'_, PermitTable> {
@@ -195,6 +237,7 @@ impl PermitTable {
         let Some(state) = longest else {
             return false;
         };
+        Limit::Connections.record();
         state.evicted.store(true, Relaxed);
         state.eviction.notify_one();
         true
@@ -231,7 +274,15 @@ impl ConnectionState {
 
     /// Whether a request is in progress, or a response is still being sent.
     pub fn is_active(&self) -> bool {
-        self.busy.load(Relaxed) || self.writing.load(Relaxed)
+        self.busy.load(Relaxed) || self.writing.load(Relaxed) || self.stream_count.load(Relaxed) > 0
+    }
+
+    /// Holds a WebSocket's permit until the connection closes.
+    pub fn set_websocket_permit(&self, permit: Option<StreamPermit>) {
+        *self
+            .websocket
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = permit;
     }
 
     /// Whether the connection can be evicted. A client that sends requests back to back is never
@@ -262,6 +313,8 @@ impl ConnectionPermit {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
+        // That permit refers to the state, so neither would ever be dropped.
+        self.state.set_websocket_permit(None);
         let mut table = self.permits.lock();
         table.open.remove(&self.state.id);
         if self.state.has_reserved_permit() {
@@ -272,11 +325,13 @@ impl Drop for ConnectionPermit {
     }
 }
 
-impl Drop for WatchPermit {
+impl Drop for StreamPermit {
     fn drop(&mut self) {
         let mut table = self.permits.lock();
-        let was_last_watch = self.state.watch_count.fetch_sub(1, Relaxed) == 1;
-        if was_last_watch {
+        if self.state.stream_count.fetch_sub(1, Relaxed) == 1 {
+            table.streaming_count -= 1;
+        }
+        if self.kind == Endless::Watch && self.state.watch_count.fetch_sub(1, Relaxed) == 1 {
             table.watching_count -= 1;
         }
     }
@@ -302,17 +357,22 @@ mod tests {
         let permits = permits(1, 0);
         let first = permits.acquire().await;
         // A watch moves the first connection to the watch allowance, which frees the client permit.
-        let watch = permits.begin_watch(first.state());
+        let watch = permits.begin_stream(first.state(), Endless::Watch);
         let second = permits.try_acquire().expect("the permit is free");
-        // The allowance is used up, so a watch on the second connection frees nothing.
-        let other = permits.begin_watch(second.state());
+        // The allowance is used up, so a stream on the second connection frees nothing.
+        assert!(
+            permits
+                .begin_stream(second.state(), Endless::Watch)
+                .is_none()
+        );
+        let other = permits.begin_stream(second.state(), Endless::Other);
         assert!(permits.try_acquire().is_none());
         drop((first, watch, second, other));
         let client = permits.acquire().await;
         assert!(permits.try_acquire().is_none());
         // An HTTP/2 connection can carry several watches. It needs a client permit again only when
         // its last watch ends.
-        let [one, last] = [(); 2].map(|()| permits.begin_watch(client.state()));
+        let [one, last] = [(); 2].map(|()| permits.begin_stream(client.state(), Endless::Watch));
         drop(one);
         assert!(permits.try_acquire().is_some());
         drop(last);

@@ -4,6 +4,7 @@ use super::parse_errors::closing_response;
 use super::permits::ConnectionPermit;
 use super::socket::Socket;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, LAST_REQUEST_GRACE, TLS_HANDSHAKE_TIMEOUT};
+use crate::rejections::Limit;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use crate::tls::{CertifiedConnection, NODE_PROTOCOL, Remote, Tls, common_name, explain};
 use raftwerk_wire::problem::ErrorKind;
@@ -89,7 +90,7 @@ impl ListenerPolicy {
         let stream = tokio::select! {
             // After a stall, let a completed handshake win over the expired grace period.
             biased;
-            stream = timeout(handshake_timeout, handshake) => stream.ok()??,
+            stream = timeout(handshake_timeout, handshake) => stream.map_err(|_| Limit::Handshake.record()).ok()??,
             () = state.evicted() => return None,
             () = closing => return None,
         };

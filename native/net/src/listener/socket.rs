@@ -3,7 +3,8 @@
 use super::hangup::{Hangup, Input};
 use super::permits::{ConnectionPermit, ConnectionState};
 use crate::budget::delivery::stalled;
-use crate::limits::SLOW_BYTES;
+use crate::limits::{SLOW_BYTES, TCP_KEEPALIVE_TIME};
+use socket2::{SockRef, TcpKeepalive};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -32,7 +33,10 @@ impl Socket {
     pub fn new(stream: TcpStream, permit: ConnectionPermit) -> Socket {
         // Limit the unsent data that the kernel buffers for a client that does not read.
         #[cfg(target_os = "linux")]
-        let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(crate::limits::UNSENT_BYTES);
+        let _ = SockRef::from(&stream).set_tcp_notsent_lowat(crate::limits::UNSENT_BYTES);
+        // Nothing else reveals that the host of an idle HTTP/1 client, or of a quiet watch, is gone.
+        let keepalive = TcpKeepalive::new().with_time(TCP_KEEPALIVE_TIME);
+        let _ = SockRef::from(&stream).set_tcp_keepalive(&keepalive);
         let (input, output) = stream.into_split();
         Socket {
             input: Input::new(input),
@@ -76,6 +80,8 @@ impl Socket {
             bytes_sent: 0,
         });
         ready!(stall.timeout.as_mut().poll(cx));
+        // A WebSocket still writes its close frame, and a finished future must not be polled again.
+        stall.timeout = Box::pin(std::future::ready(()));
         let message = "the client is not reading the response";
         Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, message)))
     }

@@ -2,6 +2,7 @@
 //! failing delays others by only a hash or two, however many connections it uses.
 
 use raftwerk_net::grpc::deadline;
+use raftwerk_net::rejections::Limit;
 use raftwerk_wire::access::AccessError;
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -69,7 +70,9 @@ impl Queue {
             permit
         };
         let permit = timeout_at(deadline::for_queue(Instant::now()), acquire_all);
-        permit.await.or(Err(AccessError::Busy))
+        permit
+            .await
+            .map_err(|_| Limit::Logins.reject(AccessError::Busy))
     }
 }
 
@@ -93,7 +96,7 @@ impl<K: Eq + Hash> KeyedQueues<K> {
         let known = queues.entry(key).or_default();
         // Every holder and every waiter owns one `Arc` of the semaphore.
         if known.strong_count() >= max_waiters {
-            return Err(AccessError::Busy);
+            return Err(Limit::Logins.reject(AccessError::Busy));
         }
         let semaphore = known.upgrade();
         let semaphore = semaphore.unwrap_or_else(|| Arc::new(Semaphore::new(permits)));

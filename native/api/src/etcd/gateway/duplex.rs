@@ -8,8 +8,8 @@ use prost_reflect::MethodDescriptor;
 use raftwerk_net::budget::INBOUND;
 use raftwerk_net::grpc::errors::BUSY;
 use raftwerk_net::grpc::{Code, Messages, Status};
-use raftwerk_net::limits::BODY_TIMEOUT;
-use tokio::time::timeout;
+use raftwerk_net::rejections::Limit;
+use raftwerk_net::request_body::Upload;
 
 const TOO_LARGE: Status = Code::ResourceExhausted.with_static("a streamed request exceeds 64 KiB");
 const INCOMPLETE: Status = Code::Unavailable.with_static("the request body was interrupted");
@@ -21,14 +21,16 @@ pub fn messages(method: MethodDescriptor, body: Body) -> Messages {
         unread: Bytes::new(),
     };
     let objects = stream::try_unfold(reader, |mut reader| async {
-        // The client may pause between objects, but not within one.
+        // Pauses between objects are not timed.
         while reader.unread.trim_ascii_start().is_empty() {
             if !reader.receive().await? {
                 return Ok(None);
             }
         }
-        let object = timeout(BODY_TIMEOUT, reader.object()).await;
-        Ok::<_, Status>(Some((object.or(Err(INCOMPLETE))??, reader)))
+        let object = Upload::start()
+            .receive(reader.object(), || INBOUND.is_exhausted())
+            .await;
+        Ok::<_, Status>(Some((object.ok_or(INCOMPLETE)??, reader)))
     });
     objects
         .map_ok(move |object| requests(&method, object))
@@ -62,10 +64,11 @@ impl Reader {
             let length = end.map_or(self.unread.len(), |index| index + 1);
             text.extend_from_slice(&self.unread.split_to(length));
             if text.len() > GATEWAY_FRAME_BYTES {
-                return Err(TOO_LARGE);
+                return Err(Limit::RequestSize.reject(TOO_LARGE));
             }
             // Reserve memory for the text so far. The next iteration replaces this reservation.
-            let reservation = INBOUND.wait_with_timeout(text.len()).await.ok_or(BUSY)?;
+            let reservation = INBOUND.wait_with_timeout(text.len()).await;
+            let reservation = reservation.ok_or_else(|| Limit::RequestMemory.reject(BUSY))?;
             if end.is_some() || !self.receive().await? {
                 return Ok(reservation.attach_to(text));
             }

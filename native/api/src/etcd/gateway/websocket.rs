@@ -15,7 +15,10 @@ use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use prost_reflect::MethodDescriptor;
 use raftwerk_net::budget::{INBOUND, Reservation};
-use raftwerk_net::limits::{BODY_TIMEOUT, QUEUE_WAIT};
+use raftwerk_net::limits::QUEUE_WAIT;
+use raftwerk_net::pace::Shortage;
+use raftwerk_net::rejections::Limit;
+use raftwerk_net::request_body::Upload;
 use std::io::Cursor;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -35,6 +38,7 @@ const METHODS_WITH_VALUES: [&str; 3] = ["Put", "Txn", "Proclaim"];
 /// Limits the sockets that are receiving a large message. The length of a fragmented message is not
 /// known in advance, so each of these sockets reserves memory for the largest possible one.
 static LARGE_SOCKETS: Semaphore = Semaphore::const_new(GATEWAY_LARGE_SOCKETS);
+static SHORTAGE: Shortage = Shortage::new();
 
 /// The close code and reason.
 type CloseReason = (CloseCode, &'static str);
@@ -124,15 +128,17 @@ async fn admit(
     buffered: &mut Vec<u8>,
     body_bytes: usize,
 ) -> Result<Option<(SemaphorePermit<'static>, Reservation)>, CloseReason> {
-    let is_large = timeout(BODY_TIMEOUT, is_large_message(connection, buffered)).await;
+    let is_large = Upload::start()
+        .receive(is_large_message(connection, buffered), || false)
+        .await;
     // A connection that has closed is treated like one that has timed out.
-    let is_large = is_large.ok().flatten().ok_or(READ_TIMED_OUT)?;
+    let is_large = is_large.flatten().ok_or(READ_TIMED_OUT)?;
     if !is_large {
         return Ok(None);
     }
     let reserve = async {
-        let permit = LARGE_SOCKETS
-            .acquire()
+        let permit = SHORTAGE
+            .wait_for(LARGE_SOCKETS.acquire())
             .await
             .expect("the semaphore is never closed");
         Some((permit, INBOUND.wait(body_bytes).await))
@@ -140,7 +146,7 @@ async fn admit(
     let busy = "too many large requests are in progress. Nothing was done";
     timeout(QUEUE_WAIT, reserve)
         .await
-        .or(Err((TRY_AGAIN.into(), busy)))
+        .map_err(|_| Limit::RequestMemory.reject((TRY_AGAIN.into(), busy)))
 }
 
 /// Reads into `buffered` until it holds a complete message, or more than `GATEWAY_FRAME_BYTES`.
@@ -177,7 +183,7 @@ async fn is_large_message(
 }
 
 /// Runs the call, and returns why it ended. `holds_memory` means that memory is reserved for a
-/// large request. That request must then arrive within [`BODY_TIMEOUT`].
+/// large request, whose upload is then timed.
 async fn run_call(
     call: EtcdCall,
     method: MethodDescriptor,
@@ -208,6 +214,7 @@ async fn run_call(
                 }
                 Some(Ok(_)) => {}
                 Some(Err(Error::Capacity(_))) => {
+                    Limit::RequestSize.record();
                     return (
                         CloseCode::Size,
                         "the message is too large for a WebSocket; send it with POST",
@@ -222,11 +229,13 @@ async fn run_call(
             && send(&mut sink, line.slice_ref(line.trim_ascii_end())).await
         {}
     };
+    let upload = Upload::start();
+    let is_contended = || SHORTAGE.is_active() || INBOUND.is_exhausted();
     tokio::select! {
         biased;
         close_reason = read => close_reason,
         () = write => (CloseCode::Normal, ""),
-        Err(_) = timeout(BODY_TIMEOUT, has_request.notified()), if holds_memory => READ_TIMED_OUT,
+        None = upload.receive(has_request.notified(), is_contended), if holds_memory => READ_TIMED_OUT,
     }
 }
 

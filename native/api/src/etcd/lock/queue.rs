@@ -10,6 +10,7 @@ use raftwerk_channels::node::{LockCaller, NodeHandle, NodeInput, ReplyChannel};
 use raftwerk_kv::Command;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_net::limits::BUDGET_SMALL;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::locks::{Waiter, revision_of};
 use raftwerk_node::node::LockStep;
 use std::sync::Arc;
@@ -44,7 +45,7 @@ pub async fn acquire(
     request: CampaignRequest,
 ) -> Result<(u64, LeaderKey), Status> {
     let permit = Arc::clone(&call.etcd.lock_calls).try_acquire_owned();
-    let _permit = permit.map_err(|_| BUSY)?;
+    let _permit = permit.map_err(|_| Limit::Locks.reject(BUSY))?;
     let mut lease = request.lease;
     let is_large = request.value.len() > BUDGET_SMALL;
     // If the client names no lease, grant one for this call.

@@ -20,7 +20,7 @@ use raftwerk_net::grpc::errors::BUSY;
 use raftwerk_net::grpc::{Messages, Outgoing, Status};
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::problem::ErrorKind;
+use raftwerk_net::rejections::Limit;
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::time::Duration;
@@ -202,7 +202,7 @@ impl Streams {
                 "the limit of {FORWARDED_STREAMS} forwarded streams is reached. Nothing was done; \
                  use a node that hosts a replica"
             );
-            return Err(ApiError::new(ErrorKind::Overloaded, message));
+            return Err(Limit::Requests.overloaded(message));
         }
         let (pulls, pull_requests) = mpsc::channel(1);
         let (messages, sent) = mpsc::channel(1);
@@ -221,7 +221,8 @@ impl Streams {
 fn reserved_messages(sent: mpsc::Receiver<PendingStep<Bytes>>) -> Messages {
     let next = |mut sent: mpsc::Receiver<PendingStep<Bytes>>| async move {
         let (message, waiter) = sent.recv().await?;
-        let reservation = INBOUND.wait_with_timeout(message.len()).await.ok_or(BUSY);
+        let reservation = INBOUND.wait_with_timeout(message.len()).await;
+        let reservation = reservation.ok_or_else(|| Limit::RequestMemory.reject(BUSY));
         // An empty response acknowledges the message.
         let _ = waiter.send(ForwardedResponse::default());
         Some((
@@ -312,7 +313,8 @@ impl Unsent {
             return self.small.extend(response);
         }
         self.large = Some(Large {
-            delivery: Delivery::new(response.reservation.clone(), Instant::now()),
+            delivery: Delivery::new(response.reservation.clone(), Instant::now())
+                .holding_copy(response.holds_copy),
             response,
             chunk: Bytes::new(),
             unsent_bytes,
@@ -327,7 +329,7 @@ impl Unsent {
         self.small = chunk.split_off(max_bytes.min(chunk.len()));
         while let Some(large) = self.large.as_mut().filter(|_| chunk.len() < max_bytes) {
             if large.delivery.is_overdue() {
-                return None;
+                return Limit::SlowReader.reject(None);
             }
             // A task that handles large messages is moved to a background thread.
             background::report_message_size(large.response.length());
@@ -357,4 +359,5 @@ async fn stalled(delivery: Option<&Delivery>, is_watch: bool) {
         return std::future::pending().await;
     };
     delivery.stalled(is_watch).await;
+    Limit::SlowReader.record();
 }

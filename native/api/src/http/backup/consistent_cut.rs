@@ -1,8 +1,8 @@
 //! A consistent backup of all groups. [`BackupRounds`] has the algorithm that finds a consistent cut. This
 //! module asks each group's leader to pin a copy of its store (`pins`), and then fetches the copies.
 
+use super::base_header;
 use super::pins::{BackupStep, COORDINATOR_TIMEOUT, MAX_WRITE_PAUSE, Size, execute_step, pin};
-use super::{STALL_TIMEOUT, base_header};
 use crate::forwarding::{ForwardedOperation, Forwarder};
 use crate::service::group::{GroupHandle, RequestContext};
 use crate::service::groups::{GroupRouter, old_map};
@@ -25,6 +25,9 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{sleep, timeout};
+
+/// The timeout for one step at another node.
+const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A consistent cut: one copy of each group's store, which its leader retains until this is dropped.
 pub struct ConsistentCut {
@@ -248,7 +251,7 @@ impl Coordinator {
             let response = self.forwarder.lock().await.send_to_node(node, envelope);
             response.await
         };
-        timeout(STALL_TIMEOUT, response)
+        timeout(STEP_TIMEOUT, response)
             .await
             .map_err(|_| ApiError::read_timeout())?
     }

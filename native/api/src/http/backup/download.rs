@@ -125,7 +125,7 @@ impl Operation for Download<'_> {
         if !group.has_local_replica() {
             return group.proxy_get(call).await.map(Backup::Proxied);
         }
-        let permit = permit()?;
+        let permit = permit().await?;
         let query = source_query(/* linearizable */ read_path.is_some());
         let (found, served) = group
             .read_checked(cx.origin, read_path, query)
@@ -191,7 +191,7 @@ fn source_of(groups: &GroupRouter, id: u64) -> Result<Arc<GroupHandle>, ApiError
 /// Backs up a cluster with ranges. The response headers carry the term and revision of `main`.
 async fn backup_all_groups(groups: &GroupRouter, call: &HttpCall) -> Result<Backup, ApiError> {
     let node = &groups.node;
-    let permit = permit()?;
+    let permit = permit().await?;
     let cut = ConsistentCut::take(groups).await?;
     // Authorize again: only now has this node applied the permissions at the backup's revision.
     node.authorize(&call.caller, |permissions| permissions.root())?;

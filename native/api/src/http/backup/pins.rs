@@ -17,6 +17,7 @@ use raftwerk_disk::backup::{BackupHeader, StoreBackup, keep_owned_keys};
 use raftwerk_kv::Store;
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::backup::BackupRounds;
 use raftwerk_wire::ids::GroupId;
 use raftwerk_wire::problem::ErrorKind;
@@ -146,7 +147,7 @@ impl Pins {
             let message = format!(
                 "a leader is already serving {MAX_PINNED_BACKUPS} backups; try again later"
             );
-            return Err(ApiError::new(ErrorKind::Overloaded, message));
+            return Err(Limit::Backups.overloaded(message));
         }
         let last_contact = Instant::now();
         let groups = BTreeMap::new();

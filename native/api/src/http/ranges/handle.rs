@@ -6,6 +6,7 @@ use crate::service::groups::{GroupRouter, old_map};
 use crate::service::local_node::LocalNode;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::node::ChangeError;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
@@ -91,7 +92,7 @@ impl Ranges {
                 format!("{reason}. Nothing was changed"),
             ),
             ChangeError::StaleMap => old_map(),
-            ChangeError::Overloaded => ApiError::new(ErrorKind::Overloaded, BUSY),
+            ChangeError::Overloaded => Limit::Requests.overloaded(BUSY),
             ChangeError::TooLarge => crate::service::group::settings_too_large(),
             ChangeError::ReadFailed(end) => match self.main.explain(RequestKind::Read, end) {
                 // A 504 would suggest an unknown outcome, but the change never started.

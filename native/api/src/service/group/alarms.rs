@@ -2,6 +2,7 @@
 
 use super::GroupHandle;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::alarms::{self, SpaceStatus, WriteRejection};
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::problem::ErrorKind;
@@ -47,6 +48,7 @@ impl GroupHandle {
             // If this fails, the next write tries again. Boxed to keep the future of a write small.
             let _ = Box::pin(self.main().set_no_space(true)).await;
         }
+        Limit::Space.record();
         Err(ApiError::new(ErrorKind::NoSpace, FULL))
     }
 

@@ -4,7 +4,9 @@ use super::GroupHandle;
 use crate::service::groups::old_map;
 use raftwerk_core::{BadMembers, Refusal};
 use raftwerk_kv::StoreError;
+use raftwerk_net::pace::CONNECTION_SHORTAGE;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
 use raftwerk_node::forward::RequestError;
 use raftwerk_node::node::AttemptError;
 use raftwerk_node::{AdminOutcome, ReadError, ReplicaRequest, Reply, WriteOutcome};
@@ -117,7 +119,7 @@ impl GroupHandle {
                 "the write was corrupted in this node's memory. Nothing was done; try again",
             ),
             WriteOutcome::NoSpace => ApiError::new(
-                ErrorKind::NoSpace,
+                Limit::Space.reject(ErrorKind::NoSpace),
                 format!(
                     "the leader's disk is full (node {}). Nothing was done. Free disk space, or \
                      transfer leadership to another node",
@@ -177,11 +179,15 @@ fn read_error(err: ReadError) -> ApiError {
 pub fn rejection_error(rejection: Refusal) -> ApiError {
     match rejection {
         Refusal::NotLeader { .. } => ApiError::no_leader(),
-        Refusal::Overloaded => ApiError::new(
-            ErrorKind::Overloaded,
-            "this node's request queue is full. Nothing was done; try again shortly",
-        ),
+        Refusal::Overloaded => {
+            // A stream whose client has stalled may hold a place in the queue.
+            CONNECTION_SHORTAGE.report();
+            Limit::Requests.overloaded(
+                "this node's request queue is full. Nothing was done; try again shortly",
+            )
+        }
         Refusal::TooLarge => {
+            Limit::RequestSize.record();
             let message = "the command is too large. Nothing was done";
             ApiError::new(ErrorKind::TooLarge, message)
         }

@@ -156,7 +156,7 @@ impl GroupHandle {
     /// roles from `main`, so that they are at least as new as those events. `path` is the watch's
     /// read consistency.
     pub async fn confirm_events(
-        &self,
+        self: &Arc<Self>,
         caller: &Caller,
         path: Option<ReadPath>,
         revision: u64,
@@ -167,24 +167,28 @@ impl GroupHandle {
         ) else {
             return Ok(());
         };
-        let is_confirmed = || revision <= range.confirmed_revision.load(Relaxed);
-        if is_confirmed() {
+        if revision <= range.confirmed_revision.load(Relaxed) {
             return Ok(());
         }
-        let confirm = async {
+        let group = Arc::clone(self);
+        let confirm = async move {
+            let range = group.range.as_ref().expect("the group is a range");
             let _guard = range.confirmation_lock.lock().await;
             // Another watch may have read `main` while this one waited for the lock.
-            if !is_confirmed() {
+            if revision > range.confirmed_revision.load(Relaxed) {
                 // After the read of `main`, the users and roles are at least as new as every event
                 // that the replica has applied by now. Record that revision, which saves other
                 // watches a read.
-                let newest = revision.max(self.local().inbox.progress().revision());
+                let newest = revision.max(group.local().inbox.progress().revision());
                 range.main.read_settings(RequestContext::NODE, path).await?;
                 range.confirmed_revision.store(newest, Relaxed);
             }
             Ok(())
         };
-        let confirmed = Box::pin(timeout(REQUEST_TIMEOUT, confirm)).await;
+        // A watch of several ranges is not polled while its client pauses. It must not hold the lock
+        // meanwhile, so a task does.
+        let confirmed = tokio::spawn(timeout(REQUEST_TIMEOUT, confirm)).await;
+        let confirmed = confirmed.map_err(|_| ApiError::stopping())?;
         confirmed.unwrap_or_else(|_| Err(ApiError::no_leader()))
     }
 

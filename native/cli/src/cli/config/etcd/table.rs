@@ -113,7 +113,7 @@ const TABLE: &[(&str, Handling)] = &[
     ("enable-v2", Ignored(&["false"], "there is no v2 API, so only v3 clients work")),
     ("enable-v2v3 proxy",
      Rejected(&["false", "off"], "there is no v2 API; every node forwards requests")),
-    ("host-whitelist", Rejected(&["*"], "`--allowed-hosts` restricts only browsers")),
+    ("host-whitelist", Rejected(&["*"], "use `--allowed-hosts`, which browsers and HTTP clients of a loopback listener need")),
     ("peer-crl-file", Rejected(&[], "`--client-crl` also applies to nodes")),
     ("client-cert-file client-key-file peer-client-cert-file peer-client-key-file",
      Rejected(&[], "`--peer-cert` must be valid for both server and client authentication")),

@@ -1,0 +1,207 @@
+//! Decides how long a node waits for a client that has stopped reading or sending.
+//!
+//! A stalled client harms nobody until something that it holds runs short. So [`wait_for_stall`]
+//! allows [`STALL_TIMEOUT`], and each caller adds a shorter limit that applies only during a shortage.
+//!
+//! | Resource | It is short while |
+//! |---|---|
+//! | Request and response memory | a [budget](crate::budget), or the connection's share, is exhausted |
+//! | Permits | a [`Shortage`] is reported, because a request waits for one or was rejected |
+//! | The node's memory | the memory monitor says so in [`Memory`] |
+
+use crate::limits::{SLOW_TIME, SLOW_TIME_UNDER_PRESSURE, STALL_TIMEOUT};
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{LazyLock, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The shortest and longest time between two checks of a stalled client.
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a reported shortage lasts. Every stalled client is checked within this time.
+const SHORTAGE_TIME: Duration = Duration::from_secs(2);
+
+/// Connections, calls and watches, which any stalled client may hold.
+pub static CONNECTION_SHORTAGE: Shortage = Shortage::new();
+
+/// The permits of running HTTP requests. An upload holds one, but a response does not.
+pub static REQUEST_SHORTAGE: Shortage = Shortage::new();
+
+/// Tests set this variable to make clients' pauses count that many times.
+static SPEEDUP: LazyLock<u32> = LazyLock::new(|| {
+    let factor = std::env::var("RAFTWERK_TEST_SPEEDUP").unwrap_or_default();
+    factor.parse().unwrap_or(1).max(1)
+});
+
+static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+static RECHECK: Notify = Notify::const_new();
+
+static MEMORY: LazyLock<Mutex<Memory>> = LazyLock::new(Mutex::default);
+
+/// The time that a client has taken since `start`.
+#[must_use]
+pub fn since(start: Instant) -> Duration {
+    start.elapsed() * *SPEEDUP
+}
+
+/// Completes after [`STALL_TIMEOUT`], or as soon as `must_yield` is true for the time waited so far.
+/// The caller drops this future when its client makes progress.
+pub async fn wait_for_stall(must_yield: impl Fn(Duration) -> bool) {
+    let started_at = Instant::now();
+    // Most waits are brief, and should not touch the shared `Notify`.
+    let mut delay = SLOW_TIME_UNDER_PRESSURE / *SPEEDUP;
+    if !must_yield(Duration::ZERO) {
+        loop {
+            sleep(delay).await;
+            let recheck = RECHECK.notified();
+            let pause = since(started_at);
+            if pause >= STALL_TIMEOUT || must_yield(pause) {
+                return;
+            }
+            let checked_at = Instant::now();
+            let _ = timeout(MAX_CHECK_INTERVAL, recheck).await;
+            delay = MIN_CHECK_INTERVAL.saturating_sub(checked_at.elapsed());
+        }
+    }
+}
+
+/// Runs `step`, which waits for a client. Returns `None` if [`wait_for_stall`] completes first.
+pub async fn unless_stalled<T>(
+    step: impl Future<Output = T>,
+    must_yield: impl Fn(Duration) -> bool,
+) -> Option<T> {
+    tokio::select! {
+        biased;
+        output = step => Some(output),
+        // Boxed, so that the future of a request that need not wait stays small.
+        () = async move { Box::pin(wait_for_stall(must_yield)).await } => None,
+    }
+}
+
+/// Has all stalled clients checked, because something has just run short.
+pub(crate) fn recheck() {
+    RECHECK.notify_waiters();
+}
+
+/// Whether one kind of permit has recently run out.
+#[derive(Debug, Default)]
+pub struct Shortage {
+    /// In milliseconds since [`EPOCH`].
+    ends_at: AtomicU64,
+}
+
+impl Shortage {
+    /// Creates the state of a resource that is plentiful.
+    #[must_use]
+    pub const fn new() -> Shortage {
+        let ends_at = AtomicU64::new(0);
+        Shortage { ends_at }
+    }
+
+    /// Records that a request found no permit.
+    pub fn report(&self) {
+        let ends_at = EPOCH.elapsed() + SHORTAGE_TIME;
+        self.ends_at.store(ends_at.as_millis() as u64, Relaxed);
+        recheck();
+    }
+
+    /// Awaits a permit, and reports the shortage for as long as that takes.
+    pub async fn wait_for<T>(&self, permit: impl Future<Output = T>) -> T {
+        let mut permit = pin!(permit);
+        let mut delay = MIN_CHECK_INTERVAL;
+        loop {
+            if let Ok(permit) = timeout(delay, &mut permit).await {
+                return permit;
+            }
+            self.report();
+            delay = SHORTAGE_TIME / 2;
+        }
+    }
+
+    /// Whether stalled holders should give their permits up.
+    pub fn is_active(&self) -> bool {
+        EPOCH.elapsed() < Duration::from_millis(self.ends_at.load(Relaxed))
+    }
+}
+
+/// A measurement of the node's memory. The default stands for a process that measures none.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Memory {
+    /// The bytes left until the node rejects new data.
+    pub headroom: u64,
+    /// Whether the node is close to that point.
+    pub is_high: bool,
+    /// Whether the node is close to shortening its history for lack of memory.
+    pub is_history_at_risk: bool,
+}
+
+impl Memory {
+    /// The latest measurement.
+    #[must_use]
+    pub fn current() -> Memory {
+        *MEMORY.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes this the latest measurement.
+    pub fn publish(self) {
+        *MEMORY.lock().unwrap_or_else(PoisonError::into_inner) = self;
+        if self.is_short() {
+            recheck();
+        }
+    }
+
+    fn is_short(self) -> bool {
+        self.is_high || self.is_history_at_risk
+    }
+
+    /// Whether a reader must give up its copy of the store, which keeps overwritten values in memory.
+    /// It has paused since the measurement `before`, and gets less time if memory is running out fast.
+    #[must_use]
+    pub fn needs_copy_back(self, before: Memory, pause: Duration) -> bool {
+        let is_falling = self.headroom < before.headroom / 8 * 7;
+        let limit = if is_falling {
+            SLOW_TIME_UNDER_PRESSURE
+        } else {
+            SLOW_TIME
+        };
+        self.is_short() && pause >= limit
+    }
+}
+
+/// Whether the node is short of what every client uses: connections, and memory for their buffers.
+pub(crate) fn is_node_under_pressure() -> bool {
+    CONNECTION_SHORTAGE.is_active() || Memory::current().is_high
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::future::{pending, ready};
+
+    #[tokio::test]
+    async fn stalled_holder_yields_only_to_a_waiter() {
+        let shortage = Shortage::new();
+        shortage.wait_for(ready(())).await;
+        assert!(!shortage.is_active());
+        let holder = unless_stalled(pending::<()>(), |_| shortage.is_active());
+        assert_eq!(shortage.wait_for(holder).await, None);
+    }
+
+    #[test]
+    fn copy_is_needed_back_only_while_memory_is_short() {
+        let memory = |headroom, is_history_at_risk| Memory {
+            headroom,
+            is_history_at_risk,
+            is_high: false,
+        };
+        let before = memory(800, false);
+        assert!(!memory(400, false).needs_copy_back(before, STALL_TIMEOUT));
+        assert!(memory(400, true).needs_copy_back(before, SLOW_TIME_UNDER_PRESSURE));
+        assert!(!memory(790, true).needs_copy_back(before, SLOW_TIME_UNDER_PRESSURE));
+        assert!(memory(790, true).needs_copy_back(before, SLOW_TIME));
+    }
+}
