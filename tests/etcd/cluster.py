@@ -20,12 +20,13 @@ class Node(Client, launcher.Member):
         launcher.Member.__init__(self, name, cluster.folder / str(name), url, cluster.peer_url(url))
         cluster.cleanup.callback(shutil.rmtree, self.data, ignore_errors=True)
         cluster.cleanup.callback(self.kill)
+        self.environment = cluster.environment
 
     def start(self):
         log = self.data.with_suffix(".log")
         with log.open("a") as output:
-            # No environment: both programs would take flags and proxies from it.
-            super().start(stdout=output, stderr=output, env={})
+            # No inherited environment: both programs would take flags and proxies from it.
+            super().start(stdout=output, stderr=output, env=self.environment)
 
         def listens():
             assert self.runs(), log.read_text()
@@ -56,6 +57,7 @@ class Cluster(launcher.Cluster):
     def __init__(self, program, folder, cleanup, size, settings):
         assert shutil.which(program), f"there is no program {program}"
         self.folder, self.cleanup = folder, cleanup
+        self.environment = {"RAFTWERK_TEST_SPEEDUP": str(settings.pop("speedup", 1))}
         flags = [self.SETTINGS[name].format(value) for name, value in settings.items()]
         nodes = [Node(self, number + 1) for number in range(size)]
         super().__init__(shutil.which(program), nodes, flags)
@@ -87,6 +89,7 @@ class Cluster(launcher.Cluster):
 class Raftwerk(Cluster):
     SETTINGS = dict(
         quota="--quota-bytes={}",
+        memory="--memory-bytes={}",
         token_seconds="--token-seconds={}",
         snapshot_entries="--snapshot-entries={}",
         request_bytes="--max-request-bytes={}",

@@ -97,6 +97,22 @@ def test_defaults_are_omitted_but_empty_messages_are_not(node):
     assert answer == {"responses": [{"response_txn": {"header": {}, "succeeded": True}}]}
 
 
+@pytest.mark.parametrize("key", ["YWJj\r\nZA==\r\n", "YWJjZB=="], ids=repr)
+def test_base64_may_have_line_breaks_and_stray_bits(node, key):
+    ask(node, "kv/txn", {"success": [{"request_put": {"key": key}, "request_range": None}]})
+    assert node.get(b"abcd")
+
+
+@NEWER_GATEWAY
+def test_a_null_body_and_unused_operands_are_accepted(node):
+    node.put(b"a", b"a")
+    assert ask(node, "kv/txn", "null") == {"succeeded": True}
+    operands = A | {"version": 1, "modRevision": 0, "value": "YQ=="}
+    for target, holds in (None, True), ("VALUE", True), ("MOD", False), (2, False):
+        response = ask(node, "kv/txn", {"compare": [operands | {"target": target}]})
+        assert response.get("succeeded", False) == holds
+
+
 def test_null_is_an_absent_field_and_an_empty_body_an_empty_message(node):
     assert ask(node, "kv/range", A | {"range_end": None, "limit": None, "keys_only": None}) == {}
     assert ask(node, "kv/txn", "") == ask(node, "kv/txn", {"compare": None}) == {"succeeded": True}

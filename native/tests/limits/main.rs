@@ -10,5 +10,6 @@
 mod common;
 #[path = "../launcher/mod.rs"]
 mod launcher;
+mod leaks;
 mod memory;
 mod permits;
