@@ -163,7 +163,7 @@ def test_a_half_closed_stream_ends_with_its_last_watch(node):
 
 @ONLY_RAFTWERK
 def test_stalled_transfers_expire_but_quiet_clients_do_not(start):
-    node = start(speedup=200).nodes[0]
+    node = start(speedup=50).nodes[0]
     fill(node, 4)
     held = node.Lock(name=b"lock", lease=node.grant())
     waiter = node.begin("Lock", name=b"lock", lease=node.grant())
@@ -187,6 +187,17 @@ def test_stalled_transfers_expire_but_quiet_clients_do_not(start):
     assert all(events_until(watch, revision) for watch in watches)
     node.Unlock(key=held.key)
     assert waiter.result().key
+
+
+@ONLY_RAFTWERK
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux reports open files")
+def test_expired_readers_free_their_files(start):
+    node = start(speedup=50).nodes[0]
+    fill(node, 4)
+    readers = [lister(node) for _ in range(40)]
+    for reader in readers:
+        next(reader)
+    eventually(lambda: float(metrics(node, "process_open_fds")[0].split()[-1]) < len(readers))
 
 
 @ONLY_RAFTWERK

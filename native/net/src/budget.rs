@@ -248,6 +248,9 @@ impl Budget {
         let mut connection_units = None;
         let mut exclusive = None;
         if applies_connection_limit && let Some(pool) = self.connection_pool(bytes) {
+            if pool.available_permits() < charged_units as usize {
+                share::with(|share| share.shortage.report());
+            }
             connection_units = Some(acquire(pool, charged_units).await);
         }
         // A message above a quarter of the budget uses more memory than it is charged for, so only

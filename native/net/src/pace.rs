@@ -24,8 +24,11 @@ const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a reported shortage lasts. Every stalled client is checked within this time.
 const SHORTAGE_TIME: Duration = Duration::from_secs(2);
 
-/// Connections, calls and watches, which any stalled client may hold.
+/// Connections and calls, which any stalled client may hold.
 pub static CONNECTION_SHORTAGE: Shortage = Shortage::new();
+
+/// Watches, and the connections that may carry them.
+pub static WATCH_SHORTAGE: Shortage = Shortage::new();
 
 /// The permits of running HTTP requests. An upload holds one, but a response does not.
 pub static REQUEST_SHORTAGE: Shortage = Shortage::new();
@@ -158,23 +161,23 @@ impl Memory {
         self.is_high || self.is_history_at_risk
     }
 
+    /// Whether memory is short, and the headroom has fallen by an eighth since `before`.
+    #[must_use]
+    pub fn is_running_out(self, before: Memory) -> bool {
+        self.is_short() && self.headroom < before.headroom / 8 * 7
+    }
+
     /// Whether a reader must give up its copy of the store, which keeps overwritten values in memory.
     /// It has paused since the measurement `before`, and gets less time if memory is running out fast.
     #[must_use]
     pub fn needs_copy_back(self, before: Memory, pause: Duration) -> bool {
-        let is_falling = self.headroom < before.headroom / 8 * 7;
-        let limit = if is_falling {
+        let limit = if self.is_running_out(before) {
             SLOW_TIME_UNDER_PRESSURE
         } else {
             SLOW_TIME
         };
         self.is_short() && pause >= limit
     }
-}
-
-/// Whether the node is short of what every client uses: connections, and memory for their buffers.
-pub(crate) fn is_node_under_pressure() -> bool {
-    CONNECTION_SHORTAGE.is_active() || Memory::current().is_high
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use crate::budget::{INBOUND, share};
 use crate::limits::{BODY_DRAIN_BYTES, BODY_TIMEOUT, SLOW_TIME};
-use crate::pace::{self, REQUEST_SHORTAGE};
+use crate::pace::{self, CONNECTION_SHORTAGE, Memory, REQUEST_SHORTAGE};
 use crate::problem::ApiError;
 use crate::rejections::Limit;
 use axum::body::{Body, Bytes, HttpBody};
@@ -33,7 +33,8 @@ impl Upload {
             let is_slow = has_paused || pace::since(self.0) > SLOW_TIME;
             // Requests on the same connection share its link, so they gain nothing if a steady
             // upload fails.
-            (is_slow && (is_contended() || pace::is_node_under_pressure()))
+            (is_slow && (is_contended() || CONNECTION_SHORTAGE.is_active()))
+                || (has_paused && Memory::current().is_high)
                 || (has_paused && (INBOUND.is_share_exhausted() || share::is_at_request_limit()))
         };
         let input = pace::unless_stalled(input, must_yield).await;

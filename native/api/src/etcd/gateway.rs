@@ -85,7 +85,9 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
         _ => Endless::Other,
     };
     if let Some((mut response, upgrade)) = websocket::accept(&mut request) {
-        response.extensions_mut().insert(endless);
+        if method.is_server_streaming() {
+            response.extensions_mut().insert(endless);
+        }
         let socket = websocket::serve(call, method, upgrade, max_bytes);
         tokio::spawn(background::serve(share::scope(socket)));
         return response;

@@ -8,7 +8,7 @@ use crate::limits::{
     BUDGET_SMALL, GRPC_STALL_TIMEOUT, READ_RATE_BYTES, SLOW_TIME, SLOW_TIME_UNDER_PRESSURE,
     SLOW_WRITE_TIME,
 };
-use crate::pace::{self, Memory, wait_for_stall};
+use crate::pace::{CONNECTION_SHORTAGE, Memory, WATCH_SHORTAGE, wait_for_stall};
 use crate::rejections::Limit;
 use bytes::Bytes;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -158,13 +158,14 @@ impl UnreadResponses {
 
 /// Completes when the client has read nothing for so long that its HTTP stream or connection should
 /// be closed. The caller drops this future when the client makes progress.
-pub async fn stalled() {
+pub async fn stalled(carries_watch: bool) {
     let before = Memory::current();
     let stalled_since = Instant::now();
     wait_for_stall(|pause| {
         let holds_copy = || any_unread(|response| response.holds_copy) && !has_unread_write();
         (OUTBOUND.is_exhausted() && must_release_memory(stalled_since, Instant::now()))
             || (pause >= SLOW_TIME && is_under_pressure())
+            || (pause >= SLOW_TIME && carries_watch && WATCH_SHORTAGE.is_active())
             || (Memory::current().needs_copy_back(before, pause) && holds_copy())
     })
     .await;
@@ -173,7 +174,14 @@ pub async fn stalled() {
 
 /// Whether anything that a stalled reader on the current connection may hold is short.
 fn is_under_pressure() -> bool {
-    OUTBOUND.is_exhausted() || OUTBOUND.is_share_exhausted() || pace::is_node_under_pressure()
+    // A paused client blocks only itself with its share. New requests show that the connection is in
+    // use, for example by a proxy's other clients.
+    let is_share_needed = OUTBOUND.is_share_exhausted()
+        && share::with(|share| share.shortage.is_active()) == Some(true);
+    is_share_needed
+        || OUTBOUND.is_exhausted()
+        || CONNECTION_SHORTAGE.is_active()
+        || Memory::current().is_high
 }
 
 /// Whether any unread response of the current connection passes `test`.

@@ -6,6 +6,7 @@
 
 use super::Pools;
 use super::delivery::UnreadResponses;
+use crate::pace::Shortage;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
 
@@ -21,6 +22,8 @@ pub(super) struct Share {
     pub inbound: OnceLock<Pools>,
     /// The same for the budget for responses.
     pub outbound: OnceLock<Pools>,
+    /// Reported when a request starts to wait for one of those parts.
+    pub shortage: Shortage,
     /// See [`requests`].
     requests: OnceLock<Arc<Semaphore>>,
     /// The large responses that the client has not finished reading.

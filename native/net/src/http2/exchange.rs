@@ -8,7 +8,7 @@ use super::streams::SharedStreams;
 use super::{Service, is_cancellable};
 use crate::budget::delivery::stalled;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, HTTP2_BODY_WINDOW_BYTES, SLOW_BYTES};
-use crate::listener::UNBUFFERED;
+use crate::listener::{Endless, UNBUFFERED};
 use crate::problem::ApiError;
 use crate::rejections::Limit;
 use axum::body::{Body, Bytes, HttpBody};
@@ -224,10 +224,11 @@ async fn deliver(streams: &SharedStreams, id: u32, response: Response<Body>, is_
     if response.extensions().get::<Duplex>().is_none() {
         let _ = timeout(FIRST_REQUEST_TIMEOUT, drain).await;
     }
+    let is_watch = response.extensions().get::<Endless>() == Some(&Endless::Watch);
     let (head, body) = response.into_parts();
     streams.lock().headers(id, &encode_headers(head));
     let body = if is_head { Body::empty() } else { body };
-    match send(streams, id, body).await {
+    match send(streams, id, body, is_watch).await {
         Ok(()) => streams.lock().finish(DATA, END_STREAM, id, &[]),
         Err(code) => streams.lock().reset(id, code),
     }
@@ -251,7 +252,7 @@ fn encode_headers(head: Parts) -> Vec<u8> {
 }
 
 /// Sends a body, with the same slow-reader timeout as HTTP/1. The error is the code for RST_STREAM.
-async fn send(streams: &SharedStreams, id: u32, mut body: Body) -> Result<(), u32> {
+async fn send(streams: &SharedStreams, id: u32, mut body: Body, is_watch: bool) -> Result<(), u32> {
     while let Some(frame) = body.frame().await {
         // Trailers are not data, so they are skipped.
         let data = frame.or(Err(INTERNAL_ERROR))?.into_data();
@@ -259,7 +260,7 @@ async fn send(streams: &SharedStreams, id: u32, mut body: Body) -> Result<(), u3
             tokio::select! {
                 biased;
                 () = poll_fn(|context| streams.lock().send(id, &mut chunk, context.waker())) => {}
-                () = stalled() => return Err(CANCEL),
+                () = stalled(is_watch) => return Err(CANCEL),
             }
         }
     }

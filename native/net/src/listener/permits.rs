@@ -18,7 +18,7 @@
 
 use crate::limits::{CONNECTION_HEADROOM_BYTES, IDLE_CLOSED_AFTER, PERMIT_WAIT};
 use crate::open_files::SocketLimits;
-use crate::pace::{CONNECTION_SHORTAGE, Memory};
+use crate::pace::{CONNECTION_SHORTAGE, Memory, WATCH_SHORTAGE};
 use crate::rejections::Limit;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -198,9 +198,9 @@ impl Permits {
         let mut table = self.lock();
         // The table counts connections, so only the first response of each kind adds one.
         if kind == Endless::Watch {
-            let is_first = state.watch_count.load(Relaxed) == 0;
+            let is_first = !state.carries_watch();
             if is_first && table.watching_count >= self.max_watching {
-                CONNECTION_SHORTAGE.report();
+                WATCH_SHORTAGE.report();
                 return Limit::WatchConnections.reject(None);
             }
             state.watch_count.fetch_add(1, Relaxed);
@@ -275,6 +275,11 @@ impl ConnectionState {
     /// Whether a request is in progress, or a response is still being sent.
     pub fn is_active(&self) -> bool {
         self.busy.load(Relaxed) || self.writing.load(Relaxed) || self.stream_count.load(Relaxed) > 0
+    }
+
+    /// Whether a watch is open on the connection.
+    pub fn carries_watch(&self) -> bool {
+        self.watch_count.load(Relaxed) > 0
     }
 
     /// Holds a WebSocket's permit until the connection closes.

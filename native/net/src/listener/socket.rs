@@ -75,8 +75,9 @@ impl Socket {
             return result;
         }
         self.state().set_writing(true);
+        let carries_watch = self.state().carries_watch();
         let stall = self.stall.get_or_insert_with(|| StallTimer {
-            timeout: Box::pin(stalled()),
+            timeout: Box::pin(stalled(carries_watch)),
             bytes_sent: 0,
         });
         ready!(stall.timeout.as_mut().poll(cx));

@@ -4,7 +4,7 @@
 //! No write waits longer than [`MAX_WRITE_PAUSE`]. Copies are dropped if the coordinator is silent for
 //! [`COORDINATOR_TIMEOUT`].
 
-use super::{copy_with, stream};
+use super::{DOWNLOAD_TIMEOUT, copy_with, stream};
 use crate::forwarding::ForwardedOperation;
 use crate::service::group::{GroupHandle, Located, RequestContext, Served, diverged};
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use raftwerk_core::{Span, Time};
 use raftwerk_disk::backup::{BackupHeader, StoreBackup, keep_owned_keys};
 use raftwerk_kv::Store;
 use raftwerk_net::background;
+use raftwerk_net::pace::{self, Memory};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_node::backup::BackupRounds;
@@ -27,13 +28,20 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep};
 
 /// The maximum time for which writes are paused.
 pub const MAX_WRITE_PAUSE: Duration = Duration::from_millis(200);
 
 /// A backup is abandoned if its coordinator sends no keep-alive for this long.
 pub const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Copies are dropped if memory is running out and they were not read for this long. It allows for
+/// the download of other groups.
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How often those timeouts are checked.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The maximum number of concurrent backups for which a node pins copies.
 const MAX_PINNED_BACKUPS: usize = 16;
@@ -97,7 +105,24 @@ struct WritePause {
 
 struct Backup {
     last_contact: Instant,
+    /// When a copy was last pinned or read, and this node's memory at that time.
+    last_progress: (Instant, Memory),
     groups: BTreeMap<GroupId, Pinned>,
+}
+
+impl Backup {
+    /// The coordinator times its client, but does not know when this node needs its memory back.
+    fn is_expired(&self, started_at: Instant) -> bool {
+        let (progress_at, before) = self.last_progress;
+        let memory = Memory::current();
+        let must_yield = (memory.is_running_out(before)
+            && pace::since(progress_at) >= UNREAD_TIMEOUT)
+            || (memory.is_high && pace::since(started_at) >= DOWNLOAD_TIMEOUT);
+        if must_yield {
+            Limit::SlowReader.record();
+        }
+        must_yield || self.last_contact.elapsed() >= COORDINATOR_TIMEOUT
+    }
 }
 
 /// The stages of one group's copy.
@@ -136,8 +161,7 @@ impl Pins {
         }
     }
 
-    /// Registers backup `id` if it is new. A task releases it once the node that coordinates the
-    /// backup has been silent for [`COORDINATOR_TIMEOUT`].
+    /// Registers backup `id` if it is new. A task releases it once it has expired.
     fn register(self: &Arc<Self>, id: u64) -> Result<(), ApiError> {
         let mut backups = self.backups();
         if backups.contains_key(&id) {
@@ -155,16 +179,15 @@ impl Pins {
             id,
             Backup {
                 last_contact,
+                last_progress: (last_contact, Memory::current()),
                 groups,
             },
         );
         let pins = Arc::clone(self);
         tokio::spawn(async move {
-            while let Ok(deadline) =
-                pins.with_backup(id, |backup| backup.last_contact + COORDINATOR_TIMEOUT)
-                && Instant::now() < deadline
-            {
-                sleep_until(deadline).await;
+            let started_at = Instant::now();
+            while let Ok(false) = pins.with_backup(id, |backup| backup.is_expired(started_at)) {
+                sleep(CHECK_INTERVAL).await;
             }
             pins.release(id);
         });
@@ -183,7 +206,10 @@ impl Pins {
     }
 
     fn put(&self, id: u64, group: GroupId, pinned: Pinned) -> Result<(), ApiError> {
-        let replaced = self.with_backup(id, |backup| backup.groups.insert(group, pinned));
+        let replaced = self.with_backup(id, |backup| {
+            backup.last_progress = (Instant::now(), Memory::current());
+            backup.groups.insert(group, pinned)
+        });
         replaced.map(drop)
     }
 

@@ -114,9 +114,15 @@ impl GroupHandle {
             }
             // A full inbox hands the submission back. Then wait for space, up to the timeout.
             if let Some(waiting) = inbox.try_request(submission) {
-                let queued =
-                    Box::pin(timeout(queue_timeout, inbox.request_when_ready(*waiting))).await;
+                // A stream is not polled while its client pauses, and would hold up the queue. So a
+                // task waits, which the set aborts if the call is cancelled.
+                let inbox = Arc::clone(inbox);
+                let enqueue = async move { inbox.request_when_ready(*waiting).await };
+                let mut task = tokio::task::JoinSet::new();
+                task.spawn(timeout(queue_timeout, enqueue));
+                let queued = task.join_next().await.and_then(Result::ok);
                 queued
+                    .ok_or_else(ApiError::stopping)?
                     .map_err(|_| rejection_error(Refusal::Overloaded))?
                     .map_err(|_| ApiError::stopping())?;
             }

@@ -4,7 +4,6 @@ use super::GroupHandle;
 use crate::service::groups::old_map;
 use raftwerk_core::{BadMembers, Refusal};
 use raftwerk_kv::StoreError;
-use raftwerk_net::pace::CONNECTION_SHORTAGE;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_node::forward::RequestError;
@@ -179,13 +178,8 @@ fn read_error(err: ReadError) -> ApiError {
 pub fn rejection_error(rejection: Refusal) -> ApiError {
     match rejection {
         Refusal::NotLeader { .. } => ApiError::no_leader(),
-        Refusal::Overloaded => {
-            // A stream whose client has stalled may hold a place in the queue.
-            CONNECTION_SHORTAGE.report();
-            Limit::Requests.overloaded(
-                "this node's request queue is full. Nothing was done; try again shortly",
-            )
-        }
+        Refusal::Overloaded => Limit::Requests
+            .overloaded("this node's request queue is full. Nothing was done; try again shortly"),
         Refusal::TooLarge => {
             Limit::RequestSize.record();
             let message = "the command is too large. Nothing was done";
