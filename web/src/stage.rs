@@ -8,6 +8,7 @@ mod action_bar;
 mod board;
 mod clients;
 mod context_menu;
+mod drag;
 pub mod geometry;
 mod gesture;
 pub mod glyph;
@@ -49,7 +50,6 @@ use menus::Target;
 use raftwerk_wire::view::PartitionView;
 use std::cell::RefCell;
 use std::rc::Rc;
-use tools::Tools;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, PointerEvent};
 use yew::prelude::*;
@@ -115,8 +115,9 @@ pub struct StageProps {
     pub reduced_motion: bool,
     /// Where the user has moved nodes.
     pub layout: Rc<Layout>,
-    /// Whether dragging moves nodes instead of cutting links.
-    pub move_tool: bool,
+    /// Whether this is a figure of the story, where a finger always scrolls the page.
+    #[prop_or_default]
+    pub in_story: bool,
     /// The last Shift+arrow press, as (press count, x direction, y direction). A new count moves
     /// the selected node.
     pub nudge: (u32, i8, i8),
@@ -203,6 +204,7 @@ pub struct Stage {
     /// Whether the props have changed since [`Layer`] was last updated.
     is_layer_stale: bool,
     size_watch: Option<SizeWatch>,
+    scroll_blocker: Option<gloo_events::EventListener>,
 }
 
 impl Component for Stage {
@@ -231,6 +233,7 @@ impl Component for Stage {
             was_picking: false,
             is_layer_stale: false,
             size_watch: None,
+            scroll_blocker: None,
         };
         stage.sync_draft(ctx.props());
         let force = true;
@@ -330,7 +333,7 @@ impl Component for Stage {
         let class = classes!(
             "stage",
             props.reduced_motion.then_some("calm"),
-            props.move_tool.then_some("moving"),
+            props.can_drag_by_touch().then_some("draggable"),
             props.large.then_some("large"),
             props.picked.is_some().then_some("picking"),
             self.slide.is_some().then_some("sliding"),
@@ -359,9 +362,7 @@ impl Component for Stage {
                 if let Some(picture) = props.picture.clone() { <div class="scene" ref={&self.board}>{ picture }</div> } else { <div class="scene">
                     { self.board(ctx) }
                     { self.clients(props) }
-                    if !props.large {
-                        <Tools move_tool={props.move_tool} moved={!props.layout.is_ring()} lang={display.lang} dispatch={&props.dispatch} />
-                    }
+                    if !props.large && !props.layout.is_ring() { { tools::reset_layout(&props.dispatch) } }
                     // Another number of children would make Yew replace the board, whose size is watched.
                     if let Some(menu) = self.menu(ctx) { { menu } }
                 </div> }
@@ -372,8 +373,13 @@ impl Component for Stage {
 
     fn rendered(&mut self, ctx: &Context<Self>, first: bool) {
         let props = ctx.props();
+        if let Some((node, _)) = self.gesture.lifted_node() {
+            // Raising the node above the others takes its focus, which Escape needs.
+            self.refocus(Selection::Node(node));
+        }
         if first && let Some(board) = self.board.cast::<Element>() {
             let link = ctx.link().clone();
+            self.scroll_blocker = (!props.in_story).then(|| drag::block_scrolling(&board));
             self.size_watch = SizeWatch::new(&board, move |(width, height)| {
                 link.send_message(Msg::Resized(width, height))
             });

@@ -8,7 +8,7 @@ use crate::model::action::{Action, FaultSupport, LessonCommand, Selection};
 use crate::model::answers::Answer;
 use crate::model::cluster::{SeekOutcome, Undo};
 use crate::model::page::{DisplayMode, Page};
-use crate::model::setup::{for_new_run, with_switches};
+use crate::model::setup::{default_clients, for_new_run, with_switches};
 use crate::pages::console::failover_test::start_load;
 use raftwerk_sim::{Action as SimAction, Setup};
 use std::rc::Rc;
@@ -69,6 +69,23 @@ impl App {
                 }
                 self.start_run(ctx, for_new_run(setup));
             }
+            Action::Restart => {
+                let current = self.shared.borrow().driver.history().setup().clone();
+                let Setup { nodes, seed, .. } = current;
+                // A lesson may have no client at all.
+                let clients = current.clients.max(default_clients(&current));
+                self.execute(
+                    ctx,
+                    Action::NewRun {
+                        nodes,
+                        seed,
+                        clients,
+                    },
+                );
+                self.stage.draft.take();
+                self.shared.borrow_mut().driver.skip_first_election();
+                self.refresh_all_views();
+            }
             Action::SetVolatileSyncs(on) => {
                 let mut setup = self.shared.borrow().driver.history().setup().clone();
                 setup.disk.volatile_syncs = if on { VOLATILE_SYNCS } else { 0 };
@@ -96,7 +113,6 @@ impl App {
             Action::Inspect => self.open_tab(Tab::Inspect),
             Action::MoveNode { node, at } => Rc::make_mut(&mut self.stage.layout).put(node, at),
             Action::ResetLayout => self.stage.layout = Rc::default(),
-            Action::MoveTool(on) => self.stage.move_tool = on,
             Action::Theme(theme) => self.prefs.set_theme(theme),
             Action::SetCharacterKeys(on) => {
                 self.prefs.set_character_keys(on);
@@ -213,6 +229,8 @@ impl App {
                 self.stage.selection = Selection::Nothing;
                 self.overlays.toast = None;
                 self.stage.layout = Rc::default();
+                // Captions refer to the logs, which the Time tab hides.
+                self.panels.tab = Tab::Feed;
             }
             LessonCommand::Leave if self.router.page == Page::Guided => {
                 let list_page = if self.in_challenge() {
@@ -324,8 +342,6 @@ impl App {
             self.overlays.close_popovers();
         } else if self.overlays.toast.is_some() {
             self.overlays.toast = None;
-        } else if self.stage.move_tool {
-            self.stage.move_tool = false;
         } else {
             self.select(Selection::Nothing);
         }

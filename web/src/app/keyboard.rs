@@ -113,7 +113,6 @@ impl App {
                 let (count, ..) = self.stage.nudge;
                 self.stage.nudge = (count + 1, right, down);
             }
-            KeyCommand::ToggleMoveTool => self.stage.move_tool = !self.stage.move_tool,
             // Presentations and embeds have no request form, so W and R press the stage's buttons.
             KeyCommand::FocusRequestForm(op)
                 if self.current_view() == View::Presentation

@@ -129,6 +129,9 @@ impl App {
             self.shared.borrow_mut().driver.play(playing);
         }
         self.set_mode(ctx, state.mode);
+        if state.page == Page::Guided {
+            self.panels.tab = Tab::Feed;
+        }
         // If the run is one range's Raft group, the link also lists the node of each replica. The
         // members of that group are replicas, so `setup().nodes` is the number of replicas here.
         if let Some(text) = state.group.as_ref().filter(|_| self.caps().is_simulated()) {

@@ -201,11 +201,6 @@ fn run_section(props: &SettingsProps, parameters: RunParameters) -> Html {
         seed: random_seed(),
         clients,
     });
-    let restart = props.dispatch.reform(move |_: MouseEvent| Action::NewRun {
-        nodes,
-        seed,
-        clients,
-    });
     html! { <>
         <h2>{ t!("settings.run") }</h2>
         <div class="fields">
@@ -221,7 +216,6 @@ fn run_section(props: &SettingsProps, parameters: RunParameters) -> Html {
         </div>
         <div class="row">
             <button id="new-seed" onclick={new_seed}>{ t!("settings.new-seed") }</button>
-            <button id="run-again" onclick={restart}>{ t!("settings.restart") }</button>
         </div>
     </> }
 }

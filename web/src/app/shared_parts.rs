@@ -126,6 +126,8 @@ impl App {
             <SpeedMenu speed={status.speed} skips_idle={(!self.router.shows_ranges).then_some(status.skips_idle)} {position}
                 hash={&self.feed.hash} branches={self.feed.branches.clone()} branch={status.branch}
                 clock={&animated.clock} skip={&animated.skip} character_keys={self.prefs.character_keys} {lang} {dispatch} />
+            // Otherwise the button is beside the headline.
+            if self.current_view() == View::Playground && (self.prefs.narrow || self.has_lesson()) { { self.new_run_button() } }
             if self.current_view() == View::Lesson {
                 <button id="workbench" onclick={dispatch.reform(|_| Action::OpenPage(Page::Workspace))}>{ t!("bar.workbench") }</button>
             }

@@ -24,8 +24,6 @@ pub struct StageState {
     pub layout: Rc<Layout>,
     /// The action bar's key and value. Entering or leaving a presentation replaces the stage.
     pub draft: Handle<Draft>,
-    /// Whether dragging moves nodes instead of partitioning them.
-    pub move_tool: bool,
     /// Moves of the selected node with Shift and an arrow key: how many there have been, and the
     /// last move's steps to the right and down. The stage moves the node whenever the count
     /// changes.
@@ -91,7 +89,7 @@ impl App {
             <Stage view={ViewProp(cluster)} {headline} display={self.display_options()} selection={self.stage.selection}
                 toolbar={html! { if has_controls { { self.playground_controls() } } else { { self.replay_controls() } } }} caption={self.live_caption()}
                 caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu={self.stage.menu_requests}
-                layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} nudge={self.stage.nudge}
+                layout={self.stage.layout.clone()} nudge={self.stage.nudge}
                 layer={self.shared.borrow().layer.clone()} large={view == View::Check || self.router.display_mode != DisplayMode::Normal}
                 range_key={self.feed.replicas.demo_key(self.caps().demo_key)} is_key_taken={self.is_demo_key_taken()}
                 actions={(is_free_play || presents_free_play) && !self.shows_recording() && self.phone_replay().is_none()} present={self.feed.present.clone().map(ViewProp)}

@@ -27,6 +27,15 @@ pub fn find(selector: &str) -> Option<web_sys::Element> {
     document()?.query_selector(selector).ok()?
 }
 
+/// Whether an event's target or one of its ancestors matches the selector.
+#[must_use]
+pub fn is_within(event: &web_sys::Event, selector: &str) -> bool {
+    let target = event
+        .target()
+        .and_then(|target| target.dyn_into::<web_sys::Element>().ok());
+    target.is_some_and(|target| matches!(target.closest(selector), Ok(Some(_))))
+}
+
 /// Focuses the first HTML or SVG element that matches the selector.
 pub fn focus(selector: &str) {
     let found = find(selector);

@@ -228,8 +228,8 @@ pub enum Action {
     },
     /// Puts every node back on the ring.
     ResetLayout,
-    /// Sets whether dragging moves nodes (true) or partitions them.
-    MoveTool(bool),
+    /// Starts a new run with the current settings, at its first leader.
+    Restart,
     Theme(Theme),
     /// Enables or disables single-character keyboard shortcuts.
     SetCharacterKeys(bool),

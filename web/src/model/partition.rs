@@ -38,10 +38,45 @@ pub fn cut_off(view: &ClusterView, side: &[u64]) -> Option<SimAction> {
     (after.len() > before.len()).then_some(SimAction::Partition(after))
 }
 
+/// Moves `node` to its place in `sides`, some of which may be empty. Links between other nodes stay
+/// as they are.
+pub fn change_sides(view: &ClusterView, node: u64, sides: &[Vec<u64>]) -> Vec<SimAction> {
+    let sides = Vec::from_iter(sides.iter().filter(|side| !side.is_empty()).cloned());
+    if sides.len() == 1 {
+        return vec![SimAction::Reconnect(node)];
+    }
+    // A partition restores all links within a side, so cut those again.
+    let is_within_a_side = |ends: [u64; 2]| {
+        sides
+            .iter()
+            .any(|side| ends.iter().all(|end| *end != node && side.contains(end)))
+    };
+    let kept = view
+        .cuts
+        .iter()
+        .filter(|(from, to)| is_within_a_side([*from, *to]));
+    let mut actions = vec![SimAction::Partition(sides.clone())];
+    actions.extend(kept.map(|&(from, to)| SimAction::Cut { from, to }));
+    actions
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use raftwerk_sim::{History, Setup};
+
+    #[test]
+    fn changing_sides_keeps_other_cuts() {
+        let mut history = History::new(Setup::playground(5, 1));
+        history.act(SimAction::Isolate(5), 0).unwrap();
+        history.act(SimAction::Cut { from: 1, to: 2 }, 0).unwrap();
+        for action in change_sides(&history.view(0), 4, &[vec![1, 2, 3], vec![4, 5]]) {
+            history.act(action, 0).unwrap();
+        }
+        let cuts = [(1, 2), (2, 1), (3, 4), (4, 5)]
+            .map(|(from, to)| nodes::is_cut(&history.view(0), from, to));
+        assert_eq!(cuts, [true, false, true, false]);
+    }
 
     #[test]
     fn a_second_cut_keeps_the_first() {

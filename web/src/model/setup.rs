@@ -20,6 +20,15 @@ pub fn default_setup() -> Setup {
     for_new_run(setup.with_paper_rules())
 }
 
+#[must_use]
+pub fn default_clients(setup: &Setup) -> u64 {
+    if setup.paper_log {
+        PAPER_CLIENTS
+    } else {
+        DEFAULT_CLIENTS
+    }
+}
+
 /// Adds the rules that the kind of log implies in a new run. A link records them, so runs that were
 /// shared without them replay unchanged.
 #[must_use]
@@ -41,13 +50,6 @@ pub fn for_new_run(mut setup: Setup) -> Setup {
 /// log, the production preset selects the production log, and a custom mix keeps the current log.
 #[must_use]
 pub fn with_switches(mut setup: Setup, switches: Switches) -> Setup {
-    let default_clients = |setup: &Setup| {
-        if setup.paper_log {
-            PAPER_CLIENTS
-        } else {
-            DEFAULT_CLIENTS
-        }
-    };
     let has_default_clients = setup.clients == default_clients(&setup);
     setup.switches = switches;
     if switches == preset(switches, false) {

@@ -7,7 +7,16 @@ use crate::panels::panel::PanelProps;
 use raftwerk_wire::view::CheckView;
 use yew::prelude::*;
 
-/// The list of checks.
+/// The IDs of the properties in the paper's Figure 3.
+const FIGURE_3: [&str; 5] = [
+    "Election safety",
+    "Leader append-only",
+    "Log matching",
+    "Leader completeness",
+    "State machine safety",
+];
+
+/// The properties of Figure 3, after any violated check. The other checks are folded.
 #[function_component]
 pub fn Checks(props: &PanelProps) -> Html {
     let checks = &props.view.checks;
@@ -21,12 +30,22 @@ pub fn Checks(props: &PanelProps) -> Html {
         return html! { <section class="check-list panel"><p class="empty">{ text }</p></section> };
     }
     let holding = checks.iter().filter(|check| check.holds).count();
+    let (mut shown, folded): (Vec<_>, Vec<_>) = checks
+        .iter()
+        .partition(|check| !check.holds || FIGURE_3.contains(&check.name.as_str()));
+    shown.sort_by_key(|check| check.holds);
     html! {
         <section class="check-list panel" aria-label={t!("checks.checks")}>
             <p class="soft">
                 { t!("checks.summary", holding, count = checks.len()) }
             </p>
-            <ul>{ for checks.iter().map(|check| check_item(props, check)) }</ul>
+            <ul>{ for shown.iter().map(|check| check_item(props, check)) }</ul>
+            if !folded.is_empty() {
+                <details>
+                    <summary>{ t!("checks.more", count = folded.len()) }</summary>
+                    <ul>{ for folded.iter().map(|check| check_item(props, check)) }</ul>
+                </details>
+            }
         </section>
     }
 }

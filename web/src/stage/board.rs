@@ -46,18 +46,20 @@ impl Stage {
         if !self.islands.is_empty() {
             voter_sets.clear();
         }
-        let nodes = geometry
+        let preview = self.drag_preview(props);
+        let nodes = preview
             .slots
             .iter()
             .filter_map(|slot| self.node(props, *slot, &non_members, &confirmed));
         let size = format!("0 0 {:.1} {:.1}", geometry.width, geometry.height);
         html! {
-            <div class="board" ref={&self.board} role="group" aria-label={t!("stage.cluster")}
+            <div class={classes!("board", self.gesture.lifted_node().map(|_| "dragging"))} ref={&self.board} role="group" aria-label={t!("stage.cluster")}
                 onpointerdown={link.callback(Msg::Down)} onpointermove={link.callback(Msg::Move)}
                 onpointerup={link.callback(Msg::Up)} onpointercancel={link.callback(|_| Msg::Cancel)}
                 ondblclick={link.callback(Msg::DoubleClick)} onkeydown={link.callback(Msg::KeyDown)} {oncontextmenu}>
                 <svg viewBox={size.clone()}>
-                    <Islands geometry={self.final_geometry.clone()} islands={self.islands.clone()} {lang} />
+                    <Islands geometry={self.final_geometry.clone()} islands={preview.islands.clone()} joining={preview.joining} {lang} />
+                    <g class="drop-preview">{ preview.below.clone() }</g>
                     <Quorums geometry={geometry.clone()} {voter_sets} {lang} />
                     <Links geometry={geometry.clone()} cuts={view.cuts.clone()} clogs={view.clogs.clone()}
                         settings={view.settings.clone()} islands={self.contents.islands.clone()}
@@ -69,6 +71,7 @@ impl Stage {
                 <svg class="above" viewBox={size}>
                     <g class="nodes">{ for nodes }</g>
                     <path class="lasso" ref={&self.trail} />
+                    <g class="drop-preview">{ preview.above.clone() }</g>
                 </svg>
             </div>
         }

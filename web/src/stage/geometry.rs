@@ -309,6 +309,13 @@ impl Geometry {
         blended
     }
 
+    /// The nearest center at which a node is wholly on the stage.
+    #[must_use]
+    pub fn keep_on_stage(&self, at: Point) -> Point {
+        let clamp = |value: f64, size: f64| value.min(size - self.radius).max(self.radius);
+        (clamp(at.x, self.width), clamp(at.y, self.height)).into()
+    }
+
     /// A point as fractions of the width and height.
     #[must_use]
     pub fn fraction(&self, point: Point) -> (f64, f64) {

@@ -1,5 +1,5 @@
 //! Recognizes pointer gestures on the stage: a click, a swipe or lasso from the background, and a
-//! drag from one node to another.
+//! drag of a node.
 
 use super::geometry::{self, Geometry, Point, Slot};
 use super::menus::Target;
@@ -9,8 +9,6 @@ use yew::NodeRef;
 
 /// A pointer that moves less than this many CSS pixels is a click.
 const CLICK_TOLERANCE: f64 = 6.0;
-/// A drag snaps to a node within this many node radii.
-const SNAP_RADII: f64 = 1.3;
 /// A path's points are at least this far apart, and limited in number.
 const MIN_POINT_DISTANCE: f64 = 4.0;
 const MAX_POINTS: usize = 2_000;
@@ -22,8 +20,27 @@ pub struct Gesture {
     press: Option<(Target, Point)>,
     path: Vec<Point>,
     is_drag: bool,
-    /// Set if the gesture moves a node: the offset from the press to the node's center.
-    grab_offset: Option<Point>,
+    pointer_id: i32,
+    grab: Option<Grab>,
+}
+
+/// What dragging a node changes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum DragMode {
+    /// Its links, on release.
+    Network,
+    /// Only its place in the drawing.
+    Layout,
+}
+
+/// A node that follows the pointer.
+#[derive(Clone, Copy)]
+struct Grab {
+    node: u64,
+    mode: DragMode,
+    /// The node's center at the press.
+    origin: Point,
+    center: Point,
 }
 
 /// The meaning of a finished gesture.
@@ -32,55 +49,54 @@ pub enum Outcome {
     Nothing,
     /// A click on this target.
     Click(Target),
-    /// A drag from one node to another.
-    NodeToNode(u64, u64),
+    /// A node was released with its center at this point.
+    Drop(u64, Point),
     /// A loop around these nodes.
     Lasso(Vec<u64>),
     /// A stroke through the cluster, with these nodes on one side.
     Swipe(Vec<u64>),
-    /// A node was moved.
-    Moved,
 }
 
 impl Gesture {
     /// Starts a gesture at a pointer press.
-    pub fn begin(&mut self, target: Target, at: (f64, f64)) {
+    pub fn begin(&mut self, pointer_id: i32, target: Target, at: (f64, f64)) {
         self.press = Some((target, at.into()));
         self.path.clear();
         self.path.push(at.into());
         self.is_drag = false;
-        self.grab_offset = None;
+        self.pointer_id = pointer_id;
+        self.grab = None;
     }
 
-    /// Makes this gesture move the pressed node.
-    pub fn grab_node(&mut self, geometry: &Geometry) {
-        if let Some((Target::Node(id), at)) = self.press {
-            self.grab_offset = geometry.node_center(id).map(|center| Point {
-                x: center.x - at.x,
-                y: center.y - at.y,
+    /// Makes the pressed node, if any, follow the pointer.
+    pub fn grab_node(&mut self, mode: DragMode, geometry: &Geometry) {
+        if let Some((Target::Node(node) | Target::Restart(node), _)) = self.press {
+            self.grab = geometry.node_center(node).map(|origin| Grab {
+                node,
+                mode,
+                origin,
+                center: origin,
             });
         }
     }
 
-    /// The node being moved, and its center for this pointer position.
+    /// The node that is being dragged in this mode, and its center.
     #[must_use]
-    pub fn dragged_node(&self, at: (f64, f64)) -> Option<(u64, Point)> {
-        match (self.press, self.grab_offset) {
-            (Some((Target::Node(id), _)), Some(offset)) if self.is_drag => {
-                let to = Point {
-                    x: at.0 + offset.x,
-                    y: at.1 + offset.y,
-                };
-                Some((id, to))
-            }
-            _ => None,
-        }
+    pub fn dragged_node(&self, mode: DragMode) -> Option<(u64, Point)> {
+        let grab = self.grab.filter(|grab| grab.mode == mode)?;
+        (self.press.is_some() && self.is_drag).then_some((grab.node, grab.center))
     }
 
-    /// Whether a pointer is down.
+    /// The node whose release may change the network, and its center.
     #[must_use]
-    pub fn is_active(&self) -> bool {
-        self.press.is_some()
+    pub fn lifted_node(&self) -> Option<(u64, Point)> {
+        self.dragged_node(DragMode::Network)
+    }
+
+    /// Whether this pointer is making the gesture.
+    #[must_use]
+    pub fn follows(&self, pointer_id: i32) -> bool {
+        self.press.is_some() && self.pointer_id == pointer_id
     }
 
     /// Abandons the gesture.
@@ -93,6 +109,13 @@ impl Gesture {
         let Some((_, start)) = self.press else {
             return false;
         };
+        if let Some(grab) = &mut self.grab {
+            grab.center = (
+                grab.origin.x + at.0 - start.x,
+                grab.origin.y + at.1 - start.y,
+            )
+                .into();
+        }
         let at = clamp(at.into(), geometry);
         let last = self.path.last().copied().unwrap_or(start);
         if f64::hypot(at.x - last.x, at.y - last.y) >= MIN_POINT_DISTANCE
@@ -106,17 +129,15 @@ impl Gesture {
 
     /// The SVG path to draw while dragging.
     #[must_use]
-    pub fn trail(&self, geometry: &Geometry) -> String {
+    pub fn trail(&self) -> String {
         let mut path_data = String::new();
-        let points: Vec<Point> = match self.press {
-            Some((Target::Node(id), _)) => {
-                let ends = [geometry.node_center(id), self.path.last().copied()];
-                ends.into_iter().flatten().collect()
-            }
-            Some(_) => self.path.clone(),
-            None => return path_data,
-        };
-        for (i, point) in points.iter().enumerate() {
+        if matches!(
+            self.press,
+            None | Some((Target::Node(_) | Target::Restart(_), _))
+        ) {
+            return path_data;
+        }
+        for (i, point) in self.path.iter().enumerate() {
             let _ = write!(
                 path_data,
                 "{}{:.0} {:.0}",
@@ -129,7 +150,8 @@ impl Gesture {
     }
 
     /// Finishes the gesture at a pointer release.
-    pub fn end(&mut self, at: (f64, f64), geometry: &Geometry) -> Outcome {
+    pub fn end(&mut self, geometry: &Geometry) -> Outcome {
+        let lifted = self.lifted_node();
         let Some((target, _)) = self.press.take() else {
             return Outcome::Nothing;
         };
@@ -137,10 +159,9 @@ impl Gesture {
             return Outcome::Click(target);
         }
         match target {
-            Target::Node(_) if self.grab_offset.is_some() => Outcome::Moved,
-            Target::Node(from) => node_near(geometry, at.into())
-                .filter(|to| *to != from)
-                .map_or(Outcome::Nothing, |to| Outcome::NodeToNode(from, to)),
+            Target::Node(_) | Target::Restart(_) => {
+                lifted.map_or(Outcome::Nothing, |(node, at)| Outcome::Drop(node, at))
+            }
             _ => {
                 if let Some(side) = swiped(&self.path, geometry) {
                     return Outcome::Swipe(side);
@@ -176,13 +197,6 @@ fn swiped(path: &[Point], geometry: &Geometry) -> Option<Vec<u64>> {
     let is_long = end_to_end > 0.35 * geometry.width.min(geometry.height);
     let is_straight = end_to_end > 0.8 * traced_length;
     (is_long && is_straight).then(|| side.map(|slot| slot.id).collect())
-}
-
-fn node_near(geometry: &Geometry, at: Point) -> Option<u64> {
-    let mut slots = geometry.slots.iter();
-    slots
-        .find(|slot| slot.at.distance(at) <= SNAP_RADII * geometry.radius)
-        .map(|slot| slot.id)
 }
 
 fn clamp(at: Point, geometry: &Geometry) -> Point {

@@ -4,6 +4,7 @@ use super::geometry::{Geometry, Rect};
 use crate::base::text::t;
 use crate::model::membership;
 use crate::model::nodes::{condition, is_cut};
+use raftwerk_wire::partitions::find_partitions;
 use raftwerk_wire::view::{ClusterView, NodeCondition, PartitionView};
 use yew::prelude::*;
 
@@ -53,10 +54,42 @@ pub fn of(view: &ClusterView) -> Vec<PartitionView> {
     islands
 }
 
+/// The island that `nodes` would form. `moved` is among them only if it gets working links to the rest.
+#[must_use]
+pub fn preview(view: &ClusterView, nodes: Vec<u64>, moved: u64) -> PartitionView {
+    let mut view = view.clone();
+    view.cuts.retain(|(from, to)| ![from, to].contains(&&moved));
+    let voters =
+        membership::authoritative_view(&view).map_or(view.nodes.len(), |node| node.voters.len());
+    let whole = PartitionView {
+        nodes,
+        voters: 0,
+        of: voters,
+        quorum: false,
+    };
+    // `sides` counts the running voters of each group.
+    view.groups = find_partitions(&whole.nodes, &view.cuts, &[], &[]);
+    if view.groups.is_empty() {
+        view.groups.push(whole.clone());
+    }
+    let strongest = membership::sides(&view)
+        .into_iter()
+        .max_by_key(|group| (group.quorum, group.voters));
+    match strongest.filter(|group| group.of > 0) {
+        Some(group) => PartitionView {
+            nodes: whole.nodes,
+            ..group
+        },
+        None => whole,
+    }
+}
+
 #[derive(Properties, PartialEq)]
 pub struct IslandsProps {
     pub geometry: Geometry,
     pub islands: Vec<PartitionView>,
+    /// The dragged node, if `islands` shows it on the side that it is about to join.
+    pub joining: Option<u64>,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
 }
@@ -67,13 +100,17 @@ pub struct IslandsProps {
 pub fn Islands(props: &IslandsProps) -> Html {
     let geometry = &props.geometry;
     let island = |(at, rect): &(usize, Rect)| {
-        let group = props.islands.get(*at)?;
+        let group = props
+            .islands
+            .get(*at)
+            .filter(|group| !group.nodes.is_empty())?;
+        let joining = props.joining.filter(|node| group.nodes.contains(node));
         let names: String = group.nodes.iter().map(ToString::to_string).collect();
         Some(html! {
-            <g class={classes!("island", group.quorum.then_some("quorum"))} data-group={names}
+            <g class={classes!("island", group.quorum.then_some("quorum"), joining.map(|_| "joined"))} data-group={names}
                 data-quorum={group.quorum.to_string()}>
                 <rect x={px(rect.x)} width={px(rect.width)} height={px(rect.height)} rx="18" />
-                <text x={px(rect.center().x)} y={px(0.76 * geometry.heading_height())}>{ heading(group, rect.width, geometry.is_compact()) }</text>
+                <text x={px(rect.center().x)} y={px(0.76 * geometry.heading_height())}>{ heading(group, joining, rect.width, geometry.is_compact()) }</text>
             </g>
         })
     };
@@ -106,7 +143,12 @@ fn px(value: f64) -> String {
 }
 
 /// The longest heading that fits, such as "2 of 5, needs 3".
-fn heading(group: &PartitionView, width: f64, is_compact: bool) -> String {
+pub fn heading(
+    group: &PartitionView,
+    joining: Option<u64>,
+    width: f64,
+    is_compact: bool,
+) -> String {
     // The running voters on this side, and the voters of the whole cluster.
     let count = group.voters;
     let all = group.of;
@@ -127,9 +169,19 @@ fn heading(group: &PartitionView, width: f64, is_compact: bool) -> String {
     let char_width = if is_compact { 6.3 } else { 8.2 };
     // If the full text is too long, first drop the word "nodes", and then the votes needed.
     let brief_size = t!("island.count", count, all);
-    let brief =
-        (!group.quorum && count < needs).then(|| t!("island.needs", size = brief_size, needs));
-    let options = [Some(full), brief, Some(t!("island.size", count, all))];
+    let brief = match group.quorum {
+        true => Some(t!("island.majority", size = brief_size)),
+        false => (count < needs).then(|| t!("island.needs", size = brief_size, needs)),
+    };
+    let preview = joining
+        .zip(brief.as_ref())
+        .map(|(node, heading)| t!("drag.with", node, heading));
+    let options = [
+        preview,
+        Some(full),
+        brief,
+        Some(t!("island.size", count, all)),
+    ];
     let mut options = options.into_iter().flatten();
     let fitting = options.find(|text| text.chars().count() as f64 * char_width < width - 6.0);
     fitting.unwrap_or_else(|| format!("{count}/{all}"))

@@ -1,6 +1,6 @@
 //! Pointer and keyboard handlers for the stage. Those that return a `bool` ask for a render with `true`.
 
-use super::gesture::{self, Outcome};
+use super::gesture::{self, DragMode, Outcome};
 use super::menus::{self, Target};
 use super::{Msg, Stage};
 use crate::model::action::{Action, Selection};
@@ -37,26 +37,28 @@ impl Stage {
             self.menu = Some((target, at));
             return true;
         }
-        self.gesture.begin(target, at);
-        let moves_node = ctx.props().move_tool || event.alt_key();
-        if moves_node && matches!(target, Target::Node(_)) {
-            self.gesture.grab_node(&self.geometry);
+        let had_lifted_node = self.gesture.lifted_node().is_some();
+        self.gesture.begin(event.pointer_id(), target, at);
+        let is_touch = event.pointer_type() == "touch";
+        if event.alt_key() {
+            self.gesture.grab_node(DragMode::Layout, &self.geometry);
+        } else if ctx.props().can_drag_by_touch() || !is_touch && ctx.props().can_drag() {
+            self.gesture.grab_node(DragMode::Network, &self.geometry);
         }
         // A long press opens the menu, except on the Restart button. On a busy phone, even a quick
         // tap can outlast the timer, and it must still restart the node.
-        if event.pointer_type() == "touch" && !matches!(target, Target::Restart(_)) {
+        if is_touch && !matches!(target, Target::Restart(_)) {
             let link = ctx.link().clone();
             self.long_press = Some(Timeout::new(LONG_PRESS_MS, move || {
                 link.send_message(Msg::OpenMenu(target, at));
             }));
         }
-        had_menu
+        had_menu || had_lifted_node
     }
 
-    /// During a drag, moves the grabbed node or extends the pointer's trail. Never asks for a
-    /// render.
+    /// During a drag, moves the grabbed node or extends the pointer's trail.
     pub(super) fn on_pointer_move(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
-        if !self.gesture.is_active() {
+        if !self.gesture.follows(event.pointer_id()) {
             return false;
         }
         let at = gesture::to_stage_coordinates(
@@ -72,19 +74,21 @@ impl Stage {
             if let Some(board) = self.board.cast::<Element>() {
                 let _ = board.set_pointer_capture(event.pointer_id());
             }
-            if let Some((node, to)) = self.gesture.dragged_node(at) {
+            if let Some((node, to)) = self.gesture.dragged_node(DragMode::Layout) {
                 let at = self.geometry.fraction(to);
                 ctx.props().dispatch.emit(Action::MoveNode { node, at });
                 return false;
             }
-            let trail = self.gesture.trail(&self.geometry);
-            self.draw_trail(&trail);
+            self.draw_trail(&self.gesture.trail());
         }
-        false
+        self.gesture.lifted_node().is_some()
     }
 
     /// Finishes the gesture and dispatches its actions. Returns whether to render again.
     pub(super) fn on_pointer_up(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
+        if !self.gesture.follows(event.pointer_id()) {
+            return false;
+        }
         self.long_press = None;
         let at = gesture::to_stage_coordinates(
             &self.board,
@@ -95,8 +99,8 @@ impl Stage {
         self.draw_trail("");
         let props = ctx.props();
         let dispatch = &ctx.props().dispatch;
-        match self.gesture.end(at, &self.geometry) {
-            Outcome::Nothing | Outcome::Moved => false,
+        match self.gesture.end(&self.geometry) {
+            Outcome::Nothing => false,
             // `picked` is set while the user is choosing the nodes for one side of a partition.
             Outcome::Click(Target::Restart(id)) if props.picked.is_none() => {
                 super::press(props, vec![Action::Intervene(SimAction::Restart(id))]);
@@ -128,10 +132,11 @@ impl Stage {
                 }
                 false
             }
-            Outcome::NodeToNode(from, to) => {
-                for action in menus::toggle_link(&ctx.props().view, from, to) {
-                    dispatch.emit(action);
+            Outcome::Drop(node, at) => {
+                if let Some(target) = self.drop_target(props, node, at) {
+                    super::press(props, target.actions(props, node));
                 }
+                self.slide_from(ctx, node, at);
                 true
             }
             Outcome::Lasso(mut enclosed) => {
@@ -196,6 +201,11 @@ impl Stage {
 
     /// Enter activates the focused node, unless something else is selected. Other keys close the menu.
     pub(super) fn on_key_down(&mut self, ctx: &Context<Self>, event: &KeyboardEvent) -> bool {
+        if event.key() == "Escape" && self.gesture.lifted_node().is_some() {
+            event.prevent_default();
+            self.gesture.cancel();
+            return true;
+        }
         let Target::Node(id) = gesture::target_of(event.target()) else {
             return false;
         };

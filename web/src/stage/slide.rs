@@ -1,6 +1,6 @@
 //! Keeps the layout up to date, and slides the nodes into and out of islands.
 
-use super::geometry::{Contents, Geometry, LabelSize};
+use super::geometry::{Contents, Geometry, LabelSize, Point};
 use super::{Msg, Stage, clients, islands};
 use crate::base::browser::real_now;
 use gloo_render::request_animation_frame;
@@ -51,15 +51,9 @@ impl Stage {
         if !force && contents == self.contents {
             return;
         }
-        // Animate only a change of partition. A running slide has already requested its next frame.
+        // Animate only a change of partition.
         if !force && !props.reduced_motion && contents.islands != self.contents.islands {
-            let was_sliding = self
-                .slide
-                .replace((self.geometry.clone(), real_now()))
-                .is_some();
-            if !was_sliding {
-                self.request_slide_frame(ctx);
-            }
+            self.start_slide(ctx);
         }
         self.final_geometry = Geometry::new(
             (width / self.scale, height / self.scale),
@@ -68,6 +62,28 @@ impl Stage {
         );
         self.contents = contents;
         self.blend();
+    }
+
+    /// Slides a released node from `at` to its place.
+    pub(super) fn slide_from(&mut self, ctx: &Context<Self>, node: u64, at: Point) {
+        let at = self.geometry.keep_on_stage(at);
+        if !ctx.props().reduced_motion
+            && let Some(slot) = self.geometry.slots.iter_mut().find(|slot| slot.id == node)
+        {
+            slot.at = at;
+            self.start_slide(ctx);
+        }
+    }
+
+    fn start_slide(&mut self, ctx: &Context<Self>) {
+        // A running slide has already requested its next frame.
+        if self
+            .slide
+            .replace((self.geometry.clone(), real_now()))
+            .is_none()
+        {
+            self.request_slide_frame(ctx);
+        }
     }
 
     pub(super) fn advance_slide(&mut self, ctx: &Context<Self>) {

@@ -58,8 +58,6 @@ pub enum Shortcut {
     Read,
     /// Focuses the choice of how clients read.
     ReadMode,
-    /// Toggles the tool that moves nodes.
-    Arrange,
     ResetLayout,
     NudgeNode,
     NextPanel,
@@ -90,7 +88,6 @@ impl Shortcut {
                 | S::Duplicate
                 | S::Read
                 | S::ReadMode
-                | S::Arrange
                 | S::ResetLayout
                 | S::NudgeNode
                 | S::NextPanel

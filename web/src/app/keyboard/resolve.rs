@@ -19,8 +19,6 @@ pub enum KeyCommand {
     ChangeSpeed(i32),
     /// Moves the selected node by this many steps right and down.
     Nudge(i8, i8),
-    /// Toggles the tool that moves nodes.
-    ToggleMoveTool,
     /// Opens the selection's context menu.
     OpenContextMenu,
     /// Focuses the request form, with this operation selected.
@@ -100,7 +98,6 @@ fn global(shortcut: Shortcut, context: KeyContext<'_>) -> Option<KeyCommand> {
         Shortcut::Write => Some(KeyCommand::FocusRequestForm("put")),
         Shortcut::Read => Some(KeyCommand::FocusRequestForm("get")),
         Shortcut::ReadMode => Some(KeyCommand::FocusReadMode),
-        Shortcut::Arrange => Some(KeyCommand::ToggleMoveTool),
         Shortcut::ResetLayout => dispatch(Action::ResetLayout),
         Shortcut::NextPanel => Some(KeyCommand::NextPanel),
         Shortcut::SpaceTime => dispatch(Action::SpaceTime),

@@ -88,7 +88,7 @@ impl App {
             <Stage key="ranges" view={target} headline={self.feed.headline.clone().filter(|_| view == View::Ranges)} {caption} {toolbar}
                 picture={html! { <Board ..props /> }} display={self.display_options()} selection={self.stage.selection}
                 caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu=0
-                layout={self.stage.layout.clone()} move_tool=false nudge={(0, 0, 0)} layer={self.shared.borrow().layer.clone()}
+                layout={self.stage.layout.clone()} nudge={(0, 0, 0)} layer={self.shared.borrow().layer.clone()}
                 large={view == View::Presentation} range_key={self.stage.range_key.clone().or(first_key)} is_key_taken={self.is_demo_key_taken()}
                 actions={self.has_range_actions()} faults={self.faults()} picked={self.stage.partition_side.clone()}
                 draft={self.stage.draft.clone()} dispatch={&self.callbacks.dispatch} />

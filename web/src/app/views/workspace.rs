@@ -85,7 +85,13 @@ impl App {
                 { settings::presets(setup.switches, dispatch) }
                 <button id="ranges-open" title={t!("bar.ranges-hint")}
                     onclick={dispatch.reform(|_| Action::Ranges(true))}>{ t!("bar.ranges") }</button>
+                if !self.prefs.narrow { { self.new_run_button() } }
             </div>
         }
+    }
+
+    pub(in crate::app) fn new_run_button(&self) -> Html {
+        let onclick = self.callbacks.dispatch.reform(|_| Action::Restart);
+        html! { <button id="new-run" {onclick}>{ t!("bar.new-run") }</button> }
     }
 }

@@ -234,7 +234,7 @@ impl Component for Chapter {
                 <Stage view={ViewProp(self.driver.view())} display={display.clone()} selection={self.free_play.selection}
                     headline={is_free_play.then(|| Rc::new(Headline::of_run(self.driver.history())))} actions={is_free_play} picked={self.free_play.picked.clone()}
                     caps={Capabilities::SIMULATED} past=false reduced_motion={reduced_motion} menu=0 layout={self.layout.clone()}
-                    move_tool=false nudge={(0, 0, 0)} layer={self.layer.clone()} large=true dispatch={dispatch.clone()} />
+                    in_story=true nudge={(0, 0, 0)} layer={self.layer.clone()} large=true dispatch={dispatch.clone()} />
             },
             caption: html! {
                 if let Some(lesson) = lesson {

@@ -147,7 +147,6 @@ pub const KEYS: &[(&str, &[ShortcutRow])] = {
         (
             "keys.view",
             &[
-                row(&[("A", S::Arrange)], "keys.arrange", Same),
                 labeled_row(SHIFT_ARROWS, "keys.shift-arrows", "keys.push"),
                 row(&[("L", S::ResetLayout)], "keys.ring", Same),
                 row(&[("V", S::NextPanel)], "keys.panel", Same),

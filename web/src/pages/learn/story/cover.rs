@@ -148,7 +148,7 @@ impl Component for Cover {
         html! { <>
             <Stage view={ViewProp(view)} display={display} selection={Selection::Nothing} caps={Capabilities::SIMULATED}
                 actions=false tap_crashes=true past=false reduced_motion={ctx.props().reduced_motion} menu=0 large=true
-                layout={self.layout.clone()} move_tool=false nudge={(0, 0, 0)} layer={self.layer.clone()}
+                layout={self.layout.clone()} in_story=true nudge={(0, 0, 0)} layer={self.layer.clone()}
                 dispatch={self.dispatch.clone()} />
             <figcaption>
                 <span role="status">{ caption }</span>
