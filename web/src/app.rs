@@ -6,6 +6,7 @@
 mod callbacks;
 pub mod debug_api;
 mod decision;
+mod default_actions;
 pub mod display_mode;
 mod execute;
 mod export;
@@ -153,6 +154,7 @@ impl Component for App {
         // The notice says why there is no cluster, such as a build that is still running.
         app.overlays.host_notice = host.is_play_without_cluster();
         app.subscribe(ctx);
+        default_actions::install();
         app.open_url_state(ctx, UrlState::read(), url_state::was_playing());
         app.announce_replaced_cluster(ctx);
         app

@@ -235,12 +235,11 @@ fn render_manual(mut index_html: String, files: &mut Files) -> Result<String> {
     Ok(index_html)
 }
 
-/// The tags that fetch the JavaScript and WebAssembly in parallel, and start the UI. They dispatch
-/// the same event as Trunk, because the UI listens for it.
+/// The tags that start the UI. They dispatch the same event as Trunk, because the UI listens for it.
+/// The WebAssembly is not preloaded, because WebKit would then download it twice.
 fn start_tags(js: &str, wasm: &str) -> String {
     format!(
         r#"<link rel="modulepreload" href="./{js}">
-    <link rel="preload" href="./{wasm}" as="fetch" type="application/wasm" crossorigin>
     <script type="module">
       import init from "./{js}";
       const wasm = await init({{ module_or_path: "./{wasm}" }});

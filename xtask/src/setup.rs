@@ -111,6 +111,8 @@ pub const CHROMEDRIVER: Need = Need::Debian(
     &["chromium-driver"],
 );
 pub const FIREFOX: Need = program("firefox-esr", &["firefox-esr"]);
+const WEBKIT: Need = program("WebKitWebDriver", &["webkit2gtk-driver"]);
+const XVFB: Need = program("Xvfb", &["xvfb"]);
 const NGINX: Need = Need::Debian(Probe::Path("/usr/sbin/nginx"), &["nginx-light"]);
 pub const CURL: Need = program("curl", &["curl"]);
 pub const DIG: Need = program("dig", &["bind9-dnsutils"]);
@@ -221,6 +223,8 @@ impl Need {
             "chromium" => CHROMIUM,
             "chromedriver" => CHROMEDRIVER,
             "firefox" => FIREFOX,
+            "webkit" => WEBKIT,
+            "xvfb" => XVFB,
             "curl" => CURL,
             "dig" => DIG,
             "etcdctl" => ETCDCTL,

@@ -30,7 +30,7 @@ use crate::{compose, image, installed, mutation, sim, tidy};
 use rust::{CRATES, lint, lint_with_suites};
 use suite::{
     AXE, BROWSER, CHAOS, CHECKER, FIREFOX, LIMITS, NETWORK, PROCESSES, SCHEMATHESIS, STARTERS,
-    SWEEPS, Suite, TRUNK,
+    SWEEPS, Suite, TRUNK, WEBKIT,
 };
 
 /// When a step runs.
@@ -98,7 +98,9 @@ impl Step {
         match self.name {
             "format" | "docs" | "lint" | "lint-mutation" | "python" | "proto" | "cross-check"
             | "core-package" | "core-semver" => "lint",
-            "browser" | "browser-full" | "ui-release" | "axe" | "firefox" | "web" => "browser",
+            "browser" | "browser-full" | "ui-release" | "axe" | "firefox" | "webkit" | "web" => {
+                "browser"
+            }
             "unit" => "unit",
             _ if self.is_timing_sensitive => "server",
             _ => "unit",
@@ -232,6 +234,8 @@ pub const STEPS: &[Step] = &[
     ).needing(&[&[setup::UNIX]]),
     step("axe", When::All, "accessibility of the web UI", browser::test_accessibility)
         .running(&[AXE]).building(browser::build).timing_sensitive(),
+    step("webkit", When::All, "the playground, sign-in and a failover in Safari's engine", |workspace| passed(WEBKIT.run(workspace, &[])))
+        .running(&[WEBKIT]).building(browser::build).timing_sensitive(),
     step("firefox", When::All, "the web UI replays a link and commits a write in Firefox", |workspace| passed(FIREFOX.run(workspace, &[])))
         .running(&[FIREFOX]).building(|workspace| ui::run(workspace, Profile::Quick)).timing_sensitive(),
     step("schemathesis", When::All, "requests generated from the OpenAPI description", schemathesis::run)

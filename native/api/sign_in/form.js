@@ -7,7 +7,7 @@ const ERRORS = {
 const element = (id) => document.getElementById(id);
 
 // Resolves to the HTTP status. Unlike fetch, XMLHttpRequest updates the browser's credential cache,
-// which the console's requests and WebSockets then use.
+// which the console's requests then use.
 function authenticate(user, password) {
   return new Promise((resolve) => {
     const request = new XMLHttpRequest();

@@ -87,3 +87,5 @@ pub(crate) async fn collect<T: Send + 'static>(
     };
     join_all(nodes.iter().copied().map(fetch)).await
 }
+
+pub use observe::BEARER_SUBPROTOCOL;

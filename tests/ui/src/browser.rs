@@ -69,29 +69,40 @@ pub struct Browser {
 impl Browser {
     /// Starts a browser with a window of this size on an empty page.
     pub async fn open(viewport: Viewport) -> Result<Self> {
-        let driver = Driver::start().await?;
-        let client = ClientBuilder::new(HttpConnector::new())
-            .capabilities(driver.capabilities()?)
-            .connect(&driver.url())
-            .await
-            .with_context(|| format!("no session; chromedriver's output:\n{}", driver.output()))?;
-        let process_id = client
-            .capabilities()
-            .and_then(|all| all.get("goog:processID"))
-            .and_then(Value::as_u64)
-            .and_then(|id| u32::try_from(id).ok());
-        let browser = Self {
-            client,
-            console: Vec::new(),
-            process_id,
-            _driver: driver,
-        };
+        let browser = Self::connect(Driver::start().await?).await?;
         browser.resize(viewport).await?;
         let script = json!({"source": LOG_WINDOW_ERRORS});
         browser
             .devtools("Page.addScriptToEvaluateOnNewDocument", script)
             .await?;
         Ok(browser)
+    }
+
+    /// Starts WebKit with a desktop window. It has no DevTools commands and no console log.
+    pub async fn open_webkit() -> Result<Self> {
+        let browser = Self::connect(Driver::start_webkit().await?).await?;
+        let Viewport { width, height, .. } = Viewport::DESKTOP;
+        browser.client.set_window_size(width, height).await?;
+        Ok(browser)
+    }
+
+    async fn connect(driver: Driver) -> Result<Self> {
+        let client = ClientBuilder::new(HttpConnector::new())
+            .capabilities(driver.capabilities()?)
+            .connect(&driver.url())
+            .await
+            .with_context(|| format!("no session; the driver's output:\n{}", driver.output()))?;
+        let process_id = client
+            .capabilities()
+            .and_then(|all| all.get("goog:processID"))
+            .and_then(Value::as_u64)
+            .and_then(|id| u32::try_from(id).ok());
+        Ok(Self {
+            client,
+            console: Vec::new(),
+            process_id,
+            _driver: driver,
+        })
     }
 
     /// The browser's PID, if the driver reported it.
@@ -237,6 +248,16 @@ impl Browser {
     /// Drags with the mouse along a path of points.
     pub async fn draw(&self, points: &[(f64, f64)]) -> Result<()> {
         self.perform(input::mouse_path(points)?).await
+    }
+
+    /// Fills in and submits a node's sign-in form.
+    pub async fn sign_in(&self, user: &str, password: &str) -> Result<()> {
+        self.find("[data-state=form] #sign-in:enabled").await?;
+        self.script(&format!(
+            "user.value = '{user}'; password.value = '{password}'"
+        ))
+        .await?;
+        self.click("#sign-in").await
     }
 
     /// Scrolls the element into view and returns the viewport coordinates of its center.

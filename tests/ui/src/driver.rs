@@ -1,4 +1,4 @@
-//! Runs chromedriver as a child process, and defines its non-standard commands.
+//! Runs a WebDriver server as a child process, and defines chromedriver's non-standard commands.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -16,9 +16,11 @@ use crate::wait::until;
 /// The maximum number of attempts to start chromedriver.
 const ATTEMPTS: usize = 3;
 
-/// A running chromedriver, with a temporary directory for its log and the browser profile.
+/// A running driver, with a temporary directory for its log and the browser profile.
 pub(crate) struct Driver {
     process: Process,
+    /// WebKit's X server. The browser exits with it.
+    display: Option<Process>,
     dir: TempDir,
     port: u16,
 }
@@ -47,7 +49,48 @@ impl Driver {
             Ok(parse_port(&process.output()))
         })
         .await?;
-        Ok(Self { process, dir, port })
+        Ok(Self {
+            process,
+            display: None,
+            dir,
+            port,
+        })
+    }
+
+    /// Starts WebKit's driver on a virtual display, because that browser has no headless mode.
+    pub(crate) async fn start_webkit() -> Result<Self> {
+        let dir = tempfile::tempdir().context("cannot create a directory for the browser")?;
+        let mut command = Command::new("Xvfb");
+        command.args("-displayfd 1 -screen 0 1600x1000x24 -nolisten tcp".split(' '));
+        let mut display = Process::start(command, &dir.path().join("display.log"))?;
+        let number = until("Xvfb to report its display", async || {
+            display.ensure_running()?;
+            Ok(display
+                .output()
+                .lines()
+                .find_map(|line| line.parse::<u16>().ok()))
+        })
+        .await?;
+        let port = crate::free_port()?;
+        let mut command = Command::new("WebKitWebDriver");
+        command.arg(format!("--port={port}")).env_clear();
+        command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        command
+            .env("HOME", dir.path())
+            .env("DISPLAY", format!(":{number}"));
+        command.env("WEBKIT_SKIA_ENABLE_CPU_RENDERING", "1");
+        let mut process = Process::start(command, &dir.path().join("driver.log"))?;
+        until("WebKitWebDriver to listen", async || {
+            process.ensure_running()?;
+            Ok(std::net::TcpStream::connect(("127.0.0.1", port)).ok())
+        })
+        .await?;
+        Ok(Self {
+            process,
+            display: Some(display),
+            dir,
+            port,
+        })
     }
 
     /// The WebDriver URL.
@@ -62,6 +105,10 @@ impl Driver {
 
     /// The capabilities of a session: headless, an empty profile, no background traffic.
     pub(crate) fn capabilities(&self) -> Result<serde_json::Map<String, Value>> {
+        if self.display.is_some() {
+            // WebKit's driver finds its own browser.
+            return Ok(serde_json::Map::new());
+        }
         let profile = self.dir.path().join("profile");
         let mut args: Vec<String> = [
             "--headless",

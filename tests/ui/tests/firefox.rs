@@ -22,7 +22,10 @@ const SCRIPT: &str = r"
     for (let step = 0; step < 8; step++) ui.document.body.dispatchEvent(new ui.KeyboardEvent('keydown', { key: '=', bubbles: true }));
     all('[data-action=write]')[0].click();
     await until(() => all('.cell.committed').some(cell => cell.textContent.startsWith('x=7')));
-    dump('committed\n');";
+    dump('committed\n');
+    ui.document.body.dispatchEvent(new ui.KeyboardEvent('keydown', { key: 's', bubbles: true }));
+    await until(() => all('.spacetime').length && !all('.logs-card')[0].offsetHeight);
+    dump('the diagram has its column\n');";
 
 /// Enables `dump`, prints page errors, and keeps Firefox from contacting its own services.
 const PREFERENCES: &str = r#"
@@ -50,7 +53,7 @@ async fn firefox_replays_a_link_and_commits_a_write() -> Result<()> {
     firefox.arg(profile.path()).arg(server.url());
     firefox.env("HOME", profile.path());
     let mut firefox = Process::start(firefox, &profile.path().join("output.log"))?;
-    for stage in ["replayed to", "committed"] {
+    for stage in ["replayed to", "committed", "the diagram has its column"] {
         let reached = until_true(stage, async || {
             firefox.ensure_running()?;
             Ok(firefox.output().contains(stage))

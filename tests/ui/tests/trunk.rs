@@ -1,21 +1,28 @@
-//! `trunk serve` shows the playground by itself, and Live once a cluster runs.
+//! `trunk serve` shows the playground by itself, and Live once a cluster runs. Live survives any node.
 
 use anyhow::Result;
-use raftwerk_tests::{Browser, Process, Raftwerk, Viewport, free_port, root, until_true};
+use raftwerk_launcher::Cluster;
+use raftwerk_tests::{
+    Browser, Process, Raftwerk, Viewport, binary, cli, free_port, root, until_true,
+};
 use std::net::TcpStream;
 use std::process::Command;
 
 #[tokio::test]
 async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
     let page = free_port()?;
-    let cluster = free_port()?.to_string();
-    // Copy the project's config with a free port. It must be in the root, because its paths are
+    let mut nodes = Cluster::stopped(&binary()?.to_string_lossy(), 3, &[]);
+    let cluster = nodes.port(1).to_string();
+    // Copy the project's config with free ports. It must be in the root, because its paths are
     // relative.
-    let settings = std::fs::read_to_string(root().join("Trunk.toml"))?;
+    let mut settings = std::fs::read_to_string(root().join("Trunk.toml"))?;
     let config = tempfile::Builder::new()
         .suffix(".toml")
         .tempfile_in(root())?;
-    std::fs::write(&config, settings.replace("7878", &cluster))?;
+    for (id, port) in (1..).zip(7878..=7880) {
+        settings = settings.replace(&format!(":{port}/"), &format!(":{}/", nodes.port(id)));
+    }
+    std::fs::write(&config, settings)?;
     let mut trunk = Command::new("trunk");
     trunk.args(["serve", "--offline", "--port", &page.to_string()]);
     trunk.arg("--config").arg(config.path()).current_dir(root());
@@ -51,20 +58,32 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
     browser.wait_for_text("#live-status", "3 of 3").await?;
     browser.wait_for(put).await?;
 
-    // A node of one's own then takes the port.
+    // Nodes of one's own then take the ports.
     play.process().kill()?;
-    let listen = format!(":{cluster}");
-    let _node = Raftwerk::start(&[
-        "node",
-        "--data",
-        "{dir}/data",
-        "--bootstrap",
-        "--listen",
-        &listen,
-    ])?;
-    browser
-        .wait_for("return document.querySelector('#live-status')?.textContent.includes('1 of 1')")
+    (1..=3).for_each(|id| nodes.start_node(id));
+    browser.click("#arm:not(.unlocked)").await?;
+    for id in 1..=3 {
+        browser.wait_for_text("#live-status", "3 of 3").await?;
+        let survivor = nodes.url(id % 3 + 1);
+        let read = || cli(&survivor, &["get", "demo/x"]).ok();
+        let before = read();
+        nodes.kill(id);
+        browser.wait_for_text("#live-status", "2 of 3").await?;
+        browser
+            .find(&format!(
+                "[data-role=leader][data-condition=up]:not([data-node='{id}'])"
+            ))
+            .await?;
+        browser.click("[data-action=write]").await?;
+        until_true("the write", async || {
+            Ok(read().is_some_and(|value| Some(value) != before))
+        })
         .await?;
-    browser.wait_for(put).await?;
-    Ok(())
+        nodes.restart(id);
+    }
+
+    // Trunk reloads the page after every edit, also while the first node is down.
+    nodes.kill(1);
+    browser.client.refresh().await?;
+    browser.wait_for_text("#live-status", "2 of 3").await
 }

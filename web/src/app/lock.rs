@@ -50,7 +50,7 @@ pub fn load_console() {
     let _ = match endpoint::replaced_at() {
         // The URL's range, key and time belong to the old cluster.
         Some(base) => location.replace(&format!("{base}?mode=live")),
-        None if base.is_empty() => location.reload(),
+        None if endpoint::is_same_origin(&base) => location.reload(),
         None => location.assign(&(base + &location.search().unwrap_or_default())),
     };
 }

@@ -212,7 +212,7 @@ fn run_section(props: &SettingsProps, parameters: RunParameters) -> Html {
                     move |clients| Action::NewRun { nodes, seed, clients }) }</label>
             <label><span>{ "Seed" }</span>
                 <input id="set-seed" class="mono" value={format!("{seed:X}")} onchange={on_seed_change}
-                    spellcheck="false" autocomplete="off" size="8" /></label>
+                    spellcheck="false" autocapitalize="off" autocorrect="off" autocomplete="off" size="8" /></label>
         </div>
         <div class="row">
             <button id="new-seed" onclick={new_seed}>{ t!("settings.new-seed") }</button>

@@ -402,7 +402,7 @@ impl Data {
         };
         html! {
             <div class="row search">
-                <input id="data-find" type="search" spellcheck="false" autocapitalize="off"
+                <input id="data-find" type="search" spellcheck="false" autocapitalize="off" autocorrect="off"
                     placeholder={hint.clone()} aria-label={hint} value={self.query.search.clone()} {oninput} />
                 <label class="check">
                     <input id="data-values" type="checkbox" checked={self.query.searches_values}

@@ -277,14 +277,14 @@ fn text_fields(form: &Form, op: &str) -> Html {
     html! { <>
         <label class={if op == "delete" { "c4" } else { "c2" }}>{ t!("kv.key") }
             <input id="kv-key" ref={form.key.clone()}
-                spellcheck="false" autocapitalize="off" />
+                spellcheck="false" autocapitalize="off" autocorrect="off" />
         </label>
         <label class="c2" hidden={op != "cas"}>{ t!("kv.expect") }
-            <input id="kv-expect" ref={form.expect.clone()} placeholder={t!("kv.absent")} spellcheck="false" autocapitalize="off" />
+            <input id="kv-expect" ref={form.expect.clone()} placeholder={t!("kv.absent")} spellcheck="false" autocapitalize="off" autocorrect="off" />
         </label>
         <label class={width_class} hidden={hide_value}>{ t!("kv.value") }
             <input id="kv-value" ref={form.value.clone()}
-                spellcheck="false" autocapitalize="off" />
+                spellcheck="false" autocapitalize="off" autocorrect="off" />
         </label>
     </> }
 }

@@ -216,7 +216,7 @@ fn tools(props: &SpaceTimeProps, refs: &Refs) -> Html {
     };
     html! {
         <div class="bar" role="group" aria-label={t!("spacetime.tools")}>
-            <input id="time-find" type="search" placeholder={t!("spacetime.example")} {oninput} {onkeydown}
+            <input id="time-find" type="search" spellcheck="false" autocapitalize="off" autocorrect="off" placeholder={t!("spacetime.example")} {oninput} {onkeydown}
                 aria-label={t!("spacetime.search")} />
             <span id="time-found" class="soft" role="status" ref={refs.count.clone()} />
             { button("time-previous", t!("spacetime.previous"), "M7 14.5 12 9.5 17 14.5", jump_button(false)) }

@@ -64,7 +64,7 @@ impl Stage {
             });
             html! {
                 <input {name} aria-label={label} title={label} {value} {oninput} style={format!("--chars:{width}")}
-                    spellcheck="false" autocomplete="off" autocapitalize="off" />
+                    spellcheck="false" autocapitalize="off" autocorrect="off" autocomplete="off" />
             }
         };
         let hinted = match suggestion {

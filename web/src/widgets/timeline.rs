@@ -277,7 +277,8 @@ fn Track(props: &TrackProps) -> Html {
             is_violation.then_some("violation")
         );
         (!is_covered || is_election || is_commit || is_violation).then(|| html! {
-            <span {class} style={format!("left:{left:.1}px")} title={truncate(&mark.text, 200)} onpointerdown={seek}>{ label }</span>
+            // Safari lacks `overflow-clip-margin`, and would cut a dot at either end.
+            <span {class} style={format!("left:clamp(4px,{left:.1}px,100% - 4px)")} title={truncate(&mark.text, 200)} onpointerdown={seek}>{ label }</span>
         })
     };
     html! { <>

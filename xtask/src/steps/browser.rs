@@ -19,6 +19,7 @@ const VIEW_TESTS: &[&str] = &[
     "playground::crashing_the_leader",
     "playground::course::",
     "playground::decision::unsafe_vote",
+    "playground::drag::finger",
     "playground::overlap::",
     "playground::room::lesson_button_is_visible",
     "playground::signs::oversized_key",

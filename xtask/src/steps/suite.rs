@@ -37,6 +37,7 @@ pub const SWEEPS: [Suite; 4] = [
 pub const BROWSER: Suite = Suite::new("raftwerk-tests", "browser");
 pub const AXE: Suite = Suite::new("raftwerk-tests", "axe");
 pub const FIREFOX: Suite = Suite::new("raftwerk-tests", "firefox");
+pub const WEBKIT: Suite = Suite::new("raftwerk-tests", "webkit");
 pub const TRUNK: Suite = Suite::new("raftwerk-tests", "trunk");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

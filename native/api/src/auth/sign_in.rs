@@ -62,9 +62,15 @@ impl ErrorStyle {
         let authorization = request.headers().get(header::AUTHORIZATION);
         let has_token = authorization.is_some_and(|value| value.as_bytes().starts_with(b"Bearer"));
         let is_script = request.headers().contains_key("x-requested-with");
+        // The form needs one challenge to send its password. After a second, WebKit opens the dialog.
+        let is_form_password =
+            is_console(request) && has_flag(request, "prompt") && !wants_challenge(request);
         ErrorStyle {
             is_visit: visit.is_some(),
-            allows_dialog: !(has_token || is_script || visit == Some(Visit::Console)),
+            allows_dialog: !(has_token
+                || is_script
+                || is_form_password
+                || visit == Some(Visit::Console)),
         }
     }
 

@@ -5,14 +5,17 @@
 //! each node reports its users in its event stream, and the supervisor keeps the newest copy.
 
 use super::checks::credentials;
-use super::login::Authenticator;
+use super::login::{Authenticator, Credentials};
 use super::sign_in::{self, ErrorStyle, Visit};
+use crate::console::{observe, probe};
 use axum::extract::{Request, State};
+use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Access, Caller};
+use raftwerk_wire::access::Token;
 use raftwerk_wire::problem::ErrorKind;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -111,6 +114,24 @@ impl SupervisorGate {
     }
 }
 
+/// The supervisor's response to the console's probe. It is empty unless the browser has sent a valid
+/// password, which gets a token for the event stream.
+pub async fn console_token(
+    State(gate): State<Arc<SupervisorGate>>,
+    headers: HeaderMap,
+) -> Response {
+    let newest = Arc::clone(&gate.newest.borrow());
+    if let password @ Credentials::Password(..) = credentials(probe::PATH, &headers, None)
+        && let Ok(caller) = gate.logins.identify(&newest.access, password).await
+        && let Ok(token) = gate.logins.token(&newest.access, &caller)
+    {
+        let seconds = gate.logins.token_seconds;
+        let body = crate::json(StatusCode::OK, &Token { token, seconds });
+        return ([("cache-control", "no-store")], body).into_response();
+    }
+    StatusCode::NO_CONTENT.into_response()
+}
+
 /// Middleware that requires the root role under `/v1/`, and a user for the console's page. It adds
 /// the [`Caller`] as an extension. The tutorial and the playground need no login.
 pub async fn authenticate(
@@ -125,6 +146,7 @@ pub async fn authenticate(
     if !is_api && !sign_in::selects_console(&request) {
         return next.run(request).await;
     }
+    observe::restore_headers(&mut request);
     let error_style = ErrorStyle::of(&request);
     let presented = credentials(request.uri().path(), request.headers(), None);
     let newest = Arc::clone(&gate.newest.borrow());

@@ -40,7 +40,8 @@ const PROTOCOL: u32 = 3;
 const NO_CLOSE_REASON: CloseReason = None;
 
 // A browser cannot set a WebSocket's headers, so it offers these subprotocols, each followed by a value.
-const BEARER_SUBPROTOCOL: &str = "bearer";
+/// The subprotocol that precedes a token.
+pub const BEARER_SUBPROTOCOL: &str = "bearer";
 const CLUSTER_SUBPROTOCOL: &str = "cluster";
 
 /// Copies the token and the cluster ID from the stream's subprotocols to their headers.

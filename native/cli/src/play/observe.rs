@@ -11,6 +11,7 @@ use axum::extract::ws::WebSocket;
 use axum::extract::{Extension, State};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
+use raftwerk_api::console::BEARER_SUBPROTOCOL;
 use raftwerk_api::console::subscriber::{CloseReason, Subscriber, close_reason};
 use raftwerk_api::http::websocket::{self, GOING_AWAY, TRY_AGAIN, Upgrade, close_socket};
 use raftwerk_net::problem::ApiError;
@@ -64,6 +65,7 @@ pub async fn observe(
         return ApiError::new(ErrorKind::TooManyPages, detail).into_response();
     };
     let upgrade = upgrade
+        .protocols([BEARER_SUBPROTOCOL])
         .max_message_size(MAX_INCOMING_BYTES)
         .max_frame_size(MAX_INCOMING_BYTES);
     upgrade.on_upgrade(async move |mut socket| {

@@ -8,11 +8,11 @@ use super::observe::{ObserveState, observe};
 use crate::ui;
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{StatusCode, Uri};
+use axum::http::Uri;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get, post};
-use raftwerk_api::auth::supervisor_gate::authenticate;
+use raftwerk_api::auth::supervisor_gate::{authenticate, console_token};
 use raftwerk_api::console::{poll, probe};
 use raftwerk_api::http::validation;
 use raftwerk_api::wrong_method;
@@ -73,7 +73,10 @@ pub fn routes(hub: &Arc<EventHub>, client: &Client) -> Router {
         .merge(stream.route_layer(login.clone()))
         .merge(proxied.with_state(forwarder))
         // The supervisor outlives every node, so the console has no other address to learn.
-        .route(probe::PATH, get(StatusCode::NO_CONTENT))
+        .route(
+            probe::PATH,
+            get(console_token).with_state(Arc::clone(&hub.gate)),
+        )
         .route("/v1/{*rest}", any(not_found))
         .route("/healthz", get(async || "ok\n"))
         .merge(

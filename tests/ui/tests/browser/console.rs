@@ -191,7 +191,7 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     cli(&url, &["access", "enable"])?;
     browser.click("#sign-in-again").await?;
-    crate::sign_in::sign_in(&browser, "root", "secret").await?;
+    browser.sign_in("root", "secret").await?;
     // The node count comes from the event stream.
     browser.find("#live-status").await?;
     browser.find("#sign-out").await?;

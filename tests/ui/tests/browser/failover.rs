@@ -1,6 +1,5 @@
 //! The console continues on another node when its own fails, but never on another cluster.
 
-use crate::sign_in::sign_in;
 use anyhow::{Result, ensure};
 use raftwerk_launcher::Cluster;
 use raftwerk_tests::{Browser, Signal, Viewport, binary, cli, cluster, free_port, until_true};
@@ -138,7 +137,7 @@ async fn login_moves_over_tls_and_another_cluster_gets_no_token() -> Result<()> 
         )
         .await?;
     browser.goto(&home).await?;
-    sign_in(&browser, "root", "secret").await?;
+    browser.sign_in("root", "secret").await?;
     unlock(&browser).await?;
     nodes.kill(1);
     let second = moved_from(&browser, 1).await?;

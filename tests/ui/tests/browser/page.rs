@@ -55,3 +55,16 @@ async fn startup_failure_is_explained() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn browser_without_css_nesting_is_told_the_required_version() -> Result<()> {
+    let server = FileServer::start(&dist())?;
+    let browser = Browser::open(Viewport::PHONE).await?;
+    let source = "Object.defineProperty(CSSStyleRule.prototype, 'cssRules', {value: []})";
+    let script = serde_json::json!({ "source": source });
+    browser
+        .devtools("Page.addScriptToEvaluateOnNewDocument", script)
+        .await?;
+    browser.goto(&server.url()).await?;
+    browser.wait_for_text("#boot-error", "iOS 17.2").await
+}

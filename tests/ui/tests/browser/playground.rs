@@ -8,6 +8,7 @@ mod clients;
 mod controls;
 mod course;
 mod decision;
+mod drag;
 mod export;
 mod german;
 pub mod helpers;

@@ -10,16 +10,6 @@ use std::net::TcpStream;
 /// Contains characters that are special in URLs and in Basic authentication.
 const PASSWORD: &str = "p%41:ß @/#";
 
-pub async fn sign_in(browser: &Browser, user: &str, password: &str) -> Result<()> {
-    browser.find("[data-state=form] #sign-in:enabled").await?;
-    browser
-        .script(&format!(
-            "user.value = '{user}'; password.value = '{password}'"
-        ))
-        .await?;
-    browser.click("#sign-in").await
-}
-
 /// Sends a raw `GET /` with these headers, and returns the whole response.
 fn get(port: u16, host: &str, accept: &str) -> Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
@@ -66,11 +56,11 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
     );
 
     browser.goto(&format!("{url}/?mode=live&data")).await?;
-    sign_in(&browser, "root", "wrong").await?;
+    browser.sign_in("root", "wrong").await?;
     browser
         .wait_for_text("#error", "Wrong user or password")
         .await?;
-    sign_in(&browser, "ada", "secret").await?;
+    browser.sign_in("ada", "secret").await?;
     browser
         .wait_for_text("#live-notice", "require the root role")
         .await?;
@@ -97,7 +87,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         .wait_for("return document.title.startsWith('Sign in')")
         .await?;
     browser.goto(&format!("{url}/?mode=live&data")).await?;
-    sign_in(&browser, "root", PASSWORD).await?;
+    browser.sign_in("root", PASSWORD).await?;
     browser.wait_for_text("#data-keys", "Basel").await?;
     browser.wait_for_text("#identity", "root").await?;
     let title =
@@ -112,7 +102,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         ))
         .await?;
     browser.click("#sign-in-again").await?;
-    sign_in(&browser, "root", "changed").await?;
+    browser.sign_in("root", "changed").await?;
     browser.click("#tab-cluster").await?;
     browser.wait_for(&title("Healthy")).await?;
     nodes.kill(3);
@@ -124,7 +114,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
     browser
         .wait_for("return document.title.startsWith('Sign in')")
         .await?;
-    sign_in(&browser, "root", "changed").await?;
+    browser.sign_in("root", "changed").await?;
     browser.wait_for(&title("No majority")).await?;
     browser.find("[data-node='1'][data-condition='up']").await?;
     nodes.kill(1);

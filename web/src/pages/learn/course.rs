@@ -103,7 +103,7 @@ pub fn Learn(props: &LearnProps) -> Html {
                 { next_button(dispatch, &path, &done) }
             </header>
             <div class="lookup">
-                <input id="course-search" type="search" maxlength={search::MAX_QUERY_CHARS.to_string()} autocomplete="off" {oninput}
+                <input id="course-search" type="search" spellcheck="false" autocapitalize="off" autocorrect="off" maxlength={search::MAX_QUERY_CHARS.to_string()} autocomplete="off" {oninput}
                     value={query.clone()} aria-label={t!("course.search")} placeholder={t!("course.search_hint")} />
                 <a id="glossary-open" href="?glossary" onclick={learn::link_handler(dispatch, Action::OpenPage(Page::Glossary(None)))}>
                     { t!("glossary.title") }</a>

@@ -58,7 +58,7 @@ impl RangesProps {
         let max_length = (!self.scene.is_live).then_some("32");
         let field = |(id, label): &(&'static str, &'static str)| {
             html! {
-                <label>{ text::get(label) }<input id={*id} maxlength={max_length} autocomplete="off" autocapitalize="none" /></label>
+                <label>{ text::get(label) }<input id={*id} maxlength={max_length} autocomplete="off" spellcheck="false" autocapitalize="off" autocorrect="off" /></label>
             }
         };
         let onsubmit = self.dispatch.reform(move |submit: SubmitEvent| {

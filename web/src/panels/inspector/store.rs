@@ -54,7 +54,7 @@ pub fn StorePane(props: &StoreProps) -> Html {
                     { t!("inspector.revision", revision = store.revision) }</span>
             </div>
             if has_filter {
-                <input class="filter" type="search" placeholder={t!("inspector.filter")} aria-label={t!("inspector.filter_keys")}
+                <input class="filter" type="search" spellcheck="false" autocapitalize="off" autocorrect="off" placeholder={t!("inspector.filter")} aria-label={t!("inspector.filter_keys")}
                     value={(*filter).clone()} {oninput} />
             }
             if !note.is_empty() { <p class="soft">{ note }</p> }

@@ -11,7 +11,7 @@ mod selection;
 
 use super::requests::{Request, problem};
 use super::{browser_now, http};
-use crate::base::browser::{document, real_now, store, stored};
+use crate::base::browser::{document, find, real_now, store, stored};
 use crate::base::text::t;
 use raftwerk_wire::problem::ErrorKind;
 use selection::{HOME, Probe, Selection};
@@ -35,7 +35,7 @@ thread_local! {
     static LAST_SIGN_OUT: RefCell<Option<String>> = RefCell::new(stored(SIGN_OUT_KEY));
     static SELECTION: RefCell<Selection> = {
         let origin = web_sys::window().and_then(|window| window.location().origin().ok());
-        RefCell::new(Selection::new(origin.unwrap_or_default()))
+        RefCell::new(Selection::new(origin.unwrap_or_default(), proxies()))
     };
     /// Aborts the requests to the address in use.
     static REQUESTS: RefCell<Option<AbortController>> = RefCell::new(AbortController::new().ok());
@@ -49,6 +49,8 @@ pub struct Target {
     pub base: String,
     pub cluster: Option<String>,
     pub token: Option<String>,
+    /// Keeps the browser from adding its password.
+    pub is_anonymous: bool,
     /// Fires when the page leaves this address.
     pub abandoned: Option<AbortSignal>,
 }
@@ -62,10 +64,39 @@ pub fn target() -> Option<Target> {
             cluster: selection.cluster.clone(),
             // The browser itself sends the password to the page's own server.
             token: selection.token.clone().filter(|_| selection.base != HOME),
+            is_anonymous: false,
             abandoned: REQUESTS
                 .with_borrow(|requests| requests.as_ref().map(AbortController::signal)),
         })
     })
+}
+
+/// The token of the user who is signed in, unless the address in use has failed.
+#[must_use]
+pub fn token() -> Option<String> {
+    SELECTION.with_borrow(|selection| {
+        selection
+            .token
+            .clone()
+            .filter(|_| selection.failed_at().is_none())
+    })
+}
+
+/// The paths at which `trunk serve` forwards to further nodes, as listed in `Trunk.toml`.
+#[must_use]
+pub fn proxies() -> Vec<String> {
+    let paths = find("meta[name=raftwerk-proxies]").and_then(|tag| tag.get_attribute("content"));
+    paths
+        .unwrap_or_default()
+        .split_whitespace()
+        .map(String::from)
+        .collect()
+}
+
+/// Whether a base URL is the page's own server or one of its proxies.
+#[must_use]
+pub fn is_same_origin(base: &str) -> bool {
+    !base.contains("://")
 }
 
 /// Like [`target`], but waits briefly if the page is looking for another node.
@@ -132,7 +163,12 @@ pub fn accept_cluster(id: &str) -> bool {
 /// The base URL at which another cluster has replaced the page's. Nothing is sent from then on.
 #[must_use]
 pub fn replaced_at() -> Option<String> {
-    SELECTION.with_borrow(|selection| selection.replaced_at.clone())
+    let base = SELECTION.with_borrow(|selection| selection.replaced_at.clone())?;
+    Some(if is_same_origin(&base) {
+        HOME.to_string()
+    } else {
+        base
+    })
 }
 
 /// Reports that the address in use belongs to another cluster.
@@ -230,9 +266,11 @@ fn on_move() {
     }
 }
 
-/// Probes an address without the token, and then with it if the cluster ID is right.
+/// Probes an address without credentials, and then with them if the cluster ID is right.
 async fn probe(base: &str) -> Probe {
+    let is_proxy = base != HOME && is_same_origin(base);
     let mut target = Target {
+        is_anonymous: is_proxy,
         base: base.to_string(),
         ..Target::default()
     };
@@ -241,14 +279,17 @@ async fn probe(base: &str) -> Probe {
         target.cluster = SELECTION.with_borrow(|selection| selection.cluster.clone());
     }
     let first = probe_once(&target).await;
+    target.is_anonymous = false;
     target.token = SELECTION.with_borrow(|selection| selection.token.clone());
     match first {
         Probe::Node(info)
-            if base != HOME && target.token.is_some() && accept_cluster(&info.cluster) =>
+            if base != HOME
+                && (is_proxy || target.token.is_some())
+                && accept_cluster(&info.cluster) =>
         {
             probe_once(&target).await
         }
-        Probe::Standalone if base != HOME => Probe::Failed,
+        Probe::Standalone(_) if base != HOME => Probe::Failed,
         first => first,
     }
 }
@@ -264,9 +305,12 @@ async fn probe_once(target: &Target) -> Probe {
         Ok(reply)
             if reply.status == 204 || problem(&reply).error_kind() == ErrorKind::NoSuchPath =>
         {
-            Probe::Standalone
+            Probe::Standalone(None)
         }
-        Ok(reply) => serde_json::from_str(&reply.body).map_or(Probe::Failed, Probe::Node),
+        Ok(reply) => serde_json::from_str(&reply.body)
+            .map(Probe::Node)
+            .or_else(|_| serde_json::from_str(&reply.body).map(Probe::Standalone))
+            .unwrap_or(Probe::Failed),
         Err(_) => Probe::Failed,
     }
 }

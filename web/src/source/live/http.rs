@@ -269,6 +269,13 @@ async fn attempt(
     let abandoned = target.abandoned.as_ref();
     let _listener = abandoned.map(|signal| EventListener::new(signal, "abort", move |_| abort()));
     let result = fetch(target, request, headers, body, &signal).await;
+    // Trunk reports a node that has died with an empty 500.
+    if matches!(&result, Ok(reply) if reply.status == 500 && reply.body.is_empty())
+        && target.cluster.is_some()
+        && !endpoint::proxies().is_empty()
+    {
+        return Err(HttpError::ConnectionFailed);
+    }
     result.map_err(|error| {
         if abandoned.is_some_and(AbortSignal::aborted) {
             HttpError::ConnectionFailed
@@ -292,8 +299,13 @@ async fn fetch(
     let init = RequestInit::new();
     init.set_method(request.method);
     init.set_signal(Some(abort));
-    // Without this, the browser presents no client certificate to another member.
-    js_sys::Reflect::set(&init, &"credentials".into(), &"include".into())?;
+    // Without `include`, the browser presents no client certificate to another member.
+    let credentials = if target.is_anonymous {
+        "omit"
+    } else {
+        "include"
+    };
+    js_sys::Reflect::set(&init, &"credentials".into(), &credentials.into())?;
     let headers = Headers::new()?;
     if let Some(cluster) = &target.cluster {
         headers.set(HEADER_CLUSTER, cluster)?;

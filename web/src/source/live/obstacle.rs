@@ -6,6 +6,11 @@ use super::requests::{Reply, Request, problem};
 use crate::base::text::t;
 use crate::source::host::Host;
 use raftwerk_wire::problem::ErrorKind;
+use std::time::Duration;
+use yew::platform::time::sleep;
+
+/// Time for the next attempt, which may succeed because it offers the token.
+const RETRY_WAIT: Duration = Duration::from_secs(2);
 
 /// A message that names the obstacle.
 pub async fn diagnose() -> String {
@@ -19,6 +24,10 @@ pub async fn diagnose() -> String {
     // Trunk itself rejects a POST to a WebSocket route, so try another read-only route.
     if matches!(&result, Ok(reply) if reply.status == 405 && problem(reply).kind.is_empty()) {
         result = http::send(&post("v1/figures")).await;
+    }
+    let is_allowed = matches!(&result, Ok(reply) if reply.status == 405);
+    if is_allowed {
+        sleep(RETRY_WAIT).await;
     }
     match result {
         Ok(reply) => describe(&reply, Host::current()),

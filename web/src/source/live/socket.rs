@@ -8,13 +8,20 @@ use super::requests::encode;
 use super::{browser_now, endpoint};
 use crate::base::text::t;
 use gloo_events::EventListener;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use wasm_bindgen::JsCast;
 use web_sys::{MessageEvent, Url, WebSocket};
 
 /// A socket that delivered data for this many microseconds counts as having worked.
 const MIN_WORKING_TIME: u64 = 2_000_000;
+
+thread_local! {
+    /// Whether sockets to the page's own origin offer the token. WebKit needs it, because it sends no
+    /// password with a WebSocket. But Chromium rejects a proxy such as Trunk, which does not echo the
+    /// subprotocol. So each failure switches to the other way.
+    static OFFERS_TOKEN: Cell<bool> = const { Cell::new(false) };
+}
 
 /// A socket's events. Opening is not one of them, because it proves little: `trunk serve` accepts
 /// the connection without a cluster behind it, and a node reports that it is full only after
@@ -50,6 +57,7 @@ impl Socket {
     ) -> Result<Socket, String> {
         let target = endpoint::target().ok_or(t!("live.reconnecting"))?;
         let mut url = observe_url(&target.base).ok_or(t!("live.no_address"))?;
+        let is_relayed = node.is_some();
         let range = range.map(|name| format!("range={}", encode(name)));
         let node = node.map(|node| format!("node={node}"));
         let resume_query = resume.map(|(boot, number)| format!("boot={boot}&after={number}"));
@@ -62,10 +70,16 @@ impl Socket {
             url.push_str(&text);
         }
         // A WebSocket has no custom headers, and a token in the URL would end up in logs.
-        // The page's own server needs neither value, and may not know these subprotocols.
-        let cluster = target.cluster.filter(|_| !target.base.is_empty());
+        let is_cross_origin = !endpoint::is_same_origin(&target.base);
+        let cluster = target.cluster.filter(|_| is_cross_origin);
+        let token = endpoint::token().filter(|_| is_cross_origin || OFFERS_TOKEN.get());
+        let has_token = token.is_some();
+        if !is_relayed {
+            // Relayed streams follow this one's choice.
+            OFFERS_TOKEN.set(has_token);
+        }
         let protocols = js_sys::Array::new();
-        for (name, value) in [("bearer", target.token), ("cluster", cluster)] {
+        for (name, value) in [("bearer", token), ("cluster", cluster)] {
             if let Some(value) = value {
                 protocols.push(&name.into());
                 protocols.push(&value.into());
@@ -107,6 +121,9 @@ impl Socket {
         // An error is always followed by a close.
         let closed = EventListener::new(&socket, "close", move |_| {
             let first_message_at = reader.borrow().first_message_at;
+            if first_message_at.is_none() && !is_relayed {
+                OFFERS_TOKEN.set(!has_token);
+            }
             // A stream that closes before it has worked for a while counts as failed, so that the
             // caller backs off before reconnecting.
             on_event(match first_message_at {

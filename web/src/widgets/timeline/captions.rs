@@ -104,19 +104,38 @@ fn find_free_position(caption: &Caption, placed: &[(f64, Caption)], width: f64) 
         let is_apart = |(edge, other): &(f64, Caption)| {
             left + size + GAP <= *edge || edge + other.width() + GAP <= *left
         };
-        *left >= -OVERHANG && left + size <= width + OVERHANG && placed.iter().all(is_apart)
+        *left >= 0.0 && left + size <= width && placed.iter().all(is_apart)
     };
     if caption.rank == Rank::Replay {
         return Some(x + REPLAY_INDENT).filter(is_free);
     }
     // Try centered on the mark, then to its left, then to its right.
-    let options = [x - size / 2.0, x + OVERHANG - size, x - OVERHANG];
+    let options = [
+        x - size / 2.0,
+        (x + OVERHANG).min(width) - size,
+        (x - OVERHANG).max(0.0),
+    ];
     options.into_iter().find(is_free)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn captions_at_the_ends_stay_inside() {
+        let captions = [0.0, 300.0].map(|x| Caption {
+            rank: Rank::Fault,
+            x,
+            text: "S1 crashed".to_string(),
+        });
+        let edges = Vec::from_iter(
+            place(captions.into(), 300.0)
+                .into_iter()
+                .map(|(left, _)| left),
+        );
+        assert_eq!(edges, [236.0, 0.0]);
+    }
 
     #[test]
     fn a_fault_keeps_its_label_among_writes() {

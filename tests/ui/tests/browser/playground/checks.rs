@@ -83,6 +83,10 @@ async fn power_cut_is_safe_with_working_fsync() -> Result<()> {
     browser.wait_for(term).await?;
     open_tab(&browser, "checks").await?;
     browser.find("[data-holds='true']").await?;
+    let unfolded = "return [...document.querySelectorAll('.check-list > ul b')].map(b => b.textContent).join()";
+    let figure_3 =
+        "Election safety,Leader append-only,Log matching,Leader completeness,State machine safety";
+    ensure!(browser.script(unfolded).await? == figure_3);
     let violated = "return document.querySelectorAll('[data-holds=false], .violated').length";
     ensure!(browser.script(violated).await? == 0);
     ensure!(

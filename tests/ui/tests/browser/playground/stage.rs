@@ -2,7 +2,7 @@
 
 use super::helpers::{leader, open_playground, open_playground_with, open_stage, speed_up};
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, Viewport, artifact, until_true};
+use raftwerk_tests::{Browser, Viewport, until_true};
 use serde_json::{Value, json};
 
 async fn link_path(browser: &Browser, link: &str) -> Result<Value> {
@@ -18,61 +18,13 @@ fn near((x, y): (f64, f64), (to_x, to_y): (f64, f64)) -> bool {
 }
 
 #[tokio::test]
-async fn links_follow_dragged_node() -> Result<()> {
-    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
-    speed_up(&browser).await?;
-    leader(&browser).await?;
-    browser.press("Space").await?;
-    let origin = browser.node_center(2).await?;
-    let original_path = link_path(&browser, "1-2").await?;
-    let unrelated_path = link_path(&browser, "3-4").await?;
-    browser.press("a").await?;
-    browser.find("#move-tool[aria-pressed='true']").await?;
-    let to = (origin.0 - 120.0, origin.1 + 40.0);
-    browser.drag(origin, to).await?;
-    until_true("S2 at its new place", async || {
-        Ok(near(browser.node_center(2).await?, to))
-    })
-    .await?;
-    ensure!(
-        link_path(&browser, "1-2").await? != original_path,
-        "the link should follow the node"
-    );
-    ensure!(
-        link_path(&browser, "3-4").await? == unrelated_path,
-        "other links should not move"
-    );
-    browser
-        .screenshot(&artifact("playground-moved.png"))
-        .await?;
-    // With the move tool off, dragging between two nodes cuts their link.
-    browser.press("Escape").await?;
-    browser.find("#move-tool[aria-pressed='false']").await?;
-    let start = browser.node_center(1).await?;
-    browser.drag(start, browser.node_center(3).await?).await?;
-    browser.find(".link.both[data-link='1-3']").await?;
-    ensure!(
-        near(browser.node_center(1).await?, start),
-        "S1 did not move"
-    );
-    browser.press("h").await?;
-    // The L shortcut resets the layout.
-    browser.press("l").await?;
-    until_true("S2 on the ring", async || {
-        Ok(near(browser.node_center(2).await?, origin))
-    })
-    .await?;
-    ensure!(link_path(&browser, "1-2").await? == original_path);
-    browser.ensure_no_console_errors().await
-}
-
-#[tokio::test]
 async fn alt_drag_and_arrow_keys_move_node() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     speed_up(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
     let origin = browser.node_center(3).await?;
+    let original_path = link_path(&browser, "2-3").await?;
     // Simulate an Alt-drag by dispatching the pointer events directly.
     let drag = format!(
         "const n = document.querySelector(\"[data-role][data-node='3']\"); \
@@ -97,6 +49,7 @@ async fn alt_drag_and_arrow_keys_move_node() -> Result<()> {
             == json!(0),
         "Alt-drag should not cut a link"
     );
+    ensure!(link_path(&browser, "2-3").await? != original_path);
     let s5_origin = browser.node_center(5).await?;
     browser.click_node(5).await?;
     browser.find(".node.selected[data-node='5']").await?;
@@ -202,4 +155,28 @@ async fn stage_follows_a_resize_after_a_menu_was_opened() -> Result<()> {
     browser.resize(Viewport::PHONE).await?;
     browser.find(".stage.slim").await?;
     browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn speed_menu_closes_like_other_popovers() -> Result<()> {
+    let (browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    browser.click("#speed-menu summary").await?;
+    browser.click("#skip-idle").await?;
+    browser.find("#speed-menu[open]").await?;
+    browser.press("Escape").await?;
+    browser.click("#speed-menu:not([open]) summary").await?;
+    browser.click("#share-open").await?;
+    browser.find("#speed-menu:not([open])").await.map(drop)
+}
+
+#[tokio::test]
+async fn lesson_shows_its_logs_after_the_time_tab() -> Result<()> {
+    let (browser, server) = open_playground(Viewport::DESKTOP).await?;
+    browser.press("s").await?;
+    browser.find(".spacetime").await?;
+    browser.goto(&(server.url() + "?lesson=figure-8")).await?;
+    browser
+        .wait_for("return document.querySelector('.lesson-view .logs-card')?.offsetHeight")
+        .await
+        .map(drop)
 }

@@ -58,7 +58,7 @@ fn destination_form(bulk: &Bulk, task: &Task) -> Html {
         });
         html! {
             <label>{ label }
-                <input {id} spellcheck="false" autocapitalize="off" autocomplete="off" {placeholder} {disabled} value={value.to_string()} {oninput} />
+                <input {id} spellcheck="false" autocapitalize="off" autocorrect="off" autocomplete="off" {placeholder} {disabled} value={value.to_string()} {oninput} />
             </label>
         }
     };

@@ -82,7 +82,7 @@ impl KeyDetails {
         html! {
             <div class="editor" ondrop={upload::drop_handler(on_file.clone())}>
                 if self.is_new_key() {
-                    <input id="data-name" aria-label={t!("data.key")} placeholder={t!("data.key")} spellcheck="false" autocapitalize="off"
+                    <input id="data-name" aria-label={t!("data.key")} placeholder={t!("data.key")} spellcheck="false" autocapitalize="off" autocorrect="off"
                         readonly={draft.original.is_some()} value={draft.name.clone()} oninput={on_name_input} />
                 }
                 if let Some(binary) = &draft.binary {
@@ -90,7 +90,7 @@ impl KeyDetails {
                 } else {
                     <div class="numbered">
                         <LineNumbers {lines} />
-                        <textarea id="data-value" aria-label={t!("data.value")} placeholder={t!("data.value")} spellcheck="false"
+                        <textarea id="data-value" aria-label={t!("data.value")} placeholder={t!("data.value")} spellcheck="false" autocapitalize="off" autocorrect="off"
                             {wrap} readonly={self.busy} value={text.clone()} {oninput} {onscroll} />
                     </div>
                     if let Some(syntax) = draft.syntax(&self.key) { <SyntaxCheck {syntax} {text} /> }

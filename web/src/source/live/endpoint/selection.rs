@@ -35,7 +35,7 @@ struct Login {
 }
 
 #[derive(Deserialize)]
-struct Token {
+pub struct Token {
     token: String,
     seconds: u64,
 }
@@ -44,7 +44,7 @@ struct Token {
 pub enum Probe {
     Node(NodeInfo),
     /// A server that names no other address, such as `raftwerk play`.
-    Standalone,
+    Standalone(Option<Token>),
     Failed,
 }
 
@@ -74,7 +74,7 @@ enum Schedule {
 
 #[derive(Default)]
 pub struct Selection {
-    /// The base URL in use: [`HOME`], or a member's URL with a final slash.
+    /// The base URL in use: [`HOME`], or a member's URL or a proxy's path with a final slash.
     pub base: String,
     /// The node that last responded there.
     pub node: Option<u64>,
@@ -95,13 +95,18 @@ pub struct Selection {
     /// The page's own origin, which [`HOME`] covers.
     origin: String,
     members: Vec<String>,
+    /// Paths at which the page's server forwards to further nodes. They replace the members' URLs,
+    /// which would reject the page's origin.
+    proxies: Vec<String>,
     probes: BTreeMap<String, Schedule>,
 }
 
 impl Selection {
-    pub fn new(origin: String) -> Selection {
+    pub fn new(origin: String, proxies: Vec<String>) -> Selection {
         Selection {
             origin,
+            members: proxies.clone(),
+            proxies,
             ..Selection::default()
         }
     }
@@ -172,12 +177,13 @@ impl Selection {
                 }
             }
             // The next request shows whether this server has the same cluster.
-            Probe::Standalone if !is_current && self.is_lost(now) => {
+            Probe::Standalone(_) if !is_current && self.is_lost(now) => {
                 self.base = HOME.to_string();
-                self.on_probe(now, HOME, Probe::Standalone);
+                self.on_probe(now, HOME, probe);
             }
             _ if !is_current => {}
-            Probe::Standalone => {
+            Probe::Standalone(token) => {
+                self.token = token.map(|token| token.token);
                 self.node = None;
                 self.members.clear();
                 self.on_response(Condition::Ready);
@@ -192,7 +198,8 @@ impl Selection {
     /// Whether to leave the address in use for this node.
     fn prefers(&self, now: f64, other: &NodeInfo) -> bool {
         // The browser may have another user's password for that address.
-        let is_same_user = |login: &Login| login.user.is_none() || login.user == self.user;
+        let is_same_user =
+            |login: &Login| self.node.is_none() || login.user.is_none() || login.user == self.user;
         other.login.as_ref().is_some_and(is_same_user)
             && (self.is_unresponsive(now) || other.is_ready && self.stays_unready(now))
     }
@@ -226,8 +233,10 @@ impl Selection {
         }
         self.user = login.user;
         self.disconnected = login.disconnected;
-        // A node that is still joining knows no members.
-        if !login.member_urls.is_empty() {
+        if !self.proxies.is_empty() {
+            self.members.clone_from(&self.proxies);
+        } else if !login.member_urls.is_empty() {
+            // The list is empty while the node is still joining.
             let is_web = |url: &str| url.starts_with("http://") || url.starts_with("https://");
             let others = login
                 .member_urls
@@ -247,7 +256,7 @@ impl Selection {
         self.condition = condition;
     }
 
-    fn failed_at(&self) -> Option<f64> {
+    pub fn failed_at(&self) -> Option<f64> {
         match self.condition {
             Condition::Suspect { since } | Condition::Down { since } => Some(since),
             Condition::Ready | Condition::Unready { .. } => None,
@@ -303,9 +312,21 @@ mod tests {
     }
 
     fn connected() -> Selection {
-        let mut selection = Selection::new("http://s1".into());
+        let mut selection = Selection::new("http://s1".into(), Vec::new());
         selection.on_probe(0.0, HOME, ready());
         selection
+    }
+
+    #[test]
+    fn proxies_replace_the_members_even_before_the_first_response() {
+        for has_responded in [false, true] {
+            let mut selection = Selection::new("http://trunk".into(), vec!["via/".into()]);
+            if has_responded {
+                selection.on_probe(0.0, HOME, ready());
+            }
+            selection.on_probe(1.0, HOME, Probe::Failed);
+            assert_eq!(selection.poll_probes(1.0), ["via/"]);
+        }
     }
 
     #[test]
@@ -345,7 +366,7 @@ mod tests {
         let mut selection = connected();
         selection.base = SECOND.into();
         selection.on_probe(0.0, SECOND, Probe::Failed);
-        selection.on_probe(2_000.0, HOME, Probe::Standalone);
+        selection.on_probe(2_000.0, HOME, Probe::Standalone(None));
         assert!(selection.base == HOME && !selection.is_lost(2_000.0));
     }
 
