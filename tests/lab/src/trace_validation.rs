@@ -163,6 +163,13 @@ impl Machine {
         machine
     }
 
+    /// Sets the number of entries that follow the membership in an initial log.
+    #[must_use]
+    pub fn with_initial_commands(mut self, count: usize) -> Machine {
+        self.state.initial_commands = count;
+        self
+    }
+
     /// Sets how long a node must not vote or campaign after a start, a vote or contact with a leader.
     /// Leader leases rely on this quiet period. With `None` it is not checked.
     #[must_use]

@@ -94,3 +94,12 @@ fn core_mutants_shrink_to_a_few_actions() {
         assert_link_replays(&run);
     }
 }
+
+#[test]
+fn playground_run_with_initial_sessions_passes_every_checker() {
+    let mut setup = Setup::playground(5, 1);
+    setup.initial_sessions = true;
+    let outcome = Script::classic(setup).generate(500);
+    let run = outcome.playground_run().expect("a single group");
+    assert_eq!(run.claim, None);
+}

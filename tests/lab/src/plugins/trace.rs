@@ -65,7 +65,12 @@ impl Validator {
             true => Machine::with_empty_logs,
             false => Machine::new,
         };
-        let new = || start(&setup.initial_members()).with_quiet_period(setup.quiet_period());
+        let sessions = usize::from(setup.initial_sessions) * setup.clients as usize;
+        let new = || {
+            start(&setup.initial_members())
+                .with_initial_commands(sessions)
+                .with_quiet_period(setup.quiet_period())
+        };
         let machine = self.groups.entry(number).or_insert_with(new);
         let mut events = group
             .world

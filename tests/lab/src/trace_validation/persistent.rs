@@ -171,7 +171,7 @@ fn initial_log(
     // If logs start empty, the initial membership is recorded at index 0 instead of index 1.
     let starts_empty = state.memberships.contains_key(&LogId::ORIGIN);
     let log: Log = if state.initial_members.contains(id) && !starts_empty {
-        vec![Term(0)]
+        vec![Term(0); 1 + state.initial_commands]
     } else {
         Log::new()
     };

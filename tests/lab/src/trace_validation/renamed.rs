@@ -24,6 +24,7 @@ pub(super) fn state(state: &State, map_id: IdMap<'_>) -> State {
     let leader_states = state.leader_states.iter();
     State {
         initial_members: Arc::new(members(&state.initial_members, map_id)),
+        initial_commands: state.initial_commands,
         quiet_period: state.quiet_period,
         nodes: nodes
             .map(|(id, old)| (map_id(*id), Arc::new(node(old, map_id))))

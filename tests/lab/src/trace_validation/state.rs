@@ -93,6 +93,8 @@ pub(super) struct Campaign {
 #[derive(Clone, Debug, Hash)]
 pub(super) struct State {
     pub initial_members: Arc<Members>,
+    /// The number of entries that follow the membership in an initial log.
+    pub initial_commands: usize,
     /// The length of the quiet period, if it is checked.
     pub quiet_period: Option<Span>,
     pub nodes: BTreeMap<NodeId, Arc<Node>>,
@@ -119,6 +121,7 @@ impl State {
     pub fn new(initial_members: &Members) -> State {
         State {
             initial_members: Arc::new(initial_members.clone()),
+            initial_commands: 0,
             quiet_period: None,
             nodes: BTreeMap::new(),
             leader_states: BTreeMap::new(),
