@@ -15,7 +15,8 @@
 //! | `introduction` | what a dialing node claims, and which former members it probes         |
 //! | `handshake`  | whether two nodes may connect, and the reasons for a rejection           |
 //! | `participation` | whether a node may have lost its data; `exclusion` has the messages   |
-//! | `seniority`  | which of two clusters yields                                             |
+//! | `rivals`     | whether a node that meets another cluster stops or warns                 |
+//! | `seniority`  | whether `--bootstrap` has created a cluster by accident                  |
 //! | `locations`, `copies` | whether a directory has moved or was copied                     |
 //! | `monitor`    | whether a running node was removed, or cannot find its cluster           |
 //! | `levels`     | what may be proposed while the members run different versions            |
@@ -39,6 +40,7 @@ mod monitor;
 mod participation;
 mod peer_set;
 mod plan;
+mod rivals;
 mod seniority;
 mod start;
 #[cfg(test)]
@@ -48,7 +50,7 @@ mod used_ids;
 pub use addition::{AfterRejection, Applicant};
 pub use address::{KnownAddresses, PeerAddress, candidate_addresses, is_same_address};
 pub use bootstrap::{BootstrapPlan, UnassignedNode};
-pub use copies::{COPIED, DuplicateCheck, MoveCheck, MoveVerdict};
+pub use copies::{DuplicateCheck, MoveCheck, MoveVerdict};
 pub use exclusion::{Exclusion, REMOVED};
 pub use handshake::{
     HandshakeError, OtherProcess, Rejection, WRONG_ADDRESS, check_handshake, check_process,
@@ -60,6 +62,8 @@ pub use monitor::{CLUSTER_NOT_FOUND, JOIN_OTHER_CLUSTER, Monitor};
 pub use participation::{Admission, MAX_KNOWN_PEERS, PeerDiskIds};
 pub(crate) use peer_set::PeerSet;
 pub use plan::{StartError, StartFlags, StartMode, StartPlan};
+pub(crate) use rivals::Tenure;
+pub use rivals::{Meeting, OTHER_CLUSTER, Rival, SPLIT_CLUSTER, Side, Verdicts};
 pub use seniority::{Origin, dated_cluster_id};
 pub use start::{JoinRequest, StartState, initial_log, join_request};
 pub use used_ids::UsedIds;

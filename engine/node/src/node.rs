@@ -230,6 +230,9 @@ impl<C: Caller> Node<C> {
                 && peers
                     .iter()
                     .any(|peer| peer.id == member && peer.matched < main.base().index),
+            replacement: Some(NodeId::of_main_replica(member))
+                .filter(|node| *node != self.id && !env.is_reachable(*node))
+                .and_then(|node| env.replacement_of(node)),
             transfer_position: env.transfer_position(NodeId::of_main_replica(member)),
             lacks_membership: peers
                 .iter()
@@ -243,6 +246,13 @@ impl<C: Caller> Node<C> {
         self.placement.set_disk_full(env.is_disk_full());
         self.view_has_changed = true;
         true
+    }
+
+    /// The member of `main` whose role this leader is changing by itself. An [`Output::Info`] will
+    /// report that change, with its reason.
+    #[must_use]
+    pub fn member_being_changed(&self) -> Option<NodeId> {
+        self.placement.member_being_changed()
     }
 
     /// Whether this node has no range map or membership change in progress.

@@ -8,12 +8,13 @@
 //! `io` has the interface, and `view` the node's knowledge of the cluster. `replicas` creates and
 //! destroys local replicas, `jobs` changes the range map, and `migration` coordinates key
 //! migrations. `steering` reconfigures ranges, and `leaving` drains a stopping node. `stalls` finds
-//! members that acknowledge nothing.
+//! members that acknowledge nothing, and `replacements` those whose address has a new node.
 
 mod io;
 mod jobs;
 mod leaving;
 mod migration;
+mod replacements;
 mod replicas;
 mod stalls;
 mod steering;
@@ -54,6 +55,8 @@ pub(crate) struct Placement {
     health: Vec<(NodeId, HealthTracker)>,
     /// The last progress of each lagging member.
     stalls: BTreeMap<NodeId, Stall>,
+    /// Since when each new node has been reachable at the address of an unreachable member.
+    replacing_since: BTreeMap<NodeId, Time>,
     /// A voter lacks the latest membership entry, and it is too early to tell whether it has stalled.
     has_suspect_voter: bool,
     is_disk_full: bool,

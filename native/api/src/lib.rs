@@ -445,12 +445,14 @@ async fn peer(
         .max_message_size(MAX_FRAME_BYTES)
         .max_frame_size(MAX_FRAME_BYTES);
     let peers = Arc::clone(&main.node.peers);
+    let introduction = raftwerk_peers::introduction::respond(&peers, &headers);
     let mut response = upgrade.on_upgrade(async move |socket| {
         let stopped = reached(main.node.phases.clone(), ShutdownPhase::Stopped);
         raftwerk_peers::accept::serve(&main.node.peers, headers, socket, stopped).await;
     });
     // Tell the peer this node's feature level, and whether authentication is enabled.
     peers.levels.add_to(response.headers_mut());
+    response.headers_mut().extend(introduction);
     Ok(response)
 }
 

@@ -13,6 +13,7 @@
 //! | `levels.json`    | Each peer's last known feature level                             |
 //! | `removed.json`   | Whether this node knows that it was removed                      |
 //! | `forgot.json`    | Peers that report that this node lost its data                   |
+//! | `rivals.json`    | The cluster that has stopped this node, and those that never do  |
 //! | `used.json`      | All node IDs ever used, so that none is reused                   |
 //! | `members.json`   | The newest committed membership, in case log and snapshot are lost |
 //! | `joining.json`   | How a node without `--id` obtained its ID                        |
@@ -72,6 +73,9 @@ pub const PORT_FILE: &str = "port.json";
 
 /// The file that tells a moved directory from a copy, and lists the addresses of former members.
 pub const LOCATIONS_FILE: &str = "locations.json";
+
+/// What the node has decided about other clusters.
+pub const RIVALS_FILE: &str = "rivals.json";
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -353,6 +357,7 @@ pub(crate) fn is_rebuilt(name: &str) -> bool {
             | LOCATIONS_FILE
             | "members.json"
             | "peers.json"
+            | RIVALS_FILE
             | "used.json"
     )
 }

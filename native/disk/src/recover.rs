@@ -382,7 +382,7 @@ impl Survivor {
             .collect()
     }
 
-    /// The old addresses, where a wiped first node may return with `--bootstrap`.
+    /// The old cluster's ID and addresses, because its members may return.
     fn new_locations(&self) -> Locations {
         // A corrupt file must not prevent a recovery.
         let old: Option<Locations> = read_json(&self.path.join(LOCATIONS_FILE)).ok().flatten();
@@ -436,7 +436,10 @@ impl Survivor {
         // clock.
         let ahead_of_clock = settings.revision_lead.unwrap_or(0);
         let next_revision = |revision| clock.after_loss(revision, ahead_of_clock);
-        let locations = settings.ranges.self_healing.then(|| self.new_locations());
+        let mut locations = self.new_locations();
+        if !settings.ranges.self_healing {
+            locations.release_old_peers();
+        }
         let mut write_new_files = || -> Result<(), Box<dyn Error + Send + Sync>> {
             let files = DirFiles::new(&new_dir.join("log"))?;
             let owner = FileIdentity {
@@ -470,9 +473,7 @@ impl Survivor {
                 writes.push((range.group, install_snapshot));
             }
             log.append(&writes)?;
-            if let Some(locations) = &locations {
-                write_json(&new_dir, LOCATIONS_FILE, locations)?;
-            }
+            write_json(&new_dir, LOCATIONS_FILE, &locations)?;
             Ok(switch::write_identity(&new_dir, &identity)?)
         };
         if let Err(err) = write_new_files() {

@@ -334,9 +334,10 @@ async fn exchange_handshakes(
     let mut request = url.into_client_request().map_err(|error| lost(&error))?;
     peers.flags.add_to(request.headers_mut());
     peers.levels.add_to(request.headers_mut());
-    introduction::add_to(peers, link.id, peer_url, request.headers_mut());
+    let ours = introduction::add_to(peers, link.id, peer_url, request.headers_mut());
     let opened = tokio_tungstenite::client_async_with_config(request, stream, Some(config)).await;
     let (mut socket, response) = opened.map_err(|error| lost(&error))?;
+    introduction::handle_response(peers, ours, response.headers());
     let hello = handshake::handshake_for(peers, link.id).encode();
     socket
         .send(Ws::binary(hello))

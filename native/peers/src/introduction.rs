@@ -1,7 +1,7 @@
 //! Sends and receives [`Introduction`]s, and probes the addresses of former members.
 //!
-//! An introduction is a header of the connection request, so older versions ignore it. A probe is
-//! such a request without a handshake.
+//! An introduction is a header of the connection request or its response, so older versions ignore
+//! it. A probe is such a request without a handshake.
 
 use crate::limits::{PEER_CONNECT, PROBE_HOLD};
 use crate::{Peers, handshake, lock};
@@ -10,7 +10,7 @@ use futures_util::stream::FuturesUnordered;
 use hyper::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::node::NodeInput;
 use raftwerk_net::client::connect::ConnectTimeouts;
-use raftwerk_node::admission::{Dialer, Introduction, PROBE_INTERVAL};
+use raftwerk_node::admission::{Dialer, Introduction, Meeting, PROBE_INTERVAL, Side};
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -29,7 +29,11 @@ pub(crate) const LEADER_HEADER: &str = "raftwerk-leads";
 const KNOWN_MEMBER_HEADER: &str = "raftwerk-known-member";
 
 pub(crate) fn unix_seconds() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+    unix_millis() / 1_000
+}
+
+pub(crate) fn unix_millis() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }
 
 /// The introduction in a request, if it has a valid one.
@@ -44,6 +48,7 @@ pub(crate) fn of_older_version(hello: &PeerHello, headers: &HeaderMap) -> Introd
     Introduction {
         cluster: hello.cluster.to_string(),
         node: hello.node,
+        url: hello.url.clone(),
         leads: headers.contains_key(LEADER_HEADER),
         knew_member: has_claim,
         is_bootstrapped: has_claim,
@@ -67,6 +72,7 @@ fn with_dialer<T>(peers: &Peers, build: impl FnOnce(&Dialer) -> T) -> T {
     build(&Dialer {
         hello: &peers.hello,
         leads: peers.groups.main.progress().is_leader(),
+        has_seen_leader: peers.groups.main.progress().has_seen_leader(),
         peers: &peers.addresses(),
         settings: &peers.settings.get(),
         locations: &peers.records.locations(),
@@ -74,20 +80,47 @@ fn with_dialer<T>(peers: &Peers, build: impl FnOnce(&Dialer) -> T) -> T {
     })
 }
 
-/// Adds this node's introduction to a request for `peer` at `url`.
-pub(crate) fn add_to(peers: &Peers, peer: NodeId, url: &PeerUrl, headers: &mut HeaderMap) {
-    let url = url.to_string();
-    write(
-        &with_dialer(peers, |dialer| dialer.introduce(peer, &url)),
-        headers,
-    );
+/// Adds this node's introduction to a request for `peer` at `url`, and returns it.
+pub(crate) fn add_to(
+    peers: &Peers,
+    peer: NodeId,
+    url: &PeerUrl,
+    headers: &mut HeaderMap,
+) -> Introduction {
+    let ours = with_dialer(peers, |dialer| dialer.introduce(peer, &url.to_string()));
+    write(&ours, headers);
+    ours
+}
+
+/// The response headers that tell a dialer of another cluster whom it has reached.
+#[must_use]
+pub fn respond(peers: &Peers, request: &HeaderMap) -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    if read(request).is_some_and(|theirs| theirs.cluster != peers.hello.cluster.to_string()) {
+        write(&with_dialer(peers, |dialer| dialer.respond()), &mut headers);
+    }
+    headers
+}
+
+/// Passes on the response to the introduction `ours`.
+pub(crate) fn handle_response(peers: &Peers, ours: Introduction, headers: &HeaderMap) {
+    if let Some(theirs) = read(headers) {
+        report_meeting(peers, Side::Dialer, ours, theirs);
+    }
+}
+
+fn report_meeting(peers: &Peers, side: Side, ours: Introduction, theirs: Introduction) {
+    let meeting = Box::new(Meeting { side, ours, theirs });
+    handshake::notify_node(peers, NodeInput::Meeting(meeting));
 }
 
 /// Passes on what a dialer says about this address, whether or not its handshake is accepted.
 pub(crate) fn handle(peers: &Peers, theirs: &Introduction) {
-    if theirs.cluster != peers.hello.cluster.to_string() {
-        handshake::notify_node(peers, NodeInput::Claim(Box::new(theirs.clone())));
-    } else if theirs.reports_data_loss(&peers.hello) {
+    if theirs.concerns_rival(&peers.hello) {
+        let ours = with_dialer(peers, |dialer| dialer.respond());
+        report_meeting(peers, Side::Acceptor, ours, theirs.clone());
+    }
+    if theirs.reports_data_loss(&peers.hello) {
         handshake::notify_node(
             peers,
             NodeInput::DataLossReported(theirs.node, theirs.leads),
@@ -138,6 +171,7 @@ async fn probe(peers: &Peers, url: &str, introduction: &Introduction) -> Option<
         let stream = peers.client.dial(&url, timeouts).await.ok()?;
         tokio_tungstenite::client_async(request, stream).await.ok()
     };
-    let (mut socket, _) = timeout(PEER_CONNECT, connect).await.ok()??;
+    let (mut socket, response) = timeout(PEER_CONNECT, connect).await.ok()??;
+    handle_response(peers, introduction.clone(), response.headers());
     timeout(PROBE_HOLD, socket.next()).await.ok().map(drop)
 }

@@ -40,7 +40,7 @@
 //! | `accept`         | Incoming connections                                        |
 //! | `keepalive`      | The ping interval, and the timeout for silent connections   |
 //! | `handshake`      | Validates a peer with `raftwerk_node::admission`            |
-//! | `introduction`   | Claims the addresses of current and former members          |
+//! | `introduction`   | Claims the addresses of current and removed members         |
 //! | `discovery`      | Asks other nodes for the addresses of unreachable members   |
 //! | `seeds`          | Resolves the values of `--join`                             |
 //! | `older_versions` | Reconstructs metadata that old data directories lack        |
@@ -96,7 +96,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tasks::Tasks;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
-use tracing::{Span, info};
+use tracing::{Span, debug};
 
 /// A node's peers and its connections to them. Methods that span several components are defined
 /// here.
@@ -115,7 +115,7 @@ pub struct Peers {
     pub levels: Arc<PeerLevels>,
     /// Sends snapshots.
     pub transfers: Arc<SnapshotTransfers>,
-    /// Notified once the data directory has been marked as a copy. The node must then exit.
+    /// Notified once the data directory has been marked as a copy. The node must then stop.
     pub copy_detected: Notify,
     /// What keeps this node from the cluster that its operator intended, for its status.
     pub problem: watch::Sender<Option<HealthProblem>>,
@@ -297,7 +297,7 @@ impl Peers {
         self.dial(self.links.add(id, url)?);
         // Do not log or persist non-members, which may connect and disconnect indefinitely.
         if self.contacts.counts_as_member(id) {
-            info!(parent: &self.span, "the address of node {id} is {url}");
+            debug!(parent: &self.span, "the address of node {id} is {url}");
             self.persist_addresses();
         }
         Ok(())
@@ -325,6 +325,25 @@ impl Peers {
             .save_in_background(PeerRecords::save_data_loss_reports);
     }
 
+    /// Persists what this node has decided about other clusters.
+    pub fn on_verdicts_changed(&self) {
+        self.tasks.save_in_background(PeerRecords::save_verdicts);
+    }
+
+    /// The new node that runs at a member's address, if any.
+    #[must_use]
+    pub fn replacement_of(&self, member: NodeId) -> Option<NodeId> {
+        self.records.replacement_of(member, self.hello.node)
+    }
+
+    /// Whether this node runs where a peer last accepted it.
+    #[must_use]
+    pub fn is_at_original_address(&self) -> bool {
+        self.records
+            .locations()
+            .is_original_address(&self.hello.url)
+    }
+
     /// From now on, stays connected to only these nodes, and forgets all others.
     pub fn serve_only(self: &Arc<Self>, nodes: BTreeSet<NodeId>) {
         let forgotten: Vec<NodeId> = self.links.ids().filter(|id| !nodes.contains(id)).collect();
@@ -338,7 +357,7 @@ impl Peers {
             return;
         }
         for link in dropped {
-            info!(parent: &self.span, "forgetting node {}, which is not a member", link.id);
+            debug!(parent: &self.span, "forgetting node {}, which is not a member", link.id);
             let url = link.published_url().to_string();
             let admission = self.records.admission().clone();
             self.update_locations(|locations| {

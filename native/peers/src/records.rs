@@ -8,8 +8,11 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_core::Membership;
 use raftwerk_disk::identity::{
     Addresses, DATA_LOSS_FILE, DataDir, DataError, FORMAT, Identity, LOCATIONS_FILE, Levels,
+    RIVALS_FILE,
 };
-use raftwerk_node::admission::{Admission, Exclusion, Locations, PeerDiskIds, UsedIds};
+use raftwerk_node::admission::{
+    Admission, Exclusion, FormerMember, Locations, PeerDiskIds, UsedIds,
+};
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
 use std::io;
@@ -44,7 +47,8 @@ impl PeerRecords {
     /// A file exists but cannot be parsed.
     pub fn new(dir: DataDir) -> Result<PeerRecords, NodeError> {
         let disk_ids = dir.read("peers.json")?.unwrap_or_default();
-        let admission = Admission::new(disk_ids, dir.data_loss_reports()?, dir.removed()?);
+        let admission = Admission::new(disk_ids, dir.data_loss_reports()?, dir.removed()?)
+            .with_verdicts(dir.read(RIVALS_FILE)?.unwrap_or_default());
         let identity = dir.identity()?;
         Ok(PeerRecords {
             locations: Mutex::new(dir.read(LOCATIONS_FILE)?.unwrap_or_default()),
@@ -123,6 +127,11 @@ impl PeerRecords {
         lock(&self.locations).clone()
     }
 
+    /// See [`Locations::replacement_of`].
+    pub(crate) fn replacement_of(&self, peer: NodeId, local: NodeId) -> Option<NodeId> {
+        lock(&self.locations).replacement_of(peer, local)
+    }
+
     /// Returns whether the locations have changed.
     pub(crate) fn update_locations(&self, change: impl FnOnce(&mut Locations)) -> bool {
         let mut locations = lock(&self.locations);
@@ -135,13 +144,17 @@ impl PeerRecords {
         self.write_locked(|dir| dir.write(LOCATIONS_FILE, &self.locations()))
     }
 
-    /// Durably counts this start.
+    /// Durably counts this start. `earlier` are the node's addresses under its previous ID.
     ///
     /// # Errors
     /// The file cannot be written. The node may run anyway, for example with a full disk.
-    pub fn record_start(&self, hello: &PeerHello) -> Result<(), DataError> {
+    pub fn record_start(
+        &self,
+        hello: &PeerHello,
+        earlier: &[FormerMember],
+    ) -> Result<(), DataError> {
         self.update_locations(|locations| {
-            locations.on_start(hello, crate::introduction::unix_seconds())
+            locations.on_start(hello, earlier, crate::introduction::unix_millis())
         });
         let saved = self.save_locations();
         lock(&self.locations).is_unsaved = saved.is_err();
@@ -211,6 +224,18 @@ impl PeerRecords {
         self.write_locked(|dir| {
             let reporters = self.admission().data_loss_reporters();
             dir.write_data_loss_reports(&reporters)
+        })
+    }
+
+    /// Records what this node has decided about other clusters.
+    pub(crate) fn save_verdicts(&self) -> Result<(), DataError> {
+        self.write_locked(|dir| {
+            let admission = self.admission().clone();
+            // Without the marker file, a verdict counts as overruled by the operator.
+            if admission.has_lost_data() {
+                dir.write_data_loss_reports(&admission.data_loss_reporters())?;
+            }
+            dir.write(RIVALS_FILE, admission.verdicts())
         })
     }
 

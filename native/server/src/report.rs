@@ -52,7 +52,7 @@ pub fn status(
 /// What a leader reports about a member that lost entries after acknowledging them.
 pub const LOST_ENTRIES_MESSAGE: &str = "it has lost entries that it acknowledged, so it no longer counts toward \
                           quorum. An old data directory may have been restored. Remove the node \
-                          and start a new one with an ID that was never used";
+                          and add a new one with an empty data directory";
 
 /// The current members. The caller fills in their URLs.
 fn member_list(raft: &Raft, node_of: impl Fn(ReplicaId) -> NodeId) -> Vec<MemberStatus> {

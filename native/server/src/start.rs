@@ -116,7 +116,11 @@ impl RunningNode {
         // A removed node accepts connections but opens none.
         let urls = if removed { BTreeMap::new() } else { disk.urls };
         let records = PeerRecords::new(disk.dir)?;
-        if let Err(err) = records.record_start(&hello) {
+        let join_state = join::record::read(&options.data)
+            .ok()
+            .flatten()
+            .unwrap_or_default();
+        if let Err(err) = records.record_start(&hello, &join_state.own_addresses) {
             warn!("{err}");
         }
         // `admission` decides whether this node may take part in Raft. For example, an initial
@@ -126,7 +130,6 @@ impl RunningNode {
             flags: options.names.flags,
             cluster: options.cluster.to_string(),
             created_cluster: options.names.created_cluster,
-            join: [&options.names.join_flag[..], &options.names.resolved_join].concat(),
         };
         admission.start(clock::now(), &disk.start);
         records.publish(&admission);

@@ -79,6 +79,22 @@ async fn wiped_node_stops_serving_and_its_advice_works() {
     cluster.expect_cli("get city --endpoint @1", "Basel");
 }
 
+#[tokio::test]
+async fn replacement_at_the_same_address_takes_the_vote_without_a_timeout() {
+    let cluster = Cluster::reserve_addresses(3);
+    let flags = "--autopilot-dead-ms 1h";
+    let [_first, second, _third] = three_voters(&cluster, flags).await;
+    drop(second);
+    std::fs::remove_dir_all(cluster.directory().join("n2")).unwrap();
+    let _replacement = start(&cluster, 2, flags);
+    wait_for_members(&cluster, 1, Voters(&[1, 3, 4]), Learners(&[])).await;
+    for n in [1, 3] {
+        cluster.expect_log(n, "2 is removed");
+        let log = cluster.log(n);
+        assert_eq!(log.matches("4 becomes a voter").count(), 1, "{log}");
+    }
+}
+
 #[test]
 fn mistaken_addition_to_another_cluster_does_not_stop_a_node() {
     let cluster = Cluster::reserve_addresses(2);

@@ -24,7 +24,7 @@ async fn page_at_a_vacated_address_needs_the_cluster_id_and_a_token() {
     cluster.kill(3);
     cluster.leader_of(&[1, 2]).await;
     cluster.expect_change("member remove 3 --force --endpoint http://@1", "status: 0");
-    cluster.expect_log(1, "forgetting node 3");
+    cluster.expect_log(1, "node 3 is removed");
     let id = cluster.try_status(1).await.unwrap().cluster;
     let write = "-X PUT -d 1 -H origin:http://@3 http://@1/v1/kv/x";
     for (headers, expected) in [

@@ -2,7 +2,7 @@
 //!
 //! | file           | content                                                     |
 //! |----------------|-------------------------------------------------------------|
-//! | `bootstrap`    | machines start empty, and bootstrap or join the cluster     |
+//! | `site`         | an operator creates clusters, and adds and replaces hosts   |
 //! | `wal`          | the real WAL and snapshot files, and disk faults            |
 //! | `clients`      | the client library that the workloads share                 |
 //! | `forwarding`   | writes through any node, which must execute at most once    |
@@ -30,7 +30,6 @@
 //! | `trace`        | validates each group's trace against Figure 2               |
 
 pub mod backups;
-pub mod bootstrap;
 pub mod clients;
 pub mod expiry_races;
 pub mod failovers;
@@ -49,6 +48,7 @@ pub mod readers;
 pub mod recoveries;
 pub mod revisions;
 pub mod schedule;
+pub mod site;
 pub mod stray_writes;
 pub mod trace;
 pub mod transactions;

@@ -7,7 +7,6 @@ pub(crate) mod clusters;
 mod groups;
 
 use crate::plugins::backups::Backups;
-use crate::plugins::bootstrap::{self, Bootstrap};
 use crate::plugins::expiry_races::{Regrants, RejectedRevocations};
 use crate::plugins::failovers::{self, Hints, Transfers};
 use crate::plugins::faults::{Corruption, GrayFailures};
@@ -23,6 +22,7 @@ use crate::plugins::quorum_loss::QuorumLoss;
 use crate::plugins::readers::Readers;
 use crate::plugins::recoveries::Recoveries;
 use crate::plugins::revisions::Revisions;
+use crate::plugins::site::SiteOperator;
 use crate::plugins::stray_writes::StrayWrites;
 use crate::plugins::trace::Trace;
 use crate::plugins::transactions::Transactions;
@@ -67,7 +67,6 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
         plugins: &[
             LINEARIZABILITY,
             TRACE,
-            BOOTSTRAP.in_percent(50),
             WAL.in_percent(60),
             DISK_FAULTS.in_percent(40),
             RECOVERIES.in_percent(75),
@@ -214,23 +213,10 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
     },
     Profile {
         name: "joining",
-        about: "Empty nodes bootstrap a cluster, join it, are upgraded or removed, and lose their disks.",
+        about: "Hosts create and join clusters, move, lose their disks, and meet other clusters.",
         setup: clusters::joining,
         driver: Driver::Ticks(&[]),
-        plugins: &[
-            BOOTSTRAP.required(),
-            plugin("host-operator", |streams| {
-                Box::new(bootstrap::operator::Operator::new(streams))
-            })
-            .required(),
-            plugin("host-actions", |streams| {
-                Box::new(bootstrap::operator::actions(streams))
-            }),
-            OUTAGES,
-            plugin("site", |streams| {
-                Box::new(bootstrap::site::SiteOperator::new(streams))
-            }),
-        ],
+        plugins: &[plugin("site", |streams| Box::new(SiteOperator::new(streams))).required()],
     },
 ];
 
@@ -239,8 +225,6 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
 const LINEARIZABILITY: PluginEntry =
     plugin("linearizability", |_| Box::<Linearizability>::default()).required();
 const TRACE: PluginEntry = plugin("trace", |_| Box::<Trace>::default()).required();
-/// Precedes `wal`, because a node opens its WAL only when it has an ID.
-const BOOTSTRAP: PluginEntry = plugin("bootstrap", |streams| Box::new(Bootstrap::new(streams)));
 const WAL: PluginEntry = plugin("wal", |streams| Box::new(RealWal::new(streams)));
 const DISK_FAULTS: PluginEntry = plugin("disk-faults", |streams| Box::new(wal::faults(streams)));
 /// Precedes `ledger` and the workloads, which must learn of a recovery in the same tick.

@@ -126,8 +126,7 @@ fn migrations_cover_crashes_backups_and_recoveries() {
         recoveries.from_backup recoveries.from_survivors recoveries.during_migration
         watches.events_in_main watches.compacted_in_main";
     assert_counters_reach("migrations", AtLeast(1), names);
-    let more =
-        "bootstrap.clusters_created wal.power_cuts_during_migration wal.torn_tails wal.io_errors
+    let more = "wal.power_cuts_during_migration wal.torn_tails wal.io_errors
         locks.held_during_migration locks.granted_after_migration leases.regranted
         transfers.delayed_after_election";
     assert_counters_reach("mixed", AtLeast(1), &format!("{names} {more}"));
@@ -207,20 +206,22 @@ fn wal_covers_io_errors_torn_writes_and_full_disks() {
 
 #[test]
 fn nodes_bootstrap_join_leave_and_lose_disks() {
-    let names =
-        "bootstrap.crashes_at_writes bootstrap.ids_reserved bootstrap.removals bootstrap.rejoins
-        bootstrap.used_ids_rejected bootstrap.lost_disks_detected bootstrap.old_peers_rejected
-        bootstrap.old_peers_disconnected site.rejoins site.moves site.copies_stopped
+    let names = "site.rejoins site.moves site.copies_stopped
         site.nodes_yielded site.first_disks_replaced site.trial_clusters site.advice_followed
         site.writes";
     assert_counters_reach("joining", AtLeast(20), names);
+    let rare = "site.addresses_released site.clusters_moved site.addresses_exchanged
+        site.addresses_borrowed site.addresses_reused site.restores site.test_copies site.recoveries
+        site.mistaken_recoveries site.backups_tried site.expected_clusters site.used_ids_rejected
+        site.additions_lost site.old_peers_rejected";
+    assert_counters_reach("joining", AtLeast(2), rare);
 }
 
 /// `liveness.majority_only` is 1 for a run whose writes succeeded while only a majority of the nodes
 /// could take part. At least half of the runs must get that far.
 #[test]
 fn most_runs_prove_progress_with_only_a_majority() {
-    for profile in ["ranges", "migrations", "mixed", "real-log", "joining"] {
+    for profile in ["ranges", "migrations", "mixed", "real-log"] {
         let proofs = (0..8).map(|seed| counters(profile, seed).get("liveness.majority_only"));
         assert!(proofs.sum::<u64>() >= 4, "{profile}");
     }

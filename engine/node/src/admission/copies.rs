@@ -1,22 +1,14 @@
 //! How a node learns that its data directory is a copy of one that is in use.
 //!
-//! The driver then persists [`Locations::is_copy`] and exits. A copy that merely kept retrying would
-//! take the original's place at its next restart.
+//! The driver then persists [`Locations::is_copy`] and stops the node. A copy that merely kept
+//! retrying would take the original's place at its next restart. At its original address, the
+//! directory rejoins, always under a new ID, because nobody can know that the other copy is gone.
 
-use super::joining::{has_removed, is_former_member, leader_url};
-use super::{Locations, Rejection};
+use super::joining::{has_removed, is_former_member, leader_url, referrals};
+use super::{Locations, Rejection, is_same_address};
 use raftwerk_core::{ClusterId, Span, Time};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::ids::NodeId;
-
-/// Why a copy does not run, and what to do.
-pub const COPIED: &str = "this data directory was copied, and the cluster uses the other copy as \
-    this node. Running both could split the cluster, so this one will not start again. To add this \
-    host to the cluster, move the directory aside and start a new node, with --join and without \
-    --bootstrap. To use its data for a separate cluster, run `raftwerk recover` on it. To move a \
-    node, stop it before you copy its directory, and do not start the old one again. Only if no \
-    other copy has ever run, and locations.json was lost: delete that file, and start the node once \
-    at its previous address while all members are running";
 
 /// How long a peer must keep hearing from another process. Its last messages may arrive late.
 const DUPLICATE_PERIOD: Span = Span::millis(3_000);
@@ -25,12 +17,14 @@ const DUPLICATE_PERIOD: Span = Span::millis(3_000);
 const MOVE_TIMEOUT: Span = Span::millis(5_000);
 
 /// Looks for the original before a node starts at a new address. Otherwise the copies of several
-/// members would form a quorum of their own.
+/// members would form a quorum of their own. For a rejected copy, it looks for a leader instead.
 #[derive(Clone, Debug)]
 pub struct MoveCheck {
     id: NodeId,
     cluster: String,
     deadline: Time,
+    /// The node's URL, if it was rejected as a copy.
+    rejoins_at: Option<String>,
     /// The addresses whose status to request in the next round.
     pub addresses: Vec<String>,
 }
@@ -44,7 +38,7 @@ pub enum MoveVerdict {
     Wait,
     /// The original is running.
     Copy,
-    /// The leader at this index has removed the node. If it confirms that, as for the
+    /// The node has lost its ID. If the leader at this index confirms its status, as for the
     /// [`Monitor`](super::Monitor), the node must not run with its outdated membership.
     /// Otherwise run another round.
     Removed(usize),
@@ -61,23 +55,48 @@ impl MoveCheck {
         mut peers: Vec<String>,
     ) -> Option<MoveCheck> {
         // A node without peers cannot take another's place.
-        if peers.is_empty() {
+        if peers.is_empty() && !locations.is_copy {
             return None;
         }
         // Releases up to 0.6.0 recorded no location, so only the peers can lead to the original.
-        if locations.own.is_some() {
+        if locations.own.is_some() && !locations.is_copy {
             peers.push(locations.moved_from(url)?.to_string());
         }
         Some(MoveCheck {
             id,
             cluster: cluster.to_string(),
             deadline: now + MOVE_TIMEOUT,
+            rejoins_at: locations.is_copy.then(|| url.to_string()),
             addresses: peers,
         })
     }
 
+    /// A rejected copy keeps its data until a leader can replace it.
+    fn find_leader(&mut self, now: Time, url: &str, responses: &[Status]) -> MoveVerdict {
+        let is_ours = |status: &Status| status.cluster == self.cluster;
+        for referral in referrals(responses.iter().filter(|status| is_ours(status))) {
+            if !self.addresses.contains(&referral.url) {
+                self.addresses.push(referral.url);
+            }
+        }
+        let leads = |status: &Status| is_ours(status) && status.leader == Some(status.node);
+        let Some(index) = responses.iter().position(leads) else {
+            return MoveVerdict::Wait;
+        };
+        // A cloned host may advertise its original's URL.
+        let mut members = responses[index].members.iter();
+        match members.any(|member| member.connected && is_same_address(&member.url, url)) {
+            true if now >= self.deadline => MoveVerdict::Copy,
+            true => MoveVerdict::Wait,
+            false => MoveVerdict::Removed(index),
+        }
+    }
+
     /// Evaluates the responses of one round.
     pub fn on_round(&mut self, now: Time, responses: &[Status]) -> MoveVerdict {
+        if let Some(url) = self.rejoins_at.clone() {
+            return self.find_leader(now, &url, responses);
+        }
         let is_ours = |status: &Status| status.cluster == self.cluster;
         let ours = responses.iter().filter(|status| is_ours(status));
         // An excluded process may merely have been started with the wrong directory.

@@ -1,13 +1,14 @@
 //! Why a node is excluded from its cluster, with instructions for the operator.
 
+use super::{Rival, StartFlags};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::fmt;
 
 /// What to do with a node that was removed.
 pub const REMOVED: &str = "this node was removed from the cluster; stop it. To reuse this host, \
-                           start a new node with an id that was never used, an empty --data and \
-                           --join";
+                           start a new node with an empty --data and --join, and without \
+                           this node's --id";
 
 /// How to point a node at its cluster. One without `--join` may have `--bootstrap`, and the two
 /// flags exclude each other.
@@ -33,8 +34,10 @@ pub enum Exclusion {
         /// The marker file that keeps it excluded.
         marker_file: String,
     },
-    /// Its cluster was created with `--bootstrap` at the address of an older cluster's member.
-    BootstrappedAgain {
+    /// It has stopped in favor of another cluster, and runs with these flags.
+    Yielded(Rival, StartFlags),
+    /// The same, but the other cluster is unknown. Releases up to 0.7.0 did not record it.
+    YieldedEarlier {
         /// The marker file that keeps it excluded.
         marker_file: String,
     },
@@ -48,9 +51,9 @@ impl Exclusion {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Exclusion::Removed | Exclusion::Rejoining => ErrorKind::Removed,
-            Exclusion::EmptyDisk { .. } | Exclusion::BootstrappedAgain { .. } => {
-                ErrorKind::EmptyDisk
-            }
+            Exclusion::EmptyDisk { .. }
+            | Exclusion::Yielded(..)
+            | Exclusion::YieldedEarlier { .. } => ErrorKind::EmptyDisk,
             Exclusion::Waiting(_) => ErrorKind::WaitingForMembers,
         }
     }
@@ -77,21 +80,38 @@ impl fmt::Display for Exclusion {
                 "this node cannot rejoin the cluster: its data directory was empty when it \
                  started, but {} met it with other data. If --data was wrong, restart with \
                  the correct directory. If the data is lost, remove this node from the cluster, \
-                 and start a new one with an id that was never used, an empty --data and --join. \
+                 and start a new one with an empty --data and --join, and without this --id. \
                  Only if that cluster is no longer needed: stop its nodes, delete {marker_file} \
                  and restart this node",
                 nodes(reporters)
             ),
-            Exclusion::BootstrappedAgain { marker_file } => write!(
+            Exclusion::Yielded(rival, flags) => {
+                let Rival { cluster, url, .. } = rival;
+                let cause = if rival.is_successor {
+                    "`raftwerk recover` has replaced its cluster with"
+                } else {
+                    "--bootstrap created its cluster in place of a member of"
+                };
+                write!(
+                    f,
+                    "this node has stopped serving: {cause} cluster {cluster}, which runs at {url}. \
+                     Its data stays in --data, and is not merged. To join that cluster, \
+                     stop this node, {}",
+                    flags.replacement_advice(url)
+                )?;
+                if !rival.has_leader && !rival.is_successor {
+                    f.write_str(
+                        ". If that cluster has lost its quorum for good, it needs `raftwerk \
+                         recover` first",
+                    )?;
+                }
+                Ok(())
+            }
+            Exclusion::YieldedEarlier { marker_file } => write!(
                 f,
-                "this node has stopped serving: its cluster was created with --bootstrap, but an \
-                 older cluster has or recently had a member at this address. If --data was wrong, \
-                 restart with the correct directory. If the data is lost, stop this node, move its \
-                 data directory aside, and start it with --join and the address of an older member \
-                 instead of --bootstrap. If it was the only voter, first run `raftwerk recover` on \
-                 a stopped learner. Writes since the bootstrap exist only in the new cluster; \
-                 `raftwerk backup FILE --read stale --uncommitted` saves them. To keep the new \
-                 cluster, delete {marker_file} and restart this node without --bootstrap and --join"
+                "this node has stopped serving in favor of another cluster, which it has not \
+                 recorded. Delete {marker_file} and restart the node. If the conflict remains, it \
+                 stops again and names that cluster"
             ),
             Exclusion::Waiting(pending) => write!(
                 f,
@@ -99,8 +119,8 @@ impl fmt::Display for Exclusion {
                  other initial member must confirm that it has never seen this node with \
                  different data. It waits for {}: start any members that are down; `raftwerk \
                  status` shows which are unreachable. If a member is permanently lost and the \
-                 cluster is running, remove this node too, and start a new one with an id that \
-                 was never used and --join",
+                 cluster is running, remove this node too, and start a new one with an empty \
+                 --data and --join, and without this --id",
                 nodes(pending)
             ),
         }

@@ -1,8 +1,8 @@
-//! What a dialing node says about itself and its cluster, in addition to its hello.
+//! What a node says about itself and its cluster, in addition to its hello.
 
 use super::address::is_same_address;
 use super::seniority::creation_time;
-use super::{Admission, FormerMember, Location, Locations, Predecessor};
+use super::{Admission, FormerMember, Location, Locations, Predecessor, Verdicts};
 use crate::settings::Settings;
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use raftwerk_wire::ids::NodeId;
@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 /// The limit on the peers' URLs in an introduction, which has to fit in an HTTP header.
 const MAX_LISTED_PEERS: usize = 8;
 
-/// Sent with each connection request. Releases up to 0.6.0 ignore it.
+/// Sent with each connection request, and with the response to another cluster.
+/// Releases up to 0.6.0 ignore it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Introduction {
@@ -24,15 +25,22 @@ pub struct Introduction {
     pub url: String,
     /// Whether it is the leader.
     pub leads: bool,
+    /// Whether it has had a leader in this run.
+    pub has_seen_leader: bool,
     /// Whether its cluster was created with `--bootstrap`.
     pub is_bootstrapped: bool,
-    /// A member has run at the dialed address. It is not a guess, or only given to `member add`.
+    /// A member has run at the dialed address, and is not known to have moved. The address is not a
+    /// guess, or only given to `member add`.
     pub knew_member: bool,
-    /// That member was removed, or the address is a [`Predecessor`]'s. No hello follows.
+    /// When that member arrived there, in Unix milliseconds, or 0 if that is unknown.
+    pub member_since: u64,
+    /// No hello follows: see [`Dialer::probes`].
     pub is_probe: bool,
     /// The URLs of the sender's oldest peers.
     pub peers: Vec<String>,
-    /// The members that were removed recently.
+    /// When each of them arrived there, as in `member_since`.
+    pub arrivals: Vec<u64>,
+    /// The members that were removed or have moved recently.
     pub former: Vec<FormerMember>,
     /// The cluster from which the sender's was recovered.
     pub predecessor: Option<Predecessor>,
@@ -40,15 +48,83 @@ pub struct Introduction {
     pub location: Option<Location>,
     /// Where the sender last saw the receiver's directory.
     pub expected: Option<Location>,
+    /// What the sender has decided about other clusters.
+    pub verdicts: Verdicts,
+    /// Where the sender last saw its cluster's first node, if that is a member. It is not sent.
+    #[serde(skip)]
+    pub first_url: Option<String>,
+    /// The sender or that node has ever changed its address. It is not sent.
+    #[serde(skip)]
+    pub has_moved: bool,
 }
 
 impl Introduction {
-    /// Whether one of `urls` belongs to a current or former member of the sender's cluster.
+    /// Whether one of `urls` belongs to a current or removed member of the sender's cluster.
     #[must_use]
     pub fn lists(&self, urls: &[String]) -> bool {
-        let former = self.former.iter().map(|member| &member.url);
+        let removed = self.former.iter().filter(|member| !member.has_moved);
+        let former = removed.map(|member| &member.url);
         let mut listed = self.peers.iter().chain(former).chain([&self.url]);
         listed.any(|listed| urls.iter().any(|url| is_same_address(url, listed)))
+    }
+
+    /// Whether the receiver's node has to evaluate this as a [`Meeting`](super::Meeting).
+    #[must_use]
+    pub fn concerns_rival(&self, ours: &PeerHello) -> bool {
+        self.cluster != ours.cluster.to_string() || self.verdicts != Verdicts::default()
+    }
+
+    /// Whether the sender's cluster was recovered from that of `other`.
+    pub(super) fn succeeds(&self, other: &Introduction) -> bool {
+        let predecessor = self.predecessor.as_ref();
+        predecessor.is_some_and(|old| old.clusters.contains(&other.cluster))
+    }
+
+    /// Whether the sender's directory was recovered at the address where it runs.
+    pub(super) fn was_recovered_here(&self) -> bool {
+        let own = self.predecessor.as_ref().and_then(|old| old.urls.first());
+        own.is_some_and(|own| is_same_address(own, &self.url))
+    }
+
+    /// Whether a current or removed peer of the sender has had `url` since before `unix_millis`.
+    pub(super) fn held_before(&self, url: &str, unix_millis: u64) -> bool {
+        let removed = self.former.iter().filter(|member| !member.has_moved);
+        let mut held = self
+            .peers
+            .iter()
+            .zip(&self.arrivals)
+            .chain(removed.map(|member| (&member.url, &member.arrived_at)));
+        held.any(|(held, since)| is_same_address(held, url) && *since < unix_millis)
+    }
+
+    /// Whether the sender's clients may mistake the cluster that has sent `response` for their own.
+    pub(super) fn contests(&self, response: &Introduction) -> bool {
+        // Release 0.7.0 also probes the addresses that its members have released.
+        let mut moved = self.former.iter().filter(|member| member.has_moved);
+        if self.is_probe && moved.any(|member| is_same_address(&member.url, &response.url)) {
+            return false;
+        }
+        let predecessor = self.predecessor.as_ref().filter(|_| self.is_probe);
+        self.knew_member
+            || predecessor
+                .is_some_and(|old| Some(old.recovered_at) < creation_time(&response.cluster))
+    }
+
+    /// Since when the sender's cluster has held the dialed address, in Unix milliseconds. Returns
+    /// `None` if the sender cannot know that it still does.
+    pub(super) fn held_since(&self) -> Option<u64> {
+        if !self.knew_member {
+            // At any other address, the sender may be a test copy, which misses the original's moves.
+            let old = self.predecessor.as_ref()?;
+            let is_in_place = old.urls.iter().any(|url| is_same_address(url, &self.url));
+            return is_in_place.then_some(old.recovered_at);
+        }
+        // Its peers may be moving too, and have yet to start.
+        let is_moving = !self.leads
+            && !self.has_seen_leader
+            && self.location.as_ref().is_some_and(Location::has_just_moved);
+        let created_at = creation_time(&self.cluster).unwrap_or(0);
+        (!is_moving).then_some(self.member_since.max(created_at))
     }
 
     /// Whether the sender removed a member with the receiver's ID, but another disk. The driver
@@ -66,7 +142,9 @@ impl Introduction {
     #[must_use]
     pub fn invites(&self, ours: &PeerHello) -> bool {
         let mut removed = self.former.iter().filter(|member| !member.has_moved);
-        self.is_probe && removed.any(|member| is_same_address(&member.url, &ours.url))
+        self.is_probe
+            && self.cluster == ours.cluster.to_string()
+            && removed.any(|member| is_same_address(&member.url, &ours.url))
     }
 
     /// Whether to claim the address from a release up to 0.6.0 too. Such a node does not compare
@@ -91,6 +169,8 @@ pub struct Dialer<'a> {
     pub peers: &'a BTreeMap<NodeId, String>,
     /// Whether it is the leader.
     pub leads: bool,
+    /// Whether it has had a leader in this run.
+    pub has_seen_leader: bool,
 }
 
 impl Dialer<'_> {
@@ -100,7 +180,9 @@ impl Dialer<'_> {
         Introduction {
             knew_member: self.admission.disk_of(peer).is_some()
                 && self.peers.get(&peer).is_some_and(|known| known == url)
-                && !self.admission.has_lost_data(),
+                && !self.admission.has_lost_data()
+                && !self.locations.has_released(peer, url),
+            member_since: self.locations.arrival(peer, url),
             location: self
                 .locations
                 .own
@@ -111,29 +193,55 @@ impl Dialer<'_> {
         }
     }
 
+    /// The response to a dialer that may belong to another cluster.
+    #[must_use]
+    pub fn respond(&self) -> Introduction {
+        let own = self.locations.own.as_ref();
+        let first = match self.hello.node {
+            NodeId(1) => own,
+            _ => self.locations.peers.get(&NodeId(1)),
+        };
+        Introduction {
+            peers: Vec::new(),
+            former: Vec::new(),
+            arrivals: Vec::new(),
+            first_url: first
+                .filter(|_| self.peers.contains_key(&NodeId(1)))
+                .map(|first| first.url.clone()),
+            has_moved: own.into_iter().chain(first).any(Location::has_moved),
+            ..self.common()
+        }
+    }
+
     /// The addresses to probe every [`PROBE_INTERVAL`](super::PROBE_INTERVAL), each with the
-    /// introduction to send there.
+    /// introduction to send there: those of removed members and of the [`Predecessor`]. A node of
+    /// an accidental cluster tells its peers instead.
     #[must_use]
     pub fn probes(&self, unix_seconds: u64) -> Vec<(String, Introduction)> {
+        let rival = self.admission.verdicts().yielded_to.as_ref();
+        if rival.is_some_and(|rival| !rival.is_successor) {
+            let notice = Introduction {
+                is_probe: true,
+                ..self.respond()
+            };
+            return Vec::from_iter(self.peers.values().map(|url| (url.clone(), notice.clone())));
+        }
         let is_vacant = |url: &&String| {
             let mut in_use = self.peers.values().chain([&self.hello.url]);
             self.admission.is_participating() && !in_use.any(|member| is_same_address(member, url))
         };
         let mut probes = Vec::new();
-        for url in self
-            .locations
-            .former_urls(unix_seconds)
-            .iter()
-            .filter(is_vacant)
-        {
+        let removed = self.locations.removed(unix_seconds);
+        for member in removed.filter(|member| is_vacant(&&member.url)) {
             let probe = Introduction {
                 knew_member: true,
+                member_since: member.arrived_at,
                 is_probe: true,
                 ..self.common()
             };
             // With several initial members, a wiped one waits for the others instead of serving.
             if probe.is_bootstrapped || self.began_with_one_node() {
-                probes.push((url.clone(), probe));
+                probes.push((member.url.clone(), probe));
             }
         }
         if let Some(predecessor) = &self.locations.predecessor
@@ -145,7 +253,12 @@ impl Dialer<'_> {
                 peers: predecessor.urls.clone(),
                 ..self.common()
             };
-            let urls = predecessor.urls.iter().filter(is_vacant);
+            // What this cluster's own members have done at an address takes precedence.
+            let urls = predecessor
+                .urls
+                .iter()
+                .filter(is_vacant)
+                .filter(|url| self.locations.former_at(url).is_none());
             probes.extend(urls.map(|url| (url.clone(), probe.clone())));
         }
         probes
@@ -161,14 +274,26 @@ impl Dialer<'_> {
         let cluster = self.hello.cluster.to_string();
         // A node that restarts without a quorum may have applied no settings.
         let may_lack_setting = self.settings.revision == 0 || creation_time(&cluster).is_some();
+        let peers = self
+            .peers
+            .iter()
+            .filter(|(peer, url)| !self.locations.has_released(**peer, url))
+            .take(MAX_LISTED_PEERS);
         Introduction {
             cluster,
             node: self.hello.node,
             url: self.hello.url.clone(),
             leads: self.leads,
+            has_seen_leader: self.has_seen_leader,
             is_bootstrapped: self.settings.ranges.self_healing
                 || (may_lack_setting && self.began_with_one_node()),
-            peers: Vec::from_iter(self.peers.values().take(MAX_LISTED_PEERS).cloned()),
+            arrivals: Vec::from_iter(
+                peers
+                    .clone()
+                    .map(|(peer, url)| self.locations.arrival(*peer, url)),
+            ),
+            peers: Vec::from_iter(peers.map(|(_, url)| url.clone())),
+            verdicts: self.admission.verdicts().clone(),
             former: self.locations.former.clone(),
             predecessor: self.locations.predecessor.clone(),
             ..Introduction::default()

@@ -18,6 +18,7 @@ pub use state::{Assignment, JoinState};
 
 use super::bootstrap::{self, BootstrapStep};
 use super::exclusion::join_advice;
+use super::rivals::is_well_formed;
 use super::seniority::creation_time;
 use super::{BootstrapPlan, Introduction, UnassignedNode};
 use raftwerk_core::ClusterId;
@@ -115,12 +116,8 @@ impl Discovery {
                 cluster: status.cluster.clone(),
             }));
         }
-        // A wiped node knows only `--join`, which may be down. It follows a leader that has had
-        // members both there and here.
         if let Some(claim) = &self.claim
-            && self.may_join(&claim.cluster)
-            && (self.state.cluster.is_some()
-                || (claim.leads && (claim.lists(&self.join) || claim.lists(&self.resolved_join))))
+            && self.may_follow(claim)
             && eligible
                 .filter(|status| status.exclusion.is_none())
                 .all(|status| status.cluster == claim.cluster && status.leader.is_none())
@@ -133,10 +130,25 @@ impl Discovery {
         found
     }
 
-    /// Handles a connection attempt or probe, which a node without an ID cannot accept.
+    /// Whether the flags or the directory name the caller's cluster. A wiped member knows only
+    /// `--join`, which may be down. Any other empty node may just be reusing an address.
+    fn may_follow(&self, claim: &Introduction) -> bool {
+        let is_named = claim.lists(&self.join) || claim.lists(&self.resolved_join);
+        self.state.cluster.is_some() || (claim.leads && !claim.is_probe && is_named)
+    }
+
+    /// Handles a connection attempt or probe, which a node without an ID cannot accept. Callers take
+    /// turns, so only a better one replaces the claim that the log names.
     pub fn on_introduction(&mut self, theirs: Introduction) {
-        let has_leader = self.claim.as_ref().is_some_and(|claim| claim.leads);
-        if theirs.knew_member && self.may_join(&theirs.cluster) && (theirs.leads || !has_leader) {
+        let is_better = self.claim.as_ref().is_none_or(|known| match theirs.leads {
+            true => known.cluster == theirs.cluster || self.may_follow(&theirs),
+            false => !known.leads && self.may_follow(&theirs),
+        });
+        if theirs.knew_member
+            && is_better
+            && self.may_join(&theirs.cluster)
+            && is_well_formed(&theirs.cluster, &theirs.url)
+        {
             self.claim = Some(theirs);
         }
     }
@@ -172,12 +184,35 @@ impl Discovery {
     /// Decides what to do after a round. `random_cluster_id` is used if this node proposes a new cluster.
     #[must_use]
     pub fn decide(&mut self, round: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
+        let mut decision = self.evaluate(round, random_cluster_id);
+        if let JoinDecision::Wait(reason) = &mut decision
+            && let Some(claim) = self.claim.as_ref().filter(|claim| !self.may_follow(claim))
+            && round
+                .members
+                .iter()
+                .all(|status| status.cluster != claim.cluster)
+        {
+            let Introduction { cluster, url, .. } = claim;
+            *reason += &format!(
+                ". Cluster {cluster} had a member at this address, and is calling from {url}. To \
+                 join it, restart this node with --join {url}"
+            );
+        }
+        decision
+    }
+
+    fn evaluate(&mut self, round: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
         if let Some(status) = round.members.last() {
             self.seen_cluster = Some(status.cluster.clone());
             return self.join(&round.members);
         }
-        let knows_of_cluster =
-            self.state.was_member || self.seen_cluster.is_some() || self.claim.is_some();
+        let knows_of_cluster = self.state.was_member
+            || self.seen_cluster.is_some()
+            || self.claim.as_ref().is_some_and(|claim| {
+                self.may_follow(claim)
+                    || claim.lists(&self.join)
+                    || claim.lists(&self.resolved_join)
+            });
         if knows_of_cluster && self.published_state().expect.is_none() {
             let advice = join_advice(!self.join.is_empty());
             let reason =

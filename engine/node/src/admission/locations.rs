@@ -14,6 +14,7 @@
 //! A copy of a running node also continues the count, and `copies` detects it.
 
 use super::address::is_same_address;
+use super::rivals::is_cluster_id;
 use super::seniority::creation_time;
 use super::{Admission, HandshakeError, Introduction};
 use raftwerk_core::Span;
@@ -24,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// How often each member dials a former member's address. This is below the default election
+/// How often each member dials a removed member's address. This is below the default election
 /// timeout, so that a wiped first node stops before it acknowledges a write.
 pub const PROBE_INTERVAL: Span = Span::millis(250);
 
@@ -41,26 +42,53 @@ const MAX_LOCATIONS: usize = 64;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Location {
     disk: u64,
-    url: String,
+    pub(super) url: String,
     /// The number of its latest start.
     start: u64,
     /// The number of its first start at `url`.
     since: u64,
+    /// The time of that start, in Unix milliseconds. Releases up to 0.7.0 recorded none.
+    #[serde(default)]
+    arrived_at: u64,
 }
 
 impl Location {
+    pub(super) fn has_moved(&self) -> bool {
+        self.since > 1
+    }
+
+    pub(super) fn has_just_moved(&self) -> bool {
+        self.has_moved() && self.since == self.start
+    }
+
+    /// The record that `node` has moved away from here.
+    fn vacated(self, node: NodeId, unix_seconds: u64) -> FormerMember {
+        FormerMember {
+            node,
+            disk: self.disk,
+            url: self.url,
+            arrived_at: self.arrived_at,
+            removed_at: unix_seconds,
+            has_moved: true,
+        }
+    }
+
     /// Whether this directory cannot be a continuation of the one that was `seen`.
     fn conflicts_with(&self, seen: &Location) -> bool {
         self.disk == seen.disk && !is_same_address(&self.url, &seen.url) && self.since <= seen.start
     }
 }
 
-/// A member that was removed or has moved away. Its address may return with a new disk.
+/// The last member that has left an address. A removed one may return there with a new disk. One
+/// that has moved has released the address, which its peers pass on to those that were down.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerMember {
     pub(super) node: NodeId,
     pub(super) disk: u64,
     pub(super) url: String,
+    /// As in its [`Location`].
+    #[serde(default)]
+    pub(super) arrived_at: u64,
     /// In Unix seconds.
     removed_at: u64,
     #[serde(default)]
@@ -73,7 +101,11 @@ pub struct FormerMember {
 pub struct Predecessor {
     /// In Unix milliseconds. Only a cluster that was created later yields.
     pub(super) recovered_at: u64,
+    /// The recovered directory's own address comes first.
     pub(super) urls: Vec<String>,
+    /// Its ID, and those of its own predecessors. Releases up to 0.7.0 recorded none.
+    #[serde(default)]
+    pub(super) clusters: Vec<String>,
 }
 
 impl Predecessor {
@@ -91,8 +123,10 @@ pub struct Locations {
     /// This start could not be persisted, so peers must not learn of it.
     #[serde(skip)]
     pub is_unsaved: bool,
-    /// Another directory runs as this node, so this one never starts again.
+    /// Another directory has run as this node, so this one never uses its ID again.
     pub is_copy: bool,
+    /// Where this directory ran before a move that no peer has accepted yet.
+    unconfirmed_move_from: Option<String>,
     pub(super) peers: BTreeMap<NodeId, Location>,
     pub(super) former: Vec<FormerMember>,
     pub(super) predecessor: Option<Predecessor>,
@@ -103,23 +137,38 @@ impl Locations {
     #[must_use]
     pub fn after_recovery(self, cluster: &str, peers: Vec<String>, unix_millis: u64) -> Locations {
         let unix_seconds = unix_millis / 1_000;
-        let former = self.former_urls(unix_seconds);
+        let former = Vec::from_iter(self.removed(unix_seconds).map(|member| member.url.clone()));
+        let mut clusters = vec![cluster.to_string()];
+        clusters.extend(
+            self.predecessor
+                .iter()
+                .flat_map(|earlier| earlier.clusters.clone()),
+        );
+        clusters.truncate(MAX_FORMER_MEMBERS);
         let earlier = self
             .predecessor
             .filter(|earlier| earlier.is_recent(unix_seconds));
-        let mut urls = peers;
-        urls.extend(self.own.map(|own| own.url));
+        let mut urls = Vec::from_iter(self.own.map(|own| own.url));
+        urls.extend(peers);
         urls.extend(former);
         urls.extend(earlier.into_iter().flat_map(|earlier| earlier.urls));
         urls.truncate(MAX_FORMER_MEMBERS);
         // Even with a slow clock here, the old cluster must not count as created later.
-        let created_at = creation_time(cluster).unwrap_or(0) as u64;
+        let created_at = creation_time(cluster).unwrap_or(0);
         Locations {
             predecessor: Some(Predecessor {
                 recovered_at: unix_millis.max(created_at),
                 urls,
+                clusters,
             }),
             ..Locations::default()
+        }
+    }
+
+    /// Forgets the predecessor's other addresses, where no host has `--bootstrap`.
+    pub fn release_old_peers(&mut self) {
+        if let Some(old) = &mut self.predecessor {
+            old.urls.truncate(1);
         }
     }
 
@@ -129,9 +178,46 @@ impl Locations {
         (!is_same_address(previous, url)).then_some(previous)
     }
 
-    /// Counts a start. Persist the result before dialing.
-    pub fn on_start(&mut self, ours: &PeerHello, unix_seconds: u64) {
+    /// Whether this directory ran at `url` when a peer last accepted it.
+    #[must_use]
+    pub fn is_original_address(&self, url: &str) -> bool {
+        // Release 0.7.0 did not record where a rejected copy came from.
+        let own = self
+            .own
+            .as_ref()
+            .filter(|own| own.arrived_at != 0 || !own.has_just_moved());
+        let original = self
+            .unconfirmed_move_from
+            .as_ref()
+            .or(own.map(|own| &own.url));
+        original.is_some_and(|original| is_same_address(original, url))
+    }
+
+    /// The addresses that a removed `node` releases if it rejoins at another one.
+    #[must_use]
+    pub fn into_own_addresses(mut self, node: NodeId) -> Vec<FormerMember> {
+        self.former
+            .retain(|member| member.node == node && member.has_moved);
+        self.former.extend(self.own.map(|own| own.vacated(node, 0)));
+        self.former
+    }
+
+    /// Counts a start. `earlier` are the node's addresses under its previous ID. Persist the result
+    /// before dialing.
+    pub fn on_start(&mut self, ours: &PeerHello, earlier: &[FormerMember], unix_millis: u64) {
+        let unix_seconds = unix_millis / 1_000;
+        if let Some(from) = self.moved_from(&ours.url).map(str::to_string) {
+            self.unconfirmed_move_from.get_or_insert(from);
+        }
         let previous = self.own.take();
+        for member in earlier {
+            if previous.is_none() && !is_same_address(&member.url, &ours.url) {
+                self.remember(FormerMember {
+                    removed_at: unix_seconds,
+                    ..member.clone()
+                });
+            }
+        }
         self.remember_move(ours.node, previous.clone(), &ours.url, unix_seconds);
         let start = previous
             .as_ref()
@@ -141,6 +227,7 @@ impl Locations {
             disk: ours.disk,
             url: ours.url.clone(),
             start,
+            arrived_at: unmoved.as_ref().map_or(unix_millis, |own| own.arrived_at),
             since: unmoved.map_or(start, |own| own.since),
         });
     }
@@ -167,6 +254,7 @@ impl Locations {
 
     /// Records the introduction of a peer whose connection was accepted.
     pub fn on_accepted(&mut self, theirs: &Introduction, unix_seconds: u64) {
+        self.unconfirmed_move_from = None;
         if let Some(location) = &theirs.location
             && PeerUrl::parse(&location.url).is_ok()
         {
@@ -182,7 +270,13 @@ impl Locations {
         }
         if self.predecessor.is_none() {
             let offered = theirs.predecessor.clone();
-            self.predecessor = offered.filter(|offered| offered.urls.len() <= MAX_FORMER_MEMBERS);
+            self.predecessor = offered.filter(|offered| {
+                offered.urls.len().max(offered.clusters.len()) <= MAX_FORMER_MEMBERS
+                    && offered
+                        .clusters
+                        .iter()
+                        .all(|cluster| is_cluster_id(cluster))
+            });
         }
     }
 
@@ -194,10 +288,13 @@ impl Locations {
         url: String,
         unix_seconds: u64,
     ) {
-        if let Some(disk) = admission.disk_of(node) {
+        if let Some(disk) = admission.disk_of(node)
+            && !self.has_released(node, &url)
+        {
             self.remember(FormerMember {
                 node,
                 disk,
+                arrived_at: self.arrival(node, &url),
                 url,
                 has_moved: false,
                 removed_at: unix_seconds,
@@ -205,24 +302,66 @@ impl Locations {
         }
     }
 
-    /// Hosts may exchange addresses, so the one that a member has left may now be a wiped host's.
+    /// When `peer` arrived at `url`, or 0 if it has not been seen there.
+    pub(super) fn arrival(&self, peer: NodeId, url: &str) -> u64 {
+        let seen = self
+            .peers
+            .get(&peer)
+            .filter(|seen| is_same_address(&seen.url, url));
+        seen.map_or(0, |seen| seen.arrived_at)
+    }
+
+    pub(super) fn former_at(&self, url: &str) -> Option<&FormerMember> {
+        self.former
+            .iter()
+            .find(|member| is_same_address(&member.url, url))
+    }
+
+    /// Whether `peer`, or a member that came after it, has moved away from `url`.
+    pub(super) fn has_released(&self, peer: NodeId, url: &str) -> bool {
+        self.former_at(url).is_some_and(|last| {
+            let arrival = self.arrival(peer, url);
+            last.has_moved
+                && (last.arrived_at > arrival || (last.node, last.arrived_at) == (peer, arrival))
+        })
+    }
+
+    /// The newest node whose directory was created at the address of `peer`, and still runs there.
+    /// `local` is this node. One that has moved there may merely have exchanged addresses with `peer`.
+    #[must_use]
+    pub fn replacement_of(&self, peer: NodeId, local: NodeId) -> Option<NodeId> {
+        let url = &self.peers.get(&peer)?.url;
+        let nodes = self
+            .peers
+            .iter()
+            .chain(self.own.iter().map(|own| (&local, own)));
+        let newer = nodes
+            .filter(|(id, new)| **id > peer && !new.has_moved() && is_same_address(&new.url, url));
+        newer
+            .map(|(id, _)| *id)
+            .max()
+            .filter(|_| !self.has_released(peer, url))
+    }
+
     fn remember_move(&mut self, node: NodeId, from: Option<Location>, to: &str, unix_seconds: u64) {
         if let Some(from) = from.filter(|from| !is_same_address(&from.url, to)) {
-            self.remember(FormerMember {
-                node,
-                disk: from.disk,
-                url: from.url,
-                has_moved: true,
-                removed_at: unix_seconds,
-            });
+            self.remember(from.vacated(node, unix_seconds));
         }
     }
 
     fn remember(&mut self, member: FormerMember) {
         let recency = |member: &FormerMember| (member.removed_at, member.node);
+        // Members learn of a departure at different times, but agree on who arrived last.
+        let order = |member: &FormerMember| {
+            (
+                member.arrived_at,
+                member.has_moved && member.arrived_at != 0,
+                recency(member),
+            )
+        };
         let has_address = |known: &FormerMember| is_same_address(&known.url, &member.url);
         self.former
-            .retain(|known| !has_address(known) || recency(known) >= recency(&member));
+            .retain(|known| !has_address(known) || order(known) >= order(&member));
         if PeerUrl::parse(&member.url).is_ok() && !self.former.iter().any(has_address) {
             self.former.push(member);
             self.former.sort_by_key(|member| Reverse(recency(member)));
@@ -230,12 +369,21 @@ impl Locations {
         }
     }
 
-    /// The addresses of the members that were removed recently.
+    fn recent(&self, unix_seconds: u64) -> impl Iterator<Item = &FormerMember> {
+        self.former
+            .iter()
+            .filter(move |member| member.removed_at.abs_diff(unix_seconds) < FORMER_MEMBER_SECONDS)
+    }
+
+    /// The members that were removed recently, and have not turned up elsewhere.
+    pub(super) fn removed(&self, unix_seconds: u64) -> impl Iterator<Item = &FormerMember> {
+        self.recent(unix_seconds).filter(|member| !member.has_moved)
+    }
+
+    /// The addresses that members have left recently.
     #[must_use]
     pub fn former_urls(&self, unix_seconds: u64) -> Vec<String> {
-        let former = self.former.iter();
-        former
-            .filter(|member| member.removed_at.abs_diff(unix_seconds) < FORMER_MEMBER_SECONDS)
+        self.recent(unix_seconds)
             .map(|member| member.url.clone())
             .collect()
     }

@@ -122,7 +122,8 @@ impl Monitor {
         } else if now.since(self.alone_since?) >= NOT_FOUND_AFTER && local.members.len() != 1 {
             let message = "no other member responds at any address that it knows";
             let remedy = format!(
-                "Start the other members, and check the network. If they have moved, {}.",
+                "If the cluster was recovered or restored elsewhere, stop this node. Otherwise \
+                 check the other members and the network. If they have moved, {}.",
                 join_advice(self.has_join)
             );
             Severity::Degraded.problem(CLUSTER_NOT_FOUND, message, &remedy)

@@ -22,12 +22,13 @@
 //! over from an earlier cluster, or may have seen another node that was started with this ID by
 //! mistake.
 //!
-//! A wiped node with `--bootstrap` has a new cluster ID, so no disk IDs are compared. `seniority`
+//! A wiped node with `--bootstrap` has a new cluster ID, so no disk IDs are compared. `rivals`
 //! decides whether it stops.
 
-use super::seniority::Tenure;
-use super::{Exclusion, HandshakeError, Introduction, Origin, StartState};
+use super::rivals::Rivals;
+use super::{Exclusion, HandshakeError, Meeting, Origin, StartState, Tenure, Verdicts};
 use raftwerk_core::{Span, Term, Time};
+use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,8 +36,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How long a new node accepts a data loss report from any peer.
 const NEW_NODE_PERIOD: Span = Span::millis(60_000);
 
-/// Stands for an older cluster among the reporters. Real IDs start at 1.
-const OLDER_CLUSTER: NodeId = NodeId(0);
+/// Stands for another cluster among the reporters. Real IDs start at 1.
+const RIVAL: NodeId = NodeId(0);
 
 /// The limit on remembered peers. At about 35 bytes each, the file stays within its read limit.
 pub const MAX_KNOWN_PEERS: usize = 1_024;
@@ -58,6 +59,7 @@ pub struct Admission {
     /// A Raft message has shown that the cluster has held an election.
     has_seen_election: bool,
     removed: bool,
+    rivals: Rivals,
     /// How this node came to be in its cluster.
     pub origin: Origin,
 }
@@ -73,6 +75,20 @@ impl Admission {
             removed,
             ..Admission::default()
         }
+    }
+
+    /// Restores the persisted verdicts. If the operator has deleted the marker file of a node that
+    /// had yielded, that cluster never stops it again.
+    #[must_use]
+    pub fn with_verdicts(mut self, mut verdicts: Verdicts) -> Admission {
+        if let Some(overruled) = verdicts
+            .yielded_to
+            .take_if(|_| !self.reporters.contains(&RIVAL))
+        {
+            verdicts.tolerate(&overruled.cluster);
+        }
+        self.rivals.verdicts = verdicts;
+        self
     }
 
     /// Call once at startup.
@@ -197,28 +213,38 @@ impl Admission {
         self.empty_start_time.is_some()
     }
 
+    /// The node's uptime, if this run began with an empty log.
+    pub(crate) fn age(&self, now: Time) -> Option<Span> {
+        self.empty_start_time.map(|since| now.since(since))
+    }
+
     fn is_new(&self, now: Time) -> bool {
-        self.empty_start_time
-            .is_some_and(|since| now.since(since) < NEW_NODE_PERIOD)
+        self.age(now).is_some_and(|age| age < NEW_NODE_PERIOD)
     }
 
-    /// Handles a connection attempt from another cluster, while this one has `voters` voters. Returns
-    /// true if the node now stops, as after a data loss report.
-    pub fn on_claim(&mut self, now: Time, claim: &Introduction, voters: usize) -> bool {
-        let tenure = Tenure {
-            started_empty: self.has_started_empty(),
-            is_new: self.is_new(now),
-            voters,
-        };
-        self.origin.yields_to(claim, tenure) && self.reporters.insert(OLDER_CLUSTER)
+    /// Returns true if the node now stops, as after a data loss report.
+    pub(crate) fn on_meeting(&mut self, now: Time, meeting: &Meeting, tenure: &Tenure) -> bool {
+        self.rivals.on_meeting(now, meeting, &self.origin, tenure);
+        self.verdicts().yielded_to.is_some() && self.reporters.insert(RIVAL)
     }
 
-    /// Whether the node has stopped in favor of an older cluster. It still allows a backup.
+    /// What the node has decided about other clusters. Persist it after the data loss reporters.
+    #[must_use]
+    pub fn verdicts(&self) -> &Verdicts {
+        &self.rivals.verdicts
+    }
+
+    /// What the log and the status should report about another cluster that also serves.
+    #[must_use]
+    pub fn problem(&self, now: Time) -> Option<HealthProblem> {
+        self.rivals.problem(now).filter(|_| !self.has_lost_data())
+    }
+
+    /// Whether the node has stopped in favor of another cluster. It still allows a backup.
     #[must_use]
     pub fn has_yielded(&self) -> bool {
         // Release 0.6.0 recorded the claimant's node ID.
-        self.reporters.contains(&OLDER_CLUSTER)
-            || (self.has_lost_data() && self.origin.created_cluster)
+        self.reporters.contains(&RIVAL) || (self.has_lost_data() && self.origin.created_cluster)
     }
 
     /// The peers that reported that this node lost its data.
@@ -247,8 +273,10 @@ impl Admission {
             Some(Exclusion::Rejoining)
         } else if self.removed {
             Some(Exclusion::Removed)
+        } else if let Some(rival) = &self.verdicts().yielded_to {
+            Some(Exclusion::Yielded(rival.clone(), self.origin.flags))
         } else if self.has_yielded() {
-            Some(Exclusion::BootstrappedAgain {
+            Some(Exclusion::YieldedEarlier {
                 marker_file: marker_path(),
             })
         } else if self.has_lost_data() {

@@ -22,7 +22,7 @@ pub enum StartMode {
 }
 
 /// The flags that determine a node's identity.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StartFlags {
     /// Where a new node's cluster comes from.
     pub mode: StartMode,
@@ -58,6 +58,28 @@ impl StartFlags {
     #[must_use]
     pub fn rejoins(&self) -> bool {
         matches!(self.mode, StartMode::Bootstrap | StartMode::Join) && self.id.is_none()
+    }
+
+    /// Whether these flags would work with a new ID.
+    #[must_use]
+    pub fn allow_new_id(&self) -> bool {
+        self.id.is_none() && self.mode != StartMode::InitialCluster
+    }
+
+    /// How to turn a stopped node with these flags into a new member of the cluster at `url`.
+    #[must_use]
+    pub fn replacement_advice(&self, url: &str) -> String {
+        let obsolete = [
+            (self.mode == StartMode::Bootstrap, "--bootstrap"),
+            (self.mode == StartMode::Join, "its current --join"),
+            (self.mode == StartMode::InitialCluster, "--initial-cluster"),
+            (self.id.is_some(), "--id"),
+            (self.cluster.is_some(), "--cluster"),
+        ];
+        let given = obsolete.iter().filter(|(is_given, _)| *is_given);
+        let flags = Vec::from_iter(given.map(|(_, flag)| *flag)).join(" and ");
+        let instead = if flags.is_empty() { "" } else { " instead of " };
+        format!("move its data directory aside, and start it with --join {url}{instead}{flags}")
     }
 
     /// Decides how to start, from the directory's identity and join state.

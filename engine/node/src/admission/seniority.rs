@@ -1,17 +1,11 @@
-//! Which of two clusters yields when they meet at one address.
+//! Whether `--bootstrap` has created a cluster by accident.
 //!
-//! `--bootstrap` on a new disk creates a second cluster, and wiped nodes may then join it. The first
-//! cluster keeps dialing its current and former members, and each attempt claims that address. A
-//! node stops serving if all of the following hold:
-//!
-//! 1. Its command could be that of the claimant's member: it has `--bootstrap`, or its `--join`
-//!    names one of the claimant's addresses. A restart without these flags is the override.
-//! 2. The claimant's cluster is older. At its predecessor's addresses, a recovered cluster is as old
-//!    as the recovery, so a recovered copy never stops the original.
-//! 3. The claimant leads, or this node's cluster has one voter or has just been created. So a
-//!    leftover node cannot stop an established cluster.
+//! `--bootstrap` on a new disk creates a second cluster. The first one keeps dialing its current and
+//! removed members, and each attempt *claims* that address. A cluster is accidental if its first
+//! node still runs where it was created, and an older cluster has held that address since before.
+//! A member that moves releases its address.
 
-use super::{Introduction, StartFlags, StartMode};
+use super::{Introduction, StartFlags, Tenure};
 use raftwerk_core::ClusterId;
 
 /// A dated cluster ID consists of this bit, 35 random bits, and the creation time.
@@ -28,9 +22,9 @@ pub fn dated_cluster_id(unix_millis: u64, random: u64) -> ClusterId {
 }
 
 /// The creation time in a hexadecimal cluster ID. Releases up to 0.6.0 recorded none.
-pub(super) fn creation_time(cluster: &str) -> Option<u128> {
+pub(super) fn creation_time(cluster: &str) -> Option<u64> {
     let id = u128::from_str_radix(cluster, 16).ok()?;
-    (id >> DATED_BIT == 1).then_some(id % (1 << TIME_BITS))
+    (id >> DATED_BIT == 1).then_some((id % (1 << TIME_BITS)) as u64)
 }
 
 /// How a running node came to be in its cluster.
@@ -42,49 +36,47 @@ pub struct Origin {
     pub cluster: String,
     /// See [`JoinState::has_created`](super::joining::JoinState::has_created).
     pub created_cluster: bool,
-    /// The `--join` addresses, both as given and resolved.
-    pub join: Vec<String>,
-}
-
-/// What a node knows about its own cluster when a claim arrives.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Tenure {
-    /// The node started this run with an empty log.
-    pub started_empty: bool,
-    /// That was less than a minute ago.
-    pub is_new: bool,
-    pub voters: usize,
 }
 
 impl Origin {
-    /// Whether this node must stop serving because of another cluster's connection attempt.
-    pub(super) fn yields_to(&self, claim: &Introduction, tenure: Tenure) -> bool {
-        let is_creator = self.flags.mode == StartMode::Bootstrap && self.created_cluster;
-        let may_be_wiped_member = is_creator || (self.flags.rejoins() && claim.lists(&self.join));
-        if claim.cluster == self.cluster || !may_be_wiped_member {
+    /// Whether `claim` shows that this node's cluster was created in place of the claimant's member.
+    /// `ours` is this node's response.
+    pub(super) fn is_accidental(
+        &self,
+        claim: &Introduction,
+        ours: &Introduction,
+        tenure: &Tenure,
+    ) -> bool {
+        let Some(held_since) = claim.held_since() else {
             return false;
-        }
-        let is_unestablished = tenure.voters == 1 || (is_creator && tenure.is_new);
-        if !claim.knew_member {
-            let predecessor = claim.predecessor.as_ref().filter(|_| claim.is_probe);
-            let is_younger = predecessor
-                .zip(creation_time(&self.cluster))
-                .is_some_and(|(theirs, ours)| u128::from(theirs.recovered_at) < ours);
-            // A leftover test copy leads too, so that carries no weight here.
-            return is_younger && is_unestablished;
+        };
+        let created_at = creation_time(&self.cluster);
+        let is_younger = created_at.is_some_and(|created_at| held_since < created_at);
+        // A recovered node leads by itself, so that says nothing about the old members.
+        let has_quorum = claim.leads && claim.knew_member;
+        if !self.created_cluster {
+            // The first node may be gone. A learner may not know of a restore yet, and cannot serve alone.
+            return tenure.is_voter
+                && has_quorum
+                && claim.is_bootstrapped
+                && is_younger
+                && ours
+                    .first_url
+                    .as_ref()
+                    .zip(created_at)
+                    .is_some_and(|(url, created_at)| claim.held_before(url, created_at));
         }
         // This process has held the address since it created its cluster, so the claimant's member
         // was here earlier, whatever the clocks say.
-        let was_created_here = is_creator && tenure.started_empty;
-        if !claim.is_bootstrapped {
-            return was_created_here && claim.leads;
+        let was_created_here = claim.knew_member && tenure.age.is_some();
+        if claim.knew_member && !claim.is_bootstrapped {
+            return was_created_here && has_quorum;
         }
-        let theirs = creation_time(&claim.cluster);
-        let Some(ours) = creation_time(&self.cluster) else {
+        if created_at.is_none() {
             // Neither age may be known. Then only a quorum outweighs a sole voter.
-            return is_creator && theirs.is_none() && claim.leads && tenure.voters <= 1;
-        };
-        let is_younger = was_created_here || theirs.is_none_or(|theirs| theirs < ours);
-        is_younger && (claim.leads || is_unestablished)
+            return creation_time(&claim.cluster).is_none() && has_quorum && tenure.voters <= 1;
+        }
+        // A leftover node cannot stop a cluster that has grown.
+        (was_created_here || is_younger) && (has_quorum || tenure.voters == 1)
     }
 }

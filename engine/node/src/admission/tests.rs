@@ -1,5 +1,7 @@
 //! Operator mistakes that involve several of the rules.
 
+mod meetings;
+
 use super::joining::{Discovery, DiscoveryRound, JoinDecision, JoinState};
 use super::*;
 use crate::settings::Settings;
@@ -118,6 +120,7 @@ fn claim(cluster: ClusterId) -> Introduction {
         cluster: cluster.to_string(),
         url: url(2),
         peers: vec![url(1)],
+        arrivals: vec![1_000],
         knew_member: true,
         is_bootstrapped: true,
         ..Introduction::default()
@@ -126,10 +129,13 @@ fn claim(cluster: ClusterId) -> Introduction {
 
 #[test]
 fn wiped_node_follows_a_claim_only_in_place_of_its_join_address() {
-    for (join, responses, follows) in [
-        (1, vec![], true),
-        (8, vec![], false),
-        (1, vec![status(OTHER, 1)], false),
+    let vacated = started(&started(&Locations::default(), 1, 7), 1, 1).former;
+    for (join, is_probe, responses, follows) in [
+        (1, false, vec![], true),
+        (1, true, vec![], false),
+        (7, false, vec![], false),
+        (8, false, vec![], false),
+        (1, false, vec![status(OTHER, 1)], false),
     ] {
         let mut discovery = Discovery {
             join: vec![url(join)],
@@ -137,54 +143,19 @@ fn wiped_node_follows_a_claim_only_in_place_of_its_join_address() {
         };
         discovery.on_introduction(Introduction {
             leads: true,
+            is_probe,
+            former: vacated.clone(),
             ..claim(OURS)
         });
+        if responses.is_empty() && !follows {
+            assert!(wait_reason(&mut discovery, Vec::new()).contains("calling from http://host:2"));
+        }
         let referrals = discovery.referrals(&round(responses));
         assert_eq!(
             referrals
                 .iter()
                 .any(|referral| referral.cluster == OURS.to_string()),
             follows
-        );
-    }
-}
-
-#[test]
-fn only_the_younger_cluster_yields() {
-    use StartMode::{Bootstrap, Join, Restart};
-    let older = dated_cluster_id(1_000, u64::MAX);
-    let younger = dated_cluster_id(2_000, 0);
-    for (mode, ours, theirs, leads, voters, yields) in [
-        (Bootstrap, younger, older, false, 1, true),
-        (Bootstrap, younger, OTHER, false, 1, true),
-        (Bootstrap, younger, older, false, 3, false),
-        (Bootstrap, younger, older, true, 3, true),
-        (Join, younger, older, true, 3, true),
-        (Restart, younger, older, true, 1, false),
-        (Bootstrap, older, younger, true, 1, false),
-        (Bootstrap, OURS, younger, true, 1, false),
-        (Bootstrap, OURS, OTHER, false, 1, false),
-        (Bootstrap, OURS, OTHER, true, 1, true),
-    ] {
-        let mut admission = Admission::default();
-        admission.origin = Origin {
-            flags: flags(mode),
-            cluster: ours.to_string(),
-            created_cluster: mode != Join,
-            join: Vec::from_iter((mode == Join).then(|| url(1))),
-        };
-        admission.on_claim(
-            Time(0),
-            &Introduction {
-                leads,
-                ..claim(theirs)
-            },
-            voters,
-        );
-        assert_eq!(
-            admission.has_yielded(),
-            yields,
-            "{mode:?} {ours} {theirs} {leads} {voters}"
         );
     }
 }
@@ -201,6 +172,7 @@ fn former_members_are_passed_on_and_probed_within_bounds() {
             settings: &Settings::default(),
             peers: &[(NodeId(31), url(20))].into(),
             leads: false,
+            has_seen_leader: false,
         };
         dialer.probes(unix_seconds)
     };
@@ -226,62 +198,10 @@ fn former_members_are_passed_on_and_probed_within_bounds() {
     assert!(probes(&later_member, 8 * 24 * 3_600).is_empty());
 }
 
-#[test]
-fn recovered_cluster_stops_only_clusters_that_were_created_later() {
-    let probes = |locations: &Locations, unix_seconds| {
-        let dialer = Dialer {
-            hello: &hello(2, 2),
-            admission: &Admission::default(),
-            locations,
-            settings: &Settings::default(),
-            peers: &[].into(),
-            leads: true,
-        };
-        dialer.probes(unix_seconds)
-    };
-    let original = dated_cluster_id(5_000, 1);
-    for (recovered_at, cluster, yields) in [
-        (7_000, dated_cluster_id(8_000, 2), true),
-        (7_000, dated_cluster_id(6_000, 2), false),
-        (7_000, OTHER, false),
-        (7_000, original, false),
-        (1_000, original, false),
-    ] {
-        let recovered =
-            Locations::default().after_recovery(&original.to_string(), vec![url(1)], recovered_at);
-        assert!(probes(&recovered, 8 * 24 * 3_600).is_empty());
-        let mut later_member = Locations::default();
-        later_member.on_accepted(&probes(&recovered, 9)[0].1, 9);
-        let (address, probe) = probes(&later_member, 9).remove(0);
-        assert_eq!(address, url(1));
-        let origin = Origin {
-            flags: flags(StartMode::Bootstrap),
-            cluster: cluster.to_string(),
-            created_cluster: true,
-            join: Vec::new(),
-        };
-        let tenure = seniority::Tenure {
-            started_empty: true,
-            is_new: true,
-            voters: 1,
-        };
-        assert_eq!(origin.yields_to(&probe, tenure), yields, "{cluster}");
-        let established = seniority::Tenure {
-            is_new: false,
-            voters: 3,
-            ..tenure
-        };
-        assert!(!origin.yields_to(&probe, established));
-        let mut wiped = Discovery::default();
-        wiped.on_introduction(probe);
-        assert!(wiped.claim.is_none());
-    }
-}
-
 /// A copy of a node's directory, after a start at `port`.
 fn started(directory: &Locations, node: u64, port: u64) -> Locations {
     let mut directory = directory.clone();
-    directory.on_start(&hello(node, port), 0);
+    directory.on_start(&hello(node, port), &[], 1);
     directory
 }
 
@@ -338,11 +258,12 @@ fn copied_cluster_neither_joins_nor_stops_the_original() {
     let [one, mut two] = connect([1, 2].map(|id| started(&Locations::default(), id, id)));
     let [copy_one, mut copy_two] = connect([started(&one, 1, 11), started(&two, 2, 12)]);
     let probe = Introduction {
+        cluster: OURS.to_string(),
         is_probe: true,
         former: copy_one.former.clone(),
         ..Introduction::default()
     };
-    assert!(probe.lists(&[url(2)]) && !probe.invites(&hello(2, 2)));
+    assert!(!probe.lists(&[url(2)]) && !probe.invites(&hello(2, 2)));
     assert_eq!(dial(1, &copy_one, &mut two), Err(Rejection::Other));
     assert_eq!(dial(1, &one, &mut copy_two), Err(Rejection::Other));
 }
@@ -472,4 +393,34 @@ fn unauthenticated_node_waits_until_root_has_added_it() {
     };
     assert!(advice(4).unwrap().contains("member add 4 http://host:4"));
     assert_eq!(advice(3), None);
+}
+
+#[test]
+fn rejected_copy_rejoins_only_at_its_original_address_and_through_a_leader() {
+    let mut copy = started(&started(&Locations::default(), 1, 1), 1, 11);
+    copy.is_copy = true;
+    assert!(copy.is_original_address(&url(1)) && !copy.is_original_address(&url(11)));
+    let mut check =
+        MoveCheck::new(Time(0), (NodeId(1), OURS), &url(1), &copy, vec![url(3)]).unwrap();
+    assert_eq!(
+        check.on_round(after(60), &[status(OURS, 3), status(OTHER, 2)]),
+        MoveVerdict::Wait
+    );
+    assert!(check.addresses.contains(&url(2)));
+    let mut leader = [status(OURS, 2)];
+    assert_eq!(check.on_round(after(60), &leader), MoveVerdict::Copy);
+    leader[0].members[0].url = url(21);
+    assert_eq!(check.on_round(after(60), &leader), MoveVerdict::Removed(0));
+}
+
+#[test]
+fn only_a_new_directory_at_its_address_replaces_a_member() {
+    let new = Locations::default();
+    let mut leader = Locations::default();
+    dial(2, &started(&new, 2, 2), &mut leader).unwrap();
+    dial(3, &started(&started(&new, 3, 3), 3, 2), &mut leader).unwrap();
+    assert_eq!(leader.replacement_of(NodeId(2), NodeId(1)), None);
+    dial(4, &started(&new, 4, 2), &mut leader).unwrap();
+    assert_eq!(leader.replacement_of(NodeId(2), NodeId(1)), Some(NodeId(4)));
+    assert_eq!(leader.replacement_of(NodeId(4), NodeId(1)), None);
 }

@@ -4,9 +4,10 @@
 //! reports the result here.
 
 use super::{Caller, MAIN, Node, Output};
-use crate::admission::{Admission, Introduction, PeerDiskIds};
-use crate::replica::ReplicaInput;
-use raftwerk_core::Time;
+use crate::admission::{Admission, Meeting, PeerDiskIds, Tenure};
+use crate::replica::{Replica, ReplicaInput};
+use raftwerk_core::{EntryBody, Index, Time};
+use raftwerk_kv::{Command, Request};
 use raftwerk_wire::ids::{GroupId, NodeId};
 
 impl<C: Caller> Node<C> {
@@ -61,12 +62,29 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Handles a connection attempt from another cluster.
-    pub(super) fn on_claim(&mut self, now: Time, claim: &Introduction) {
-        let membership = self[MAIN].raft().view().membership();
-        let voters = membership.map_or(0, |membership| membership.members.voters.len());
-        if self.admission.on_claim(now, claim, voters) {
+    pub(super) fn on_meeting(&mut self, now: Time, meeting: &Meeting) {
+        let Some(main) = &self.groups[MAIN.index()].replica else {
+            return;
+        };
+        let view = main.raft().view();
+        let voters = view
+            .membership()
+            .map_or(&[][..], |membership| &membership.members.voters);
+        let tenure = Tenure {
+            age: self.admission.age(now),
+            voters: voters.len(),
+            is_voter: voters.contains(&view.id()),
+            has_leader: view.leader().is_some(),
+            has_keys: main.store().keys() > 0,
+            is_restored: &|| is_restored(main),
+        };
+        let before = self.admission.verdicts().clone();
+        if self.admission.on_meeting(now, meeting, &tenure) {
             self.stop_participating(now);
+        }
+        self.outputs.push_back(Output::AdmissionChanged);
+        if *self.admission.verdicts() != before {
+            self.outputs.push_back(Output::VerdictsChanged);
         }
     }
 
@@ -104,4 +122,23 @@ impl<C: Caller> Node<C> {
             self.outputs.push_back(Output::Run(MAIN));
         }
     }
+}
+
+/// Whether a full restore has begun. After a restart, its entries may not be applied yet.
+fn is_restored<T>(main: &Replica<T>) -> bool {
+    let view = main.raft().view();
+    let is_import = |body: &EntryBody| match body {
+        EntryBody::Command(bytes) => Request::decode(bytes)
+            .is_ok_and(|request| matches!(request.command, Command::Import { .. })),
+        _ => false,
+    };
+    let first = Index(main.applied().max(view.base().index).0 + 1);
+    let last = view.last().index;
+    main.store().has_imported()
+        || main.store().is_importing()
+        || (first <= last
+            && main
+                .raft()
+                .entries(first, last)
+                .any(|entry| is_import(&entry.body)))
 }

@@ -2,7 +2,7 @@
 
 use super::calls::CallOwner;
 use super::{Call, Caller, Node, Output, Recipient, Rerouting};
-use crate::admission::{Introduction, PeerDiskIds};
+use crate::admission::{Meeting, PeerDiskIds};
 use crate::forward::Executor;
 use crate::locks::Waiter;
 use crate::{MemoryUsage, Replica};
@@ -58,8 +58,8 @@ pub enum Input<C> {
     /// A peer knows this node with another disk ID, so this node has lost its data. The fields are
     /// the peer's ID and whether the peer is the leader.
     DataLossReported(NodeId, bool),
-    /// A node of another cluster has dialed this address.
-    Claim(Box<Introduction>),
+    /// This node has met another cluster, or a peer that has met one.
+    Meeting(Box<Meeting>),
     /// This peer reports the ranges that it leads.
     Reports(NodeId, Vec<LeaderReport>),
     /// A new memory measurement.
@@ -115,7 +115,7 @@ impl<C: Caller> Node<C> {
             Input::DataLossReported(peer, peer_is_leader) => {
                 self.on_data_loss_reported(now, peer, peer_is_leader)
             }
-            Input::Claim(claim) => self.on_claim(now, &claim),
+            Input::Meeting(meeting) => self.on_meeting(now, &meeting),
             Input::Reports(peer, reports) => {
                 for report in reports {
                     self.on_leader_report(now, peer, report);

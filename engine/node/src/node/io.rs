@@ -44,6 +44,11 @@ pub trait Environment {
         true
     }
 
+    /// The new node that runs at this member's address, if any.
+    fn replacement_of(&self, _node: NodeId) -> Option<NodeId> {
+        None
+    }
+
     /// The group whose snapshot a peer is receiving from this node, and a number that grows as that
     /// transfer advances.
     fn transfer_position(&self, _node: NodeId) -> Option<(GroupId, u64)> {
@@ -345,6 +350,8 @@ pub enum Output<C> {
     AdmissionChanged,
     /// Persist the peers that reported this node's data loss, and keep all connections open.
     DataLossDetected,
+    /// Persist [`Admission::verdicts`](crate::admission::Admission::verdicts).
+    VerdictsChanged,
     /// Persist whether this node has been removed from the cluster.
     Removed(bool),
     /// Connect to exactly these peers.

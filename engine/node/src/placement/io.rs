@@ -73,6 +73,8 @@ pub struct MemberState {
     pub voter: bool,
     /// It has responded recently.
     pub is_reachable: bool,
+    /// The new node that runs at its address, if it is unreachable.
+    pub replacement: Option<NodeId>,
     /// Its `matchIndex`, if this node leads and the member lacks committed entries.
     pub lags_at: Option<Index>,
     /// It can acknowledge nothing until this node has finished writing a snapshot.

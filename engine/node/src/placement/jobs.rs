@@ -7,7 +7,8 @@
 use super::migration::{MigrationAttempt, NextAction};
 use super::{JobId, Placement, PlacementError, PlacementOutput, Task, TaskOutcome};
 use raftwerk_core::Time;
-use raftwerk_wire::ids::ReplicaId;
+use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use raftwerk_wire::ranges::{
     Action, Decision, MAIN, MigrationEvent, MigrationPhase, NodeLabel, RangeChange,
     RangeChangeError,
@@ -73,6 +74,21 @@ impl Placement {
     #[must_use]
     pub fn is_idle(&self) -> bool {
         !self.has_job(|kind| !matches!(kind, JobKind::Round))
+    }
+
+    /// The member of `main` that a running decision promotes, demotes or removes.
+    pub fn member_being_changed(&self) -> Option<NodeId> {
+        use DecisionStage::{ChangingMain, Recording};
+        use MemberChange::{Demote, Promote, Remove};
+        self.jobs.iter().find_map(|job| match &job.kind {
+            JobKind::Decide(ChangingMain(decision) | Recording(decision)) => {
+                match decision.action {
+                    Action::Members(Promote { id } | Demote { id } | Remove { id }) => Some(id),
+                    _ => None,
+                }
+            }
+            _ => None,
+        })
     }
 
     /// Advances a job after its current task has ended. Most jobs first bring this node's view of

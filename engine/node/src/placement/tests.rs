@@ -20,6 +20,8 @@ struct Harness {
     /// The snapshot transfer to the lagging member.
     transfer_position: Option<(GroupId, u64)>,
     awaits_snapshot: bool,
+    /// The new node at the unreachable member's address.
+    replacement: Option<NodeId>,
     /// Whether each member votes.
     members: BTreeMap<NodeId, bool>,
     leader: NodeId,
@@ -56,6 +58,7 @@ impl Harness {
             lagging: None,
             transfer_position: None,
             awaits_snapshot: false,
+            replacement: None,
             members: [1, 2, 3].map(|id| (NodeId(id), true)).into(),
             leader: NodeId(1),
             outputs: Vec::new(),
@@ -94,6 +97,7 @@ impl Harness {
                     .and_then(|(node, index)| (node == id).then_some(index)),
                 transfer_position: self.transfer_position,
                 awaits_snapshot: self.awaits_snapshot,
+                replacement: self.replacement,
                 lacks_membership: self.lagging == Some((id, Index(0))),
             }
         }));
@@ -381,4 +385,21 @@ fn keep_size_lets_a_voter_leave() {
     });
     leader.run_seconds(5);
     assert!(!leader.members.contains_key(&NodeId(5)));
+}
+
+#[test]
+fn replacement_takes_over_the_vote_once_it_has_caught_up() {
+    let mut harness = Harness::self_healing(4);
+    harness.placement.options.timing.dead_after = Span::millis(60_000);
+    harness.placement.health.clear();
+    harness.unreachable = Some(NodeId(2));
+    harness.run_seconds(5);
+    assert_eq!(harness.voters(), [1, 2, 3], "node 4 is at another address");
+    harness.replacement = Some(NodeId(4));
+    harness.lagging = Some((NodeId(4), Index(0)));
+    harness.run_seconds(5);
+    assert_eq!(harness.voters(), [1, 2, 3], "node 4 has no entries");
+    harness.lagging = None;
+    harness.run_seconds(3);
+    assert_eq!(harness.voters(), [1, 3, 4]);
 }

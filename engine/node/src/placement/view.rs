@@ -92,6 +92,7 @@ impl Placement {
             self.health.push((id, tracker));
             self.view.nodes.push(NodeState { id, voter, health });
         }
+        self.track_replacements(now, members);
         self.view.leader = leader;
         self.members_are_current = generation == self.view.map.generation;
         self.expire_reports(now);

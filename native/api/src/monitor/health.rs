@@ -15,6 +15,7 @@ use crate::monitor::tasks::{self, TASK_FAILED};
 use crate::service::group::GroupHandle;
 use crate::service::groups::GroupRouter;
 use crate::service::local_node::LocalNode;
+use raftwerk_channels::clock;
 use raftwerk_channels::progress::Progress;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
@@ -99,6 +100,7 @@ pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
     problems.extend(map.preemptible_problem(&status.members));
     problems.extend(lifecycle_problem(&main.node));
     problems.extend(main.node.peers.problem.borrow().clone());
+    report_other_clusters(&main.node, &mut problems);
     files::report(&main.node, &mut status, &mut problems);
     problems.sort();
     problems.dedup();
@@ -119,6 +121,17 @@ pub fn local_groups(groups: &GroupRouter) -> Vec<Arc<GroupHandle>> {
 
 fn name_of(group: &GroupHandle) -> &str {
     group.range.as_ref().map_or(MAIN, |range| &range.name)
+}
+
+fn report_other_clusters(node: &LocalNode, problems: &mut Vec<HealthProblem>) {
+    let admission = node.peers.records.admission();
+    problems.extend(admission.problem(clock::now()));
+    // The exclusion has the only remedy. Starting the other members could revive a second store.
+    if admission.has_yielded() {
+        problems
+            .iter_mut()
+            .for_each(|problem| problem.remedy.clear());
+    }
 }
 
 fn lifecycle_problem(node: &LocalNode) -> Option<HealthProblem> {

@@ -20,7 +20,7 @@ use raftwerk_server::logging::{self, LogOptions};
 use raftwerk_server::options::names::NameOptions;
 use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions};
 use raftwerk_server::signals::{Signals, ignore_hangup};
-use raftwerk_server::{ExitReason, archive_if_removed, read_join_state};
+use raftwerk_server::{ExitReason, archive_if_removed, is_archive_pending, read_join_state};
 use raftwerk_wire::ids::NodeId;
 use std::io;
 use tokio::task::spawn_blocking;
@@ -155,7 +155,7 @@ impl NodeCommand {
         check_writable(data)?;
         let flags = options.names.flags;
         // A removed node that may get a new ID starts over with an empty directory.
-        if flags.rejoins() {
+        if flags.rejoins() || (flags.allow_new_id() && is_archive_pending(data)) {
             archive_removed_data(&options)?;
         }
         let previous = PreviousRun::read(data)?;
@@ -242,7 +242,7 @@ fn archive_removed_data(options: &NodeOptions) -> Result<()> {
     let old = archive_if_removed(&options.data, &options.named_files());
     if let Some(old) = old? {
         let old = old.display();
-        info!("this node was removed and is rejoining; its old data is in {old}");
+        info!("this node is rejoining under a new ID; its old data is in {old}");
     }
     Ok(())
 }

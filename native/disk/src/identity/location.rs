@@ -5,7 +5,10 @@
 //! add before the first start. A directory with an identity is always accepted, wherever an older
 //! version created it.
 
-use super::{DATA_LOSS_FILE, Identity, JOINING_FILE, LOCATIONS_FILE, PORT_FILE, RANGES, read_json};
+use super::{
+    DATA_LOSS_FILE, Identity, JOINING_FILE, LOCATIONS_FILE, PORT_FILE, RANGES, RIVALS_FILE,
+    read_json,
+};
 use crate::older_versions;
 use crate::recover::switch;
 use std::fs::{self, DirEntry};
@@ -63,9 +66,10 @@ const NO_IDENTITY: &str = "identity.json is missing";
 
 /// Files that a node writes only after `identity.json`.
 #[rustfmt::skip]
-const AFTER_IDENTITY: [&str; 12] = [
+const AFTER_IDENTITY: [&str; 13] = [
     "addresses.json", "applied", DATA_LOSS_FILE, "levels.json", "members.json", "peers.json", RANGES,
     older_versions::ranges::NESTED_LOG_FLAG, "removed.json", "snapshots", "used.json", LOCATIONS_FILE,
+    RIVALS_FILE,
 ];
 
 /// Name prefixes of files that can exist without `identity.json`. `before-re` matches the old files

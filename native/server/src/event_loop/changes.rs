@@ -5,10 +5,11 @@ use crate::report::LOST_ENTRIES_MESSAGE;
 use raftwerk_channels::error::NodeError;
 use raftwerk_wire::ids::{NodeId, ReplicaId};
 
-use raftwerk_core::{EntryBody, Fence, LogId, Membership, Output, Term, Time};
+use raftwerk_core::{EntryBody, Fence, LogId, Members, Membership, Output, Term, Time};
 
 use raftwerk_node::{Halt, ReplicaInput};
 use raftwerk_wire::entries::newer_entry_error;
+use std::collections::BTreeSet;
 use tracing::{error, info, warn};
 
 const DISK_LOW: &str = "the disk is full and the node is using its reserve. It rejects client \
@@ -53,15 +54,44 @@ impl Iteration<'_> {
         }
     }
 
-    /// Formats the members of this group for the log. The members of a range have replica IDs, but
-    /// operators know node IDs, so each member is shown as the node that hosts it.
-    pub(super) fn nodes_of(&self, members: &[ReplicaId]) -> String {
-        let node = |member: &ReplicaId| match self.peers.groups.node_of(self.group, *member) {
+    /// Logs the first committed members that include this replica, and then one line per change.
+    pub(super) fn log_members(&mut self, members: &Members) {
+        let me = self.node[self.group].raft().view().id();
+        // A new member replays the changes from before its time.
+        if self.driver.logged_members.is_none() && !members.contains(me) {
+            return;
+        }
+        let role = |members: &Members, id| match members.is_voter(id) {
+            true => Some("voter"),
+            false => members.contains(id).then_some("learner"),
+        };
+        let Some(before) = self.driver.logged_members.replace(members.clone()) else {
+            let describe = |id| Some(format!("{} ({})", self.name_of(id), role(members, id)?));
+            let all = Vec::from_iter(members.all().into_iter().filter_map(describe));
+            return info!("members: {}", all.join(", "));
+        };
+        let explained = self.node.member_being_changed().filter(|_| self.is_main());
+        let mut ids = BTreeSet::from_iter(before.all().into_iter().chain(members.all()));
+        ids.retain(|id| Some(*id) != explained.map(NodeId::main_replica));
+        for id in ids {
+            let name = self.name_of(id);
+            match (role(&before, id), role(members, id)) {
+                (None, Some(new)) => info!("{name} joins as a {new}"),
+                (Some(old), Some(new)) if old != new => info!("{name} becomes a {new}"),
+                // This node announces its own removal together with what follows from it.
+                (_, None) if id != me || !self.is_main() => info!("{name} is removed"),
+                _ => {}
+            }
+        }
+    }
+
+    /// The members of a range have replica IDs, but operators know node IDs.
+    fn name_of(&self, member: ReplicaId) -> String {
+        match self.peers.groups.node_of(self.group, member) {
             // The host is unknown, because the replica is new or was removed.
             NodeId(0) => format!("replica {}", member.0),
-            node => node.to_string(),
-        };
-        Vec::from_iter(members.iter().map(node)).join(", ")
+            node => format!("node {node}"),
+        }
     }
 
     /// Handles the disk filling up or recovering. A snapshot may free space.

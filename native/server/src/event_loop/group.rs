@@ -10,7 +10,7 @@ use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_channels::observe::Observer;
-use raftwerk_core::{LogId, SnapshotMeta, Time};
+use raftwerk_core::{LogId, Members, SnapshotMeta, Time};
 use raftwerk_disk::identity::applied;
 use raftwerk_disk::snapshots::Snapshots;
 use raftwerk_kv::Store;
@@ -70,6 +70,8 @@ pub struct GroupDriver {
     pub(super) installing: Option<(LogId, Store)>,
     /// The last term whose leader this node has seen.
     pub(super) last_leader_term: u64,
+    /// The members as of the last log line about them.
+    pub(super) logged_members: Option<Members>,
     /// Members that lost entries that they had acknowledged to this leader.
     pub(super) members_with_data_loss: Vec<ReplicaId>,
     /// The disk failure to report when the node stops.
@@ -151,6 +153,7 @@ impl GroupDriver {
             staged_snapshots: Vec::new(),
             installing: None,
             last_leader_term: 0,
+            logged_members: None,
             members_with_data_loss: Vec::new(),
             disk_error: None,
             exit: None,

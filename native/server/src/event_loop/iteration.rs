@@ -320,10 +320,9 @@ impl Iteration<'_> {
                 membership,
                 committed,
             } => {
-                let voters = self.nodes_of(&membership.members.voters);
-                let learners = self.nodes_of(&membership.members.learners);
-                let state = if committed { "committed" } else { "in force" };
-                info!("voters [{voters}], learners [{learners}], {state}");
+                if committed && membership.members.outgoing.is_empty() {
+                    self.log_members(&membership.members);
+                }
             }
             // The replica has left its group's membership. The event loop need not react: the node
             // destroys a range replica when the range map stops listing it.

@@ -9,7 +9,7 @@ use raftwerk_channels::clock;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::Time;
-use raftwerk_node::admission::{Exclusion, REMOVED, UsedIds};
+use raftwerk_node::admission::{REMOVED, UsedIds};
 use raftwerk_node::forward::AttemptOutcome;
 use raftwerk_node::node::{Attempt, AttemptId, AttemptResult, Environment, MAIN, Output};
 use raftwerk_node::placement::ReplicaStep;
@@ -32,6 +32,10 @@ impl Environment for Server<'_> {
     fn is_reachable(&self, node: NodeId) -> bool {
         let (is_connected, _) = self.peers.connection_state(node);
         is_connected
+    }
+
+    fn replacement_of(&self, node: NodeId) -> Option<NodeId> {
+        self.peers.replacement_of(node)
     }
 
     fn transfer_position(&self, node: NodeId) -> Option<(GroupId, u64)> {
@@ -198,15 +202,15 @@ impl EventLoop {
             Output::MapConfirmed(until) => self.channels.settings.set_confirmed_until(until),
             Output::AdmissionChanged => peers.records.publish(self.node.admission()),
             Output::DataLossDetected => peers.on_data_loss_reported(),
+            Output::VerdictsChanged => peers.on_verdicts_changed(),
             Output::Removed(is_removed) => {
                 self.groups[super::MAIN_POSITION].status.removed = is_removed;
                 peers.roster.set_removed(is_removed);
-                if is_removed && self.node.admission().origin.flags.rejoins() {
-                    info!("{}", Exclusion::Rejoining);
-                } else if is_removed {
-                    warn!("{REMOVED}");
-                } else {
+                // A node that rejoins by itself says so when it archives its data.
+                if !is_removed {
                     info!("rejoined the cluster");
+                } else if !self.node.admission().origin.flags.rejoins() {
+                    warn!("{REMOVED}");
                 }
             }
             // Keep connections to exactly these nodes.

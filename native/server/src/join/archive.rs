@@ -5,8 +5,11 @@
 
 use super::record;
 use raftwerk_channels::error::NodeError;
-use raftwerk_disk::identity::{DataDir, Identity, check_layout, generate_id, read_json};
+use raftwerk_disk::identity::{
+    DataDir, Identity, LOCATIONS_FILE, check_layout, generate_id, read_json,
+};
 use raftwerk_disk::volume::move_entry;
+use raftwerk_node::admission::{FormerMember, Locations};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,6 +28,12 @@ pub fn schedule(data: &Path) -> Result<(), NodeError> {
     created.map_err(|err| archive_error(data, &err))
 }
 
+/// Whether archiving was scheduled or interrupted.
+#[must_use]
+pub fn is_archive_pending(data: &Path) -> bool {
+    data.join(STAGING_DIR).exists()
+}
+
 /// If the node was removed from its cluster, moves its data into an archive directory so that it
 /// can join as a new node, and returns the archive's path. The files in `files_to_keep` stay,
 /// because flags refer to them.
@@ -38,8 +47,7 @@ pub fn archive_if_removed(
     data: &Path,
     files_to_keep: &[&PathBuf],
 ) -> Result<Option<PathBuf>, NodeError> {
-    if !data.join(STAGING_DIR).exists()
-        && !matches!(read_json(&data.join("removed.json")), Ok(Some(true)))
+    if !is_archive_pending(data) && !matches!(read_json(&data.join("removed.json")), Ok(Some(true)))
     {
         return Ok(None);
     }
@@ -52,7 +60,8 @@ pub fn archive_if_removed(
     let staged = data.join(STAGING_DIR);
     let archived = record::read(&staged).ok().flatten().unwrap_or_default();
     let peers = super::address::stored_urls(&staged);
-    let state = archived.after_removal(generate_id()?, cluster_in(&staged), peers);
+    let mut state = archived.after_removal(generate_id()?, cluster_in(&staged), peers);
+    state.own_addresses = own_addresses_in(&staged).unwrap_or_default();
     record::write(&state, data)?;
     let finished =
         fs::rename(data.join(STAGING_DIR), data.join(ARCHIVE_DIR)).and_then(|()| sync(data));
@@ -64,6 +73,12 @@ pub fn archive_if_removed(
 pub(super) fn cluster_in(dir: &Path) -> Option<String> {
     let identity: Identity = read_json(&dir.join("identity.json")).ok()??;
     Some(identity.cluster)
+}
+
+fn own_addresses_in(dir: &Path) -> Option<Vec<FormerMember>> {
+    let identity: Identity = read_json(&dir.join("identity.json")).ok()??;
+    let locations: Locations = read_json(&dir.join(LOCATIONS_FILE)).ok()??;
+    Some(locations.into_own_addresses(identity.node))
 }
 
 /// Deletes any previous archive, and moves the data into the staging directory.

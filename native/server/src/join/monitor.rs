@@ -18,11 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
-use tracing::{info, warn};
+use tracing::warn;
 
 const POLL_INTERVAL: Duration = Duration::from_micros(Monitor::INTERVAL.0);
 
-/// Returns once this node has been removed, and its next start will join as a new node.
+/// Returns once this node has lost its ID, and its next start will join as a new node.
 ///
 /// # Errors
 /// The data directory is a copy, or cannot be written.
@@ -32,7 +32,11 @@ pub async fn run(
     inbox: Arc<Inbox>,
 ) -> Result<(), NodeError> {
     let leader = tokio::select! {
-        () = peers.copy_detected.notified() => return Err(super::moved::copied(&options)),
+        () = peers.copy_detected.notified() => {
+            // The next start looks for a leader.
+            let may_rejoin = options.names.flags.allow_new_id() && peers.is_at_original_address();
+            return if may_rejoin { Ok(()) } else { Err(super::moved::copied(&options)) };
+        }
         leader = wait_for_removal(&options, &peers, &inbox) => leader,
     };
     if !options.names.flags.rejoins() {
@@ -52,7 +56,6 @@ pub(super) fn prepare_rejoin(
     known: Vec<String>,
     leader: Status,
 ) -> Result<(), NodeError> {
-    info!(parent: &crate::logging::node(options.id), "no longer a member; rejoining as a new node");
     let mut state = record::read(&options.data)?.unwrap_or_default();
     state.remember(known);
     state.remember(

@@ -1,20 +1,41 @@
-//! Performs the I/O for a [`MoveCheck`], before a node starts at a new address.
+//! Performs the I/O for a [`MoveCheck`], before a node starts at a new address or as a rejected copy.
 
 use super::{address, discovery, monitor};
-use crate::ExitReason;
 use crate::limits::JOIN_RETRY_DELAY;
 use crate::options::NodeOptions;
+use crate::{ExitReason, logging, systemd};
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_disk::identity::{DataDir, LOCATIONS_FILE};
 use raftwerk_net::client::Client;
-use raftwerk_node::admission::{COPIED, Locations, MoveCheck, MoveVerdict, REMOVED};
+use raftwerk_node::admission::{Locations, MoveCheck, MoveVerdict, REMOVED};
 use std::net::TcpListener;
 use tokio::time::sleep;
+use tracing::warn;
 
 /// The error with which a copy exits.
 pub fn copied(options: &NodeOptions) -> NodeError {
-    NodeError::Data(format!("{}: {COPIED}", options.data.display()))
+    let members = address::stored_urls(&options.data).join(",");
+    let members = if members.is_empty() {
+        "MEMBER_URL"
+    } else {
+        &members
+    };
+    NodeError::Data(format!(
+        "{}. To add this node to the cluster, {}",
+        describe_copy(options),
+        options.names.flags.replacement_advice(members)
+    ))
+}
+
+fn describe_copy(options: &NodeOptions) -> String {
+    format!(
+        "{}: this data directory was copied, and another copy has run as node {} of cluster {}, so \
+         this one cannot use that ID",
+        options.data.display(),
+        options.id,
+        options.cluster
+    )
 }
 
 /// Fails if the data directory is a copy, and returns a reason if the process must restart.
@@ -26,10 +47,11 @@ pub async fn check(
     if !options.data.join("identity.json").exists() {
         return Ok(None);
     }
+    let span = logging::node(options.id);
     let checked = options.check().map_err(NodeError::Options)?;
     let dir = DataDir::lock(&options.data)?;
     if let Some(note) = &dir.permission_warning {
-        tracing::warn!(parent: &crate::logging::node(options.id), "{note}");
+        warn!(parent: &span, "{note}");
     }
     // A wrong `--id` or `--cluster` is reported later, and must not mark the directory.
     let identity = dir.identity()?;
@@ -38,15 +60,23 @@ pub async fn check(
         return Ok(None);
     };
     let mut locations: Locations = dir.read(LOCATIONS_FILE)?.unwrap_or_default();
-    if locations.is_copy {
+    let url = checked.urls[&options.id].to_string();
+    let may_rejoin = options.names.flags.allow_new_id() && locations.is_original_address(&url);
+    if locations.is_copy && !may_rejoin {
         return Err(copied(options));
     }
     // A node that knows of its removal connects to no peer.
     if dir.removed()? {
         return Ok(None);
     }
-    let url = checked.urls[&options.id].to_string();
-    let peers = address::stored_urls(&options.data);
+    let mut peers = address::stored_urls(&options.data);
+    if locations.is_copy {
+        peers.extend_from_slice(&options.names.join_flag);
+        warn!(parent: &span, "{}. It waits for a leader, to rejoin under a new ID. If the cluster \
+                              has lost its quorum for good, it needs `raftwerk recover`", describe_copy(options));
+        // The other members may be started only after this one.
+        systemd::notify_ready(&span);
+    }
     let Some(mut check) = MoveCheck::new(clock::now(), stored, &url, &locations, peers) else {
         return Ok(None);
     };
@@ -77,7 +107,7 @@ pub async fn check(
     let remover = discovery::serve(socket, tls, probes, None, search).await;
     match remover.map_err(|err| NodeError::Listen(format!("cannot listen: {err}")))?? {
         None => Ok(None),
-        Some(leader) if options.names.flags.rejoins() => {
+        Some(leader) if locations.is_copy || options.names.flags.rejoins() => {
             monitor::prepare_rejoin(options, check.addresses, leader)?;
             Ok(Some(ExitReason::Removed))
         }

@@ -1,7 +1,7 @@
 //! New disks, copies and changed addresses. The simulator covers the rules; these tests cover the
 //! connections and files that carry them out.
 
-use super::{SUCCESS, node, start, three_voters};
+use super::{FAST_REPLACEMENT, SUCCESS, node, start, three_voters};
 use crate::common::members::{Learners, Voters, wait_for_members};
 use crate::common::{Cluster, wait_for};
 use raftwerk_launcher::Signal;
@@ -115,7 +115,7 @@ async fn members_exchange_addresses_but_a_copy_never_starts() {
 
 #[tokio::test]
 async fn recovered_cluster_stops_a_wiped_first_node_but_not_the_original() {
-    let cluster = Cluster::reserve_addresses(3);
+    let cluster = Cluster::reserve_addresses(2);
     let first = start(&cluster, 1, "");
     let learner = start(&cluster, 2, "");
     wait_for_members(&cluster, 2, Voters(&[1]), Learners(&[2])).await;
@@ -123,8 +123,14 @@ async fn recovered_cluster_stops_a_wiped_first_node_but_not_the_original() {
     cluster.expect_cli("get city --read stale --endpoint @2", "Basel");
     drop(learner);
     cluster.expect_cli("recover n2 --yes", SUCCESS);
-    let _recovered = node(&cluster, 2, "--listen @3 --keep-size");
-    cluster.expect_cli("put city Bern --endpoint @3", SUCCESS);
+    let _recovered = node(&cluster, 2, "--listen @2 --keep-size");
+    cluster.expect_cli("put city Bern --endpoint @2", SUCCESS);
+    for n in [1, 2] {
+        cluster.expect_log(n, "was recovered from");
+        cluster.expect_cli(&format!("status --endpoint @{n}"), "both are running");
+    }
+    drop(first);
+    let first = start(&cluster, 1, "");
     cluster.expect_cli("get city --endpoint @1", "Basel");
     drop(first);
     let wipe = || std::fs::remove_dir_all(cluster.directory().join("n1")).unwrap();
@@ -136,7 +142,7 @@ async fn recovered_cluster_stops_a_wiped_first_node_but_not_the_original() {
     let _replaced = node(
         &cluster,
         1,
-        "--listen @1 --join @3 --keep-size --preemptible",
+        "--listen @1 --join @2 --keep-size --preemptible",
     );
     cluster.expect_cli("get city --endpoint @1", "Bern");
 }
@@ -160,4 +166,60 @@ async fn request_is_not_forwarded_to_an_address_that_the_leader_has_left() {
     cluster.expect_log(2, "following node 1");
     cluster.curl("-X PUT -d Chur @2/v1/kv/city");
     cluster.expect_cli("get city --endpoint @1", "Bern");
+}
+
+#[tokio::test]
+async fn old_members_stop_beside_their_successor_and_their_advice_works() {
+    let cluster = Cluster::reserve_addresses(3);
+    drop(three_voters(&cluster, "").await);
+    cluster.expect_cli("recover n3 --yes", SUCCESS);
+    let _recovered = node(&cluster, 3, "--listen @3");
+    cluster.expect_cli("put city Bern --endpoint @3", SUCCESS);
+    let old = [1, 2].map(|n| {
+        let process = start(&cluster, n, "");
+        cluster.expect_log(n, &format!("with --join {} instead of", cluster.url(3)));
+        process
+    });
+    cluster.expect_curl("-X PUT -d Chur @1/v1/kv/city", "has stopped serving");
+    cluster.expect_cli("status --check --endpoint @3", SUCCESS);
+    drop(old);
+    std::fs::remove_dir_all(cluster.directory().join("n1")).unwrap();
+    let _replaced = node(&cluster, 1, "--listen @1 --join @3");
+    cluster.expect_cli("get city --endpoint @1", "Bern");
+}
+
+#[tokio::test]
+async fn restored_store_serves_beside_an_old_host_and_both_warn() {
+    let cluster = Cluster::reserve_addresses(3);
+    let old = three_voters(&cluster, "").await;
+    cluster.expect_cli("backup saved --endpoint @1", SUCCESS);
+    drop(old);
+    let create = || cluster.launch(1, "node --data new --listen @1 --bootstrap");
+    let restored = create();
+    cluster.expect_change("restore saved --endpoint @1", SUCCESS);
+    drop(restored);
+    let _old = [2, 3].map(|n| start(&cluster, n, ""));
+    cluster.expect_cli("put city Bern --endpoint @2", SUCCESS);
+    let _restored = create();
+    for n in 1..=3 {
+        cluster.expect_log(n, "it has met cluster");
+    }
+    cluster.expect_cli("get city --endpoint @1", "Basel");
+}
+
+#[tokio::test]
+async fn original_rejoins_under_a_new_id_after_its_backup_was_tried() {
+    let cluster = Cluster::reserve_addresses(4);
+    let [_first, _second, third] = three_voters(&cluster, FAST_REPLACEMENT).await;
+    drop(third);
+    cluster.command_line("cp", "-a n3 n4").output().unwrap();
+    let backup = node(&cluster, 4, "--listen @4");
+    for n in [1, 2] {
+        cluster.expect_log(n, "node 3 has moved");
+    }
+    drop(backup);
+    let _original = cluster.spawn(3, "node --data n3 --listen @3");
+    wait_for_members(&cluster, 1, Voters(&[1, 2, 4]), Learners(&[])).await;
+    cluster.expect_cli("get city --endpoint @3", "Basel");
+    assert!(cluster.directory().join("n3/before-removal/log").exists());
 }

@@ -1,12 +1,10 @@
 //! [Validates](crate::trace_validation) each group's trace against Figure 2 of the paper.
 //!
-//! The paper's nodes start with the same members and keep their disks. That excludes recovered ranges, and
-//! `main` if the machines start empty.
+//! The paper's nodes start with the same members and keep their disks. That excludes recovered ranges.
 
 use crate::runner::{CheckError, Context, Plugin};
 use crate::trace_validation::Machine;
 use raftwerk_core::trace::Kind;
-use raftwerk_node::node::MAIN;
 use raftwerk_sim::GroupMut;
 use raftwerk_wire::ids::GroupId;
 use std::cell::RefCell;
@@ -20,7 +18,6 @@ impl Plugin for Trace {
     fn install(&mut self, cx: &mut Context) {
         let validator = self.0.clone();
         validator.replace(Validator {
-            skips_main: cx.has_plugin("bootstrap"),
             has_wal: cx.has_plugin("wal"),
             ..Validator::default()
         });
@@ -42,8 +39,6 @@ pub struct Validator {
     groups: BTreeMap<GroupId, Machine>,
     /// The ID of the newest trace event that has been seen.
     last_event: u64,
-    /// Whether the nodes of `main` start with empty disks, which the paper does not cover.
-    skips_main: bool,
     has_wal: bool,
 }
 
@@ -56,7 +51,7 @@ impl Validator {
         let last_seen = std::mem::replace(&mut self.last_event, newest.id);
         // A group that a recovery has replaced is not validated.
         let (number, recoveries) = group.as_view().incarnation();
-        if recoveries > 0 || (number == MAIN && self.skips_main) || group.violation().is_some() {
+        if recoveries > 0 || group.violation().is_some() {
             return;
         }
         let setup = group.setup();

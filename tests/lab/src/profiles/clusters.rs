@@ -108,9 +108,9 @@ pub fn real_log(seed: u64) -> Setup {
     with_migrations(random(seed, &[3, 3, 4], ALWAYS_AS_SERVER))
 }
 
-/// Only the initial members. The operator adds the other hosts.
+/// The smallest world, because a site runs its own nodes.
 pub fn joining(seed: u64) -> Setup {
-    random(seed, &[1, 3, 3, 3, 3, 3, 3, 5], ALWAYS_AS_SERVER)
+    random(seed, &[1], ALWAYS_AS_SERVER)
 }
 
 /// A cluster of one of these sizes. In `server_percent` of the seeds, replicas use the server's options,

@@ -23,8 +23,6 @@ pub enum Source {
     FaultPhaseLength = 9,
     PluginChoice = 10,
     Regrants = 60,
-    Bootstrap = 70,
-    HostOperator = 71,
     GrayFailures = 99,
     Outages = 100,
     Placement = 101,
@@ -32,7 +30,6 @@ pub enum Source {
     Migrations = 103,
     ClockDrift = 104,
     LeaderFaults = 120,
-    HostActions = 121,
     Corruption = 122,
     /// Each lease client has its own stream, so the numbers from here up to `Locks` are taken.
     Leases = 200,

@@ -2,7 +2,6 @@
 
 use super::{CheckError, Phase, Runner, Source, Streams};
 use crate::profiles::{DEFAULT_STEPS, OpeningStep};
-use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::DNS_PREFIX;
@@ -123,13 +122,6 @@ impl Runner<'_> {
         self.cx.phase = Phase::Majority;
         for (_, plugin) in &mut self.plugins {
             plugin.stop(&mut self.cx);
-        }
-        // Skip this phase if the cluster may not have been bootstrapped yet, because that can take
-        // all initial members and not just a majority.
-        if self.cx.has_plugin("bootstrap") && self.cx.cluster.group(MAIN).newest_leader().is_none()
-        {
-            self.cx.count("liveness.skipped_during_bootstrap", 1);
-            return Ok(());
         }
         let down = self.cx.cluster.heal_majority();
         if down.is_empty() {

@@ -78,7 +78,7 @@ async fn page_outlives_the_removal_of_its_node() -> Result<()> {
     let second = moved_from(&browser, 1).await?;
     cli(&nodes.url(second), &["member", "remove", "1", "--force"])?;
     until_true("the node is forgotten", async || {
-        Ok(nodes.process(second).output().contains("forgetting node 1"))
+        Ok(nodes.process(second).output().contains("node 1 is removed"))
     })
     .await?;
     write_without(&browser, 1).await

@@ -1,7 +1,7 @@
 //! What a node without `--id` persists about its cluster.
 
 use super::MAX_ADDRESSES;
-use crate::admission::BootstrapPlan;
+use crate::admission::{BootstrapPlan, FormerMember};
 use raftwerk_core::ClusterId;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::ids::NodeId;
@@ -28,6 +28,9 @@ pub struct JoinState {
     /// The cluster that removed the node, in hexadecimal. It joins no other.
     #[serde(default)]
     pub cluster: Option<String>,
+    /// Where the node ran before its removal.
+    #[serde(default)]
+    pub own_addresses: Vec<FormerMember>,
 }
 
 impl JoinState {

@@ -1,4 +1,4 @@
-//! An operator's hosts, started as in the README, and addressed by URL.
+//! An operator's hosts, addressed by URL. Most seeds start them as in the README.
 //!
 //! The world numbers its machines by node ID and holds one cluster, so it cannot run a copied
 //! directory or a second cluster. A site therefore drives its own nodes. It stands in for the
@@ -12,10 +12,14 @@
 //! | `links`      | connections and handshakes                                |
 //! | `polling`    | requests to join, and to find members or learn of removal |
 //! | `operations` | what the operator does                                    |
-//! | `properties` | one store, and no stranded node                           |
+//! | `neighbors`  | legitimate second clusters, restores and recoveries       |
+//! | `modes`      | `--expect`, `--initial-cluster` and mixed versions        |
+//! | `properties` | what must hold meanwhile                                  |
 
 mod host;
 mod links;
+mod modes;
+mod neighbors;
 mod operations;
 mod polling;
 mod properties;
@@ -23,16 +27,22 @@ mod server;
 
 use crate::runner::{CheckError, Context, Counters, Plugin, Source, Streams};
 use host::Host;
+use modes::Mode;
 use raftwerk_core::{ClusterId, Span, Time};
 use raftwerk_sim::Stream;
+use raftwerk_wire::ids::NodeId;
 use server::Server;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// Each process runs once per step, so this is also the longest message delay.
 const STEP: Span = Span::millis(50);
 
 /// The ports from here on are for copies and for hosts that move.
 const FIRST_SPARE_PORT: usize = 10;
+
+/// The number of hosts for a legitimate second cluster.
+const NEIGHBORS: usize = 3;
 
 /// Runs one sequence of operations on a site. A failure lists the sequence.
 pub struct SiteOperator {
@@ -63,7 +73,8 @@ impl Plugin for SiteOperator {
 
 struct Site {
     now: Time,
-    /// The cluster's hosts, followed by those of copies and trial clusters.
+    mode: Mode,
+    /// The cluster's hosts, followed by the neighbors, and those of copies and trial clusters.
     hosts: Vec<Host>,
     /// The number of the cluster's hosts.
     size: usize,
@@ -75,6 +86,16 @@ struct Site {
     undetectable_at: Time,
     /// The key of each acknowledged write, by revision.
     writes: BTreeMap<u64, u64>,
+    /// The addresses that a member has moved away from, until a quorum has seen another there.
+    released: BTreeSet<String>,
+    /// The other clusters that were created at such an address, or have moved. They may serve.
+    deliberate: BTreeSet<ClusterId>,
+    /// Nodes of the first cluster may stop, after a recovery, a tried backup or a wipe under `--id`.
+    has_superseded: bool,
+    /// The first disk of each node of the first cluster.
+    first_disks: BTreeMap<NodeId, u64>,
+    /// The highest feature level that was proposed.
+    highest_level: u8,
     next_port: usize,
     /// All hosts have just moved to addresses that no node knows.
     has_moved: bool,
@@ -93,15 +114,31 @@ fn url(port: usize) -> String {
 
 impl Site {
     fn new(mut rng: Stream) -> Site {
-        let size = [1, 3, 3, 4, 5, 5, 5, 5][rng.below(8) as usize];
+        let (mode, size) = match rng.below(12) {
+            0 => (Mode::Expect, 5),
+            1 => (Mode::InitialCluster, 4),
+            _ => (
+                Mode::Bootstrap,
+                [1, 3, 3, 4, 5, 5, 5, 5][rng.below(8) as usize],
+            ),
+        };
+        let mut hosts =
+            Vec::from_iter((0..size).map(|port| Host::new(url(port), mode.command(port, size))));
+        hosts.resize_with(size + NEIGHBORS, Host::default);
         Site {
             now: Time(0),
-            hosts: (0..size).map(Host::as_in_readme).collect(),
+            mode,
+            hosts,
             size,
             keeps_size: rng.below(8) == 0,
             cluster: None,
             undetectable_at: Time(0),
             writes: BTreeMap::new(),
+            released: BTreeSet::new(),
+            deliberate: BTreeSet::new(),
+            has_superseded: false,
+            first_disks: BTreeMap::new(),
+            highest_level: 0,
             next_port: FIRST_SPARE_PORT,
             has_moved: false,
             history: Vec::new(),
@@ -120,8 +157,31 @@ impl Site {
             for index in 0..self.hosts.len() {
                 self.run_host(index)?;
             }
+            self.reclaim_addresses();
         }
         Ok(())
+    }
+
+    /// Returns whether `condition` came to hold within `limit`.
+    fn run_until(
+        &mut self,
+        limit: Span,
+        condition: impl Fn(&Site) -> bool,
+    ) -> Result<bool, CheckError> {
+        let deadline = self.now + limit;
+        while !condition(self) && self.now < deadline {
+            self.run_for(STEP)?;
+        }
+        Ok(condition(self))
+    }
+
+    fn neighbors(&self) -> Range<usize> {
+        self.size..self.size + NEIGHBORS
+    }
+
+    /// The hosts of copies and trial clusters.
+    fn extras(&self) -> Range<usize> {
+        self.neighbors().end..self.hosts.len()
     }
 
     /// The host that responds at `url`.
@@ -154,6 +214,9 @@ impl Site {
     /// What has happened, and the state of each host.
     fn report(&mut self) -> String {
         for index in 0..self.hosts.len() {
+            if self.hosts[index].url.is_empty() {
+                continue;
+            }
             self.log(&format!("host {index} ends {}", self.hosts[index]));
         }
         self.history.concat()

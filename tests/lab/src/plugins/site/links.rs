@@ -6,8 +6,8 @@ use super::{Site, unix_seconds};
 use raftwerk_core::{Span, Time};
 use raftwerk_node::ReplicaInput;
 use raftwerk_node::admission::{
-    Dialer, DuplicateCheck, HandshakeError, Introduction, OtherProcess, PeerAddress, Rejection,
-    check_handshake, check_process,
+    Dialer, DuplicateCheck, HandshakeError, Introduction, Meeting, OtherProcess, PeerAddress,
+    Rejection, Side, check_handshake, check_process,
 };
 use raftwerk_node::node::Input;
 use raftwerk_wire::frame::PeerHello;
@@ -121,6 +121,7 @@ impl Server {
             settings: self.settings(),
             peers: &self.dir.addresses,
             leads: self.leads(),
+            has_seen_leader: self.view().leader().is_some(),
         }
     }
 
@@ -140,6 +141,7 @@ impl Server {
         for peer in Vec::from_iter(self.links.ids()) {
             let before = self.links.connection(peer);
             let after = match before {
+                Some(_) if self.versions.levels.check(peer).is_err() => None,
                 Some(process) => self.ping(site, process),
                 None if now >= self.links.link(peer).next_attempt => self.dial(site, peer),
                 None => None,
@@ -181,10 +183,15 @@ impl Server {
         let text = url.to_string();
         let host = site.host_at(&text)?;
         let introduction = self.dialer().introduce(peer, &text);
-        let acceptor = site.introduce(host, &introduction)?;
+        let acceptor = self.introduce(site, host, &introduction)?;
+        let acceptor_id = acceptor.id;
         let result = self.handshake(now, peer, acceptor, &introduction);
         let link = self.links.link(peer);
         if let Err(err) = result {
+            site.counters.add(
+                "site.old_peers_rejected",
+                matches!(err, HandshakeError::TooOld { .. }).into(),
+            );
             if url == link.address.known {
                 link.next_attempt = now + err.rejection().retry_delay();
             }
@@ -195,7 +202,7 @@ impl Server {
             self.dir.addresses.insert(peer, text);
         }
         self.node.handle(now, Input::HandshakeAccepted(peer));
-        Some(acceptor.id)
+        Some(acceptor_id)
     }
 
     fn handshake(
@@ -207,7 +214,12 @@ impl Server {
     ) -> Result<(), HandshakeError> {
         let id = self.hello.node;
         acceptor
-            .validate(now, &self.hello_to(peer), Some(introduction))
+            .validate(
+                now,
+                &self.hello_to(peer),
+                self.versions.own,
+                Some(introduction),
+            )
             .inspect_err(|err| {
                 if err.rejection() == Rejection::DataLost {
                     self.node.handle(now, Input::DataLossReported(peer, false));
@@ -232,7 +244,7 @@ impl Server {
             last_ping: now,
         };
         acceptor.links.incoming.insert(id, incoming);
-        self.validate(now, &acceptor.hello_to(id), None)
+        self.validate(now, &acceptor.hello_to(id), acceptor.versions.own, None)
             .inspect_err(|err| {
                 if err.rejection() == Rejection::DataLost {
                     acceptor
@@ -253,6 +265,7 @@ impl Server {
         &mut self,
         now: Time,
         theirs: &PeerHello,
+        level: u8,
         introduction: Option<&Introduction>,
     ) -> Result<(), HandshakeError> {
         let url = check_handshake(&self.hello, theirs)?;
@@ -279,28 +292,46 @@ impl Server {
         if let Some(address) = self.add_peer(theirs.node, &theirs.url) {
             address.set_advertised(&url);
         }
-        Ok(())
+        self.dir.peer_levels.insert(theirs.node, level);
+        self.versions.levels.record_peer(theirs.node, level);
+        self.versions.levels.check(theirs.node)
     }
-}
 
-impl Site {
-    /// Delivers a dialer's introduction. Returns the node that would read its hello next.
-    pub(super) fn introduce(&mut self, host: usize, theirs: &Introduction) -> Option<&mut Server> {
-        if let Process::Discovering(search) = &mut self.hosts[host].process {
-            search.discovery.on_introduction(theirs.clone());
+    /// Exchanges introductions with a host. Returns the node that would read this one's hello next.
+    pub fn introduce<'a>(
+        &mut self,
+        site: &'a mut Site,
+        host: usize,
+        request: &Introduction,
+    ) -> Option<&'a mut Server> {
+        let now = site.now;
+        if let Process::Discovering(search) = &mut site.hosts[host].process {
+            search.discovery.on_introduction(request.clone());
         }
-        let server = self.hosts[host].server_mut()?;
-        if theirs.cluster != server.node.admission().origin.cluster {
-            server
-                .node
-                .handle(self.now, Input::Claim(Box::new(theirs.clone())));
-        } else if theirs.reports_data_loss(&server.hello) {
-            server
-                .node
-                .handle(self.now, Input::DataLossReported(theirs.node, theirs.leads));
-        } else if theirs.invites(&server.hello) {
-            server.polling.known.prober = Some(theirs.url.clone());
+        let acceptor = site.hosts[host].server_mut()?;
+        if request.concerns_rival(&acceptor.hello) {
+            let response = acceptor.dialer().respond();
+            acceptor.meet(now, Side::Acceptor, &response, request);
+            if response.cluster != request.cluster {
+                self.meet(now, Side::Dialer, request, &response);
+            }
         }
-        Some(server)
+        if request.reports_data_loss(&acceptor.hello) {
+            acceptor
+                .node
+                .handle(now, Input::DataLossReported(request.node, request.leads));
+        } else if request.invites(&acceptor.hello) {
+            acceptor.polling.known.prober = Some(request.url.clone());
+        }
+        Some(acceptor)
+    }
+
+    fn meet(&mut self, now: Time, side: Side, ours: &Introduction, theirs: &Introduction) {
+        let meeting = Meeting {
+            side,
+            ours: ours.clone(),
+            theirs: theirs.clone(),
+        };
+        self.node.handle(now, Input::Meeting(Box::new(meeting)));
     }
 }

@@ -1,17 +1,19 @@
 //! A host's command and data directory, and its process until that runs a node.
 
+use super::modes::{self, Mode};
 use super::server::Server;
 use super::{Site, url};
 use crate::runner::CheckError;
 use raftwerk_core::{ClusterId, Durable, Span, Time};
 use raftwerk_node::admission::joining::{
-    Assignment, Discovery, DiscoveryRound, JoinDecision, JoinState, is_committed,
+    Assignment, Discovery, DiscoveryRound, JoinDecision, JoinState, check_id, is_committed,
 };
 use raftwerk_node::admission::{
-    COPIED, Locations, MoveCheck, MoveVerdict, PeerDiskIds, REMOVED, StartFlags, StartMode,
-    StartPlan, UsedIds, dated_cluster_id, initial_log,
+    CLUSTER_NOT_FOUND, Exclusion, Levels, Locations, MoveCheck, MoveVerdict, PeerDiskIds, REMOVED,
+    StartFlags, StartMode, StartPlan, UsedIds, Verdicts, dated_cluster_id, initial_log,
 };
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::newer::LEVEL;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -24,26 +26,54 @@ pub enum Command {
     #[default]
     Bootstrap,
     Join(String),
+    /// Only `--data` and `--listen`.
+    Restart,
+    /// `--join` and `--expect`.
+    Expect(Vec<String>),
+    /// `--id`, `--cluster` and `--initial-cluster`.
+    Initial(NodeId),
+    /// `--id`, `--cluster` and `--join`.
+    JoinAs(NodeId, String),
 }
 
 impl Command {
     pub fn flags(&self) -> StartFlags {
-        let mode = match self {
-            Command::Bootstrap => StartMode::Bootstrap,
-            Command::Join(_) => StartMode::Join,
+        let (mode, id) = match self {
+            Command::Bootstrap => (StartMode::Bootstrap, None),
+            Command::Join(_) | Command::Expect(_) => (StartMode::Join, None),
+            Command::Restart => (StartMode::Restart, None),
+            Command::Initial(id) => (StartMode::InitialCluster, Some(*id)),
+            Command::JoinAs(id, _) => (StartMode::Join, Some(*id)),
         };
         StartFlags {
             mode,
-            ..StartFlags::default()
+            id,
+            cluster: id.map(|_| modes::NAMED_CLUSTER),
         }
     }
 
     pub fn join(&self) -> Vec<String> {
         match self {
-            Command::Bootstrap => Vec::new(),
-            Command::Join(url) => vec![url.clone()],
+            Command::Bootstrap | Command::Restart | Command::Initial(_) => Vec::new(),
+            Command::Join(url) | Command::JoinAs(_, url) => vec![url.clone()],
+            Command::Expect(urls) => urls.clone(),
         }
     }
+
+    pub fn expect(&self) -> Option<u8> {
+        matches!(self, Command::Expect(_)).then_some(modes::INITIAL_MEMBERS as u8)
+    }
+}
+
+/// What the log or `raftwerk status` tells the operator.
+#[derive(Clone, Debug)]
+pub enum Advice {
+    /// Restart the node with `--join` and a working member's address.
+    Join,
+    /// Choose between two clusters. Changing to the other one takes a new directory.
+    ChooseCluster,
+    /// Start the node in a new directory, with `--join` and this address.
+    Replace(String),
 }
 
 /// The files in a data directory.
@@ -59,12 +89,20 @@ pub struct Directory {
     pub peer_disks: PeerDiskIds,
     pub used_ids: UsedIds,
     pub reporters: Vec<NodeId>,
+    pub verdicts: Verdicts,
+    pub peer_levels: BTreeMap<NodeId, u8>,
+    /// The highest feature level in the log.
+    pub log_level: u8,
     pub is_removed: bool,
 }
 
 impl Directory {
-    fn stored_urls(&self) -> Vec<String> {
+    pub fn stored_urls(&self) -> Vec<String> {
         self.addresses.values().cloned().collect()
+    }
+
+    pub fn levels(&self, id: NodeId, level: u8) -> Levels {
+        Levels::new(id, level, self.peer_levels.clone(), self.log_level)
     }
 
     fn archive(&mut self, token: u64) {
@@ -72,9 +110,12 @@ impl Directory {
         let peers = self.stored_urls();
         let archived = std::mem::take(self);
         self.join_state = archived.join_state.after_removal(token, cluster, peers);
+        if let Some((id, _)) = archived.identity {
+            self.join_state.own_addresses = archived.locations.into_own_addresses(id);
+        }
     }
 
-    fn initialize(&mut self, assignment: Assignment, disk: u64) {
+    pub fn initialize(&mut self, assignment: Assignment, disk: u64) {
         let cluster = u128::from_str_radix(&assignment.cluster, 16).expect("the ID is hexadecimal");
         let joins = !assignment.initial_members.contains(&assignment.id);
         self.identity = Some((assignment.id, ClusterId(cluster)));
@@ -107,6 +148,8 @@ pub enum Process {
 pub struct Host {
     pub url: String,
     pub usual_command: Command,
+    /// The feature level of its binary.
+    pub level: u8,
     /// The command of the latest start.
     pub command: Command,
     /// A running node holds the directory instead.
@@ -119,19 +162,24 @@ pub struct Host {
     pub cluster: Option<ClusterId>,
     /// The host's node ID was copied from another host. Only the operator knows this.
     pub is_copy: bool,
+    /// Where the current disk last ran a node. Only the checks know this.
+    pub last_url: Option<String>,
+    /// A neighbor gets writes until it has acknowledged one.
+    pub awaits_write: bool,
 }
 
 impl Host {
-    pub fn as_in_readme(port: usize) -> Host {
-        let usual_command = match port {
-            0 => Command::Bootstrap,
-            _ => Command::Join(url(0)),
-        };
+    pub fn new(url: String, usual_command: Command) -> Host {
         Host {
-            url: url(port),
+            url,
             usual_command,
+            level: LEVEL,
             ..Host::default()
         }
+    }
+
+    pub fn as_in_readme(port: usize) -> Host {
+        Host::new(url(port), Mode::Bootstrap.command(port, 1))
     }
 
     pub fn is_responsive(&self) -> bool {
@@ -168,14 +216,27 @@ impl Host {
         self.stop();
         self.stored = Directory::default();
         self.cluster = None;
+        self.last_url = None;
     }
 
-    /// What the log or `raftwerk status` tells the operator.
-    pub fn advice(&self) -> Option<String> {
-        let Some(server) = self.server() else {
-            return self.message.clone();
+    pub fn advice(&self, now: Time) -> Option<Advice> {
+        let server = match &self.process {
+            Process::Running(server) => server,
+            Process::Discovering(_) if self.message.is_some() => return Some(Advice::Join),
+            _ => return None,
         };
-        server.exclusion().or_else(|| server.polling.remedy.clone())
+        if let Some(Exclusion::Yielded(rival, _)) = server.exclusion() {
+            return Some(Advice::Replace(rival.url));
+        }
+        let problem = server
+            .node
+            .admission()
+            .problem(now)
+            .or(server.polling.problem.clone())?;
+        Some(match problem.kind.as_str() {
+            CLUSTER_NOT_FOUND => Advice::Join,
+            _ => Advice::ChooseCluster,
+        })
     }
 
     fn exit(&mut self, message: String) -> Process {
@@ -195,8 +256,10 @@ impl fmt::Display for Host {
                 write!(f, ", {} {} {link} {}", member.kind, member.id, member.url)?;
             }
         }
-        self.advice()
-            .map_or(Ok(()), |advice| write!(f, ": {advice}"))
+        let exclusion = self.server().and_then(|server| server.status().exclusion);
+        exclusion
+            .or(self.message.clone())
+            .map_or(Ok(()), |message| write!(f, ": {message}"))
     }
 }
 
@@ -233,6 +296,9 @@ impl Site {
             host.is_copy = false;
             self.counters.add("site.rejoins", 1);
         }
+        if dir.join_state.token == 0 {
+            dir.join_state.token = self.rng.bits();
+        }
         match (
             flags.plan(dir.identity, &dir.join_state),
             dir.join_state.assignment.clone(),
@@ -240,7 +306,6 @@ impl Site {
             (Err(err), _) => host.exit(format!("{err:?}")),
             (Ok(StartPlan::Create), _) => {
                 let cluster = dated_cluster_id(self.now.0 / 1_000, self.rng.bits());
-                self.cluster.get_or_insert(cluster);
                 dir.join_state = JoinState::first_node(cluster);
                 Process::Starting
             }
@@ -253,14 +318,20 @@ impl Site {
                     state: dir.join_state.clone(),
                     url: host.url.clone(),
                     join: host.command.join(),
+                    expect: host.command.expect(),
                     ..Discovery::default()
                 },
                 request: 0,
                 next_round: self.now,
             })),
-            (Ok(StartPlan::Run(..)), _) if dir.locations.is_copy => {
+            (Ok(StartPlan::Run(id, _)), _) if dir.identity.is_none() => {
+                self.start_with_id(index, id)
+            }
+            (Ok(StartPlan::Run(..)), _)
+                if dir.locations.is_copy && !dir.locations.is_original_address(&host.url) =>
+            {
                 self.counters.add("site.copies_stopped", 1);
-                host.exit(COPIED.to_string())
+                host.exit("it is a copy".to_string())
             }
             (Ok(StartPlan::Run(id, cluster)), _) => {
                 let peers = dir.stored_urls();
@@ -270,6 +341,23 @@ impl Site {
                 }
             }
         }
+    }
+
+    /// The first start of a node with `--id`.
+    fn start_with_id(&mut self, index: usize, id: NodeId) -> Process {
+        let join = self.hosts[index].command.join();
+        let response = self.survey(&join).pop();
+        let host = &mut self.hosts[index];
+        let assignment = match response {
+            None if join.is_empty() => modes::initial_assignment(id),
+            None => return Process::Starting,
+            Some(status) => match check_id(id, &host.url, &status) {
+                Ok(()) => Assignment::new(id, &status),
+                Err(err) => return host.exit(err.to_string()),
+            },
+        };
+        host.stored.initialize(assignment, self.rng.bits());
+        Process::Running(Server::boot(self, index))
     }
 
     fn check_move(&mut self, index: usize, mut check: MoveCheck) -> Process {
@@ -317,6 +405,15 @@ impl Site {
             members,
             ..DiscoveryRound::default()
         };
+        for url in discovery.join.iter().filter(|url| **url != discovery.url) {
+            match self.host_at(url).map(|host| &self.hosts[host].process) {
+                Some(Process::Running(_)) => {}
+                Some(Process::Discovering(other)) => {
+                    round.unassigned.push(other.discovery.published_state())
+                }
+                _ => round.unreachable.push(url.clone()),
+            }
+        }
         for (host, status) in self.follow(&discovery.referrals(&round)) {
             hosts.push(host);
             round.members.push(status);
@@ -326,7 +423,10 @@ impl Site {
             JoinDecision::Wait(reason) => self.hosts[index].message = Some(reason),
             JoinDecision::Start(assignment) => discovery.state.assignment = Some(assignment),
             JoinDecision::Refuse(reason) => return self.hosts[index].exit(reason.to_string()),
-            JoinDecision::Plan(..) => unreachable!("no node has --expect"),
+            JoinDecision::Plan(plan, _) => {
+                discovery.state.plan = plan;
+                self.hosts[index].stored.join_state = discovery.state.clone();
+            }
             JoinDecision::RequestId(candidates) => {
                 let leader = candidates
                     .iter()

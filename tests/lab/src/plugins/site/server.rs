@@ -1,13 +1,17 @@
 //! The event loop of a running node.
 
-use super::host::{Directory, Process};
+use super::Site;
+use super::host::{self, Directory, Process};
 use super::links::Links;
 use super::polling::Polling;
-use super::{Site, unix_seconds};
-use raftwerk_core::{Config, EntryBody, Message, Output as RaftOutput, Raft, Span, Time, View};
+use raftwerk_core::{
+    Config, EntryBody, Members, Message, Output as RaftOutput, Payload, Raft, Span, Time, View,
+};
 use raftwerk_kv::{Command, CommandResult, Request, Store};
 use raftwerk_node::admission::joining::Assignment;
-use raftwerk_node::admission::{Admission, Origin, StartState, UsedIds, join_request};
+use raftwerk_node::admission::{
+    Admission, Exclusion, Levels, Origin, StartState, UsedIds, join_request, level_of,
+};
 use raftwerk_node::forward::RetryWindow;
 use raftwerk_node::node::{
     self, Attempt, AttemptId, AttemptResult, Call, Environment, Input, MAIN, NodeConfig, Output,
@@ -20,7 +24,7 @@ use raftwerk_node::{
 };
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
-use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::ids::{NodeId, ReplicaId};
 use std::collections::BTreeSet;
 
 /// The server's placement timing, except that it promotes and removes nodes sooner.
@@ -72,15 +76,32 @@ pub enum Packet {
     Reply(AttemptId, Reply),
 }
 
-struct Surroundings<'a>(&'a Links, &'a UsedIds);
+/// The feature levels of a process and its peers.
+pub struct Versions {
+    pub own: u8,
+    pub levels: Levels,
+    /// The level of each proposal that the checks have yet to see, with the members at that time.
+    pub proposals: Vec<(u8, Members)>,
+}
+
+struct Surroundings<'a> {
+    id: NodeId,
+    links: &'a Links,
+    dir: &'a Directory,
+    versions: &'a mut Versions,
+}
 
 impl Environment for Surroundings<'_> {
     fn is_reachable(&self, node: NodeId) -> bool {
-        self.0.connection(node).is_some()
+        self.links.connection(node).is_some()
+    }
+
+    fn replacement_of(&self, node: NodeId) -> Option<NodeId> {
+        self.dir.locations.replacement_of(node, self.id)
     }
 
     fn used_ids(&self) -> UsedIds {
-        self.1.clone()
+        self.dir.used_ids.clone()
     }
 }
 
@@ -92,13 +113,36 @@ impl raftwerk_node::Host for Surroundings<'_> {
     }
 
     fn is_used(&self, id: NodeId) -> bool {
-        self.1.contains(id.0)
+        self.dir.used_ids.contains(id.0)
+    }
+
+    fn is_too_old(&self, node: ReplicaId) -> bool {
+        self.versions
+            .levels
+            .check(NodeId::of_main_replica(node))
+            .is_err()
+    }
+
+    fn negotiate_format(
+        &mut self,
+        command: Payload,
+        members: &Members,
+        store: &Store,
+    ) -> Result<Payload, NodeId> {
+        let Versions {
+            levels, proposals, ..
+        } = self.versions;
+        let command = levels.negotiate_format(command, members, store.request_version())?;
+        proposals.push((Request::version_of(&command), members.clone()));
+        Ok(command)
     }
 }
 
 pub struct Server {
     pub id: ProcessId,
     pub hello: PeerHello,
+    pub command: host::Command,
+    pub versions: Versions,
     pub node: Node<Caller>,
     pub dir: Directory,
     pub links: Links,
@@ -128,7 +172,10 @@ impl Site {
 
 impl Server {
     pub fn boot(site: &mut Site, index: usize) -> Box<Server> {
+        site.note_address(index);
         let host = &mut site.hosts[index];
+        host.last_url = Some(host.url.clone());
+        let command = host.command.clone();
         let mut dir = std::mem::take(&mut host.stored);
         let (id, cluster) = dir.identity.expect("the directory is initialized");
         let boot = site.rng.bits();
@@ -141,18 +188,27 @@ impl Server {
             initial_members_checksum: initial_members_checksum(dir.initial_members.iter().copied()),
             url: host.url.clone(),
         };
-        dir.locations.on_start(&hello, unix_seconds(site.now));
+        dir.locations
+            .on_start(&hello, &dir.join_state.own_addresses, site.now.0 / 1_000);
+        let versions = Versions {
+            own: host.level,
+            levels: dir.levels(id, host.level),
+            proposals: Vec::new(),
+        };
         let created_cluster = dir.join_state.has_created(cluster);
+        if created_cluster && site.cluster != Some(cluster) && site.released.contains(&host.url) {
+            site.deliberate.insert(cluster);
+        }
         let mut admission = Admission::new(
             dir.peer_disks.clone(),
             dir.reporters.clone(),
             dir.is_removed,
-        );
+        )
+        .with_verdicts(dir.verdicts.clone());
         admission.origin = Origin {
             flags: host.command.flags(),
             cluster: cluster.to_string(),
             created_cluster,
-            join: host.command.join(),
         };
         admission.start(
             site.now,
@@ -161,6 +217,7 @@ impl Server {
         let placement = PlacementConfig {
             id,
             self_healing: created_cluster,
+            min_nodes: command.expect().map(usize::from),
             keeps_size: site.keeps_size,
             timing: TIMING,
             ..PlacementConfig::default()
@@ -192,6 +249,8 @@ impl Server {
         let mut server = Box::new(Server {
             id: ProcessId { host: index, boot },
             hello,
+            command,
+            versions,
             node,
             dir,
             links: Links::default(),
@@ -221,8 +280,8 @@ impl Server {
             .expect("`main` tracks the settings")
     }
 
-    pub fn exclusion(&self) -> Option<String> {
-        Some(self.node.admission().exclusion(String::new)?.to_string())
+    pub fn exclusion(&self) -> Option<Exclusion> {
+        self.node.admission().exclusion(String::new)
     }
 
     /// The response to `GET /v1/cluster`, with the fields that other nodes read.
@@ -260,7 +319,7 @@ impl Server {
             last: view.last().index.0,
             used_ids: self.dir.used_ids.0.clone(),
             removed: self.node.admission().is_removed(),
-            exclusion: self.exclusion(),
+            exclusion: self.exclusion().map(|reason| reason.to_string()),
             self_healing: self.settings().ranges.self_healing,
             ..Status::default()
         }
@@ -313,9 +372,19 @@ impl Server {
         self.poll_others(site);
     }
 
+    fn parts(&mut self) -> (&mut Node<Caller>, Surroundings<'_>) {
+        let surroundings = Surroundings {
+            id: self.hello.node,
+            links: &self.links,
+            dir: &self.dir,
+            versions: &mut self.versions,
+        };
+        (&mut self.node, surroundings)
+    }
+
     fn run_node(&mut self, site: &mut Site) {
-        self.node
-            .advance(site.now, &Surroundings(&self.links, &self.dir.used_ids));
+        let (node, surroundings) = self.parts();
+        node.advance(site.now, &surroundings);
         while let Some(output) = self.node.poll() {
             match output {
                 Output::Forward(attempt) => site.send(
@@ -331,6 +400,9 @@ impl Server {
                     site.counters.add("site.nodes_yielded", 1);
                     site.log(&format!("  host {} stops serving", self.id.host));
                 }
+                Output::VerdictsChanged => {
+                    self.dir.verdicts = self.node.admission().verdicts().clone()
+                }
                 Output::Removed(is_removed) => self.dir.is_removed = is_removed,
                 Output::Peers(peers) => self.serve_only(site, peers),
                 Output::Info(message) => site.log(&format!("  host {}: {message}", self.id.host)),
@@ -340,12 +412,8 @@ impl Server {
     }
 
     fn step(&mut self, now: Time, work: ReplicaWork) -> bool {
-        self.node.step(
-            now,
-            MAIN,
-            work,
-            &mut Surroundings(&self.links, &self.dir.used_ids),
-        )
+        let (node, mut surroundings) = self.parts();
+        node.step(now, MAIN, work, &mut surroundings)
     }
 
     /// Returns whether the replica has written to its log, and so has more to do.
@@ -354,19 +422,25 @@ impl Server {
         while self.step(now, ReplicaWork::Queued) {}
         self.step(now, ReplicaWork::Flush);
         let mut written = None;
-        while let Some(output) = self.node.poll_replica(
-            now,
-            MAIN,
-            &mut Surroundings(&self.links, &self.dir.used_ids),
-        ) {
+        loop {
+            let (node, mut surroundings) = self.parts();
+            let Some(output) = node.poll_replica(now, MAIN, &mut surroundings) else {
+                break;
+            };
             let main = &self.node[MAIN];
             match output {
                 ReplicaOutput::Raft(RaftOutput::Write(write)) => {
                     self.dir.log.perform(&write);
+                    self.dir.log_level = self.dir.log_level.max(level_of(&write.append));
+                    self.versions.levels.require(self.dir.log_level);
                     written = Some(write.seq);
                 }
                 ReplicaOutput::Raft(RaftOutput::Send(message)) => {
-                    let to = self.links.connection(NodeId::of_main_replica(message.to));
+                    let peer = NodeId::of_main_replica(message.to);
+                    let to = self
+                        .links
+                        .connection(peer)
+                        .filter(|_| self.versions.levels.check(peer).is_ok());
                     site.send(to, Packet::Raft(message));
                 }
                 ReplicaOutput::Raft(RaftOutput::Apply { from, to }) => {

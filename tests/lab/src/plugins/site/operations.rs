@@ -1,13 +1,18 @@
 //! What the operator does. It may stop a quorum, but it destroys only disks that the cluster can spare.
 
-use super::host::{Command, Host, Process};
-use super::{FIRST_SPARE_PORT, STEP, Site, url};
+use super::host::{Advice, Command, Host, Process};
+use super::modes::Mode;
+use super::{FIRST_SPARE_PORT, Site, url};
 use crate::runner::CheckError;
 use raftwerk_core::Span;
 use raftwerk_core::quorum::reached;
 use raftwerk_node::admission::joining::has_removed;
 
-const OPERATIONS: usize = 12;
+const OPERATIONS: u64 = 12;
+
+/// Values for `omitted`: hosts only stop, pause and start, or also lose their disks.
+pub const ONLY_OUTAGES: u64 = !0b01;
+pub const ONLY_OUTAGES_AND_DISKS: u64 = !0b11;
 
 /// The longest waits after an operation, in milliseconds. Only the last lets a removal finish.
 const WAITS: [u64; 4] = [300, 1_500, 4_000, 8_000];
@@ -46,11 +51,46 @@ enum Operation {
 impl Site {
     /// Creates the cluster, performs random operations, and starts all hosts again.
     pub(super) fn operate(&mut self) -> Result<(), CheckError> {
+        match self.mode {
+            Mode::Expect => return self.operate_with_expect(),
+            Mode::InitialCluster => return self.operate_with_ids(),
+            Mode::Bootstrap => {}
+        }
         self.start_all();
         self.settle()?;
         self.run_for(Span::millis(2_000))?;
         // Each seed omits some kinds of operations, and so explores the others more deeply.
         let omitted = self.rng.bits();
+        // A neighbor meets either a new cluster, or one with a history of addresses.
+        let is_neighbor_first = self.rng.below(4) == 0;
+        if is_neighbor_first {
+            self.run_neighbor()?;
+        }
+        self.perform_randomly(omitted)?;
+        if self.size > 3 && !self.keeps_size && self.rng.below(4) == 0 {
+            let host = self.rng.between(1, self.size as u64 - 1) as usize;
+            self.interrupt_rejoin(host)?;
+        }
+        if !is_neighbor_first {
+            self.run_neighbor()?;
+        }
+        self.repeat_mistake()
+    }
+
+    /// Wipes a host again just after it has rejected its former peers, while they wait to redial.
+    fn repeat_mistake(&mut self) -> Result<(), CheckError> {
+        if !self.is_member(0) || !self.can_spare(0) {
+            return Ok(());
+        }
+        self.log("host 0 bootstraps by mistake twice");
+        for wait in [200, 1_000] {
+            self.perform(Operation::BootstrapByMistake(0))?;
+            self.run_for(Span::millis(wait))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn perform_randomly(&mut self, omitted: u64) -> Result<(), CheckError> {
         for _ in 0..OPERATIONS {
             let operation = self.choose(omitted);
             self.log(&format!("{operation:?}"));
@@ -64,12 +104,7 @@ impl Site {
         }
         self.log("all hosts start");
         self.start_all();
-        self.settle()?;
-        if self.size > 3 && !self.keeps_size && self.rng.below(4) == 0 {
-            let host = self.rng.between(1, self.size as u64 - 1) as usize;
-            self.interrupt_rejoin(host)?;
-        }
-        Ok(())
+        self.settle()
     }
 
     /// Stops the cluster just when a removed node has archived its data, and runs another cluster at
@@ -84,10 +119,9 @@ impl Site {
         self.hosts[host].stop();
         self.run_for(Span::millis(6_000))?;
         self.start(host);
-        let deadline = self.now + Span::millis(3_000);
-        while self.hosts[host].directory().identity.is_some() && self.now < deadline {
-            self.run_for(STEP)?;
-        }
+        self.run_until(Span::millis(3_000), |site| {
+            site.hosts[host].directory().identity.is_none()
+        })?;
         let trial = self.hosts.len();
         let others = Vec::from_iter(
             (0..trial).filter(|other| *other != host && self.hosts[*other].is_responsive()),
@@ -150,7 +184,7 @@ impl Site {
                 self.next_port == FIRST_SPARE_PORT
                     && (0..self.size).all(|host| self.is_member(host))
             }
-            Operation::CopyDirectories => self.size > 1 && self.hosts.len() == self.size,
+            Operation::CopyDirectories => self.size > 1 && self.extras().is_empty(),
             Operation::StartCopies => {
                 self.has_quorum(|_| true) && !self.detectable_copies().is_empty()
             }
@@ -158,7 +192,7 @@ impl Site {
                 self.is_possible(Operation::CopyDirectories)
                     && (0..self.size).all(|host| self.is_member(host))
             }
-            Operation::FollowAdvice(host) => self.hosts[host].advice().is_some(),
+            Operation::FollowAdvice(host) => self.hosts[host].advice(self.now).is_some(),
             Operation::Settle => self.has_quorum(|_| true),
             Operation::Start(_) | Operation::RotateAddresses | Operation::TrialCluster { .. } => {
                 true
@@ -206,7 +240,7 @@ impl Site {
     }
 
     /// Whether the members on the selected hosts are a quorum, and no change of voters is under way.
-    fn has_quorum(&self, is_selected: impl Fn(usize) -> bool) -> bool {
+    pub(super) fn has_quorum(&self, is_selected: impl Fn(usize) -> bool) -> bool {
         let Some(view) = self.leader().map(|leader| leader.view()) else {
             return false;
         };
@@ -220,20 +254,20 @@ impl Site {
             })
     }
 
-    fn can_spare(&self, host: usize) -> bool {
+    pub(super) fn can_spare(&self, host: usize) -> bool {
         // A promotion that the leader is still checking could make this host necessary.
         self.leader().is_some_and(|leader| leader.node.is_idle())
             && self.has_quorum(|other| other != host)
     }
 
-    fn start(&mut self, host: usize) {
+    pub(super) fn start(&mut self, host: usize) {
         if self.hosts[host].paused_at.take().is_none() {
             self.start_with(host, self.hosts[host].usual_command.clone());
         }
     }
 
     /// Stops whatever has the host's port, and runs a command.
-    fn start_with(&mut self, host: usize, command: Command) {
+    pub(super) fn start_with(&mut self, host: usize, command: Command) {
         let url = self.hosts[host].url.clone();
         self.hosts
             .iter_mut()
@@ -243,7 +277,7 @@ impl Site {
         self.hosts[host].process = Process::Starting;
     }
 
-    fn start_all(&mut self) {
+    pub(super) fn start_all(&mut self) {
         for host in 0..self.size {
             if !self.hosts[host].is_responsive() {
                 self.start(host);
@@ -251,23 +285,24 @@ impl Site {
         }
     }
 
-    fn new_url(&mut self) -> String {
+    pub(super) fn new_url(&mut self) -> String {
         self.next_port += 1;
         url(self.next_port - 1)
     }
 
-    fn move_host(&mut self, host: usize) {
+    pub(super) fn move_host(&mut self, host: usize) {
         self.hosts[host].stop();
         self.hosts[host].url = self.new_url();
         self.start(host);
     }
 
-    fn rotate(&mut self, hosts: &[usize]) {
+    pub(super) fn rotate(&mut self, hosts: &[usize]) {
         let mut urls = Vec::from_iter(hosts.iter().map(|host| self.hosts[*host].url.clone()));
         urls.rotate_left(1);
         for (host, url) in hosts.iter().zip(urls) {
             self.hosts[*host].stop();
             self.hosts[*host].url = url;
+            self.note_address(*host);
         }
         hosts.iter().for_each(|host| self.start(*host));
     }
@@ -277,11 +312,10 @@ impl Site {
         for host in 0..self.size {
             if self.is_member(host) {
                 let copy = Host {
-                    url: self.new_url(),
-                    usual_command: Command::Join(first_copy.clone()),
                     stored: self.hosts[host].directory().clone(),
                     is_copy: true,
-                    ..Host::default()
+                    last_url: self.hosts[host].last_url.clone(),
+                    ..Host::new(self.new_url(), Command::Join(first_copy.clone()))
                 };
                 self.hosts.push(copy);
             }
@@ -325,7 +359,7 @@ impl Site {
     fn copy_stopped_cluster(&mut self) -> Result<(), CheckError> {
         self.copy_directories();
         self.hosts.iter_mut().for_each(Host::stop);
-        (self.size..self.hosts.len()).for_each(|host| self.start(host));
+        self.extras().for_each(|host| self.start(host));
         self.run_for(Span::millis(6_000))?;
         self.start_all();
         self.run_for(Span::millis(3_000))?;
@@ -356,9 +390,15 @@ impl Site {
         Ok(())
     }
 
-    /// Does what a host's message says, if it is an instruction and a member is running.
+    /// Follows a host's advice, if a member is running. The operator wants the first cluster.
     pub(super) fn follow_advice(&mut self, host: usize) -> Option<()> {
-        let advice = self.hosts[host].advice()?;
+        let cluster = self.hosts[host].cluster;
+        // No node objects to such a cluster, so the operator has to notice it.
+        let is_deliberate = cluster.is_some_and(|cluster| self.deliberate.contains(&cluster));
+        let advice = self.hosts[host]
+            .advice(self.now)
+            .or(is_deliberate.then_some(Advice::ChooseCluster));
+        let advice = advice.filter(|_| self.mode == Mode::Bootstrap)?;
         let others = (0..self.size)
             .filter(|other| *other != host)
             .filter_map(|other| self.server(other));
@@ -368,19 +408,17 @@ impl Site {
             .hello
             .url
             .clone();
-        // The command line rejects `--join` together with `--bootstrap`.
-        if matches!(self.hosts[host].command, Command::Bootstrap) && !advice.contains("--bootstrap")
-        {
-            return None;
-        }
-        // Some messages offer a choice between two clusters, and the operator wants the first.
-        if self.hosts[host].cluster != self.cluster && advice.contains("directory aside") {
+        let member = match &advice {
+            Advice::Replace(url) => url.clone(),
+            _ => member,
+        };
+        // A removed node that finds only another cluster offers that choice too.
+        let may_change_cluster = !matches!(advice, Advice::Join) || self.server(host).is_none();
+        if cluster != self.cluster && may_change_cluster {
             self.hosts[host].replace_disk();
-        } else if !advice.contains("--join") {
-            return None;
         }
         self.log(&format!(
-            "  host {host} gets --join {member}, after: {advice:.60}"
+            "  host {host} gets --join {member}, after: {advice:?}"
         ));
         self.counters.add("site.advice_followed", 1);
         self.start_with(host, Command::Join(member));

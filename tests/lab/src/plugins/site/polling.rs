@@ -11,6 +11,7 @@ use raftwerk_node::admission::{
 };
 use raftwerk_node::members::MembershipError;
 use raftwerk_node::node::Input;
+use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::{ChangeRequest, MemberChange, Status};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
@@ -24,8 +25,7 @@ const SEARCH_INTERVAL: Span = Span::millis(2_000);
 pub struct Polling {
     /// The addresses besides those of the links and of former members.
     pub known: KnownAddresses,
-    /// The remedy for the monitor's problem.
-    pub remedy: Option<String>,
+    pub problem: Option<HealthProblem>,
     started_at: Time,
     join_request: Option<JoinRequest>,
     monitor: Monitor,
@@ -121,10 +121,10 @@ impl Server {
             .collect()
     }
 
-    fn probe(&self, site: &mut Site) {
+    fn probe(&mut self, site: &mut Site) {
         for (url, introduction) in self.dialer().probes(unix_seconds(site.now)) {
             if let Some(host) = site.host_at(&url) {
-                site.introduce(host, &introduction);
+                self.introduce(site, host, &introduction);
             }
         }
     }
@@ -182,8 +182,8 @@ impl Server {
     fn on_addition_rejected(&mut self, error: ErrorKind) {
         let applicant = Applicant {
             id: self.hello.node,
-            has_assigned_id: true,
-            has_expect: false,
+            has_assigned_id: self.command.flags().rejoins(),
+            has_expect: self.command.expect().is_some(),
         };
         self.polling
             .join_request
@@ -213,7 +213,7 @@ impl Server {
     fn monitor(&mut self, site: &Site) {
         let local = self.status();
         let known = self.known_addresses(site);
-        let join = &self.node.admission().origin.join;
+        let join = &self.command.join();
         let monitor = &mut self.polling.monitor;
         if let Some((join, others)) = monitor.addresses(site.now, &local, join, known) {
             let mut all = Vec::from_iter(site.responses(&others).chain(site.responses(&join)));
@@ -224,15 +224,14 @@ impl Server {
             let leader = monitor.on_round(&local, &site.survey(&join), &statuses);
             self.polling.removal = leader.map(|at| (hosts[at], statuses[at].clone()));
         }
-        self.polling.remedy = monitor
-            .problem(site.now, &local)
-            .map(|problem| problem.remedy);
+        self.polling.problem = monitor.problem(site.now, &local);
     }
 
     fn confirm_removal(&mut self, site: &Site) {
         if let Some((host, before)) = self.polling.removal.take()
             && let Some(leader) = site.server(host)
             && leader.leads()
+            && self.command.flags().rejoins()
             && is_committed(&before, &leader.status())
         {
             let known = self.known_addresses(site);

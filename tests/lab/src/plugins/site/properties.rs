@@ -1,0 +1,261 @@
+//! What must hold whatever the operator does.
+//!
+//! | check             | requirement                                                                  |
+//! |-------------------|------------------------------------------------------------------------------|
+//! | `OneStore`        | No accidental second store serves, and a directory never changes clusters.   |
+//! | `GetsBackIn`      | Each running host becomes a member, or says what to do. No original yields.  |
+//! | `LeftAlone`       | A legitimate second cluster is neither stopped, joined nor changed.          |
+//! | `Reported`        | Both sides of a doubtful meeting report it.                                  |
+//! | `OneCluster`      | Nodes with `--expect` create one cluster.                                    |
+//! | `EachIdOnce`      | No ID is assigned twice, and a removed member never returns.                 |
+//! | `NoVoteAfterLoss` | Only the first disk with an ID votes under that ID.                          |
+//! | `Readable`        | A feature level is used only if all members have it, and sent to no others.  |
+
+use super::Site;
+use super::modes::Mode;
+use super::server::Caller;
+use crate::runner::CheckError;
+use raftwerk_core::Span;
+use raftwerk_kv::Command;
+use raftwerk_node::node::MAIN;
+
+/// Nobody can detect a second cluster while it is paused or the first is down. This is how long
+/// it may serve afterward.
+const DETECTION_TIME: Span = Span::millis(2_000);
+
+const SETTLE_SECONDS: u64 = 90;
+
+/// How often the operator reads the messages of the hosts that are not members.
+const ADVICE_SECONDS: u64 = 5;
+
+impl Site {
+    /// Checks a host after each of its steps, and sometimes sends it a write.
+    pub(super) fn check_host(&mut self, index: usize) -> Result<(), CheckError> {
+        let host = &mut self.hosts[index];
+        let Some((_, cluster)) = host.directory().identity else {
+            return Ok(());
+        };
+        if *host.cluster.get_or_insert(cluster) != cluster {
+            return Err(format!("OneStore: the directory of host {index} changed clusters").into());
+        }
+        if self.neighbors().contains(&index) {
+            return self.check_neighbor(index);
+        } else if index >= self.size {
+            return Ok(());
+        }
+        let is_first_cluster = *self.cluster.get_or_insert(cluster) == cluster;
+        if is_first_cluster {
+            self.check_id(index)?;
+            self.check_levels(index)?;
+        } else if self.mode == Mode::Expect {
+            return Err(format!("OneCluster: host {index} belongs to a second cluster").into());
+        }
+        let host = &mut self.hosts[index];
+        let dir = host.directory();
+        if is_first_cluster
+            && !self.has_superseded
+            && (dir.locations.is_copy || !dir.reporters.is_empty())
+        {
+            return Err(format!("GetsBackIn: the original on host {index} has yielded").into());
+        }
+        let Some(server) = host.server_mut() else {
+            return Ok(());
+        };
+        let is_deliberate = self.deliberate.contains(&cluster);
+        for (revision, key) in server.acknowledged.drain(..) {
+            self.counters.add("site.writes", 1);
+            let is_split = match is_first_cluster {
+                true => self.writes.insert(revision, key).is_some(),
+                false => !is_deliberate && self.now.since(self.undetectable_at) > DETECTION_TIME,
+            };
+            if is_split {
+                return Err(format!("OneStore: host {index} wrote to a second store").into());
+            }
+        }
+        if !(is_first_cluster || is_deliberate) || self.rng.below(60) == 0 {
+            let key = self.rng.bits();
+            server.write(
+                self.now,
+                Command::put(key.to_be_bytes(), ""),
+                Caller::Client { key },
+            );
+        }
+        Ok(())
+    }
+
+    fn check_id(&mut self, index: usize) -> Result<(), CheckError> {
+        let Some(server) = self.hosts[index].server() else {
+            return Ok(());
+        };
+        let id = server.hello.node;
+        if *self.first_disks.entry(id).or_insert(server.dir.disk) == server.dir.disk {
+            return Ok(());
+        }
+        match self.mode {
+            Mode::Expect => Err(format!("EachIdOnce: ID {id} is assigned twice").into()),
+            Mode::InitialCluster if server.view().vote().is_some() => {
+                Err(format!("NoVoteAfterLoss: node {id} has lost its disk, and votes").into())
+            }
+            // Without `--expect`, a node takes over the ID of a learner that no voter has seen.
+            _ => Ok(()),
+        }
+    }
+
+    fn check_levels(&mut self, index: usize) -> Result<(), CheckError> {
+        let Some(server) = self.hosts[index].server_mut() else {
+            return Ok(());
+        };
+        if server.dir.log_level > server.versions.own {
+            return Err(format!("Readable: host {index} has entries above its level").into());
+        }
+        for (level, members) in std::mem::take(&mut server.versions.proposals) {
+            let mut older = self
+                .hosts
+                .iter()
+                .filter(|host| host.level < level)
+                .filter_map(|host| host.directory().identity);
+            // An older node that joins later is rejected until it is upgraded.
+            if level > self.highest_level
+                && older.any(|(id, _)| members.contains(id.main_replica()))
+            {
+                return Err(
+                    format!("Readable: level {level} is proposed to an older member").into(),
+                );
+            }
+            self.highest_level = self.highest_level.max(level);
+        }
+        Ok(())
+    }
+
+    /// Checks a host of the legitimate second cluster, and sometimes sends it a write.
+    fn check_neighbor(&mut self, index: usize) -> Result<(), CheckError> {
+        let own = self.hosts[self.size].cluster;
+        let host = &self.hosts[index];
+        if host.is_copy {
+            return Ok(());
+        }
+        if host.cluster != own
+            || self.hosts[..self.size]
+                .iter()
+                .any(|other| other.cluster == own)
+        {
+            return Err(
+                format!("LeftAlone: host {index} shares a cluster with the wrong hosts").into(),
+            );
+        }
+        if host.directory().locations.is_copy || !host.directory().reporters.is_empty() {
+            return Err(format!("LeftAlone: the neighbor on host {index} has yielded").into());
+        }
+        let host = &mut self.hosts[index];
+        let is_awaited = host.awaits_write;
+        let Some(server) = host.server_mut() else {
+            return Ok(());
+        };
+        if is_awaited && self.rng.below(4) == 0 {
+            let key = index as u64;
+            server.write(
+                self.now,
+                Command::put(key.to_be_bytes(), ""),
+                Caller::Client { key },
+            );
+        }
+        if !std::mem::take(&mut server.acknowledged).is_empty() {
+            host.awaits_write = false;
+        }
+        Ok(())
+    }
+
+    /// A member that moves releases its address, and any other store that moves is deliberate.
+    pub(super) fn note_address(&mut self, index: usize) {
+        let host = &self.hosts[index];
+        let Some(left) = host
+            .last_url
+            .clone()
+            .filter(|last| *last != host.url && !host.is_copy)
+        else {
+            return;
+        };
+        if host.cluster == self.cluster {
+            self.released.insert(left);
+        } else {
+            self.deliberate.extend(host.cluster);
+        }
+    }
+
+    /// An address is guarded again once a quorum of the others has seen a member there.
+    pub(super) fn reclaim_addresses(&mut self) {
+        for index in 0..self.size {
+            let url = &self.hosts[index].url;
+            let Some(member) = self.server(index).filter(|_| self.released.contains(url)) else {
+                continue;
+            };
+            let has_seen = |other| {
+                self.server(other).is_some_and(|other| {
+                    other.links.connection(member.hello.node) == Some(member.id)
+                        && member.links.connection(other.hello.node).is_some()
+                })
+            };
+            if self.is_member(index) && self.has_quorum(has_seen) {
+                self.released.remove(url);
+            }
+        }
+    }
+
+    /// A copy must have exited or become a new node, before it can form a quorum with other copies.
+    pub(super) fn check_copies(&self, copies: &[usize]) -> Result<(), CheckError> {
+        match copies
+            .iter()
+            .find(|host| self.hosts[**host].is_copy && self.server(**host).is_some())
+        {
+            Some(host) => Err(format!("OneStore: the copy on host {host} runs").into()),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether a host's node follows the cluster's leader, and is in its committed membership.
+    pub(super) fn is_member(&self, host: usize) -> bool {
+        self.server(host)
+            .zip(self.leader())
+            .is_some_and(|(server, leader)| {
+                self.leader_through(host) == Some(leader.id.host)
+                    && leader
+                        .members
+                        .as_ref()
+                        .is_some_and(|members| members.contains(&server.hello.node))
+            })
+    }
+
+    /// Waits until each started host is a member, and has the writes that were acknowledged so far.
+    pub(super) fn settle(&mut self) -> Result<(), CheckError> {
+        let keys = Vec::from_iter(self.writes.values().map(|key| key.to_be_bytes()));
+        let started =
+            Vec::from_iter((0..self.size).filter(|host| self.hosts[*host].is_responsive()));
+        let mut pending = Vec::new();
+        for second in 1..=SETTLE_SECONDS {
+            self.run_for(Span::millis(1_000))?;
+            pending.clone_from(&started);
+            pending.retain(|host| {
+                let member = self.server(*host).filter(|_| self.is_member(*host));
+                member.is_none_or(|server| {
+                    keys.iter()
+                        .any(|key| server.node[MAIN].store().get(key).is_none())
+                })
+            });
+            if pending.is_empty() {
+                return Ok(());
+            }
+            for &host in &pending {
+                // A node that has its data and its peers' addresses must get back in by itself.
+                let may_need_help = self.has_moved || self.hosts[host].cluster != self.cluster;
+                if may_need_help && second.is_multiple_of(ADVICE_SECONDS) {
+                    self.follow_advice(host);
+                }
+            }
+        }
+        Err(match pending.iter().all(|host| self.is_member(*host)) {
+            true => format!("OneStore: hosts {pending:?} lack acknowledged writes"),
+            false => format!("GetsBackIn: hosts {pending:?} stay out"),
+        }
+        .into())
+    }
+}
