@@ -19,7 +19,7 @@
 //! | range map | the routing table: each range's keys, its group and its replicas          |
 //! | drain     | polling a replica until it has no more outputs, and performing them       |
 //! | journal   | the actions that replay a group's run                                     |
-//! | platform  | a test layer beneath the processes, such as real files or bootstrap       |
+//! | platform  | a test layer beneath the processes, such as real files                    |
 //!
 //! The web UI runs on this crate, and `raftwerk-lab` uses it to search for violations.
 //!
@@ -119,7 +119,4 @@ pub use timeline::{
 };
 pub use trail::{state_hashes, state_hashes_digest};
 pub use view::PeerMessage;
-pub use world::{
-    CallEvent, Counts, Handshake, HostAction, LockInput, MemberRegistry, Platform, SnapshotFiles,
-    World,
-};
+pub use world::{CallEvent, Counts, HostAction, LockInput, Platform, SnapshotFiles, World};

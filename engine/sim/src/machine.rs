@@ -4,7 +4,7 @@
 
 use crate::node::{Caller, Process};
 use crate::ranges::{TICK, autoscaling_minimum};
-use crate::{MemberRegistry, Purpose, Setup, Stream};
+use crate::{Purpose, Setup, Stream};
 use raftwerk_core::Span;
 use raftwerk_kv::Store;
 use raftwerk_node::forward::{AttemptOutcome, Pending};
@@ -14,7 +14,6 @@ use raftwerk_node::{ReplicaRequest, Reply};
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::{LeaderReport, RangesView};
 use raftwerk_wire::record::Replica;
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
@@ -77,7 +76,6 @@ pub(crate) struct Machine {
     /// The creations and removals of range replicas that its disk has recorded, as (group number,
     /// replica), oldest first.
     pub replica_records: Vec<(GroupId, Replica)>,
-    pub member_registry: MemberRegistry,
     pub peers: BTreeMap<NodeId, Peer>,
     /// The number of connections opened so far, across restarts. It serves as the connection ID.
     pub connections: u64,
@@ -137,8 +135,6 @@ pub(crate) enum Packet {
     /// A forwarded request for the leader of the Raft group with this number.
     Request(RequestId, GroupId, ReplicaRequest),
     Response(RequestId, Result<Box<ServedReply>, AttemptOutcome>),
-    /// A message from [`World::send`](crate::World::send).
-    Platform(Rc<dyn Any>),
 }
 
 impl Packet {
@@ -161,7 +157,6 @@ impl Machine {
             process: None,
             runs_event_loop: false,
             replica_records: Vec::new(),
-            member_registry: MemberRegistry::default(),
             peers: BTreeMap::new(),
             connections: 0,
             inbox: Vec::new(),

@@ -132,8 +132,6 @@ pub(crate) struct Node {
     pub has_failed_write: bool,
     /// The active snapshot cannot be loaded, so the node must restart.
     pub has_unloadable_snapshot: bool,
-    /// It has restarted with an empty disk under its old ID.
-    pub has_lost_disk: bool,
     boot_rng: Stream,
     sync_rng: Stream,
     crash_rng: Stream,
@@ -183,7 +181,6 @@ impl Node {
             fails_next_write: false,
             has_failed_write: false,
             has_unloadable_snapshot: false,
-            has_lost_disk: false,
             injected: FaultCounts::default(),
             #[cfg(feature = "mutants")]
             host_mutant: setup.host_mutant,

@@ -82,9 +82,6 @@ pub struct Cluster {
     cut_off: Vec<NodeId>,
     /// The members of `main` at the last tick.
     members: Members,
-    /// Whether a test's [`Platform`], instead of the simulated operator, adds new machines and
-    /// switches removed ones off.
-    is_membership_delegated: bool,
     /// The operator's pending range changes, oldest first.
     queued_changes: Vec<RangeChange>,
     /// The number of requests sent so far, including retries. It serves as the request ID.
@@ -130,7 +127,6 @@ impl Cluster {
                 .collect(),
             cut_off: Vec::new(),
             members: setup.initial_members(),
-            is_membership_delegated: false,
             queued_changes: Vec::new(),
             request_count: 0,
             writers: Writers::default(),

@@ -74,7 +74,6 @@
 
 mod actions;
 mod admin;
-mod admission;
 mod calls;
 mod disk_faults;
 mod drain;
@@ -110,9 +109,8 @@ use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::view::EventView;
 use sharding::Sharding;
 
-pub use admission::MemberRegistry;
 pub use calls::{CallEvent, LockInput};
-pub use platform::{Handshake, HostAction, Platform};
+pub use platform::{HostAction, Platform};
 pub(crate) use preconditions::{MAX_CLOCK_JUMP, MAX_CLOCK_RATE};
 pub use queries::Counts;
 pub use real_files::SnapshotFiles;

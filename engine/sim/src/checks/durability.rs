@@ -38,14 +38,6 @@ impl Checks {
         }
     }
 
-    /// A node restarts with an empty disk, so it may start in a term below that of its last vote.
-    /// The vote itself stays in `votes`, so a second vote in that term is still a violation.
-    pub fn on_new_disk(&mut self, node: u64) {
-        if let Some(term) = self.vote_terms.get_mut(node as usize - 1) {
-            *term = 0;
-        }
-    }
-
     /// A node must not start in a term below the last term in which it voted.
     pub fn on_term_after_boot(&mut self, node: u64, term: u64) {
         let vote_term = self.vote_terms.get(node as usize - 1).copied();

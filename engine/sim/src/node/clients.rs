@@ -2,7 +2,6 @@
 //! checks.
 
 use super::{ApplyLimiter, NodeMut, NodeRef};
-use crate::MemberRegistry;
 use crate::checks::{Check, Checks, TicketKind};
 use crate::machine::{RequestId, ServedReply};
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
@@ -46,8 +45,6 @@ pub(crate) enum Caller {
     },
     /// A peer that has forwarded this request.
     Forwarded(RequestId),
-    /// A request with this ID from a test's [`Platform`](crate::Platform).
-    Platform(u64),
     /// A request with this ID from the simulated operator of a sharded cluster.
     Operator(u64),
     /// A decommission request.
@@ -73,9 +70,6 @@ pub(crate) struct CheckedHost<'a> {
     /// The group of the replica in its process.
     pub group: GroupId,
     disk_full: bool,
-    /// The used node IDs and the members' versions. Only group `main`, which manages the cluster's
-    /// membership, has them.
-    registry: Option<&'a mut MemberRegistry>,
     /// `None` unless the node runs with the real server's options.
     host_state: &'a mut Option<Box<HostState>>,
     pub checks: &'a mut Checks,
@@ -95,35 +89,13 @@ impl Host for CheckedHost<'_> {
         self.disk_full
     }
 
-    /// Whether a node ID has been used before, and so must not be added again.
-    fn is_used(&self, id: NodeId) -> bool {
-        self.registry
-            .as_ref()
-            .is_some_and(|registry| registry.used_ids.contains(id.0))
-    }
-
-    /// Whether a node's version is too old for the features that the cluster uses.
-    fn is_too_old(&self, node: ReplicaId) -> bool {
-        // A node's *level* is the newest request format that its version supports.
-        let levels = self
-            .registry
-            .as_ref()
-            .and_then(|registry| registry.levels.as_ref());
-        levels.is_some_and(|levels| levels.check(NodeId::of_main_replica(node)).is_err())
-    }
-
-    /// Encodes a command in a format that every member understands. The error is the ID of a member
-    /// that is too old for it.
     fn negotiate_format(
         &mut self,
-        mut command: Payload,
-        members: &raftwerk_core::Members,
-        store: &Store,
+        command: Payload,
+        _: &raftwerk_core::Members,
+        _: &Store,
     ) -> Result<Payload, NodeId> {
         use raftwerk_kv::{MIGRATED_VERSION, Request};
-        if let Some(registry) = &mut self.registry {
-            command = registry.encode_for_members(command, members, store)?;
-        }
         // The real server upgrades the commands of a key migration to the newest format. Do so only
         // in runs with the server's options. Other runs keep the old format, because runs that were
         // saved in the web UI depend on it.
@@ -218,7 +190,6 @@ impl NodeMut<'_> {
             node: self.id,
             group: self.group,
             disk_full: self.disk.is_nearly_full(),
-            registry: (self.node.group == node::MAIN).then_some(&mut self.machine.member_registry),
             host_state: &mut self.node.host_state,
             checks: self.checks,
         };
@@ -309,7 +280,7 @@ impl NodeMut<'_> {
                 return None;
             }
             // These replies are sent in the next iteration of the process's event loop.
-            Some(caller @ (Caller::Forwarded(_) | Caller::Platform(_))) => {
+            Some(caller @ Caller::Forwarded(_)) => {
                 let replica = self.id;
                 let store = self.reborrow().store()?.clone();
                 self.machine.replies.push((

@@ -1,9 +1,9 @@
 //! Sends operator requests and join requests to the leader of `main`.
 
 use super::Cluster;
+use crate::Action;
 use crate::node::Caller;
 use crate::world::Notice;
-use crate::{Action, ActionError};
 use raftwerk_node::node::{ChangeError, Input, MAIN};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::ids::{NodeId, ReplicaId};
@@ -82,41 +82,12 @@ impl Cluster {
         }
     }
 
-    /// Stops the simulated operator from adding and removing machines. The test's platform then
-    /// adds them itself, and calls [`set_machines`](Self::set_machines).
-    pub fn delegate_membership(&mut self) {
-        self.is_membership_delegated = true;
-    }
-
-    /// Creates these machines if necessary, and switches all others off.
-    ///
-    /// # Errors
-    /// The world has too few IDs.
-    pub fn set_machines(&mut self, in_use: &[NodeId]) -> Result<(), ActionError> {
-        while in_use
-            .iter()
-            .any(|id| *id > NodeId(self.machines.len() as u64))
-        {
-            self.act(super::Event::Join)?;
-        }
-        for id in 1..=self.machines.len() as u64 {
-            let is_gone = !in_use.contains(&NodeId(id));
-            let was_gone = std::mem::replace(&mut self.machines[id as usize - 1].is_gone, is_gone);
-            if is_gone && !was_gone {
-                self.apply_action(Action::Crash(id));
-            }
-        }
-        Ok(())
-    }
-
     /// Switches a machine off when its removal is committed.
     pub(super) fn switch_off_removed_machines(&mut self) {
         let members = self.world.main().members();
         for id in 1..=self.machines.len() as u64 {
             let machine = &mut self.machines[id as usize - 1];
-            // If a test manages the membership itself, every machine counts as joined, so that the
-            // operator neither adds it nor switches it off.
-            if self.is_membership_delegated || members.contains(ReplicaId(id)) {
+            if members.contains(ReplicaId(id)) {
                 machine.has_joined = true;
             } else if machine.has_joined && !machine.is_gone {
                 machine.is_gone = true;

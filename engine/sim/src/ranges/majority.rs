@@ -27,13 +27,8 @@ impl Cluster {
     /// Whether every group has a quorum without these machines.
     #[must_use]
     pub fn has_quorums_without(&self, down: &[NodeId]) -> bool {
-        // A machine also cannot vote if it was removed, is not admitted yet, or has lost its disk.
-        let is_down = |node| {
-            down.contains(&node)
-                || self.machine(node).is_gone
-                || self.world.is_excluded(node)
-                || self.world.main_node(node).has_lost_disk
-        };
+        // A machine also cannot vote if it was removed.
+        let is_down = |node| down.contains(&node) || self.machine(node).is_gone;
         let mut groups = self
             .groups()
             .map(|number| self.group(number))

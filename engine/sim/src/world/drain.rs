@@ -203,10 +203,9 @@ impl GroupMut<'_> {
                     group.check_disks_from(from.0);
                 }
             }
-            // A core stops permanently (*fences* itself) after a write error, or on learning that it
-            // lost its data. Both are expected if that fault was injected.
+            // A core stops permanently (*fences* itself) after a write error, which is expected if
+            // that fault was injected.
             Output::Fenced(Fence::Storage) if node.has_failed_write => {}
-            Output::Fenced(Fence::Forgot) if node.has_lost_disk => {}
             Output::Fenced(reason) => {
                 // Only a disk fault may fence a node.
                 let detail = format!("S{} fenced itself: {reason:?}", node.id);

@@ -34,10 +34,7 @@ enum LocalEvent {
 impl GroupMut<'_> {
     /// Drops an arriving message, delivers it, or queues it at a busy or frozen node.
     pub(super) fn arrive(&mut self, envelope: Envelope) {
-        if envelope.lost
-            || self.world.network.blocks(&envelope)
-            || !self.world.is_accepted(&envelope)
-        {
+        if envelope.lost || self.world.network.blocks(&envelope) {
             return;
         }
         let node_index = match envelope.to {
@@ -142,13 +139,10 @@ impl GroupMut<'_> {
         match envelope.content {
             Content::Peer(message) => {
                 let node = self.node(node_index);
-                let raft = node.raft().filter(|_| {
-                    !node.is_paused(self.world.now) && !self.world.is_excluded(node.machine_id)
-                });
+                let raft = node.raft().filter(|_| !node.is_paused(self.world.now));
                 // The checks of the election timer compare the core's state before and after the
                 // message, so save that state in `arrival`. Skip those checks if the message will
-                // never reach the core: the replica is paused, or its machine is not admitted to
-                // the cluster.
+                // never reach the core, because the replica is paused.
                 let arrival = raft.map(|raft| Arrival::new(raft, &message));
                 if let Some(arrival) = &arrival {
                     self.checks.on_arrival(arrival);

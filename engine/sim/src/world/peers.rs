@@ -89,8 +89,8 @@ impl World {
         self.disconnect(from, to);
     }
 
-    /// Delivers a reply to whoever made the request at a machine: a peer that forwarded it, a test
-    /// workload, or a test platform.
+    /// Delivers a reply to whoever made the request at a machine: a peer that forwarded it, or a
+    /// test workload.
     pub(super) fn respond(&mut self, machine: NodeId, caller: Caller, served: ServedReply) {
         match caller {
             Caller::Forwarded(id) => {
@@ -100,12 +100,6 @@ impl World {
                 let events = &mut self.groups[group].checks.node_events;
                 events.add(served.replica.0, &served.store, || {
                     NodeEvent::Replied(number, served.reply)
-                });
-            }
-            Caller::Platform(number) => {
-                self.run_hooks(|platform, world| {
-                    platform.reply(world, machine, number, &served.reply);
-                    true
                 });
             }
             Caller::Client(_) | Caller::Operator(_) | Caller::Decommission | Caller::Discard => {}
@@ -168,9 +162,6 @@ impl World {
     /// once.
     pub(super) fn on_packet(&mut self, envelope: Envelope) {
         let is_blocked = envelope.lost || self.network.blocks(&envelope);
-        if !is_blocked && !self.is_accepted(&envelope) {
-            return;
-        }
         let (Endpoint::Node(from), Endpoint::Node(to), Content::Packet(packet)) =
             (envelope.from, envelope.to, envelope.content)
         else {
@@ -197,8 +188,7 @@ impl World {
             if condition != Crashed && inbox.len() < MAX_INBOX {
                 inbox.push((from, *packet));
             }
-        } else if condition == Up || matches!(*packet, Packet::Platform(_)) {
-            // Test hooks receive their own packets even while the machine's process is down.
+        } else if condition == Up {
             self.receive(from, to, *packet);
         }
         self.schedule_process(to);
@@ -238,11 +228,6 @@ impl World {
                     }
                     Err(outcome) => self.fail(to, attempt, outcome),
                 }
-            }
-            Packet::Platform(message) => {
-                self.run_hooks_or_crash(to, |platform, world| {
-                    platform.receive(world, from, to, &*message)
-                });
             }
         }
         Some(())

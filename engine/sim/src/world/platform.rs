@@ -1,14 +1,7 @@
-//! Hooks for the layers beneath a process, such as real files or the bootstrap protocol.
+//! Hooks for the layers beneath a process, such as real files.
 
 use super::World;
 use crate::Action;
-use crate::machine::Packet;
-use crate::network::{Content, Endpoint, Envelope};
-use crate::node::Caller;
-use raftwerk_core::Message;
-use raftwerk_node::Reply;
-use raftwerk_node::admission::{Admission, PeerDiskIds};
-use raftwerk_node::node::{Call, Input, NodeConfig};
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
 use raftwerk_wire::ranges::KeyRange;
@@ -16,22 +9,16 @@ use raftwerk_wire::record::Replica;
 use raftwerk_wire::view::NodeCondition::Up;
 use std::any::Any;
 use std::fmt;
-use std::rc::Rc;
 
-/// Test hooks beneath all server processes of a world, which add real files or the bootstrap
-/// protocol, for example. Hooks run in install order.
+/// Test hooks beneath all server processes of a world, which add real files, for example.
+/// Hooks run in install order.
 ///
-/// Except for [`accepts`](Self::accepts) and [`act`](Self::act), a hook returns false to make the
+/// Except for [`act`](Self::act), a hook returns false to make the
 /// process exit. It must not crash or start a machine itself.
 #[expect(unused_variables, reason = "the default hooks do nothing")]
 pub trait Platform: Any {
-    /// A process is about to start with these options.
-    fn start_process(
-        &mut self,
-        world: &mut World,
-        machine: NodeId,
-        options: &mut NodeConfig,
-    ) -> bool {
+    /// A process is about to start.
+    fn start_process(&mut self, world: &mut World, machine: NodeId) -> bool {
         true
     }
 
@@ -70,27 +57,6 @@ pub trait Platform: Any {
     /// A machine is about to crash, or has failed to start. Its replicas are still readable.
     fn before_crash(&mut self, world: &mut World, machine: NodeId) {}
 
-    /// Whether an arriving message between two nodes is delivered. `raft` is `None` unless it is a
-    /// Raft message.
-    fn accepts(
-        &mut self,
-        world: &mut World,
-        from: NodeId,
-        to: NodeId,
-        sent_at: u64,
-        raft: Option<&Message>,
-    ) -> bool {
-        true
-    }
-
-    /// A message from [`World::send`] arrives, whether or not a process runs there.
-    fn receive(&mut self, world: &mut World, from: NodeId, to: NodeId, message: &dyn Any) -> bool {
-        true
-    }
-
-    /// A [`World::platform_call`] has succeeded.
-    fn reply(&mut self, world: &mut World, machine: NodeId, number: u64, reply: &Reply) {}
-
     /// Performs an action. Returns whether it had an effect on this platform.
     fn act(&mut self, world: &mut World, machine: NodeId, action: HostAction) -> bool {
         false
@@ -108,31 +74,6 @@ pub enum HostAction {
     FillDisk(u64),
     /// Undoes [`FillDisk`](Self::FillDisk).
     FreeDisk,
-    /// The process is killed and restarts, even if it has not found its cluster yet.
-    Kill,
-    /// The process restarts with an empty disk and the same flags.
-    EraseDisk,
-    /// The process restarts with the newest version.
-    Upgrade,
-    /// An operator promotes the node.
-    Promote,
-    /// An operator removes the node.
-    Remove,
-    /// An operator tries to add the ID of a removed node.
-    ReuseId,
-    /// A client writes in a random request format.
-    WriteAnyFormat,
-}
-
-/// The result of a peer handshake.
-#[derive(Clone, Debug)]
-pub enum Handshake {
-    /// The node has durably recorded the IDs of its peers' disks, by which it detects a lost disk.
-    DiskIdsStored(PeerDiskIds),
-    /// This peer has accepted the node.
-    Accepted(NodeId),
-    /// This peer knows the node by a different disk ID. The flag is whether the peer is the leader.
-    DataLossReported(NodeId, bool),
 }
 
 /// The installed test hooks. They may own open files, which cannot be copied, so a clone of a world
@@ -246,48 +187,6 @@ impl World {
         });
     }
 
-    /// Whether the `accepts` hook of every test platform lets a message through. Messages to or
-    /// from clients, and the platforms' own messages, always pass.
-    pub(super) fn is_accepted(&mut self, envelope: &Envelope) -> bool {
-        self.run_hooks(|platform, world| {
-            let (Endpoint::Node(from), Endpoint::Node(to)) = world.network.link_of(envelope) else {
-                return true;
-            };
-            let raft = match &envelope.content {
-                Content::Packet(packet) if matches!(**packet, Packet::Platform(_)) => return true,
-                Content::Peer(message) => Some(message),
-                _ => None,
-            };
-            platform.accepts(world, NodeId(from), NodeId(to), envelope.sent, raft)
-        })
-    }
-
-    /// Sends a message for [`Platform::receive`]. It may be delayed, lost or duplicated.
-    pub fn send(&mut self, from: NodeId, to: NodeId, message: Rc<dyn Any>) {
-        let model = self.network.model;
-        let machine_index = from.index();
-        let rng = &mut self.machines[machine_index].rng;
-        // No copy if the message is lost, and one more if it is duplicated.
-        let copies = u8::from(!rng.chance(model.loss_per_million))
-            + u8::from(rng.chance(model.duplicate_per_million));
-        for _ in 0..copies {
-            let delay = self.machines[machine_index]
-                .rng
-                .within(model.delay_min, model.delay_max);
-            self.send_packet(
-                from,
-                to,
-                self.now + delay,
-                Packet::Platform(message.clone()),
-            );
-        }
-    }
-
-    /// Sends a platform's request to a machine. [`Platform::reply`] gets the reply, with `number`.
-    pub fn platform_call(&mut self, machine: NodeId, number: u64, call: Call) {
-        self.send_input(machine, Input::Call(call, Caller::Platform(number)));
-    }
-
     /// Sets the range replicas and tombstones that a starting process finds in its WAL.
     pub fn restore_replicas(&mut self, machine: NodeId, replicas: Vec<(GroupId, Replica)>) {
         // A *tombstone* records that a replica was destroyed. A tombstone may have reached the disk
@@ -298,30 +197,5 @@ impl World {
             self.group_of(*group, *id).mark_destroyed(*id);
         }
         self.machines[machine.index()].replica_records = replicas;
-    }
-
-    /// The state that decides whether a machine's process may take part in Raft; `None` while the
-    /// machine is down.
-    #[must_use]
-    pub fn admission(&self, machine: NodeId) -> Option<&Admission> {
-        Some(
-            self.machines
-                .get(machine.index())?
-                .process
-                .as_ref()?
-                .admission(),
-        )
-    }
-
-    /// Reports the result of a handshake to a machine's process.
-    pub fn handshake(&mut self, machine: NodeId, result: Handshake) {
-        let input = match result {
-            Handshake::DiskIdsStored(disks) => Input::PeerDisksPersisted(disks, Caller::Discard),
-            Handshake::Accepted(peer) => Input::HandshakeAccepted(peer),
-            Handshake::DataLossReported(peer, peer_is_leader) => {
-                Input::DataLossReported(peer, peer_is_leader)
-            }
-        };
-        self.send_input(machine, input);
     }
 }

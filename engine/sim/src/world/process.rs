@@ -235,10 +235,10 @@ impl GroupMut<'_> {
             group,
             ..
         } = self.nodes[node_index];
-        let mut options = node_options(&self.setup, machine);
+        let options = node_options(&self.setup, machine);
         if group == MAIN {
             let has_started = self.world.run_hooks_or_crash(machine, |platform, world| {
-                platform.start_process(world, machine, &mut options)
+                platform.start_process(world, machine)
             });
             if !has_started {
                 return false;

@@ -18,7 +18,6 @@ mod space;
 use super::schedule::{Choice, Schedule};
 use crate::runner::{CheckError, Context, Counters, Plugin, Source, Streams};
 use disk::{Disk, Failure};
-use raftwerk_node::node::NodeConfig;
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{GroupMut, HostAction, Platform, Stream, World};
@@ -158,7 +157,7 @@ impl Disks {
 }
 
 impl Platform for Disks {
-    fn start_process(&mut self, world: &mut World, machine: NodeId, _: &mut NodeConfig) -> bool {
+    fn start_process(&mut self, world: &mut World, machine: NodeId) -> bool {
         let has_started = self.run(world.main_mut(), machine, Disk::open);
         self.counters
             .add("wal.failed_starts", (!has_started).into());
