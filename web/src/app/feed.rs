@@ -154,7 +154,12 @@ impl Feed {
             return;
         }
         let newest = narration::newest_step(&self.lines).filter(|(row, step)| {
-            self.lines[*row].is_running || self.snapshot.view.now < step.time + FOCUS_DURATION
+            let row = &self.lines[*row];
+            let is_fresh = self.snapshot.view.now < step.time + FOCUS_DURATION;
+            // A late step of a closed row is not on screen.
+            row.is_running
+                || self.paused_at == Some(step.position)
+                || row.position == step.position && is_fresh
         });
         self.focus = Rc::new(
             newest

@@ -481,7 +481,11 @@ impl<'a> Situation<'a> {
                 .iter()
                 .filter(|view| view.event.term.0 == term);
             let nodes = entry::deleted_by(&entry, truncations);
-            if !nodes.is_empty() {
+            // A client with a session repeats its write at the new leader.
+            let is_repeated = self.writes(leader).any(|write| {
+                write.index >= entry.index && entry::label(write) == entry::label(&entry)
+            });
+            if !nodes.is_empty() && !is_repeated {
                 let details = vec![Claim::NeverCommitted {
                     entry: entry.clone(),
                 }];
@@ -737,6 +741,8 @@ mod tests {
         let mut setup = Setup::playground(nodes, seed);
         let production = false;
         setup.switches = crate::model::setup::preset(setup.switches, production);
+        // Without a session, the client does not repeat the write.
+        setup.paper_log = true;
         let mut history = History::new(setup);
         // Steps the simulation until the title contains the expected text.
         let play_until = |history: &mut History, text: &str| {

@@ -5,7 +5,7 @@
 //! still takes late steps, such as the last follower's copy, but only until the next fault. After
 //! that, the same step is news: a node is catching up.
 
-use super::{Claim, NamedEntry, Removed, Sources, Statement, statements};
+use super::{Claim, Entries, NamedEntry, Removed, Sources, Statement, statements};
 use crate::model::entry::{is_write, label};
 use raftwerk_core::trace::{Event, Kind, Role};
 use raftwerk_sim::{Action, Op};
@@ -319,7 +319,9 @@ impl Grouping<'_> {
                     Topic::CatchUp
                 }
             }
-            Claim::Committed { entries, .. } => self.main_owner(&entries.named),
+            Claim::Committed { node, entries, .. } => {
+                self.main_owner(&self.all_committed(*node, entries))
+            }
             Claim::Learned { entry, .. } => self.owner(entry),
             Claim::Overwritten { deleted, .. } if deleted.committed.is_some() => {
                 Topic::Overwrite(deleted.clone())
@@ -443,6 +445,28 @@ impl Grouping<'_> {
         } else {
             topic
         }
+    }
+
+    /// Adds the entries that a sentence only counts. They are committed, so the log still has them.
+    fn all_committed(&self, leader: u64, entries: &Entries) -> Vec<NamedEntry> {
+        let end = entries.named.first().map_or(0, |entry| entry.index);
+        let unnamed = end.saturating_sub(entries.count - entries.named.len() as u64)..end;
+        let cards = self
+            .sources
+            .view
+            .nodes
+            .iter()
+            .filter(|card| card.id == leader);
+        let log = cards
+            .flat_map(|card| &card.view)
+            .flat_map(|node| &node.log.entries);
+        log.filter(|entry| unnamed.contains(&entry.index))
+            .map(|entry| NamedEntry {
+                index: entry.index,
+                contents: Some(entry.clone()),
+            })
+            .chain(entries.named.iter().cloned())
+            .collect()
     }
 
     /// The owner of the last uncommitted write, or else of the last entry.

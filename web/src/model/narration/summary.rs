@@ -4,9 +4,9 @@ use super::episodes::{Episode, Topic, campaign};
 use super::{Claim, Line, Sources, Statement, client_name, node_list};
 use crate::base::text::t;
 use crate::model::display::truncate;
-use crate::model::entry::label;
 use raftwerk_core::trace::Kind;
 use raftwerk_sim::Obstacle;
+use raftwerk_wire::view::CommandView;
 use std::collections::BTreeSet;
 
 const MAX_LABEL_CHARS: usize = 40;
@@ -112,7 +112,7 @@ impl Episode {
             Claim::Committed { entries, .. } => {
                 let mut committed = entries.named.iter().flat_map(|named| &named.contents);
                 committed
-                    .any(|other| label(other) == request.label())
+                    .any(|other| other.command != Some(CommandView::Session))
                     .then(|| t!("episode.unacknowledged", entry))
             }
             Claim::Waiting {

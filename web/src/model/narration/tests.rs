@@ -348,6 +348,17 @@ fn a_leader_that_was_cut_off_is_not_called_healthy() {
 }
 
 #[test]
+fn a_repeated_write_is_not_called_gone() {
+    let mut run = Run::new();
+    run.act(SimAction::Isolate(run.leader()));
+    run.write("2");
+    run.play_until("x=2 is written");
+    run.act(SimAction::Heal);
+    run.play_until("deletes x=2");
+    assert!(!Headline::of_run(&run.0).title.text().contains("gone"));
+}
+
+#[test]
 fn a_dropped_vote_is_named() {
     let mut run = Run::of(default_setup());
     run.wait(200);
