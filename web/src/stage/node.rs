@@ -46,6 +46,8 @@ pub struct NodeModel {
     pub has_pending_config: bool,
     /// Votes received and votes needed.
     pub votes: Option<(usize, usize)>,
+    /// A follower's vote, until it knows the winner.
+    pub open_vote: Option<u64>,
     /// The value to print inside it, such as `x=1`.
     pub value: Option<String>,
     /// Replaces the term in the label, such as "holds lease".
@@ -107,6 +109,7 @@ impl NodeModel {
         let granted = view.votes.iter().filter(|vote| vote.granted == Some(true));
         NodeModel {
             role: Some(view.role),
+            open_vote,
             leader: view.leader,
             is_learner: view.learners.contains(&card.id),
             votes: matches!(view.role, Role::Candidate | Role::PreCandidate)
@@ -332,6 +335,9 @@ pub fn Node(props: &NodeProps) -> Html {
         .filter(|_| !has_term && model.role.is_some());
     let term_fits_inside =
         radius >= INNER_TERM_RADIUS && model.value.is_none() && model.votes.is_none();
+    let inner_vote = model
+        .open_vote
+        .filter(|_| label.is_empty() && term_fits_inside);
     let has_address = props.labels == LabelSize::WithAddress;
     let height = if has_address {
         LabelSize::Full
@@ -373,7 +379,10 @@ pub fn Node(props: &NodeProps) -> Html {
             <g aria-hidden="true">
                 <circle class="halo" r={px(radius + 4.0)} />
                 { outline(model, radius) }
-                if let Some(term) = term.as_ref().filter(|_| term_fits_inside) {
+                if let Some(node) = inner_vote {
+                    { name_and_term(model, &t!("node.vote_short", node), radius) }
+                    { term_badge(model.term, radius) }
+                } else if let Some(term) = term.as_ref().filter(|_| term_fits_inside) {
                     { name_and_term(model, term, radius) }
                 } else {
                     { contents(model, radius) }

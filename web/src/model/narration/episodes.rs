@@ -227,10 +227,10 @@ impl Grouping<'_> {
         let starts_no_episode = match topic {
             Topic::Futile => !matches!(claim, Claim::FutileElection { .. }),
             Topic::Request(_) | Topic::Fault(_) => true,
-            _ => {
-                matches!(claim, Claim::Learned { .. } | Claim::StaleTerm { .. })
-                    && !matches!(topic, Topic::StepDown(_))
+            Topic::Election(_) => {
+                significance(claim) == 0 && campaign(claim).is_none() && !claim.is_fault()
             }
+            _ => matches!(claim, Claim::Learned { .. }),
         };
         let found = self.episodes.iter().rposition(|episode| {
             episode.topic == topic
@@ -313,10 +313,19 @@ impl Grouping<'_> {
                 let is_current = self
                     .latest(&topic)
                     .is_some_and(|episode| self.is_open(episode));
+                let step_down = nodes
+                    .iter()
+                    .map(|node| Topic::StepDown(*node))
+                    .find(|topic| {
+                        self.latest(topic)
+                            .is_some_and(|episode| self.is_open(episode))
+                    });
                 if is_current && !self.is_catching_up(nodes) {
                     topic
                 } else {
-                    Topic::CatchUp
+                    step_down
+                        .filter(|_| !self.is_catching_up(nodes))
+                        .unwrap_or(Topic::CatchUp)
                 }
             }
             Claim::Committed { node, entries, .. } => {
@@ -348,7 +357,7 @@ impl Grouping<'_> {
             GrantedVote { to, proposed, .. } | RefusedVote { to, proposed, .. } => {
                 self.election(to.0, proposed.0)
             }
-            BecameLeader { .. } => Topic::Election(event.term.0),
+            BecameLeader { .. } | CommitWithheld { .. } => Topic::Election(event.term.0),
             BecameFollower {
                 was: Role::Candidate | Role::PreCandidate,
                 ..
@@ -366,7 +375,6 @@ impl Grouping<'_> {
             ReadConfirmed { .. } | ReadFailed { .. } => self.pending_read(),
             // The console summarizes the changes of a real cluster from its whole history.
             _ if self.sources.simulation.is_none() => Topic::None,
-            CommitWithheld { at, .. } => Topic::Entry(at.index.0),
             LeaseTaken { .. } => Topic::Lease,
             TransferStarted { .. }
             | SentTimeoutNow { .. }

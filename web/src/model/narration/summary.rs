@@ -126,9 +126,11 @@ impl Episode {
                 request,
                 cause: (node, Obstacle::NoMajority { reached, all }),
                 ..
-            } if !request.is_read => {
-                Some(t!("episode.no_majority", client, entry, node, reached, all))
-            }
+            } => Some(if request.is_read {
+                t!("episode.unconfirmed", entry, node)
+            } else {
+                t!("episode.no_majority", client, entry, node, reached, all)
+            }),
             _ => None,
         }
     }
