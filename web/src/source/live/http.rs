@@ -133,10 +133,10 @@ pub async fn fault(fault: &Chaos, required: &[u64]) -> Result<(), String> {
     let reply = send(&request).await?;
     let problem = problem(&reply);
     let are_optional = |failed: &[u64]| !failed.iter().any(|node| required.contains(node));
-    // Releases up to 0.7.0 do not list the nodes.
+    // Releases up to 0.7.0 do not list the nodes, so a required one may have failed.
     let is_sufficient = problem.error_kind() == ErrorKind::NotEverywhere
         && !required.is_empty()
-        && problem.nodes.as_deref().is_none_or(are_optional);
+        && problem.nodes.as_deref().is_some_and(are_optional);
     match reply.status {
         200..=299 => Ok(()),
         _ if is_sufficient => Ok(()),
