@@ -1,6 +1,6 @@
 # The default cluster with TLS, authentication and hourly backups. See docs/operate/containers.md.
 #
-#     echo "ROOT_PASSWORD=$(openssl rand -hex 16)" > .env
+#     echo "ROOT_PASSWORD=$(openssl rand -hex 16)" >> .env
 #     docker compose up --detach
 name: raftwerk-secure
 
