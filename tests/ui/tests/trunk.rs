@@ -65,8 +65,6 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
     for id in 1..=3 {
         browser.wait_for_text("#live-status", "3 of 3").await?;
         let survivor = nodes.url(id % 3 + 1);
-        let read = || cli(&survivor, &["get", "demo/x"]).ok();
-        let before = read();
         nodes.kill(id);
         browser.wait_for_text("#live-status", "2 of 3").await?;
         browser
@@ -74,9 +72,12 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
                 "[data-role=leader][data-condition=up]:not([data-node='{id}'])"
             ))
             .await?;
-        browser.click("[data-action=write]").await?;
-        until_true("the write", async || {
-            Ok(read().is_some_and(|value| Some(value) != before))
+        // The page chooses the key, and avoids its default if it could not read that.
+        let write = "const pair = [...document.querySelectorAll('.pair input')].map(field => field.value); \
+            document.querySelector('[data-action=write]').click(); return pair";
+        let (key, value): (String, String) = serde_json::from_value(browser.script(write).await?)?;
+        until_true(&format!("{key}={value} without S{id}"), async || {
+            Ok(cli(&survivor, &["get", &key]).is_ok_and(|stored| stored == value))
         })
         .await?;
         nodes.restart(id);
