@@ -88,13 +88,7 @@ async fn check(key: &str) -> Option<State> {
     let own = stored(STORED_WRITES).unwrap_or_default();
     let mut items = page.items.iter();
     let is_taken = items.any(|item| {
-        // Storage is per origin, so a counter from another node's console is recognized by its size:
-        // it follows the revision, and runs ahead only by failed writes.
         item.key == key
-            && !item
-                .value
-                .parse::<u64>()
-                .is_ok_and(|count| count < item.mod_revision + MAX_STORED_WRITES as u64)
             && own
                 .lines()
                 .all(|line| line != format!("{key}={}", item.value))
