@@ -137,7 +137,9 @@ pub fn Clients(props: &ClientsProps) -> Html {
             </button>
         }
     };
+    // An unused client keeps its space, so that the first request does not move the nodes.
+    let is_shown = |client: &&ClientModel| props.is_lesson || client.outcome != "idle";
     html! {
-        <div class="clients" role="group" aria-label={t!("stage.clients")}>{ for props.clients.iter().map(client) }</div>
+        <div class="clients" role="group" aria-label={t!("stage.clients")}>{ for props.clients.iter().filter(is_shown).map(client) }</div>
     }
 }

@@ -90,7 +90,7 @@ async fn oversized_key_is_rejected() -> Result<()> {
     field.send_keys(&"7".repeat(300)).await?;
     browser.click("[data-action=write]").await?;
     browser.wait_for_text(".toast", "accepts at most").await?;
-    browser.find(".client[data-outcome=idle]").await?;
+    browser.find(".stage .clients:not(:has(.client))").await?;
     browser.ensure_no_console_errors().await
 }
 
