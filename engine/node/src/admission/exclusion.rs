@@ -101,7 +101,7 @@ impl fmt::Display for Exclusion {
                 )?;
                 if !rival.has_leader && !rival.is_successor {
                     f.write_str(
-                        ". If that cluster has lost its quorum for good, it needs `raftwerk \
+                        ". If that cluster has permanently lost its quorum, it needs `raftwerk \
                          recover` first",
                     )?;
                 }

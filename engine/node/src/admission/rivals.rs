@@ -4,7 +4,7 @@
 //! |----------------------------------------------|------------------------------------------|
 //! | shows that ours is accidental (`seniority`)  | stops, and tells its peers to stop       |
 //! | was recovered from ours, which has no leader | stops                                    |
-//! | was recovered from ours, which has a leader  | keeps serving for good, and both report  |
+//! | was recovered from ours, which has a leader  | never stops for it, and both report      |
 //! | anything else                                | keeps serving, and both warn             |
 
 use super::{Introduction, Origin};

@@ -73,7 +73,7 @@ pub async fn check(
     if locations.is_copy {
         peers.extend_from_slice(&options.names.join_flag);
         warn!(parent: &span, "{}. It waits for a leader, to rejoin under a new ID. If the cluster \
-                              has lost its quorum for good, it needs `raftwerk recover`", describe_copy(options));
+                              has permanently lost its quorum, it needs `raftwerk recover`", describe_copy(options));
         // The other members may be started only after this one.
         systemd::notify_ready(&span);
     }
