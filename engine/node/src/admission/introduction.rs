@@ -127,6 +127,12 @@ impl Introduction {
         (!is_moving).then_some(self.member_since.max(created_at))
     }
 
+    /// Whether other members may know of a move that happened while the sender was down. With only
+    /// one peer, there is no other member to wait for.
+    pub(super) fn may_have_missed_move(&self) -> bool {
+        !self.has_seen_leader && self.peers.len() > 1
+    }
+
     /// Whether the sender removed a member with the receiver's ID, but another disk. The driver
     /// then reports a data loss to the node.
     #[must_use]

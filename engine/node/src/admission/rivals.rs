@@ -187,7 +187,8 @@ impl Rivals {
                 !tenure.has_keys && tenure.age.is_some_and(|age| age < CONFIRMATION_PERIOD);
             theirs.leads
                 || is_unused
-                || now.since(*claims_since.get_or_insert(now)) >= CONFIRMATION_PERIOD
+                || (!theirs.may_have_missed_move()
+                    && now.since(*claims_since.get_or_insert(now)) >= CONFIRMATION_PERIOD)
         } else {
             false
         };

@@ -140,9 +140,21 @@ fn follower_has_to_repeat_its_claim_unless_the_cluster_is_unused() {
     assert!(!case.stops_after(0) && !case.stops_after(60) && case.stops_after(62));
     let mut unused = Case::accidental();
     unused.meeting.theirs.leads = false;
+    unused.meeting.theirs.peers.push(url(3));
     unused.tenure.has_keys = false;
     unused.tenure.age = Some(Span::millis(100));
     assert!(unused.stops_after(0));
+}
+
+#[test]
+fn restarted_member_stops_a_used_cluster_only_after_it_has_seen_a_leader() {
+    let mut case = Case::accidental();
+    case.meeting.theirs.leads = false;
+    case.meeting.theirs.peers.push(url(3));
+    assert!(!case.stops_after(0) && !case.stops_after(5));
+    assert_eq!(case.reported(5).as_deref(), Some(OTHER_CLUSTER));
+    case.meeting.theirs.has_seen_leader = true;
+    assert!(!case.stops_after(6) && case.stops_after(8));
 }
 
 #[test]

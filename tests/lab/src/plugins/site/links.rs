@@ -121,7 +121,7 @@ impl Server {
             settings: self.settings(),
             peers: &self.dir.addresses,
             leads: self.leads(),
-            has_seen_leader: self.view().leader().is_some(),
+            has_seen_leader: self.has_seen_leader,
         }
     }
 

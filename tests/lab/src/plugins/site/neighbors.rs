@@ -229,7 +229,8 @@ impl Site {
 
     fn use_released_address(&mut self, host: usize) -> Result<(), CheckError> {
         let released = self.hosts[host].url.clone();
-        if self.stop_bystander(host).is_none() {
+        let bystander = self.stop_bystander(host);
+        if bystander.is_none() {
             // A slow move ends with a new ID.
             self.hosts[host].stop();
             self.run_for(REMOVAL_TIME)?;
@@ -237,6 +238,14 @@ impl Site {
         self.move_host(host);
         self.wait_until_steady()?;
         self.create_neighbor(vec![released])?;
+        if let Some(bystander) = bystander {
+            self.log(&format!(
+                "only host {bystander} runs, and has missed the move"
+            ));
+            self.hosts[..self.size].iter_mut().for_each(Host::stop);
+            self.start(bystander);
+            self.run_for(MEETING_TIME)?;
+        }
         self.start_all();
         self.wait_until_steady()?;
         self.coexist()

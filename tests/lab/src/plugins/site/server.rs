@@ -151,6 +151,7 @@ pub struct Server {
     pub members: Option<BTreeSet<NodeId>>,
     /// Client writes that the checks have yet to see, as (revision, key).
     pub acknowledged: Vec<(u64, u64)>,
+    pub has_seen_leader: bool,
     pub must_restart: bool,
     inbox: Vec<Packet>,
 }
@@ -257,6 +258,7 @@ impl Server {
             polling,
             members: None,
             acknowledged: Vec::new(),
+            has_seen_leader: false,
             must_restart: false,
             inbox: Vec::new(),
         });
@@ -369,6 +371,7 @@ impl Server {
         }
         self.run_node(site);
         while self.run_replica(site) {}
+        self.has_seen_leader |= self.view().leader().is_some();
         self.poll_others(site);
     }
 
