@@ -57,8 +57,10 @@ pub mod share;
 
 use crate::grpc::deadline;
 use crate::limits::{BUDGET_MEDIUM, BUDGET_SMALL, INBOUND_BYTES, OUTBOUND_BYTES};
+use crate::pace::{CONNECTION_SHORTAGE, Memory, REQUEST_SHORTAGE, unless_stalled};
 use axum::body::Bytes;
 use share::Share;
+use std::pin::pin;
 use std::sync::{Arc, LazyLock, OnceLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
@@ -277,13 +279,35 @@ impl Budget {
     }
 
     /// Like [`Budget::wait`], but returns `None` if the request's queue timeout
-    /// ([`deadline::for_queue`]) expires first.
+    /// ([`deadline::for_queue`]) has expired during a shortage.
     pub async fn wait_with_timeout(&self, bytes: usize) -> Option<Reservation> {
         if bytes <= BUDGET_SMALL {
             return Some(Reservation::default());
         }
-        let reservation = timeout_at(deadline::for_queue(Instant::now()), self.wait(bytes));
-        Box::pin(reservation).await.ok()
+        // A waiting request may hold its body, its permits and a copy of the store.
+        let blocks_others = || {
+            INBOUND.is_exhausted()
+                || CONNECTION_SHORTAGE.is_active()
+                || REQUEST_SHORTAGE.is_active()
+                || Memory::current().is_short()
+        };
+        let expires_at = deadline::for_queue(Instant::now());
+        Box::pin(self.wait_until(bytes, expires_at, blocks_others)).await
+    }
+
+    /// While the budget has room, a request waits only for its own client to send or read earlier
+    /// messages. It then outlasts `expires_at`, and is timed like a stalled body.
+    async fn wait_until(
+        &self,
+        bytes: usize,
+        expires_at: Instant,
+        blocks_others: impl Fn() -> bool,
+    ) -> Option<Reservation> {
+        let mut waiting = pin!(self.wait(bytes));
+        if let Ok(reservation) = timeout_at(expires_at, &mut waiting).await {
+            return Some(reservation);
+        }
+        unless_stalled(waiting, move |_| self.is_exhausted() || blocks_others()).await
     }
 
     /// The memory that is currently reserved.
@@ -456,7 +480,6 @@ impl<T: AsRef<[u8]>, H> AsRef<[u8]> for BodyBytes<T, H> {
 mod tests {
     use super::*;
     use futures_util::FutureExt;
-    use std::pin::pin;
 
     const MIB: usize = 1 << 20;
 
@@ -533,6 +556,28 @@ mod tests {
         assert!(second.as_mut().now_or_never().is_none());
         first.shrink(2 * MIB);
         assert!(second.now_or_never().is_some());
+    }
+
+    #[tokio::test]
+    async fn wait_for_own_share_expires_only_during_a_shortage() {
+        let budget = Budget::with_shares(8 * MIB, |share| &share.outbound);
+        let now = Instant::now();
+        share::scope(async {
+            // The share of 3 MiB has room for one message. Its client reads that message only after
+            // the next request's timeout has expired.
+            let unread = std::cell::Cell::new(budget.wait(2 * MIB).await);
+            assert!(budget.wait_until(2 * MIB, now, || true).await.is_none());
+            let read_late = || {
+                drop(unread.take());
+                false
+            };
+            let _second = budget.wait_until(2 * MIB, now, read_late).await.unwrap();
+            // Two other connections fill the pool.
+            let _third = share::scope(budget.wait(2 * MIB)).await;
+            let _fourth = share::scope(budget.wait(2 * MIB)).await;
+            assert!(budget.wait_until(2 * MIB, now, || false).await.is_none());
+        })
+        .await;
     }
 
     #[tokio::test]

@@ -163,7 +163,7 @@ pub const BACKGROUND_TIME: Duration = Duration::from_millis(200);
 pub const BACKGROUND_NICENESS: i32 = 10;
 
 /// The maximum queueing time of a request without a deadline, whose client may have disconnected
-/// unnoticed.
+/// unnoticed. The wait for a connection's own share of memory is this short only during a shortage.
 pub const QUEUE_WAIT: Duration = Duration::from_secs(30);
 
 /// Bytes read and discarded after a body that is too long, so that the client gets the error.

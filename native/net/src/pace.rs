@@ -157,7 +157,7 @@ impl Memory {
         }
     }
 
-    fn is_short(self) -> bool {
+    pub(crate) fn is_short(self) -> bool {
         self.is_high || self.is_history_at_risk
     }
 
