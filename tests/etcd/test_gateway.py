@@ -120,8 +120,7 @@ def test_null_is_an_absent_field_and_an_empty_body_an_empty_message(node):
 
 @pytest.mark.parametrize(
     "body",
-    ["{", "[]", {"key": "!"}, A | {"limit": "x"}]
-    + [pytest.param(A | {"sort_order": "UP"}, marks=NEWER_GATEWAY)],
+    ["{", "[]", {"key": "!"}, A | {"limit": "x"}, A | {"limit": 2**63}],
     ids=str,
 )
 def test_a_malformed_request_is_an_invalid_argument(node, body):

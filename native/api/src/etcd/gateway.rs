@@ -226,9 +226,9 @@ fn first_message(text: &mut Bytes, input: MessageDescriptor) -> Option<serde_jso
         *text = Bytes::new();
     }
     let mut json = serde_json::Deserializer::from_slice(&object);
-    // etcd ignores unknown fields but rejects unknown enum values. The library can only ignore both
-    // or neither, and ignoring an invalid enum value could change what a comparison tests. So parse
-    // strictly, and if that fails, normalize the request and parse again.
+    // etcd ignores unknown fields. The library would then also ignore every unknown enum name, which
+    // could change what a comparison tests. So parse strictly, and if that fails, normalize the
+    // request and parse again.
     let message = match DynamicMessage::deserialize(input.clone(), &mut json) {
         Err(error) if error.is_data() => serde_json::from_slice(&object).and_then(|mut json| {
             lenient::normalize(&mut json, &input);
@@ -443,6 +443,31 @@ mod tests {
     use super::*;
     use crate::etcd::encode::{Encode, Shared};
     use crate::etcd::{pb, proto::mvccpb};
+
+    #[test]
+    fn unknown_enum_names_are_ignored_only_in_reads() {
+        let parse = |path: &str, text: &'static str| {
+            let input = find(path).unwrap().1.input();
+            first_message(&mut Bytes::from(text), input).unwrap()
+        };
+        for (path, given, meant) in [
+            ("/v3/kv/range", r#"{"sort_order":""}"#, "{}"),
+            (
+                "/v3/kv/range",
+                r#"{"sort_order":2.0}"#,
+                r#"{"sort_order":"DESCEND"}"#,
+            ),
+            (
+                "/v3/watch",
+                r#"{"create_request":{"filters":["X","NODELETE"]}}"#,
+                r#"{"create_request":{"filters":[1]}}"#,
+            ),
+        ] {
+            assert_eq!(parse(path, given).unwrap(), parse(path, meant).unwrap());
+        }
+        assert!(parse("/v3/kv/range", r#"{"sort_order":4294967298}"#).is_err());
+        assert!(parse("/v3/kv/txn", r#"{"compare":[{"target":"value"}]}"#).is_err());
+    }
 
     #[tokio::test]
     async fn identical_watch_responses_share_their_json() {

@@ -23,6 +23,10 @@ const OPERANDS: [(&str, &str); 5] = [
     ("LEASE", "lease"),
 ];
 
+/// Some builds of etcd 3.5 ignore an unknown enum name, and others reject it. It is ignored only in
+/// these messages, because elsewhere a typo would change a comparison, a permission or an alarm.
+const READ_REQUESTS: [&str; 2] = ["RangeRequest", "WatchCreateRequest"];
+
 /// Normalizes a request. Anything that is still invalid is left for the strict parser to report.
 pub fn normalize(json: &mut Value, message: &MessageDescriptor) {
     if json.is_null() {
@@ -43,6 +47,12 @@ fn normalize_value(json: &mut Value, kind: &Kind) {
                 *text = BASE64_STANDARD.encode(bytes);
             }
         }
+        // Languages without integers may write 2 as 2.0.
+        (Value::Number(number), Kind::Enum(_)) => {
+            if let Some(float) = number.as_f64().filter(|float| float.fract() == 0.0) {
+                *number = (float as i64).into();
+            }
+        }
         _ => {}
     }
 }
@@ -55,6 +65,19 @@ fn normalize_fields(fields: &mut Map<String, Value>, message: &MessageDescriptor
         let value = given.remove(field.json_name());
         if let Some(mut value) = value.or_else(|| given.remove(field.name())) {
             normalize_value(&mut value, &field.kind());
+            if let Kind::Enum(names) = field.kind()
+                && READ_REQUESTS.contains(&message.name())
+            {
+                let is_unknown = |item: &Value| {
+                    item.as_str()
+                        .is_some_and(|name| names.get_value_by_name(name).is_none())
+                };
+                if let Some(items) = value.as_array_mut() {
+                    items.retain(|item| !is_unknown(item));
+                } else if is_unknown(&value) {
+                    continue;
+                }
+            }
             fields.insert(field.name().to_string(), value);
         }
     }
