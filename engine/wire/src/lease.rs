@@ -51,6 +51,9 @@ pub struct LeaseDetails {
     pub items: Vec<Item>,
     /// Whether more keys are attached.
     pub more: bool,
+    /// Other ranges that share the lease. Each lists its own keys, and may name further ranges.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared_with: Vec<String>,
 }
 
 /// Why a text is not a lease ID.

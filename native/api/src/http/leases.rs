@@ -93,6 +93,7 @@ pub async fn show(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
     let lookup = Lookup::lease(id(&call)?);
     let (group, found) = groups.request(&call, &lookup).await?;
     let state = found.result.ok_or_else(unknown_lease)?;
+    let shared_with = groups.linked_ranges(&group, state.lease.id).await?;
     let first = &state.items[..state.items.len().min(LIST_MAX)];
 
     let mut bytes_left = LIST_BYTES;
@@ -103,6 +104,7 @@ pub async fn show(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
         granted_seconds: state.lease.seconds,
         more: items.len() < state.items.len(),
         items,
+        shared_with,
     };
     let response = json(StatusCode::OK, &details);
     group.with_range_header(Ok(with_revision_headers(

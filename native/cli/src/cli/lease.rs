@@ -16,9 +16,10 @@ use raftwerk_net::client::Response;
 use raftwerk_server::options::units;
 use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease, parse_id};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::HEADER_RANGE;
+use raftwerk_wire::ranges::MAIN;
 use serde::Deserialize;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 pub const HELP: &str = "\
@@ -132,39 +133,65 @@ async fn grant(endpoints: &Endpoints, lease: &NewLease) -> Result<Response, Fail
         .1)
 }
 
-async fn show(endpoints: &Endpoints, id: i64, flags: &ClientFlags) -> Result<Output, Failure> {
+async fn details(endpoints: &Endpoints, id: i64) -> Result<LeaseDetails, Failure> {
     let (_, response) = endpoints
         .request(Method::GET, &path(id), Bytes::new())
         .await?;
-    let lease: LeaseDetails = parse_json(&response)?;
+    parse_json(&response)
+}
+
+async fn show(endpoints: &Endpoints, id: i64, flags: &ClientFlags) -> Result<Output, Failure> {
+    let lease = details(endpoints, id).await?;
     let mut lines = vec![format!(
         "{} of {} s left",
         lease.seconds, lease.granted_seconds
     )];
-    // JSON also has the values, so it stays one page and reports `more`.
-    let keys = if lease.more && !flags.json {
-        let range = response.headers.get(HEADER_RANGE).cloned();
-        let keys = all_keys(&endpoints.in_range(range), id).await;
-        keys.map_err(|failure| Failure {
-            detail: format!(
-                "cannot list all keys of the lease: {}. --json prints the first page",
-                failure.detail
-            ),
-            ..failure
-        })?
-    } else {
-        let keys = lease
-            .items
-            .iter()
-            .map(|item| decode_json_bytes(&item.key, item.key_base64.as_deref()));
-        keys.collect::<Result<_, _>>()?
-    };
-    lines.extend(keys.iter().map(|key| escape_bytes(key)));
+    // JSON also has the values, so it stays one page and reports `more` and `shared_with`.
+    if !flags.json {
+        let keys = all_keys(endpoints, &lease)
+            .await
+            .map_err(|failure| Failure {
+                detail: format!(
+                    "cannot list all keys of the lease: {}. --json prints the first page",
+                    failure.detail
+                ),
+                ..failure
+            })?;
+        lines.extend(keys.iter().map(|key| escape_bytes(key)));
+    }
     Ok(Output::line(json!(lease), lines.join("\n")))
 }
 
-/// Reads the names of all attached keys from etcd's API, which returns them at one revision.
-async fn all_keys(endpoints: &Endpoints, id: i64) -> Result<Vec<Vec<u8>>, Failure> {
+/// The attached keys in every range that shares the lease.
+async fn all_keys(
+    endpoints: &Endpoints,
+    lease: &LeaseDetails,
+) -> Result<BTreeSet<Vec<u8>>, Failure> {
+    let mut keys = keys_in_range(endpoints, lease).await?;
+    let selected = endpoints.range().and_then(|name| name.to_str().ok());
+    let mut visited = BTreeSet::from([selected.unwrap_or(MAIN).to_string()]);
+    let mut pending = lease.shared_with.clone();
+    while let Some(name) = pending.pop() {
+        let endpoints = range::with_range(endpoints, &name)?;
+        if !visited.insert(name) {
+            continue;
+        }
+        let copy = match details(&endpoints, lease.lease).await {
+            // A range that was restored without the lease has none of its keys.
+            Err(failure) if failure.server_error == Some(ErrorKind::UnknownLease) => continue,
+            copy => copy?,
+        };
+        keys.extend(keys_in_range(&endpoints, &copy).await?);
+        pending.extend(copy.shared_with);
+    }
+    Ok(keys)
+}
+
+/// The attached keys in one range. If they exceed `page`, etcd's API returns them at one revision.
+async fn keys_in_range(
+    endpoints: &Endpoints,
+    page: &LeaseDetails,
+) -> Result<BTreeSet<Vec<u8>>, Failure> {
     #[derive(Deserialize)]
     struct TimeToLive {
         #[serde(rename = "grantedTTL")]
@@ -172,8 +199,14 @@ async fn all_keys(endpoints: &Endpoints, id: i64) -> Result<Vec<Vec<u8>>, Failur
         #[serde(default)]
         keys: Vec<String>,
     }
+    if !page.more {
+        let items = page.items.iter();
+        return items
+            .map(|item| decode_json_bytes(&item.key, item.key_base64.as_deref()))
+            .collect();
+    }
     let endpoints = endpoints.read_only();
-    let body = json!({"ID": id.to_string(), "keys": true}).to_string();
+    let body = json!({"ID": page.lease.to_string(), "keys": true}).to_string();
     let (_, response) = endpoints
         .request(Method::POST, "/v3/lease/timetolive", body.into())
         .await?;

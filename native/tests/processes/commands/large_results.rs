@@ -110,6 +110,32 @@ async fn lease_show_prints_every_key() {
     }
 }
 
+#[test]
+fn lease_show_follows_keys_into_other_ranges() {
+    let cluster = started(1);
+    for line in [
+        "lease grant 600 --id 7",
+        "put a v --lease 7",
+        "put n v --lease 7",
+        "range add low b..t",
+        "range split low m --new high",
+        // This lease has the same ID, but is unrelated.
+        "range add other x..y",
+        "lease grant 600 --id 7 --range other",
+        "put x v --lease 7 --range other",
+    ] {
+        output_of(&cluster, line);
+    }
+    for (lease, keys) in [
+        ("7", "a\nn\n"),
+        ("7 --range high", "a\nn\n"),
+        ("7 --range other", "x\n"),
+    ] {
+        let text = output_of(&cluster, &format!("lease show {lease}"));
+        assert_eq!(text.split_once('\n').unwrap().1, keys, "{lease}");
+    }
+}
+
 #[tokio::test]
 async fn txn_with_missing_results_fails_unless_it_wrote() {
     let cluster = started(1);

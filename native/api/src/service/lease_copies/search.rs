@@ -7,6 +7,7 @@ use raftwerk_core::ReadPath;
 use raftwerk_kv::Lease;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -52,6 +53,29 @@ impl GroupRouter {
             return Ok(false);
         }
         Box::pin(self.has_copies(group, id)).await
+    }
+
+    /// The names of the other groups that the lease's copy in `group` points to. They need not be
+    /// available.
+    pub async fn linked_ranges(
+        &self,
+        group: &GroupHandle,
+        id: i64,
+    ) -> Result<Vec<String>, ApiError> {
+        if !self.may_have_copies(group, id).await? {
+            return Ok(Vec::new());
+        }
+        let query = ReadQuery::LeaseToChange(id);
+        let read = group.read_checked(RequestContext::NODE, Some(ReadPath::Leader), query);
+        let lease = Box::pin(read).await?.typed::<Option<Lease>>().result;
+        let map = &self.node.settings().ranges;
+        let anchors = lease.iter().flat_map(|lease| lease.anchors().iter());
+        let mut others = BTreeSet::from_iter(anchors.map(|key| map.group_of(key)));
+        others.remove(&group.number());
+        let names = others
+            .into_iter()
+            .map(|other| map.name_of(other).to_string());
+        Ok(names.collect())
     }
 
     /// Whether key migrations have copied the lease to other groups, according to the leader of
