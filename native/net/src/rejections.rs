@@ -35,6 +35,8 @@ limits! {
         "Reuse connections, raise the open file limit (ulimit -n, LimitNOFILE), or add memory";
     Console "console": "rejected a console request, because too many are running",
         "Close some console tabs, or use another node";
+    DnsConnections "dns_connections": "delayed a DNS client at the TCP connection limit, where idle connections are closed",
+        "Query over UDP, or spread the resolvers over more nodes";
     Flood "flood": "closed an HTTP/2 connection that sent too many pings, settings or resets",
         "Make the client ping or cancel less often";
     Handshake "handshake": "closed a connection that did not finish its TLS handshake or request headers in time",

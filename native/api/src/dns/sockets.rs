@@ -6,6 +6,7 @@ use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::dns::{UDP_BYTES, read_frame, write_frame};
 use raftwerk_net::pace::{Shortage, unless_stalled};
+use raftwerk_net::rejections::Limit;
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -134,12 +135,15 @@ impl Sockets {
     async fn serve_tcp(&self, responder: &Arc<Responder<impl DnsSource>>) {
         let mut tasks = JoinSet::new();
         loop {
-            if tasks.len() >= MAX_CONNECTIONS {
-                SHORTAGE.wait_for(tasks.join_next()).await;
-            }
             match self.tcp.accept().await {
                 Ok((stream, _)) => {
-                    drop(tasks.spawn(serve_connection(stream, Arc::clone(responder))))
+                    while tasks.try_join_next().is_some() {}
+                    // Connections are short only once another client is waiting.
+                    if tasks.len() >= MAX_CONNECTIONS {
+                        Limit::DnsConnections.record();
+                        SHORTAGE.wait_for(tasks.join_next()).await;
+                    }
+                    tasks.spawn(serve_connection(stream, Arc::clone(responder)));
                 }
                 Err(_) => sleep(ERROR_BACKOFF).await,
             }
@@ -164,4 +168,56 @@ async fn serve_connection(
         unless_stalled(exchange, must_yield).await??;
     }
     Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dns::NodeUrls;
+    use tokio::time::timeout;
+
+    struct NoData;
+
+    impl DnsSource for NoData {
+        async fn local_store(&self) -> Option<raftwerk_kv::Store> {
+            None
+        }
+
+        async fn node_urls(&self) -> Option<Vec<NodeUrls>> {
+            None
+        }
+
+        async fn seconds_left(&self, _lease: i64) -> Option<u64> {
+            None
+        }
+    }
+
+    /// Sends a header without a question, and waits for the error response.
+    async fn query(stream: &mut TcpStream) {
+        write_frame(stream, &[0; 12]).await.unwrap();
+        let response = timeout(Duration::from_secs(60), read_frame(stream));
+        response.await.unwrap().unwrap();
+    }
+
+    #[tokio::test]
+    async fn idle_connections_yield_only_to_a_waiting_client() {
+        let sockets = Sockets::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+        let address = sockets.address;
+        let clients = async {
+            let mut idle = Vec::new();
+            for _ in 0..MAX_CONNECTIONS {
+                idle.push(TcpStream::connect(address).await.unwrap());
+            }
+            let closed = timeout(TCP_QUERY_TIMEOUT * 3 / 2, read_frame(&mut idle[0]));
+            assert!(closed.await.is_err());
+            for _ in 0..=MAX_QUERIES_PER_CONNECTION {
+                query(&mut idle[0]).await;
+            }
+            query(&mut TcpStream::connect(address).await.unwrap()).await;
+        };
+        tokio::select! {
+            () = sockets.serve(Arc::new(NoData)) => panic!("the server has stopped"),
+            () = clients => {}
+        }
+    }
 }
