@@ -119,3 +119,19 @@ async fn write(write: impl Future<Output = Result<(), axum::Error>>) -> Result<(
     };
     written.map_err(|_| None)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::timeout;
+
+    #[tokio::test]
+    async fn stalled_subscriber_yields_only_to_a_rejected_one() {
+        let mut stalled = std::pin::pin!(write(std::future::pending()));
+        let long_pause = OBSERVE_WRITE_TIMEOUT * 3 / 2;
+        assert!(timeout(long_pause, &mut stalled).await.is_err());
+        report_too_many();
+        let result = timeout(Duration::from_secs(60), stalled).await.unwrap();
+        assert!(matches!(result, Err(Some((code, _))) if code == TOO_SLOW));
+    }
+}

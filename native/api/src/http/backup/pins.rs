@@ -112,9 +112,8 @@ struct Backup {
 
 impl Backup {
     /// The coordinator times its client, but does not know when this node needs its memory back.
-    fn is_expired(&self, started_at: Instant) -> bool {
+    fn is_expired(&self, started_at: Instant, memory: Memory) -> bool {
         let (progress_at, before) = self.last_progress;
-        let memory = Memory::current();
         let must_yield = (memory.is_running_out(before)
             && pace::since(progress_at) >= UNREAD_TIMEOUT)
             || (memory.is_high && pace::since(started_at) >= DOWNLOAD_TIMEOUT);
@@ -186,7 +185,8 @@ impl Pins {
         let pins = Arc::clone(self);
         tokio::spawn(async move {
             let started_at = Instant::now();
-            while let Ok(false) = pins.with_backup(id, |backup| backup.is_expired(started_at)) {
+            let is_expired = |backup: &mut Backup| backup.is_expired(started_at, Memory::current());
+            while let Ok(false) = pins.with_backup(id, is_expired) {
                 sleep(CHECK_INTERVAL).await;
             }
             pins.release(id);
@@ -335,4 +335,39 @@ fn json(numbers: &impl Serialize) -> Bytes {
 fn released_error() -> ApiError {
     let message = "a range leader has released its snapshot for this backup; try again";
     ApiError::new(ErrorKind::LeaderLost, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unread_copies_expire_only_without_memory_or_coordinator() {
+        let memory = |headroom, is_history_at_risk| Memory {
+            headroom,
+            is_history_at_risk,
+            is_high: false,
+        };
+        let now = Instant::now();
+        let long_ago = now - COORDINATOR_TIMEOUT;
+        for (last_contact, read_at, current, is_expired) in [
+            (now, long_ago, Memory::default(), false),
+            (now, long_ago, memory(400, false), false),
+            (now, long_ago, memory(800, true), false),
+            (now, long_ago, memory(400, true), true),
+            (now, now, memory(400, true), false),
+            (long_ago, long_ago, memory(800, false), true),
+        ] {
+            let backup = Backup {
+                last_contact,
+                last_progress: (read_at, memory(800, false)),
+                groups: BTreeMap::new(),
+            };
+            assert_eq!(
+                backup.is_expired(long_ago, current),
+                is_expired,
+                "{current:?}"
+            );
+        }
+    }
 }
