@@ -97,9 +97,9 @@ pub struct StageProps {
     /// The default key of Write and Read, if a live range is shown.
     #[prop_or_default]
     pub range_key: Option<String>,
-    /// Whether the default key may hold the user's data, so that Write must avoid it.
+    /// Appended to the default key, if that may hold the user's data.
     #[prop_or_default]
-    pub is_key_taken: bool,
+    pub key_suffix: String,
     /// Whether tapping a node crashes or restarts it, instead of opening its menu.
     #[prop_or_default]
     pub tap_crashes: bool,
@@ -433,7 +433,7 @@ impl Stage {
     fn sync_draft(&self, props: &StageProps) {
         let mut draft = self.draft.borrow_mut();
         draft.set_target(props.caps, &props.range_key);
-        draft.is_default_taken = props.is_key_taken;
+        draft.key_suffix.clone_from(&props.key_suffix);
     }
 
     /// Updates the messages and timers, which Yew does not render.

@@ -64,9 +64,9 @@ impl App {
         Some(in_range.unwrap_or_else(|| default.to_string()))
     }
 
-    pub(super) fn is_demo_key_taken(&self) -> bool {
+    pub(super) fn demo_key_suffix(&self) -> String {
         self.live_demo_key()
-            .is_some_and(|key| !self.console.demo_key.is_free(&key))
+            .map_or_else(String::new, |key| self.console.demo_key.suffix(&key))
     }
 
     /// Renders the diagram of nodes, clients and messages.
@@ -91,7 +91,7 @@ impl App {
                 caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu={self.stage.menu_requests}
                 layout={self.stage.layout.clone()} nudge={self.stage.nudge}
                 layer={self.shared.borrow().layer.clone()} large={view == View::Check || self.router.display_mode != DisplayMode::Normal}
-                range_key={self.feed.replicas.demo_key(self.caps().demo_key)} is_key_taken={self.is_demo_key_taken()}
+                range_key={self.feed.replicas.demo_key(self.caps().demo_key)} key_suffix={self.demo_key_suffix()}
                 actions={(is_free_play || presents_free_play) && !self.shows_recording() && self.phone_replay().is_none()} present={self.feed.present.clone().map(ViewProp)}
                 faults={self.faults()} picked={self.stage.partition_side.clone()} draft={self.stage.draft.clone()} dispatch={&self.callbacks.dispatch} />
         }

@@ -13,8 +13,6 @@ pub const ANY_NODE: u64 = 0;
 /// The longest key and value in characters. Every request becomes part of the run's link.
 const MAX_KEY_CHARS: usize = 256;
 const MAX_VALUE_CHARS: usize = 1_024;
-/// Makes a key that no application is likely to use.
-const UNLIKELY_SUFFIX: &str = "_rw";
 
 /// Rejects an operation that is too long for the UI, or that the store would not accept.
 ///
@@ -49,8 +47,8 @@ pub struct Draft {
     demo_key: &'static str,
     /// Replaces the cluster's default key, for example with a key of the selected range.
     default_key: Option<String>,
-    /// Whether the default key may hold the user's data.
-    pub is_default_taken: bool,
+    /// Appended to the default key, if that may hold the user's data.
+    pub key_suffix: String,
     /// The last number that was written.
     last_number: u64,
 }
@@ -72,10 +70,8 @@ impl Draft {
         let default = self.default_key.as_deref().unwrap_or(caps.demo_key);
         match &self.key {
             Some(key) => key.clone(),
-            None if self.is_default_taken && !default.is_empty() => {
-                format!("{default}{UNLIKELY_SUFFIX}")
-            }
-            None => default.to_string(),
+            None if default.is_empty() => String::new(),
+            None => format!("{default}{}", self.key_suffix),
         }
     }
 

@@ -26,6 +26,8 @@ async fn open() -> Result<(Vec<Raftwerk>, String, Browser)> {
     .await?;
     browser.goto(&url).await?;
     browser.wait_for_text("#live-status", "3 of 3").await?;
+    // The key's width moves the Read button.
+    wait_for_key(&browser, "demo/x").await?;
     Ok((nodes, url, browser))
 }
 
@@ -178,13 +180,19 @@ async fn the_buttons_protect_a_production_cluster() -> Result<()> {
     browser.click("[data-action=crash]").await?;
     browser.wait_for_text(".toast", "--enable-chaos").await?;
 
-    wait_for_key(&browser, "demo/x").await?;
     cli(&url, &["put", "demo/x", "mine"])?;
+    cli(&url, &["put", "demo/x2", "2"])?;
     browser.goto(&url).await?;
-    browser.wait_for("return performance.getEntriesByType('resource').some(entry => entry.name.includes('prefix=demo'))").await?;
+    wait_for_key(&browser, "demo/x3").await?;
     browser.click("[data-action=write]").await?;
     browser.click("#confirm").await?;
     browser.find(".client[data-outcome=ok]").await?;
     ensure!(cli(&url, &["get", "demo/x"])? == "mine");
-    Ok(())
+    ensure!(cli(&url, &["get", "demo/x2"])? == "2");
+
+    // The page may replace its own value, but not that of a page at another address.
+    browser.goto(&url).await?;
+    wait_for_key(&browser, "demo/x3").await?;
+    browser.goto(&url.replace("127.0.0.1", "localhost")).await?;
+    wait_for_key(&browser, "demo/x4").await
 }

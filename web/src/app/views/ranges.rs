@@ -89,7 +89,7 @@ impl App {
                 picture={html! { <Board ..props /> }} display={self.display_options()} selection={self.stage.selection}
                 caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu=0
                 layout={self.stage.layout.clone()} nudge={(0, 0, 0)} layer={self.shared.borrow().layer.clone()}
-                large={view == View::Presentation} range_key={self.stage.range_key.clone().or(first_key)} is_key_taken={self.is_demo_key_taken()}
+                large={view == View::Presentation} range_key={self.stage.range_key.clone().or(first_key)} key_suffix={self.demo_key_suffix()}
                 actions={self.has_range_actions()} faults={self.faults()} picked={self.stage.partition_side.clone()}
                 draft={self.stage.draft.clone()} dispatch={&self.callbacks.dispatch} />
         }
