@@ -17,7 +17,9 @@ use yew::prelude::*;
 pub const CROWN: &str = "M-10 6l-2-12 7 5 5-8 5 8 7-5-2 12z";
 const RESTART: &str = "M4.6-2.6A5.3 5.3 0 1 0 5.3 1M5.2-6.4V-2.2H1";
 const MAX_VALUE_CHARS: usize = 9;
-const MAX_HOST_CHARS: usize = 17;
+const MAX_ADDRESS_CHARS: usize = 23;
+/// Dots and colons are narrow, so a short label holds more of an address than of other text.
+const SHORT_ADDRESS_CHARS: usize = 15;
 /// From this radius on, the Restart button has room for its text.
 const RESTART_TEXT_RADIUS: f64 = 36.0;
 /// From this radius on, a term that is not in the label is printed inside the node.
@@ -214,6 +216,12 @@ impl NodeModel {
         if let Some(text) = status_and_detail.filter(fits).or(detail.filter(fits)) {
             return Label::without_term(text);
         }
+        // Without a line of its own, the address displaces the role and term, as a name does.
+        if let Some(address) = &self.live.address
+            && size != LabelSize::WithAddress
+        {
+            return Label::without_term(fit_address(address, max_chars.max(SHORT_ADDRESS_CHARS)));
+        }
         match status_and_term.filter(fits) {
             Some(text) => Label {
                 text,
@@ -351,7 +359,7 @@ pub fn Node(props: &NodeProps) -> Html {
         .address
         .as_deref()
         .filter(|_| has_address)
-        .map(shorten_address);
+        .map(|address| fit_address(address, MAX_ADDRESS_CHARS));
     let line_height = props.labels.height() - height;
     let address_offset = if label_side == Side::Above {
         -line_height
@@ -400,11 +408,20 @@ pub fn Node(props: &NodeProps) -> Html {
     }
 }
 
-/// Keeps the port, which tells the nodes of one host apart.
-fn shorten_address(address: &str) -> String {
+/// Keeps what tells nodes apart: the port, and the start of a host name or the end of an IP address.
+fn fit_address(address: &str, max_chars: usize) -> String {
+    let excess = address.chars().count().saturating_sub(max_chars);
     match address.rsplit_once(':') {
-        Some((host, port)) => format!("{}:{port}", truncate(host, MAX_HOST_CHARS)),
-        None => truncate(address, MAX_HOST_CHARS),
+        _ if excess == 0 => address.to_string(),
+        Some((host, port)) if host.starts_with(char::is_alphabetic) => {
+            let host = truncate(host, max_chars.saturating_sub(port.len() + 1).max(1));
+            format!("{host}:{port}")
+        }
+        Some(_) => format!(
+            "\u{2026}{}",
+            String::from_iter(address.chars().skip(excess + 1))
+        ),
+        None => truncate(address, max_chars),
     }
 }
 

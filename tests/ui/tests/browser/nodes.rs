@@ -20,6 +20,24 @@ async fn node_serves_playground_links() -> Result<()> {
 }
 
 #[tokio::test]
+async fn stage_shows_addresses_on_a_desktop_and_a_phone() -> Result<()> {
+    let (nodes, ports) = cluster()?;
+    for viewport in [Viewport::DESKTOP, Viewport::PHONE] {
+        let browser = Browser::open(viewport).await?;
+        browser.goto(&nodes.url(1)).await?;
+        for (id, port) in (1..).zip(&ports) {
+            browser
+                .wait_for_text(
+                    &format!("[data-label='{id}']"),
+                    &format!("127.0.0.1:{port}"),
+                )
+                .await?;
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn exposed_node_shows_a_security_warning() -> Result<()> {
     let address = format!("127.0.0.1:{}", free_port()?);
     let line = format!(
@@ -68,9 +86,12 @@ async fn one_node_shows_and_injects_faults_into_all() -> Result<()> {
         .await?;
     // H heals the network, and the old leader steps down.
     browser.press("h").await?;
-    let has_one_leader =
-        "return document.querySelectorAll('[data-role=leader][data-node]').length === 1";
-    browser.wait_for(has_one_leader).await?;
+    // A node that is cut off has no crown either, so compare the terms.
+    let has_one_leader = format!(
+        "{leader} {up} return l.length === 1 && up.length === 3 \
+         && up.every(n => n.dataset.term === l[0].dataset.term)"
+    );
+    browser.wait_for(&has_one_leader).await?;
 
     nodes.kill(3);
     browser
