@@ -58,14 +58,22 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
     browser.wait_for_text("#live-status", "3 of 3").await?;
     browser.wait_for(put).await?;
 
-    // Nodes of one's own then take the ports.
+    // Nodes of one's own then take the ports. An open page would reload for their cluster at some
+    // point, and lock itself.
+    browser.client.goto("about:blank").await?;
     play.process().kill()?;
     (1..=3).for_each(|id| nodes.start_node(id));
-    browser.click("#arm:not(.unlocked)").await?;
+    browser
+        .goto(&format!("http://localhost:{page}/?mode=live"))
+        .await?;
+    browser.wait_for_text("#identity", "Healthy").await?;
+    browser.click("#arm").await?;
+    browser.find("#arm.unlocked").await?;
     for id in 1..=3 {
-        browser.wait_for_text("#live-status", "3 of 3").await?;
+        browser.wait_for_text("#identity", "Healthy").await?;
         let survivor = nodes.url(id % 3 + 1);
         nodes.kill(id);
+        wait_for_condition(&browser, id, "crashed").await?;
         browser.wait_for_text("#live-status", "2 of 3").await?;
         browser
             .find(&format!(
@@ -86,5 +94,21 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
     // Trunk reloads the page after every edit, also while the first node is down.
     nodes.kill(1);
     browser.client.refresh().await?;
-    browser.wait_for_text("#live-status", "2 of 3").await
+    browser.wait_for_text("#live-status", "2 of 3").await?;
+
+    // The page chooses among the survivors, so leave it only one of the other proxies at a time.
+    for (id, survivor) in [(2, 3), (3, 2)] {
+        nodes.kill(id);
+        wait_for_condition(&browser, id, "crashed").await?;
+        wait_for_condition(&browser, survivor, "up").await?;
+        nodes.restart(id);
+        wait_for_condition(&browser, id, "up").await?;
+    }
+    Ok(())
+}
+
+/// A node is `crashed` only once the page has reached another node that confirms it.
+async fn wait_for_condition(browser: &Browser, id: u64, condition: &str) -> Result<()> {
+    let node = format!("[data-node='{id}'][data-condition={condition}]");
+    browser.find(&node).await.map(drop)
 }

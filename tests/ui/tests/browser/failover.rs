@@ -1,5 +1,6 @@
 //! The console continues on another node when its own fails, but never on another cluster.
 
+use crate::faults::FLAGS;
 use anyhow::{Result, ensure};
 use raftwerk_launcher::Cluster;
 use raftwerk_tests::{Browser, Signal, Viewport, binary, cli, cluster, free_port, until_true};
@@ -9,6 +10,7 @@ use serde_json::json;
 async fn unlock(browser: &Browser) -> Result<()> {
     browser.find("[data-role=leader]").await?;
     browser.click("#arm").await?;
+    browser.find("#arm.unlocked").await?;
     let spy = "const real = fetch; window.sent = []; window.fetch = (url, init) => { \
         const request = {url, method: init.method, token: init.headers.has('authorization')}; \
         sent.push(request); \
@@ -23,13 +25,22 @@ async fn moved_from(browser: &Browser, failed: u64) -> Result<u64> {
     Ok(serde_json::from_value(browser.wait_for(&script).await?)?)
 }
 
+/// Waits until the stage shows this many nodes besides `failed`, all in the term of a leader among them.
+async fn wait_for_agreement(browser: &Browser, failed: Option<u64>, count: usize) -> Result<()> {
+    let script = format!(
+        "const nodes = [...document.querySelectorAll('.node[data-condition=up]')] \
+            .map(node => node.dataset).filter(node => +node.node !== {}); \
+         const leader = nodes.find(node => node.role === 'leader'); \
+         return nodes.length === {count} && nodes.every(node => node.term === leader?.term)",
+        json!(failed)
+    );
+    browser.wait_for(&script).await.map(drop)
+}
+
 /// Clicks Write once a node other than `failed` leads, and expects one successful request.
 async fn write_without(browser: &Browser, failed: u64) -> Result<()> {
-    browser
-        .find(&format!(
-            "[data-role=leader][data-condition=up]:not([data-node='{failed}'])"
-        ))
-        .await?;
+    // A follower in the old term would forward the write to the failed leader.
+    wait_for_agreement(browser, Some(failed), 2).await?;
     browser.script("sent.length = 0").await?;
     browser.click("[data-action=write]").await?;
     let statuses = "return sent.filter(one => one.method === 'PUT').map(one => one.status).join()";
@@ -40,22 +51,25 @@ async fn write_without(browser: &Browser, failed: u64) -> Result<()> {
 
 #[tokio::test]
 async fn page_leaves_a_killed_a_frozen_and_an_isolated_node() -> Result<()> {
-    let (mut nodes, ports) = cluster()?;
     let browser = Browser::open(Viewport::DESKTOP).await?;
+    let mut nodes = Cluster::start(&binary()?.to_string_lossy(), 3, &FLAGS);
     browser
-        .goto(&format!("http://localhost:{}/", ports[0]))
+        .goto(&format!("http://localhost:{}/", nodes.port(1)))
         .await?;
     unlock(&browser).await?;
+    wait_for_agreement(&browser, None, 3).await?;
     nodes.kill(1);
     let second = moved_from(&browser, 1).await?;
     write_without(&browser, 1).await?;
     nodes.restart(1);
-    browser.wait_for_text("#live-status", "3 of 3").await?;
+    // A node reports before it has rejoined, and the next fault needs it for the majority.
+    wait_for_agreement(&browser, None, 3).await?;
 
     nodes.signal(second, Signal::STOP);
     let third = moved_from(&browser, second).await?;
     write_without(&browser, second).await?;
     nodes.signal(second, Signal::CONT);
+    wait_for_agreement(&browser, None, 3).await?;
     browser.wait_for_text("#identity", "Healthy").await?;
 
     let fault = json!({"fault": "partition", "groups": [[third]]});
@@ -77,7 +91,7 @@ async fn page_outlives_the_removal_of_its_node() -> Result<()> {
     nodes.kill(1);
     let second = moved_from(&browser, 1).await?;
     cli(&nodes.url(second), &["member", "remove", "1", "--force"])?;
-    until_true("the node is forgotten", async || {
+    until_true("the node is removed", async || {
         Ok(nodes.process(second).output().contains("node 1 is removed"))
     })
     .await?;

@@ -7,7 +7,7 @@ use raftwerk_tests::{Browser, Viewport, binary, cli, until};
 use serde_json::{Value, json};
 
 /// With these timeouts, a busy host causes no faults of its own.
-const FLAGS: [&str; 5] = [
+pub const FLAGS: [&str; 5] = [
     "--enable-chaos",
     "--election-ms-min",
     "2000",

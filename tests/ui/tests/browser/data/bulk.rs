@@ -166,6 +166,43 @@ async fn neither_import_nor_undo_overwrites_a_concurrent_write() -> Result<()> {
 }
 
 #[tokio::test]
+async fn apply_after_a_failover_has_no_failed_request() -> Result<()> {
+    let browser = Browser::open(Viewport::DESKTOP).await?;
+    let (mut nodes, _) = cluster()?;
+    let first = until("a leader", async || Ok(leader(&nodes.url(1)).ok())).await?;
+    let serving = first % 3 + 1;
+    let url = nodes.url(first);
+    browser
+        .goto(&format!("{}/?mode=live&data", nodes.url(serving)))
+        .await?;
+    browser.wait_for_text("#identity", "Healthy").await?;
+    nodes.kill(serving);
+    // Links name a node once the page has left its own.
+    browser.find("#data-path a[href^=http]").await?;
+
+    let keys = json!({"port": "80"});
+    import(&browser, "a/", &keys).await?;
+    press(&browser, "unlock").await?;
+    browser.find("#bulk-apply:enabled").await?;
+    // After another client's write, Apply checks its result through the etcd gateway.
+    cli(&url, &["put", "unrelated", "1"])?;
+    let spy = "const real = fetch; window.txns = []; window.fetch = (url, init) => { \
+        const response = real(url, init); \
+        if (url.endsWith('/txn')) txns.push(response.then(one => [url, one.ok], () => [url, false])); \
+        return response }";
+    browser.script(spy).await?;
+    apply(&browser, &["1 to create"]).await?;
+    let txns = browser.script("return Promise.all(txns)").await?;
+    let txns: Vec<(String, bool)> = serde_json::from_value(txns)?;
+    ensure!(txns.iter().all(|(_, is_ok)| *is_ok), "{txns:?}");
+    ensure!(
+        txns.iter().any(|(url, _)| url.ends_with("/v3/kv/txn")),
+        "{txns:?}"
+    );
+    ensure_stored(&url, "a/", &keys)
+}
+
+#[tokio::test]
 async fn import_survives_a_killed_leader_and_resumes_after_an_outage() -> Result<()> {
     let browser = Browser::open(Viewport::DESKTOP).await?;
     let (mut nodes, _) = cluster()?;
