@@ -129,8 +129,9 @@ async fn events_export_as_text_json_and_shiviz() -> Result<()> {
 
 #[tokio::test]
 async fn print_layout_hides_the_controls() -> Result<()> {
+    // Only a stage with a moved node has `.tools`.
     let (mut browser, _server) =
-        open_playground_with(Viewport::DESKTOP, "&lesson=figure-7").await?;
+        open_playground_with(Viewport::DESKTOP, "&lesson=figure-7&at=1.250.500").await?;
     browser.find("#lesson .said").await?;
     let media =
         json!({"media": "print", "features": [{"name": "prefers-color-scheme", "value": "dark"}]});

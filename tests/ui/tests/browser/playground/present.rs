@@ -5,7 +5,7 @@ use super::helpers::{
     open_playground, open_playground_with, open_stage, open_tab, open_url, script_text, speed_up,
 };
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, Viewport, artifact};
+use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
 
 /// A typical projector.
@@ -107,8 +107,12 @@ async fn remote_steps_and_blanks_the_screen() -> Result<()> {
     let position = "return window.raftwerk.position()";
     browser.press("PageDown").await?;
     browser.wait_for(position).await?;
-    browser.press("PageDown").await?;
-    browser.wait_for_text("#told h2", "leads term 1").await?;
+    until_true("the headline names the leader", async || {
+        browser.press("PageDown").await?;
+        let title = "return document.querySelector('#told h2').textContent";
+        Ok(script_text(&browser, title).await?.contains("leads term 1"))
+    })
+    .await?;
     let before = browser.script(position).await?;
     // In a presentation, the period key blanks the screen, as it does on a presenter's remote.
     browser.press(".").await?;

@@ -500,6 +500,7 @@ async fn short_phone_shows_the_newest_sentence_and_its_reason() -> Result<()> {
     browser.wait_for_text(".feed", "has committed").await?;
     wait_until_uncovered(&browser, ".feed .newest button").await?;
     browser.tap(".feed .newest .show-steps").await?;
+    browser.find(".feed .latest .ask-why").await?;
     browser
         .script("document.querySelector('.feed .latest .ask-why').click()")
         .await?;
