@@ -230,7 +230,9 @@ impl App {
                 self.overlays.toast = None;
                 self.stage.layout = Rc::default();
                 // Captions refer to the logs, which the Time tab hides.
-                self.panels.tab = Tab::Feed;
+                if !stays_in_workspace || self.panels.tab == Tab::Time {
+                    self.panels.tab = Tab::Feed;
+                }
             }
             LessonCommand::Leave if self.router.page == Page::Guided => {
                 let list_page = if self.in_challenge() {
