@@ -229,7 +229,11 @@ impl Feed {
                 .extend(driver.requests(end_of_run, MAX_TIMELINE_REQUESTS));
             hide_scripted_messages(shared, &mut timeline.marks);
             timeline.marks.sort_by_key(|mark| mark.position);
-            self.timeline = Rc::new(replicas.timeline(timeline));
+            let mut timeline = replicas.timeline(timeline);
+            if let Some(run) = driver.narration_source(false) {
+                narration::name_messages(&mut timeline.marks, &run.observations);
+            }
+            self.timeline = Rc::new(timeline);
             self.branches = Rc::new(driver.branches());
             shared.timeline_start = 0;
             shared.timeline_axis = if shared.driver.has_decision() {
@@ -270,6 +274,10 @@ impl Feed {
             let lesson = shared.driver.lesson();
             let is_challenge = lesson.is_some_and(|lesson| lesson.challenge.is_some());
             simulation = driver.narration_source(!is_challenge);
+            if let Some(run) = &simulation {
+                let faults = Rc::make_mut(&mut self.snapshot.faults).as_mut_slice();
+                narration::name_messages(faults, &run.observations);
+            }
             hide_scripted_messages(shared, &mut actions);
         }
         let sources = Sources {

@@ -23,6 +23,7 @@ pub use elections::text as failed_election_text;
 pub use episodes::episodes;
 pub use line::{Line, current_line, newest_step};
 pub use losses::Removed;
+pub use messages::name_messages;
 pub use requests::{Request, Setback, failure_text, obstacle_text};
 
 use crate::base::text::t;

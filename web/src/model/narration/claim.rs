@@ -377,7 +377,7 @@ impl Claim {
                 kind,
                 from,
                 to,
-            } => messages::text(action, *kind, *from, *to),
+            } => sentence(&messages::text(action, *kind, *from, *to)),
             Claim::Fault(marker) => sentence(&marker.text),
             Claim::Lost {
                 node,

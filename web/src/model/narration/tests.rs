@@ -369,6 +369,11 @@ fn a_dropped_vote_is_named() {
     let expected = format!("{}'s vote for S2 is lost.", vote.from);
     run.act(SimAction::Drop(id));
     assert_eq!(run.rows()[0].text, expected);
+    let mut markers = run.0.recent_faults(1);
+    name_messages(&mut markers, &run.0.recent_observations(MAX_OBSERVATIONS));
+    assert_eq!(format!("{}.", markers[0].text), expected);
+    name_messages(&mut markers, &[]);
+    assert_eq!(markers[0].text, "A message is lost");
 }
 
 #[test]
