@@ -15,6 +15,7 @@ use crate::model::narration::{self, Line, Sources};
 use crate::model::periods;
 use crate::model::reading::Screen;
 use crate::model::replicas::Replicas;
+use crate::pages::ranges;
 use crate::source::live::timeline_data::LiveTimeline;
 use crate::widgets::timeline::Axis;
 use raftwerk_sim::{BranchInfo, Timeline, TimelineMarker};
@@ -166,9 +167,14 @@ impl Feed {
                 .map(|(_, step)| step.focus.clone())
                 .unwrap_or_default(),
         );
-        let headline = self.headline.as_deref().filter(|_| !shared.shows_ranges);
+        let screen = if shared.shows_ranges {
+            let (title, subtitle) = ranges::situation(&shared.sharded().scene(), true);
+            Screen::new(title, subtitle, &self.lines)
+        } else {
+            Screen::of(self.headline.as_deref(), &self.lines)
+        };
         let reader = shared.playback_mut().reader();
-        reader.show(Screen::of(headline, &self.lines));
+        reader.show(screen);
         if follows_user {
             reader.skip();
         }

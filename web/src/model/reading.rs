@@ -23,16 +23,22 @@ pub struct Screen {
 impl Screen {
     #[must_use]
     pub fn of(headline: Option<&Headline>, rows: &[Line]) -> Screen {
-        let newest = newest_step(rows);
         let subtitle = |headline: &Headline| {
             let advice = headline.advice.as_ref().map(Advice::text);
             format!("{} {}", headline.detail(), advice.unwrap_or_default())
         };
+        let (title, subtitle) = headline
+            .map(|headline| (headline.title.text(), subtitle(headline)))
+            .unwrap_or_default();
+        Screen::new(title, subtitle, rows)
+    }
+
+    #[must_use]
+    pub fn new(title: String, subtitle: String, rows: &[Line]) -> Screen {
+        let newest = newest_step(rows);
         Screen {
-            title: headline
-                .map(|headline| headline.title.text())
-                .unwrap_or_default(),
-            subtitle: headline.map(subtitle).unwrap_or_default(),
+            title,
+            subtitle,
             rows: rows
                 .iter()
                 .map(|row| (row.position, row.text.clone()))

@@ -20,7 +20,7 @@ mod writes;
 pub use board::Board;
 pub use consequences::consequences;
 pub use group_bar::GroupBar;
-pub use headline::headline;
+pub use headline::{headline, situation};
 pub use manage::Manage;
 
 use crate::base::text;

@@ -27,7 +27,8 @@ fn groups_with(scene: &Scene, availability: Availability) -> Vec<String> {
 }
 
 /// The title and the line below it.
-fn situation(scene: &Scene, can_crash: bool) -> (String, String) {
+#[must_use]
+pub fn situation(scene: &Scene, can_crash: bool) -> (String, String) {
     if !scene.status.is_empty() || scene.nodes.is_empty() {
         let title = match scene.is_live {
             true if scene.nodes.is_empty() => t!("ranges.headline-unknown"),
