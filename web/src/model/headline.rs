@@ -313,10 +313,20 @@ impl<'a> Situation<'a> {
             .as_ref()
             .filter(|_| self.keeps_rules())?
             .term;
-        Some((
-            Claim::SplitVote { term },
-            vec![Claim::NextTerm { term: term + 1 }],
-        ))
+        // Without the cluster's size, a candidate's "2 of 3 votes" reads as a majority.
+        let needed = self
+            .candidates()
+            .first()
+            .and_then(|node| self.votes_needed(node));
+        let mut details = Vec::from_iter(needed);
+        details.push(Claim::NextTerm { term: term + 1 });
+        Some((Claim::SplitVote { term }, details))
+    }
+
+    fn votes_needed(self, candidate: &NodeView) -> Option<Claim> {
+        let (needed, all) = self.quorum_size(candidate)?;
+        let is_voter = candidate.voters.contains(&candidate.id);
+        is_voter.then_some(Claim::VotesNeeded { needed, all })
     }
 
     /// The leader that was deposed although it reaches a majority, and the node that deposed it.
@@ -406,11 +416,7 @@ impl<'a> Situation<'a> {
                     term: first.term,
                 },
             };
-            let size = self
-                .quorum_size(first)
-                .filter(|_| first.voters.contains(&first.id));
-            let needed = size.map(|(needed, all)| Claim::VotesNeeded { needed, all });
-            return (title, Vec::from_iter(needed));
+            return (title, Vec::from_iter(self.votes_needed(first)));
         }
         // No election has started yet. Mention the previous leader if it has failed.
         let newest = self.running().max_by_key(|node| node.term);

@@ -109,11 +109,11 @@ impl Episode {
                     _ => None,
                 })
             }
-            Claim::Committed { entries, .. } => {
+            Claim::Committed { node, entries, .. } => {
                 let mut committed = entries.named.iter().flat_map(|named| &named.contents);
                 committed
                     .any(|other| other.command != Some(CommandView::Session))
-                    .then(|| t!("episode.unacknowledged", entry))
+                    .then(|| t!("episode.unacknowledged", entry, node))
             }
             Claim::Waiting {
                 request,

@@ -171,6 +171,8 @@ fn step_stops_at_a_tie() {
                 Headline::of_run(visit.driver.history()).title,
                 Claim::SplitVote { .. }
             ) {
+                let detail = Headline::of_run(visit.driver.history()).detail();
+                assert!(detail.contains("needs 3 of 5 votes"), "{detail}");
                 let view = visit.driver.view();
                 let votes = view
                     .nodes
