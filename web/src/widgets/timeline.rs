@@ -239,6 +239,12 @@ fn Track(props: &TrackProps) -> Html {
     let (replay_labels, captions): (Vec<_>, Vec<_>) = captions::place(captions, props.width)
         .into_iter()
         .partition(|(_, caption)| caption.rank == Rank::Replay);
+    let faults = captions
+        .iter()
+        .filter(|(_, caption)| caption.rank == Rank::Fault);
+    let fault_spans = Vec::from_iter(
+        faults.map(|(left, caption)| (caption.x, *left..*left + text_width(&caption.text))),
+    );
     let caption = |(left, caption): (f64, Caption)| {
         html! { <span class="caption" style={format!("left:{left:.1}px")}>{ caption.text }</span> }
     };
@@ -270,8 +276,14 @@ fn Track(props: &TrackProps) -> Html {
             event.stop_propagation();
             dispatch.emit(action.clone());
         };
+        // On a short timeline, a fault's caption also spans dots that it does not describe.
+        let is_under_other_caption = mark.action.is_some()
+            && fault_spans
+                .iter()
+                .any(|(own, span)| (own - left).abs() >= MARK_WIDTH && span.contains(&left));
         let class = classes!(
             "event",
+            is_under_other_caption.then_some("unnamed"),
             is_election.then_some("election"),
             label.is_some().then_some("labeled"),
             is_violation.then_some("violation")
