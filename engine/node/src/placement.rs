@@ -55,8 +55,9 @@ pub(crate) struct Placement {
     health: Vec<(NodeId, HealthTracker)>,
     /// The last progress of each lagging member.
     stalls: BTreeMap<NodeId, Stall>,
-    /// Since when each new node has been reachable at the address of an unreachable member.
-    replacing_since: BTreeMap<NodeId, Time>,
+    /// Since when each new node has been reachable at the address of an unreachable member, by
+    /// (old, new).
+    replacing_since: BTreeMap<(NodeId, NodeId), Time>,
     /// A voter lacks the latest membership entry, and it is too early to tell whether it has stalled.
     has_suspect_voter: bool,
     is_disk_full: bool,

@@ -283,7 +283,10 @@ impl Placement {
             JobKind::AddRange { .. } if self.view.map.migration.is_some() => return,
             JobKind::AddRange { migrates } => self.plan(&self.options.ranges[0], *migrates),
             JobKind::Decide(DecisionStage::Recording(decision)) => Ok(Some(decision.clone())),
-            JobKind::Decide(DecisionStage::RangesOnly) => Ok(self.view.place()),
+            JobKind::Decide(DecisionStage::RangesOnly) => Ok(self
+                .view
+                .place()
+                .map(|decision| self.explain_replacement(decision))),
             JobKind::Decide(_) => match self.decide(now) {
                 // A membership change or leadership transfer in `main` is carried out first, and
                 // recorded in the map afterward.
@@ -378,12 +381,15 @@ impl Placement {
         let options = &self.options;
         let autoscales =
             options.min_nodes.is_some() || (view.map.self_healing && !options.has_autopilot);
-        transfer.or_else(|| self.enable_self_healing()).or_else(|| {
-            match view.decide(autoscales.then(|| self.min_nodes_after_failures())) {
-                Some(decision) if self.is_premature(&decision) => view.place(),
-                decision => decision,
-            }
-        })
+        let decision = transfer
+            .or_else(|| self.enable_self_healing())
+            .or_else(
+                || match view.decide(autoscales.then(|| self.min_nodes_after_failures())) {
+                    Some(decision) if self.is_premature(&decision) => view.place(),
+                    decision => decision,
+                },
+            )?;
+        Some(self.explain_replacement(decision))
     }
 
     fn enable_self_healing(&self) -> Option<Decision> {

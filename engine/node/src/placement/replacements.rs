@@ -5,7 +5,9 @@
 
 use super::{MemberState, Placement};
 use raftwerk_core::{Span, Time};
-use raftwerk_wire::ranges::Health;
+use raftwerk_wire::client::MemberChange::{Demote, Remove};
+use raftwerk_wire::ranges::{Action, Decision, Health, Reason};
+use raftwerk_wire::reason;
 
 /// The time for a new node to record its zone, and whether it is preemptible.
 const LABEL_TIME: Span = Span::millis(1_000);
@@ -20,8 +22,8 @@ impl Placement {
             let Some(new) = members.iter().find(is_replacement) else {
                 continue;
             };
-            let since = before.get(&new.id).copied().unwrap_or(now);
-            self.replacing_since.insert(new.id, since);
+            let since = before.get(&(old.id, new.id)).copied().unwrap_or(now);
+            self.replacing_since.insert((old.id, new.id), since);
             let is_ready = now.since(since) >= LABEL_TIME
                 && !new.lacks_membership
                 && self.health_by_progress(now, new) == Health::Steady
@@ -34,5 +36,29 @@ impl Placement {
                 }
             }
         }
+    }
+
+    /// The rules see a replaced member as dead, and would give a timeout as the cause.
+    pub(super) fn explain_replacement(&self, mut decision: Decision) -> Decision {
+        if let Some(reason) = self.replacement_reason(&decision) {
+            decision.reason = reason;
+        }
+        decision
+    }
+
+    fn replacement_reason(&self, decision: &Decision) -> Option<Reason> {
+        let node = match decision.action {
+            Action::Members(Demote { id } | Remove { id }) => id,
+            Action::Move { from, .. } => from?,
+            _ => return None,
+        };
+        let &(_, new_node) = self.replacing_since.keys().find(|(old, _)| *old == node)?;
+        let clauses = decision.reason.clauses();
+        let summary = match clauses.last()?.key.as_str() {
+            "placement.remove_dead" => reason!("placement.remove", node),
+            "placement.dead" | "placement.voter_dead" => Reason::from(clauses[0].clone()),
+            _ => return None,
+        };
+        Some(summary.due_to(reason!("placement.replaced", node, new_node)))
     }
 }

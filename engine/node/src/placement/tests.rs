@@ -402,4 +402,10 @@ fn replacement_takes_over_the_vote_once_it_has_caught_up() {
     harness.lagging = None;
     harness.run_seconds(3);
     assert_eq!(harness.voters(), [1, 3, 4]);
+    harness.run_seconds(3);
+    let decisions = &harness.map.decisions;
+    for change in ["becomes a learner", "is removed"] {
+        let expected = format!("Node 2 {change}: node 4 has replaced node 2 at its address.");
+        assert!(decisions.contains(&expected), "{decisions:?}");
+    }
 }
