@@ -1,10 +1,9 @@
 //! Finds or builds the web UI that the binary serves.
 //!
-//! A debug build reads `dist-dev/` at run time. A release build embeds `dist/`, where `cargo xtask ui`
-//! writes `index.html` last. If that is missing, as with `cargo install --git`, this script builds the
-//! UI with a nested cargo, because it is a separate WebAssembly binary.
+//! A debug build reads `dist-dev/` at run time. For a release build, this script builds the UI with a
+//! nested cargo, because it is a separate WebAssembly binary. It ignores `dist/`, which may be stale.
 //!
-//! `RAFTWERK_NO_PAGE=1` omits the UI from a release build. `RAFTWERK_PAGE` names another directory.
+//! `RAFTWERK_NO_PAGE=1` omits the UI from a release build. `RAFTWERK_PAGE` names a prebuilt UI.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, exit};
@@ -40,7 +39,6 @@ fn main() {
     let root = root
         .canonicalize()
         .expect("the repository root should exist");
-    let dist = root.join("dist");
     let out = PathBuf::from(variable("OUT_DIR"));
     let non_empty_var = |name| env::var_os(name).filter(|value| !value.is_empty());
     let prebuilt = non_empty_var(PAGE).map(|dir| root.join(dir));
@@ -53,9 +51,6 @@ fn main() {
     } else if let Some(prebuilt) = prebuilt {
         println!("cargo::rerun-if-changed={}", prebuilt.display());
         prebuilt
-    } else if dist.join("index.html").is_file() {
-        println!("cargo::rerun-if-changed=../dist");
-        dist
     } else {
         for source in SOURCES {
             println!("cargo::rerun-if-changed=../{source}");

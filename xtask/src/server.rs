@@ -76,8 +76,8 @@ pub fn release(workspace: &Workspace, target: Option<&str>) -> Result<PathBuf> {
     libraries.finish()?;
     let mut build = workspace.cargo();
     build.arg("build").args(args);
-    // This variable would override which web UI the build script embeds (`native/build.rs`).
-    build.env_remove("RAFTWERK_PAGE");
+    // Otherwise `native/build.rs` would build the web UI again.
+    build.env("RAFTWERK_PAGE", &workspace.dist);
     run_checked(&mut build)?;
     Ok(directory.join("release/raftwerk"))
 }

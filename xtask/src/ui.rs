@@ -1,6 +1,6 @@
 //! `cargo xtask ui`: compiles and bundles the web UI.
 //!
-//! A release server embeds `dist/`, and a debug server reads `dist-dev/` at run time.
+//! The packaged server embeds `dist/`, and a debug server reads `dist-dev/` at run time.
 
 use std::fs::{self, File};
 use std::path::PathBuf;

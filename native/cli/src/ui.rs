@@ -1,6 +1,6 @@
 //! Serves the web UI built by `cargo xtask ui`, for both nodes and `play`.
 //!
-//! A release build embeds `dist/`; a debug build reads `dist-dev/`. Files are precompressed and
+//! A release build embeds it; a debug build reads `dist-dev/`. Files are precompressed and
 //! served in the best encoding that the browser accepts. Files with a content hash in their name
 //! are cached indefinitely; all others are revalidated with an `ETag`.
 //!
@@ -41,7 +41,7 @@ pub(crate) const STANDALONE: &str = "playground";
 
 const MISSING: &str = "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
 <title>Raftwerk</title><p>This build has no web UI. For a debug build, run \
-<code>cargo xtask ui --dev</code> and reload. For a release build, run <code>cargo xtask ui</code> and \
+<code>cargo xtask ui --dev</code> and reload. For a release build, unset <code>RAFTWERK_NO_PAGE</code> and \
 rebuild the server. The API under <code>/v1/</code> works without it.</p></html>\n";
 
 /// Serves the web UI on every path that no other route matches. `mode` is the value of the tag.

@@ -59,20 +59,13 @@ fn release_build_selects_the_ui_directory() {
         );
         dir.rsplit_once('/').unwrap().1.to_string()
     };
-    let without_prebuilt = |no_page| embedded_directory(no_page, "");
-    assert_eq!(
-        without_prebuilt(""),
-        "page",
-        "without `dist`, the script should build the UI itself"
-    );
     create_dir_all(path_of("dist")).unwrap();
-    assert_eq!(
-        without_prebuilt(""),
-        "page",
-        "an empty `dist` from an interrupted build should be ignored"
-    );
-    assert_eq!(without_prebuilt("1"), "no-page");
     write(path_of("dist/index.html"), "<p>").unwrap();
-    assert_eq!(without_prebuilt(""), "dist");
+    assert_eq!(
+        embedded_directory("", ""),
+        "page",
+        "`dist` may be stale, so the script should build the UI itself"
+    );
+    assert_eq!(embedded_directory("1", ""), "no-page");
     assert_eq!(embedded_directory("", "target/quick"), "quick");
 }
