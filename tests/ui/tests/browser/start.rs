@@ -37,7 +37,7 @@ impl Checkout {
 
     fn play(&self, port: &str) -> Result<Process> {
         let directory = self.0.path();
-        let mut xtask = Command::new(target().join("debug/raftwerk-xtask"));
+        let mut xtask = Command::new(target().join("wasm-dev/raftwerk-xtask"));
         xtask.args(["play", "--no-open", "--nodes", "3", "--port", port]);
         xtask.arg("--data").arg(directory.join("data"));
         xtask.env("CARGO", root().join("tests/ui/tests/browser/start/cargo"));
