@@ -45,7 +45,7 @@ const MAX_LINES: usize = 40;
 /// The steps of all rows together.
 const MAX_STATEMENTS: usize = 120;
 /// The simulator's observations that cover a full feed.
-const MAX_OBSERVATIONS: usize = 400;
+pub const MAX_OBSERVATIONS: usize = 400;
 
 /// What [`narrate`] reads. Lists are ordered oldest first.
 pub struct Sources<'a> {

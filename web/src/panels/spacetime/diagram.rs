@@ -11,6 +11,7 @@ use super::search::Search;
 use super::target::{HitTarget, highlight};
 use crate::base::browser::real_now;
 use crate::model::action::Selection;
+use crate::model::narration::{MAX_OBSERVATIONS, name_messages};
 use crate::model::replicas::Replicas;
 use crate::source::simulated::Driver;
 use crate::source::simulated::cluster::Playback;
@@ -366,6 +367,8 @@ impl DiagramState {
             let is_refresh_due = real_now() - branch.timeline_updated_at > TIMELINE_REFRESH_MS;
             if !playing || is_refresh_due || is_first_layout {
                 branch.timeline = history.timeline();
+                let observations = history.recent_observations(MAX_OBSERVATIONS);
+                name_messages(&mut branch.timeline.marks, &observations);
                 branch.timeline_updated_at = real_now();
                 self.needs_redraw = true;
             }
