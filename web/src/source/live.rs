@@ -39,6 +39,7 @@ pub mod demo_key;
 pub mod endpoint;
 mod feed;
 mod flights;
+pub mod health;
 pub mod health_log;
 mod history;
 pub mod http;

@@ -1,11 +1,11 @@
 //! The cluster's name, user and current health, in the header and the tab title.
 
-use super::health::Health;
 use crate::base::browser::document;
 use crate::base::text::t;
 use crate::model::live::{Condition, State};
 use crate::source::host::Host;
 use crate::source::live::endpoint;
+use crate::source::live::health::Health;
 use crate::source::live::health_log::sentence;
 use crate::source::live::stats::CachedStats;
 use yew::prelude::*;

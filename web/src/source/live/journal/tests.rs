@@ -6,7 +6,10 @@ use crate::model::live::episodes::Change;
 use crate::model::names::MemberNames;
 use crate::model::periods::Phase;
 use crate::source::live::aggregator::Aggregator;
+use crate::source::live::health::Health;
+use crate::source::live::stats::CachedStats;
 use raftwerk_sim::{Action, History, Purpose, Setup, Stream};
+use raftwerk_wire::metrics::ClusterMetrics;
 use raftwerk_wire::observe::{Chaos, Report, ReportKind};
 use raftwerk_wire::view::ClusterView;
 use std::collections::BTreeMap;
@@ -130,7 +133,7 @@ impl Page {
         }
     }
 
-    /// Headline, stage, feed and timeline agree, and blame only nodes that have failed.
+    /// Header, headline, stage, feed and timeline agree, and blame only nodes that have failed.
     fn check_agreement(&self) {
         let journal = self.journal();
         let state = self.state();
@@ -143,6 +146,22 @@ impl Page {
             headline.title.starts_with("No majority"),
             phase == Phase::NoMajority
         );
+        // These metrics predate every fault.
+        let mut cached = CachedStats::default();
+        cached.stats = Some(ClusterMetrics::default());
+        let (header, _) = Health::of_state(&state, self.now, &cached);
+        assert_eq!(header == Health::NoMajority, phase == Phase::NoMajority);
+        assert_eq!(
+            header == Health::NoLeader,
+            headline.title == Health::NoLeader.name()
+        );
+        if header == Health::Healthy {
+            assert!(matches!(phase, Phase::Led { .. }) && headline.remedy.is_empty());
+            assert!(
+                labels.values().all(|label| label.status.is_none()),
+                "{labels:?}"
+            );
+        }
         assert!(status != Status::NoMajority || !headline.remedy.is_empty());
         for member in &state.members {
             let label = &labels[&member.id];
