@@ -56,6 +56,16 @@ impl App {
             self.perform(ctx, partition::toggle(picked, node));
             return true;
         }
+        // On a slow device, Enter can arrive before the Cut off button has the focus.
+        if let (Some(picked), "Enter") = (&self.stage.partition_side, name.as_str()) {
+            event.prevent_default();
+            let view = self.feed.present.as_ref().unwrap_or(&self.feed.view);
+            if let Some(cut) = partition::cut_off(view, picked) {
+                self.perform(ctx, Action::Intervene(cut));
+                self.perform(ctx, Action::PickPartitionSide(None));
+            }
+            return true;
+        }
         let context = KeyContext {
             view: &self.feed.view,
             selection: self.stage.selection,

@@ -118,12 +118,23 @@ async fn message_can_be_held_released_and_dropped() -> Result<()> {
         .await?;
     browser.press("m").await?;
     browser
-        .wait_for("return !document.querySelector('#inspector').textContent.includes('released')")
+        .wait_for("return !document.querySelector('#inspector').textContent.includes('when it is released')")
         .await?;
     browser.press("d").await?;
     browser
         .wait_for_text("#inspector", "no longer in flight")
         .await?;
+    browser.ensure_no_console_errors().await
+}
+
+#[tokio::test]
+async fn enter_cuts_off_without_the_focus() -> Result<()> {
+    let (mut browser, _server, _) = open_paused().await?;
+    browser.press("p").await?;
+    browser.find("[data-action=cut-off]:focus").await?;
+    browser.script("document.activeElement.blur()").await?;
+    browser.press("Enter").await?;
+    browser.find(".island[data-quorum=false]").await?;
     browser.ensure_no_console_errors().await
 }
 
