@@ -150,7 +150,8 @@ impl EventLoop {
                     () = &mut timer => {}
                 }
             }
-            // Let connections deliver pending input first, which makes batches larger.
+            // Let connections deliver pending input first, which makes batches larger. Waiting
+            // any longer for a larger ReadIndex round saves no CPU time.
             yield_now().await;
         }
     }
