@@ -66,7 +66,14 @@ impl Health {
         let is_settled = !state.has_fault() && cached.arrived > since + METRICS_DELAY;
         let worst =
             problems.find(|problem| is_settled || !AVAILABILITY.contains(&problem.kind.as_str()));
-        let is_complete = state.nodes(Condition::NoContact).is_empty() && cached.stats.is_some();
+        // An old leader has yet to hear from its successor.
+        let claimants = state
+            .members
+            .iter()
+            .filter(|member| member.leader == Some(member.id));
+        let is_complete = state.nodes(Condition::NoContact).is_empty()
+            && cached.stats.is_some()
+            && claimants.count() <= 1;
         let health = match (state.status(), Health::of_worst(worst)) {
             (Status::NoContact, _) => return (Health::NoContact, None),
             (Status::NoMajority, _) => return (Health::NoMajority, None),
