@@ -77,6 +77,8 @@ jobs:
   playground:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    outputs:
+      pages-artifact: github-pages-${{ github.run_attempt }}
     steps:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/rust
@@ -91,6 +93,8 @@ jobs:
           overwrite: true
       - uses: actions/upload-pages-artifact@v5
         with:
+          # This action cannot overwrite, and deploying fails if two artifacts have the same name.
+          name: github-pages-${{ github.run_attempt }}
           path: target/site
           # The default of one day is too short to correct the Pages settings and deploy again.
           retention-days: 14
@@ -154,7 +158,7 @@ jobs:
   # In the repository settings, set the Pages source to GitHub Actions, and allow `v*` tags to deploy
   # to the github-pages environment.
   pages:
-    needs: publish
+    needs: [playground, publish]
     # A pre-release leaves the website alone.
     if: ${{ !contains(github.ref_name, '-') }}
     runs-on: ubuntu-24.04
@@ -167,3 +171,5 @@ jobs:
     steps:
       - id: deploy
         uses: actions/deploy-pages@v5
+        with:
+          artifact_name: ${{ needs.playground.outputs.pages-artifact }}
