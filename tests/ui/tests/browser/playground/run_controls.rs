@@ -76,6 +76,8 @@ async fn slow_network_prevents_elections() -> Result<()> {
     browser.click("#timeouts-back").await?;
     browser.click("#knobs-network summary").await?;
     browser.click("#links-back").await?;
+    // The reload restored the default speed, at which narrating this election can take a minute.
+    speed_up(&browser).await?;
     browser.click("#play").await?;
     leader(&browser).await?;
     browser.ensure_no_console_errors().await
