@@ -142,7 +142,7 @@ pub struct DataDir {
 /// A locked file, which is unlocked on drop. Closing it is not enough: a child that another thread is
 /// starting shares the lock until it calls `exec`.
 #[derive(Debug)]
-pub(crate) struct DirLock(pub(crate) File);
+pub struct DirLock(pub File);
 
 impl Drop for DirLock {
     fn drop(&mut self) {

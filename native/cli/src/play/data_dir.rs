@@ -6,7 +6,7 @@
 
 use anyhow::{Result, anyhow, bail};
 use raftwerk_disk::identity::location::{self, Owner};
-use raftwerk_disk::identity::{private, write_json};
+use raftwerk_disk::identity::{DirLock, private, write_json};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -61,7 +61,7 @@ impl Cluster {
 pub struct PlayDir {
     path: PathBuf,
     // The OS releases the lock however this process exits.
-    _lock: File,
+    _lock: DirLock,
 }
 
 impl PlayDir {
@@ -86,7 +86,10 @@ impl PlayDir {
         let lock = File::create(path.join("lock"))
             .map_err(|err| describe_error("cannot write to", err))?;
         match lock.try_lock() {
-            Ok(()) => Ok(PlayDir { path, _lock: lock }),
+            Ok(()) => Ok(PlayDir {
+                path,
+                _lock: DirLock(lock),
+            }),
             Err(TryLockError::WouldBlock) => Err(anyhow!(
                 "another `raftwerk play` is using {}. Stop it, or choose another directory with \
                  --data",
@@ -234,6 +237,8 @@ mod tests {
         let first = PlayDir::open(temp_dir.path()).unwrap();
         let error = PlayDir::open(temp_dir.path()).unwrap_err().to_string();
         assert!(error.contains("another `raftwerk play`"), "{error}");
+        // A child that is being started has such a copy until it calls `exec`.
+        let _inherited = first._lock.0.try_clone().unwrap();
         drop(first);
         assert!(PlayDir::open(temp_dir.path()).is_ok());
     }
