@@ -4,6 +4,7 @@
 //! take a port between its release and the node's start; `play` then retries with other ports.
 
 use anyhow::{Result, anyhow};
+use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 
 /// How many consecutive ports to try, starting at the base port.
@@ -16,22 +17,34 @@ const SCAN_LENGTH: u16 = 200;
 /// The OS cannot assign a port.
 pub fn choose(count: u64, previous: &[u16], base: u16) -> Result<Vec<u16>> {
     // Each chosen port stays bound until the end, so that it cannot be chosen twice.
-    let mut held: Vec<TcpListener> = Vec::new();
+    let mut held = Vec::new();
+    search(count, previous, base, |port| {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+        let address = listener.local_addr()?;
+        held.push(listener);
+        Ok(address.port())
+    })
+}
+
+/// The search of [`choose`]. `reserve` takes a port, or any port if given 0, and returns its number.
+fn search(
+    count: u64,
+    previous: &[u16],
+    base: u16,
+    mut reserve: impl FnMut(u16) -> io::Result<u16>,
+) -> Result<Vec<u16>> {
     let mut candidates = (base..=u16::MAX).take(usize::from(SCAN_LENGTH));
     let mut chosen = Vec::new();
     for index in 0..usize::try_from(count).unwrap_or(0) {
-        let remembered = previous.get(index).copied().and_then(try_bind);
-        let found = remembered.or_else(|| candidates.find_map(try_bind));
-        let listener = match found {
-            Some(listener) => listener,
-            None => TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
-                .map_err(|err| anyhow!("no free port on this machine: {err}"))?,
-        };
-        let address = listener
-            .local_addr()
-            .map_err(|err| anyhow!("cannot determine the port number: {err}"))?;
-        chosen.push(address.port());
-        held.push(listener);
+        let remembered = previous.get(index).copied();
+        let preferred = remembered.into_iter().chain(&mut candidates);
+        let found = preferred
+            .filter(|port| *port != 0)
+            .find_map(|port| reserve(port).ok());
+        chosen.push(match found {
+            Some(port) => port,
+            None => reserve(0).map_err(|err| anyhow!("no free port on this machine: {err}"))?,
+        });
     }
     Ok(chosen)
 }
@@ -39,35 +52,34 @@ pub fn choose(count: u64, previous: &[u16], base: u16) -> Result<Vec<u16>> {
 /// Whether a port is free.
 #[must_use]
 pub fn is_free(port: u16) -> bool {
-    try_bind(port).is_some()
-}
-
-fn try_bind(port: u16) -> Option<TcpListener> {
     // Binding port 0 would succeed with an ephemeral port instead.
-    if port == 0 {
-        return None;
-    }
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()
+    port != 0 && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
 
     const NO_PREVIOUS_PORTS: &[u16] = &[];
 
+    /// Uses fake ports, because a released one may go to another process, and stays bound while a
+    /// child that another test is starting has a copy of its socket.
     #[test]
     fn ports_are_distinct_and_reused() {
-        // Start the search at any port that is free.
-        let base = choose(1, NO_PREVIOUS_PORTS, /* base */ 0).unwrap()[0];
-        let first = choose(5, NO_PREVIOUS_PORTS, base).unwrap();
-        let mut sorted = first.clone();
-        sorted.sort_unstable();
-        sorted.dedup();
-        assert_eq!(sorted.len(), 5);
+        let chosen = |previous: &[u16]| {
+            let mut taken = BTreeSet::from([7902]);
+            let reserve = |port| match taken.insert(port) {
+                true => Ok(port),
+                false => Err(io::ErrorKind::AddrInUse.into()),
+            };
+            search(3, previous, /* base */ 7901, reserve).unwrap()
+        };
+        assert_eq!(chosen(NO_PREVIOUS_PORTS), [7901, 7903, 7904]);
         // Each node gets its previous port back, whatever the order.
-        let reversed: Vec<u16> = first.iter().rev().copied().collect();
-        assert_eq!(choose(5, &reversed, base).unwrap(), reversed);
+        assert_eq!(chosen(&[7904, 7903, 7901]), [7904, 7903, 7901]);
+        assert_eq!(chosen(&[7904, 7902, 7904]), [7904, 7901, 7903]);
+        assert_eq!(chosen(&[0]), chosen(NO_PREVIOUS_PORTS));
     }
 
     /// On macOS, `--port 0` can give a port that is this high.
