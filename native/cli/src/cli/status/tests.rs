@@ -113,8 +113,18 @@ async fn rolling_upgrade_is_reported() {
         for (member, level) in freshest.members.iter_mut().zip(levels) {
             member.level = level;
         }
-        let statuses = [("http://h:1".to_string(), Ok(freshest))].into();
-        let overview = Overview::gather(&endpoints, statuses).await;
+        // A member without a report would be queried over the network.
+        let statuses = [
+            ("http://h:1".to_string(), Ok(freshest.clone())),
+            (
+                "http://h:2".to_string(),
+                Ok(Status {
+                    node: NodeId(2),
+                    ..freshest
+                }),
+            ),
+        ];
+        let overview = Overview::gather(&endpoints, statuses.into()).await;
         let text = overview.render(PIPED);
         // The notice ends with the nodes to upgrade, which is only node 1.
         let warned = text.contains("above feature level 2 is written") && text.ends_with(": 1\n");
