@@ -252,10 +252,16 @@ async fn timeline_seeks_into_history_and_survives_reconnects() -> Result<()> {
         .wait_for_text(".stale .situation", "No contact with any node")
         .await?;
     browser.find(".stale [data-role='leader']").await?;
+    // The timeline omits a gap of under a second, and a restart can be faster than that.
+    let is_long_gap = "const label = document.getElementById('live-moment').textContent; \
+                       return /Last update ([0-9.]+) s/.exec(label)?.[1] >= 3";
+    browser.wait_for(is_long_gap).await?;
     live.cluster.restart()?;
     browser.find(".is-live:not(.stale)").await?;
     leader(&browser).await?;
-    browser.find("#timeline [title='no contact']").await?;
+    browser
+        .find("#timeline .period[title='no contact']")
+        .await?;
 
     // On a phone, the status line and the top bar fit without horizontal scrolling.
     browser.resize(Viewport::PHONE).await?;
