@@ -92,7 +92,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: raftwerk }
       containers:
         - name: node
-          image: registry.example/raftwerk:0.8.0
+          image: registry.example/raftwerk:0.9.0
           args: [node, --config, /etc/raftwerk/$(POD_NAME).toml]
           env:
             - name: POD_NAME
