@@ -9,10 +9,11 @@ pub mod probe;
 pub mod relay;
 pub(crate) mod stats;
 pub mod subscriber;
+pub mod supervisor_gate;
 
-use super::ApiOptions;
-use crate::auth::checks::proxy_headers;
+use crate::http::checks::proxy_headers;
 use crate::limits::{COLLECTED_BYTES, CONNECT_TIMEOUT};
+use crate::options::ApiOptions;
 use crate::service::group::GroupHandle;
 use axum::http::{HeaderMap, Method, header};
 use futures_util::future::join_all;

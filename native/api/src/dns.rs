@@ -23,7 +23,6 @@ mod service;
 mod sockets;
 mod source;
 
-pub(crate) use audit::DNS_RECORD_INVALID;
 pub(crate) use source::serve;
 
 use cluster::NodeUrls;

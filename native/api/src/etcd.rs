@@ -38,12 +38,12 @@ use super::service::{
     ChangeSettings, CopyStore, Get, LargeWrite, Operation, ReadTransaction, Requester, Scan,
     Subscribe, Subscription, Write, read_keys,
 };
-use super::{ApiOptions, NodeInfo};
-use crate::auth::checks::Users;
 use crate::auth::login::Credentials;
 use crate::limits::{LEADERLESS_TIMEOUT, LOCK_CALLS};
+use crate::options::{ApiOptions, NodeInfo};
 use crate::service::group::{GroupHandle, RequestContext};
 use crate::service::groups::{GroupRouter, Scope};
+use crate::service::users::Users;
 use errors::EtcdError;
 use proto::etcdserverpb as pb;
 use raftwerk_core::ReadPath;

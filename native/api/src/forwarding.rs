@@ -7,18 +7,14 @@
 mod codec;
 mod connection;
 pub(crate) mod connection_pool;
-pub(crate) mod forwarded;
-mod messages;
-pub(crate) mod older_versions;
-pub(crate) mod relay;
+pub(crate) mod errors;
 
 pub(crate) use codec::{encode, messages, write};
-pub(crate) use messages::{ForwardedHead, ForwardedOperation};
 pub(crate) use raftwerk_channels::forwarding::{ForwardedRequest, ForwardedResponse, StreamStep};
 
-use crate::service::group::{RequestKind, stale_settings, too_old};
 use bytes::Bytes;
 use connection::{PendingForward, Queued, Recipient};
+use errors::{RequestKind, rejection_error, stale_settings, too_old};
 use prost::Message;
 use raftwerk_channels::call::{Envelope, TrafficClass};
 use raftwerk_channels::inbox::Inbox;
@@ -137,7 +133,7 @@ impl Forwarder {
         if message.encoded_len() + 32 > MAX_FRAME_BYTES {
             return waiter.fail(
                 AttemptOutcome::Rejected,
-                &crate::service::group::rejection_error(Refusal::TooLarge),
+                &rejection_error(Refusal::TooLarge),
             );
         }
         self.send(
@@ -164,7 +160,7 @@ impl Forwarder {
     }
 
     /// Sends a message directly to `node`, once and without a timeout.
-    fn send_message(
+    pub(crate) fn send_message(
         &mut self,
         node: NodeId,
         traffic_class: TrafficClass,

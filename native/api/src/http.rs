@@ -2,20 +2,22 @@
 
 pub(crate) mod backup;
 pub(crate) mod body;
-pub(crate) mod cors;
+pub(crate) mod call;
+pub(crate) mod checks;
 pub(crate) mod kv;
 pub(crate) mod leases;
 pub(crate) mod maintenance;
 pub(crate) mod members;
-pub(crate) mod middleware;
 pub(crate) mod node_selection;
 pub(crate) mod openapi;
 pub mod query;
 pub(crate) mod ranges;
+pub(crate) mod response;
 pub(crate) mod restore;
 pub(crate) mod sessions;
-pub(crate) mod status;
+pub(crate) mod sign_in;
 pub(crate) mod txn;
+pub(crate) mod users;
 pub mod validation;
 pub(crate) mod watch;
 pub mod websocket;

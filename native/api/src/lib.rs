@@ -45,98 +45,67 @@
 pub mod auth;
 pub mod console;
 pub mod dns;
-mod encoding;
+pub mod encoding;
 pub mod etcd;
+mod forwarded;
 pub mod forwarding;
 pub mod http;
 pub mod limits;
 mod monitor;
 pub mod options;
+mod routes;
 mod service;
 
 // Parsers of untrusted input are public so that `tests/decoders` can test them.
 #[doc(hidden)]
 pub use http::kv::session;
 
-pub use http::backup::BackupSchedule;
-pub use http::restore::{HEADER_REVISION_LEAD, users_of};
+pub use http::restore::HEADER_REVISION_LEAD;
 pub use monitor::tasks::report_panics;
 pub use options::{ApiOptions, NodeInfo, PageFn};
+pub use service::backup::{BackupSchedule, users_of};
 pub use service::groups::old_map;
+pub use service::local_node::NodeChannels;
 
 use crate::limits::PEER_READ_BYTES;
-use auth::checks::Users;
-use auth::{checks, lease_token, users};
 use axum::Router;
-use axum::body::{Body, Bytes};
+use axum::body::Body;
 use axum::extract::{FromRef, State};
-use axum::http::{
-    HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header,
-};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any, delete, get, post};
 use console::Console;
 use console::stats::Sampler;
 use console::{browse, chaos, history, observe, poll, probe, stats};
 use etcd::Etcd;
-use forwarding::forwarded;
 use futures_util::future::BoxFuture;
-use http::middleware::HttpState;
-use http::ranges::Ranges;
+use http::response::HttpResult;
 use http::{
-    backup, kv, leases, maintenance, members, middleware, openapi, query, ranges, restore,
-    sessions, status, txn, watch, websocket,
+    backup, kv, leases, maintenance, members, openapi, ranges, restore, sessions, txn, users,
+    watch, websocket,
 };
 use hyper::upgrade::OnUpgrade;
 use monitor::{comparison, health, memory_alarm};
-use raftwerk_channels::inbox::Inbox;
-use raftwerk_channels::leadership::LeadershipReceiver;
-use raftwerk_channels::metrics::Metrics;
-use raftwerk_channels::node::NodeHandle;
-use raftwerk_channels::observe::Observer;
-use raftwerk_channels::settings::LocalSettings;
-use raftwerk_channels::stats::Activity;
-use raftwerk_wire::ids::NodeId;
+use raftwerk_net::shutdown::{ShutdownPhase, reached};
+use routes::middleware::HttpState;
+use routes::{middleware, status};
+use service::backup::run_schedule;
 use service::group::{GroupHandle, ReplicaHandle};
 use service::groups::GroupRouter;
 use service::local_node::LocalNode;
+use service::ranges::Ranges;
+use service::relay;
+use service::users::Users;
 
 use http::websocket::Upgrade;
 use monitor::tasks::supervise;
-use raftwerk_net::budget::response;
 use raftwerk_net::grpc::{CallHeaders, Messages, Responses};
 use raftwerk_net::listener;
 use raftwerk_net::problem::ApiError;
-use raftwerk_net::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use raftwerk_net::tls::Remote;
-use raftwerk_node::access::Caller;
-use raftwerk_peers::Peers;
-use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_NODE, HEADER_REVISION, HEADER_TERM};
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
-
-/// The API's connections to the rest of the node.
-pub struct NodeChannels {
-    /// The event loop's input queue.
-    pub inbox: Arc<Inbox>,
-    /// The peer connections.
-    pub peers: Arc<Peers>,
-    /// The cluster settings, as published by the event loop.
-    pub settings: Arc<LocalSettings>,
-    /// The handle for node-wide requests.
-    pub node: Arc<NodeHandle>,
-    /// The observe stream.
-    pub observer: Arc<Observer>,
-    /// The Prometheus metrics.
-    pub metrics: Arc<Metrics>,
-    /// Request and fsync latencies for the console's next sample.
-    pub activity: Arc<Activity>,
-    /// The leader, as the event loop reports it.
-    pub leader: LeadershipReceiver,
-    /// The current shutdown phase.
-    pub phases: ShutdownPhases,
-}
 
 /// The components that serve a node's clients. A handler extracts the ones it needs as its `State`.
 pub struct Api {
@@ -174,8 +143,6 @@ parts! {
     Ranges = ranges;
     Sampler = sampler;
 }
-
-type HttpResult = Result<Response<Body>, ApiError>;
 
 /// The documented routes. Tests require a new one in `openapi` and in `native/tests/cluster/users/routes.rs`.
 fn table() -> Vec<(&'static str, MethodRouter<RouterState>)> {
@@ -231,7 +198,7 @@ pub fn paths() -> Vec<&'static str> {
 /// The routes between nodes, the console's probe and the routes of etcd, which `openapi` does not describe.
 fn undocumented() -> Vec<(&'static str, MethodRouter<RouterState>)> {
     vec![
-        ("/v1/cluster/ids", post(members::ids::reserve)),
+        ("/v1/cluster/ids", post(members::reserve)),
         (stats::PEER_STATS_PATH, get(stats::node_stats_handler)),
         (probe::PATH, get(probe::probe)),
         ("/v3/{*method}", any(etcd::gateway::serve)),
@@ -304,11 +271,11 @@ impl Api {
             () = listener::serve(listeners, routes, Some(self.clone()), phases) => {}
             () = supervise("member list", etcd::maintain_member_list(main, &self.profile)) => {}
             () = supervise("statistics", self.sampler.run()) => {}
-            () = supervise("backup", backup::run_schedule(&self.groups)) => {}
+            () = supervise("backup", run_schedule(&self.groups)) => {}
             () = supervise("memory limit", memory_alarm::run(&self.groups)) => {}
             () = supervise("health", health::monitor(&self.groups)) => {}
             () = supervise("replica comparison", comparison::run(&self.groups, &self.ranges)) => {}
-            () = supervise("relay", forwarding::relay::run(main)) => {}
+            () = supervise("relay", relay::run(main)) => {}
             () = supervise("DNS", dns::serve(main, dns)) => {}
         }
     }
@@ -354,78 +321,6 @@ impl listener::Protocols for Api {
 
     fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()> {
         Box::pin(async { forwarded::serve(self, upgrade).await.unwrap_or_default() })
-    }
-}
-
-/// An HTTP request whose body has been read.
-#[derive(Clone)]
-struct HttpCall {
-    caller: Caller,
-    /// Set if the caller was identified by this node's copy of the users and roles, which may be
-    /// outdated. It holds the revision of that copy.
-    unconfirmed: Option<u64>,
-    /// Set if the request was authenticated by a lease token.
-    lease_token: Option<lease_token::LeaseToken>,
-    remote: Option<Arc<Remote>>,
-    method: Method,
-    /// The path and query, as received.
-    target: String,
-    headers: HeaderMap,
-    body: Bytes,
-}
-
-impl HttpCall {
-    /// Reads the whole body.
-    async fn read(request: Request<Body>, limit: usize) -> Result<HttpCall, ApiError> {
-        let (mut parts, body) = request.into_parts();
-        let body = raftwerk_net::request_body::read_limited(body, limit).await?;
-        let target = parts
-            .uri
-            .path_and_query()
-            .map_or("/", |target| target.as_str())
-            .to_string();
-        Ok(HttpCall {
-            caller: parts.extensions.remove().unwrap_or_default(),
-            lease_token: parts.extensions.remove(),
-            remote: parts.extensions.remove(),
-            unconfirmed: parts
-                .extensions
-                .get::<checks::UnconfirmedSettings>()
-                .map(|unconfirmed| unconfirmed.0),
-            method: parts.method,
-            target,
-            headers: parts.headers,
-            body,
-        })
-    }
-
-    fn query(&self) -> &str {
-        self.target.split_once('?').map_or("", |(_, query)| query)
-    }
-
-    /// The query parameters. The middleware has already rejected unknown ones.
-    fn parameters(&self) -> Result<query::QueryParams, ApiError> {
-        query::QueryParams::read(self.query())
-    }
-
-    fn path(&self) -> &str {
-        self.target
-            .split_once('?')
-            .map_or(&self.target, |(path, _)| path)
-    }
-
-    /// The number at the end of the path.
-    fn id(&self) -> Option<u64> {
-        let last = self.path().rsplit('/').next()?;
-        last.parse().ok()
-    }
-
-    fn forwarded(&self) -> bool {
-        self.headers.contains_key(HEADER_FORWARDED)
-    }
-
-    fn is_read(&self) -> bool {
-        matches!(self.method, Method::GET | Method::HEAD)
     }
 }
 
@@ -491,62 +386,4 @@ pub async fn wrong_method(request: Request<Body>) -> ApiError {
     let path = request.uri().path();
     let detail = format!("{path} does not support {method}; see the Allow header");
     ApiError::new(ErrorKind::WrongMethod, detail)
-}
-
-/// A JSON response.
-fn json<T: serde::Serialize>(status: StatusCode, value: &T) -> Response<Body> {
-    encoded_json(status, serde_json::to_vec(value))
-}
-
-/// A JSON response that may be large. Its memory is reserved only after encoding, when the size is
-/// known, so the caller must limit how many run at once.
-async fn large_json(value: impl serde::Serialize) -> HttpResult {
-    let text = serde_json::to_vec(&value);
-    let bytes = text.as_ref().map_or(0, Vec::len);
-    response::reserve(bytes).await?;
-    Ok(encoded_json(StatusCode::OK, text))
-}
-
-/// A response with JSON that is already encoded.
-fn encoded_json(status: StatusCode, text: serde_json::Result<Vec<u8>>) -> Response<Body> {
-    match text {
-        Ok(text) => {
-            let mut response = Response::new(Body::from(text));
-            *response.status_mut() = status;
-            let content_type = HeaderValue::from_static("application/json");
-            response
-                .headers_mut()
-                .insert(header::CONTENT_TYPE, content_type);
-            response
-        }
-        Err(error) => ApiError::new(ErrorKind::Internal, error.to_string()).into_response(),
-    }
-}
-
-/// 204, for a write that `leader` executed.
-fn no_content(leader: NodeId) -> Response<Body> {
-    (
-        StatusCode::NO_CONTENT,
-        [(HEADER_NODE, HeaderValue::from(leader.0))],
-    )
-        .into_response()
-}
-
-/// Adds the node, term and revision headers.
-fn with_revision_headers(
-    mut response: Response<Body>,
-    node: NodeId,
-    term: u64,
-    revision: u64,
-) -> Response<Body> {
-    for (name, value) in [
-        (HEADER_NODE, node.0),
-        (HEADER_TERM, term),
-        (HEADER_REVISION, revision),
-    ] {
-        response
-            .headers_mut()
-            .insert(HeaderName::from_static(name), HeaderValue::from(value));
-    }
-    response
 }

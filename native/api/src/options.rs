@@ -1,14 +1,15 @@
 //! The flags that request handlers use. `raftwerk node` includes them unchanged.
 
 mod bounds;
+pub(crate) mod origin;
 pub mod units;
 
 pub use bounds::LimitOptions;
 
-use crate::BackupSchedule;
-use crate::http::cors::Origin;
+use crate::service::backup::BackupSchedule;
 use axum::http::HeaderMap;
 use axum::response::Response;
+use origin::Origin;
 use raftwerk_core::{ClusterId, Span};
 use raftwerk_net::guard::Guard;
 use raftwerk_wire::ids::NodeId;

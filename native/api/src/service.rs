@@ -12,21 +12,33 @@
 //! or access is denied, does the service update the settings, authenticate the caller again and
 //! repeat the request.
 
+pub(crate) mod backup;
+pub(crate) mod browse;
+pub(crate) mod compaction;
 mod cost;
+pub(crate) mod digest;
+pub(crate) mod divergence;
+pub(crate) mod errors;
 pub(crate) mod group;
 pub(crate) mod groups;
 pub(crate) mod lease_copies;
 mod leases;
 pub(crate) mod local_node;
+pub(crate) mod members;
+pub(crate) mod messages;
 mod operation;
+pub(crate) mod ranges;
 mod read;
+pub(crate) mod relay;
 mod settings;
+pub(crate) mod startup;
 mod transaction;
+pub(crate) mod users;
 mod watch;
 mod write;
 
-pub use cost::{KEY_BYTES, TooExpensive};
-pub use leases::{LeaseIds, LeaseKeys, RenewLease, RevokeLease};
+pub use cost::{KEY_BYTES, TooExpensive, json_bound, page_bytes};
+pub use leases::{LeaseIds, LeaseKeys, RenewLease, RevokeLease, random_id};
 pub(crate) use operation::{Confirmation, Context, Internal, Operation, Requester};
 pub use read::{CopyStore, Get, Lookup, Scan, count_keys, read_keys};
 pub use settings::{ChangeAccess, ChangeSettings, ReadAccess};
@@ -34,8 +46,8 @@ pub use transaction::{LargeWrite, ReadTransaction};
 pub use watch::{Subscribe, Subscription, WatchError};
 pub use write::Write;
 
-use crate::auth::checks::RequiredAccess;
-use group::{GroupHandle, RequestContext, stale_settings};
+use crate::forwarding::errors::stale_settings;
+use group::{GroupHandle, RequestContext};
 use groups::{GroupRouter, Scope};
 use operation::AnyOperation;
 use raftwerk_channels::clock;
@@ -50,6 +62,7 @@ use raftwerk_wire::problem::ErrorKind::{
 };
 use std::sync::Arc;
 use tokio::time::Instant;
+use users::RequiredAccess;
 
 impl GroupRouter {
     /// Executes an operation for a client, within its deadline. Returns the group that served it.

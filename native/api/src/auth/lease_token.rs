@@ -4,10 +4,10 @@
 //! A store cannot tell a lease from a later one with the same ID. So only the grant of a random ID, which never
 //! recurs, returns a token that can read or delete anything. The user's current permissions always apply, too.
 
-use crate::HttpCall;
+use crate::http::call::HttpCall;
 use crate::http::query::{self, QueryParams};
-use crate::http::txn::rejected;
 use crate::service::Get;
+use crate::service::errors::rejected;
 use crate::service::group::RangeCheck;
 use crate::service::groups::GroupRouter;
 use axum::http::{Method, Uri};

@@ -1,49 +1,23 @@
 //! `GET /v1/browse` and `GET /v1/versions`: the key browser's view of the store.
-//!
-//! The event loop only provides a cheap clone of the store. Scans run on other threads, at most
-//! [`MAX_SCANS`] at a time, and each request's work is bounded (see `scan`). A user sees only
-//! the keys that it may read, and nothing reveals the others.
 
-mod bodies;
-mod scan;
-
-pub use bodies::{BrowsePage, VersionPage};
-
-use crate::forwarding;
+use crate::encoding::json::encoded_json;
+use crate::http::call::HttpCall;
 use crate::http::kv::{limit_of, local_read_path};
-use crate::http::query::bytes;
-use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
-use crate::service::group::{GroupHandle, RequestContext, Served};
+use crate::http::query;
+use crate::http::response::HttpResult;
+use crate::limits::JSON_BODY_BYTES;
+use crate::service::browse::scan::{self, Listing, Show};
+use crate::service::browse::{Search, Versions};
 use crate::service::groups::GroupRouter;
-use crate::service::{Context, Operation};
-use crate::{HttpCall, HttpResult, encoded_json};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
-use futures_util::{StreamExt, stream};
-use raftwerk_core::ReadPath;
-use raftwerk_kv::{Command, Keys, MAX_KEY_BYTES, Payload, Store};
+use raftwerk_kv::{Command, MAX_KEY_BYTES};
 use raftwerk_net::background;
-use raftwerk_net::budget::response;
-use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
-use raftwerk_net::rejections::Limit;
-use raftwerk_node::access::Permissions;
-use raftwerk_wire::access::PermissionType;
 use raftwerk_wire::problem::ErrorKind;
-use scan::{Listing, Show};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
-use tokio::time::timeout;
-
-/// The maximum number of concurrent scans per process.
-const MAX_SCANS: usize = 2;
-
-/// The maximum number of ranges queried concurrently for one request.
-const MAX_CONCURRENT_RANGES: usize = 8;
-
-static PERMITS: Semaphore = Semaphore::const_new(MAX_SCANS);
 
 /// `GET /v1/browse?prefix=&show=&contains=&values=&limit=&next=&read=`.
 pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
@@ -64,7 +38,7 @@ pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
     };
     let listing = Listing {
         prefix: query.bytes("prefix").unwrap_or_default().to_vec(),
-        after: bytes::next(&query)?,
+        after: query::next(&query)?,
         show,
         contains: scan::folded(contains),
         values: query.flag("values")?,
@@ -76,127 +50,6 @@ pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
         Some((group, served)) => group.with_range_header(Ok(served.add_headers(response, path))),
         None => Ok(response),
     }
-}
-
-/// Browses every Raft group that has keys with the prefix, and merges their pages. `path` is the
-/// read consistency, or `None` for a stale read.
-struct Search {
-    path: Option<ReadPath>,
-    listing: Listing,
-}
-
-impl Search {
-    async fn page(
-        &self,
-        group: &GroupHandle,
-        origin: RequestContext<'_>,
-    ) -> Result<Served<BrowsePage>, ApiError> {
-        let keys = group.visible_keys(origin, Keys::prefix(&self.listing.prefix));
-        page(
-            group,
-            origin,
-            Browse {
-                path: self.path,
-                keys,
-                listing: self.listing.clone(),
-            },
-        )
-        .await
-    }
-}
-
-impl Operation for Search {
-    /// The page. If it comes from a single group, also that group and the read's node, term and
-    /// revision.
-    type Reply = (BrowsePage, Option<(Arc<GroupHandle>, Served<()>)>);
-
-    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let keys = Keys::prefix(&self.listing.prefix);
-        let group_names = cx.groups_to_merge(&keys, /* linearizable */ false).await?;
-        if group_names.len() < 2 {
-            let group = cx.sole_group(&keys)?;
-            let (page, served) = self.page(&group, cx.origin).await?.split();
-            return Ok((page, Some((group, served))));
-        }
-        // `GET /v1/kv` skips the ranges that lie beyond the end of the page. Here every range must
-        // be read, because the page also reports how many keys have the prefix.
-        let read_part = |name: String| async move {
-            let (group, origin) = cx.group_to_read(&name).await?;
-            Ok::<_, ApiError>((name, self.page(&group, origin).await?.result))
-        };
-        let mut parts = stream::iter(group_names.clone())
-            .map(read_part)
-            .buffered(MAX_CONCURRENT_RANGES);
-        let mut merged = BrowsePage::default();
-        while let Some(part) = parts.next().await {
-            // A group may have failed because the range map has changed. In that case, return the
-            // error that reroutes the request instead.
-            if part.is_err() {
-                cx.check_same_groups(&keys, /* linearizable */ false, &group_names)
-                    .await?;
-            }
-            let (name, page) = part?;
-            merged.merge(name, page, self.listing.limit);
-        }
-        // Start over if keys have moved to another group meanwhile, because the page would miss
-        // them.
-        let linearizable = self.path.is_some();
-        cx.check_same_groups(&keys, linearizable, &group_names)
-            .await?;
-        Ok((merged, None))
-    }
-
-    fn response_bytes((page, _): &Self::Reply) -> usize {
-        bodies::json_bound(&page.items).min(LIST_BYTES)
-    }
-}
-
-/// A request for the page of one group.
-#[derive(Clone, Serialize, Deserialize)]
-pub struct Browse {
-    /// The read consistency, or `None` for a stale read.
-    path: Option<ReadPath>,
-    /// The keys with the prefix that the client sees in this group.
-    keys: Keys,
-    listing: Listing,
-}
-
-/// Reads one group's page, forwarding the request if this node has no replica.
-pub async fn page(
-    group: &GroupHandle,
-    origin: RequestContext<'_>,
-    request: Browse,
-) -> Result<Served<BrowsePage>, ApiError> {
-    if !group.has_local_replica() {
-        return group
-            .run_remotely(
-                origin,
-                request.path,
-                &forwarding::ForwardedOperation::Browse(request),
-            )
-            .await;
-    }
-    let Browse {
-        path,
-        keys,
-        listing,
-    } = request;
-    let size = |page: &BrowsePage| bodies::json_bound(&page.items);
-    scan_copy(group, origin, path, &keys, size, || {
-        // With authentication, list only the parts of `keys` that the user may read.
-        let mut readable = vec![keys.clone()];
-        let mut restricted = false;
-        group.node.authorize(origin.caller, |permissions| {
-            restricted = permissions.keys(PermissionType::Read, &keys).is_err();
-            readable = permissions.readable(&keys);
-            Ok(())
-        })?;
-        Ok(move |store: &Store| BrowsePage {
-            restricted,
-            ..scan::page(store, &readable, &listing)
-        })
-    })
-    .await
 }
 
 /// `GET /v1/versions?key=&revision=&limit=&whole=&read=`.
@@ -221,102 +74,6 @@ pub async fn versions(
     let (group, found) = groups.request(&call, &versions_request).await?;
     let (page, served) = found.split();
     group.with_range_header(Ok(served.add_headers(encode(page).await?, path)))
-}
-
-/// A request for the versions of a key.
-#[derive(Clone, Serialize, Deserialize)]
-pub struct Versions {
-    /// The read consistency, or `None` for a stale read.
-    path: Option<ReadPath>,
-    key: Payload,
-    /// The revision at which to start going back, or `None` for the latest.
-    from: Option<u64>,
-    limit: usize,
-    /// Return only one version, but with its full value instead of a preview.
-    whole: bool,
-}
-
-impl Operation for Versions {
-    type Reply = Served<VersionPage>;
-
-    fn keys(&self) -> Vec<Keys> {
-        vec![Keys::One(self.key.clone())]
-    }
-
-    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        versions_of(cx.group, cx.origin, self.clone()).await
-    }
-
-    fn response_bytes(page: &Self::Reply) -> usize {
-        bodies::json_bound(&page.result.items).min(LIST_BYTES)
-    }
-}
-
-/// Reads a key's versions, forwarding the request if this node has no replica.
-pub async fn versions_of(
-    group: &GroupHandle,
-    origin: RequestContext<'_>,
-    request: Versions,
-) -> Result<Served<VersionPage>, ApiError> {
-    if !group.has_local_replica() {
-        return group
-            .run_remotely(
-                origin,
-                request.path,
-                &forwarding::ForwardedOperation::Versions(request),
-            )
-            .await;
-    }
-    let Versions {
-        path,
-        key,
-        from,
-        limit,
-        whole,
-    } = request;
-    let size = |page: &VersionPage| bodies::json_bound(&page.items);
-    scan_copy(group, origin, path, &Keys::One(key.clone()), size, || {
-        let may_read = |permissions: Permissions| permissions.key(PermissionType::Read, &key);
-        group.node.authorize(origin.caller, may_read)?;
-        Ok(move |store: &Store| scan::versions(store, &key, from, limit, whole))
-    })
-    .await
-}
-
-/// Builds a page from a copy of the store, on a background thread.
-///
-/// `prepare` checks permissions and returns the function that builds the page. It runs after the
-/// copy is taken, so that the permissions are at least as new as the copy. `size` estimates the
-/// page's JSON size.
-async fn scan_copy<T, W>(
-    group: &GroupHandle,
-    origin: RequestContext<'_>,
-    path: Option<ReadPath>,
-    keys: &Keys,
-    size: fn(&T) -> usize,
-    prepare: impl FnOnce() -> Result<W, ApiError>,
-) -> Result<Served<T>, ApiError>
-where
-    T: Send + 'static,
-    W: FnOnce(&Store) -> T + Send + 'static,
-{
-    let found = group.copy(origin, path).await?;
-    // Fail if the keys have migrated to another group, because the page would miss them.
-    group.check_store(origin, &found.result, keys)?;
-    let work = prepare()?;
-    let permit = timeout(QUEUE_WAIT, PERMITS.acquire()).await.map_err(|_| {
-        let message = "too many concurrent searches; try again shortly or use another node";
-        Limit::Console.overloaded(message)
-    })?;
-    // The task holds the permit, because it continues if the client disconnects.
-    let done = background::run(move || (found.map(|store| work(&store)), permit));
-    let (found, _permit) = done.await.map_err(|_| ApiError::stopping())?;
-    // Keep the permit until memory for the response is available. Otherwise new scans would start
-    // and accumulate pages that cannot be sent. This only waits for the memory: the response
-    // reserves it later.
-    let bytes = size(&found.result).min(LIST_BYTES);
-    drop(response::allocate(bytes).await?);
-    Ok(found)
 }
 
 async fn encode(page: impl Serialize + Send + 'static) -> HttpResult {

@@ -4,12 +4,13 @@
 //! `raftwerk play` can freeze processes. With `?everywhere=true` the node forwards a fault to the
 //! affected nodes, so that any node's web UI can inject faults into the whole cluster.
 
-use crate::auth::checks::proxy_headers;
 use crate::console::Console;
 use crate::http::body;
+use crate::http::call::HttpCall;
+use crate::http::checks::proxy_headers;
+use crate::http::response::HttpResult;
 use crate::limits::{CHAOS_FORWARD_TIMEOUT, CRASH_DELAY, JSON_BODY_BYTES};
 use crate::service::group::GroupHandle;
-use crate::{HttpCall, HttpResult};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Method, Request, Response, StatusCode};

@@ -5,10 +5,12 @@
 //! only that window, but includes the messages that a replay needs.
 
 use crate::console::{Console, collect, credentials};
+use crate::encoding::json::encoded_json;
+use crate::http::call::HttpCall;
 use crate::http::query::QueryParams;
+use crate::http::response::HttpResult;
 use crate::limits::{HISTORY_REQUESTS, HISTORY_TIMEOUT, JSON_BODY_BYTES};
 use crate::service::group::GroupHandle;
-use crate::{HttpCall, HttpResult, encoded_json};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Request, StatusCode};

@@ -9,10 +9,10 @@
 
 use super::relay::{Position, relay};
 use super::subscriber::{Class, CloseReason, Subscriber, close_reason};
-use crate::HttpResult;
-use crate::auth::supervisor_gate::AccessReporter;
+use super::supervisor_gate::AccessReporter;
 use crate::console::{Console, credentials};
 use crate::http::query::QueryParams;
+use crate::http::response::HttpResult;
 use crate::http::websocket::{self, GOING_AWAY, TOO_SLOW, TRY_AGAIN, Upgrade, close_socket};
 use crate::limits::OBSERVE_INCOMING_BYTES;
 use crate::service::group::GroupHandle;

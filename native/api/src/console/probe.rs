@@ -3,9 +3,11 @@
 //! The route is public, because the console confirms the cluster ID before it sends a token. It reads
 //! only local state, so it works without a quorum and causes no Raft traffic.
 
-use crate::auth::checks::{RequiredAccess, Users, credentials};
+use crate::encoding::json::json;
+use crate::http::checks::credentials;
+use crate::http::response::HttpResult;
 use crate::service::group::GroupHandle;
-use crate::{HttpResult, json};
+use crate::service::users::{RequiredAccess, Users};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::request::Parts;

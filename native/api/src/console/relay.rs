@@ -8,8 +8,8 @@
 //! browser falls behind, both connections are closed.
 
 use super::subscriber::{Class, CloseReason, Subscriber, close_reason};
-use crate::HttpResult;
 use crate::console::Console;
+use crate::http::response::HttpResult;
 use crate::http::websocket::{GOING_AWAY, close_socket};
 use crate::limits::{HEALTH_TIMEOUT, OBSERVE_ITEM_BYTES, PEER_READ_BYTES, REQUEST_TIMEOUT};
 use crate::service::group::GroupHandle;

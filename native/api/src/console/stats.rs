@@ -13,12 +13,13 @@ mod sampler;
 pub use node_stats::{NodeStats, node_stats_handler};
 pub(crate) use sampler::{Sampler, is_client_request};
 
-use crate::auth::checks::RequiredAccess;
 use crate::auth::login::Credentials;
 use crate::console::{collect, credentials};
-use crate::http::ranges::leader_of;
+use crate::http::call::HttpCall;
+use crate::http::response::{HttpResult, large_json};
 use crate::limits::{JSON_BODY_BYTES, STATS_REQUESTS, STATS_TIMEOUT};
-use crate::{HttpCall, HttpResult, large_json};
+use crate::service::ranges::leader_of;
+use crate::service::users::RequiredAccess;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, header};

@@ -2,14 +2,13 @@
 
 use super::records::check_target;
 use super::service::{ROOT, ServiceRecord};
+use crate::monitor::health::DNS_RECORD_INVALID;
 use crate::service::group::GroupHandle;
 use raftwerk_kv::{KeyValue, Store};
 use raftwerk_net::background;
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-
-pub const DNS_RECORD_INVALID: &str = "dns_record_invalid";
 
 /// The pause after a scan is this multiple of its duration, within these bounds.
 const PAUSE_FACTOR: u32 = 100;

@@ -4,9 +4,9 @@
 //! voter is listed as one, and is promoted once it is running (see `profile`).
 
 use super::{EtcdCall, pb};
-use crate::http::ranges::check_removal;
 use crate::service::Internal;
 use crate::service::groups::Scope;
+use crate::service::ranges::check_removal;
 use raftwerk_net::grpc::Code::{
     FailedPrecondition, InvalidArgument, NotFound, Unavailable, Unknown,
 };

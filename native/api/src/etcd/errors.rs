@@ -2,6 +2,7 @@
 //! Clients try another member only after `Unavailable`.
 
 use crate::service::TooExpensive;
+use crate::service::errors::record_if_too_large;
 use raftwerk_kv::{CommandError, StoreError};
 use raftwerk_net::grpc::Code::{
     FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
@@ -67,7 +68,7 @@ impl From<TooExpensive> for Status {
 
 /// The status for a command that fails validation.
 pub fn invalid(error: CommandError) -> Status {
-    crate::http::kv::record_if_too_large(&error);
+    record_if_too_large(&error);
     match error {
         CommandError::EmptyKey => InvalidArgument.with_static("etcdserver: key is not provided"),
         CommandError::KeyTooLong { .. } => InvalidArgument.with_message(error),
@@ -101,6 +102,6 @@ pub fn rejected(error: StoreError) -> Status {
         | StoreError::Sealed
         | StoreError::Moved
         | StoreError::NoSuchMigration
-        | StoreError::IncompleteImport => crate::http::txn::rejected(error).into(),
+        | StoreError::IncompleteImport => crate::service::errors::rejected(error).into(),
     }
 }

@@ -4,7 +4,7 @@ use super::encode::Shared;
 use super::errors::{COMPACTED, EtcdError, UNEXPECTED_RESULT, rejected};
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{EtcdCall, lease, requests, responses};
-use crate::http::maintenance::steps_before;
+use crate::service::compaction::steps_before;
 use raftwerk_kv::{Command, CommandResult, Operation, Put, StoreError, Transaction};
 use raftwerk_net::background;
 use raftwerk_net::grpc::Status;

@@ -7,13 +7,11 @@ use super::pb::{self};
 use super::snapshot::{CHECKSUM_BYTES, STORAGE_VERSION, Snapshot};
 use super::{EtcdCall, responses};
 use crate::etcd::errors::rejected;
-use crate::http::backup;
-use crate::http::members::Transfer;
-use crate::http::ranges::Ranges;
-use crate::monitor::comparison;
-use crate::service::Internal;
 use crate::service::group::RangeCheck;
 use crate::service::groups::Scope;
+use crate::service::members::Transfer;
+use crate::service::ranges::Ranges;
+use crate::service::{Internal, backup, divergence};
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use prost::Message;
 use raftwerk_kv::{Change, Keys, Store, StoreError};
@@ -77,7 +75,7 @@ pub async fn status(call: EtcdCall, _: pb::StatusRequest) -> Result<pb::StatusRe
 /// `etcdctl endpoint health` would then report them as unhealthy too.
 fn divergence_alarm(call: &EtcdCall) -> Option<(NodeId, Alarm)> {
     let node = &call.group.node;
-    comparison::local_problem(node).map(|_| (node.id, Alarm::Corrupt))
+    divergence::local_problem(node).map(|_| (node.id, Alarm::Corrupt))
 }
 
 pub fn alarm_type(alarm: Alarm) -> pb::AlarmType {

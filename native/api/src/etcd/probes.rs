@@ -3,11 +3,11 @@
 use super::maintenance::alarm_type;
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
+use crate::encoding::json::json;
 use crate::etcd::{Etcd, EtcdCall};
-use crate::json;
 use crate::limits::READY_TIMEOUT;
-use crate::monitor::comparison;
 use crate::monitor::health::hardware_problem;
+use crate::service::divergence::local_problem;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
@@ -114,7 +114,7 @@ async fn serving_status(call: &EtcdCall, service: &str) -> ServingStatus {
         call.remote.as_deref(),
         /* linearizable */ true,
     );
-    match comparison::local_problem(&call.group.node).is_none() && port.await.is_ok() {
+    match local_problem(&call.group.node).is_none() && port.await.is_ok() {
         true => ServingStatus::Serving,
         false => ServingStatus::NotServing,
     }

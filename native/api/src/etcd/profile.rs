@@ -3,10 +3,10 @@
 //! A node without a name or client URLs of its own needs no entry in the settings. So a cluster in
 //! which no node has either writes nothing.
 
-use crate::http::members::ids::sync_used_ids;
-use crate::http::members::{Reservations, make_change};
+use crate::options::{ApiOptions, NodeInfo};
 use crate::service::group::{GroupHandle, RequestContext};
-use crate::{ApiOptions, NodeInfo};
+use crate::service::members::ids::sync_used_ids;
+use crate::service::members::{Reservations, make_change};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{Member, MemberAction, Settings};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};

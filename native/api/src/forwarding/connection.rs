@@ -1,10 +1,10 @@
 //! One outgoing forwarding connection. It reports each request as completed, not sent, or unknown.
 
+use super::errors::{RequestKind, stale_settings};
 use super::{ForwardedRequest, ForwardedResponse, STALE_SETTINGS_ON_WIRE, encode, messages, write};
 use crate::limits::{
     CONNECT_TIMEOUT, FORWARD_TIMEOUT, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST_TIMEOUT,
 };
-use crate::service::group::{RequestKind, stale_settings};
 use futures_util::StreamExt;
 use hyper_util::rt::TokioIo;
 use raftwerk_channels::call::{Envelope, ForwardResult, TrafficClass};

@@ -1,320 +1,244 @@
-//! `GET /v1/backup`: the keys, leases and users at one revision, from the contacted node's store. A
-//! backup of a cluster with ranges comes from the leaders of all groups (`consistent_cut`, `pins`).
-//!
-//! The node keeps serving meanwhile. At most [`BACKUPS`] run at a time, because each retains
-//! overwritten values until it ends. A client that stops reading is disconnected when its permit or
-//! that memory is needed.
+//! `GET /v1/backup`.
 
-mod consistent_cut;
-mod download;
-pub mod pins;
-mod schedule;
-
-pub use download::{backup, serve};
-pub use schedule::{BackupSchedule, Backups, run_schedule};
-
-use crate::service::group::{GroupHandle, RangeCheck};
+use super::call::HttpCall;
+use super::response::{HttpResult, with_revision_headers};
+use crate::http::kv::local_read_path;
+use crate::limits::JSON_BODY_BYTES;
+use crate::service::backup::consistent_cut::ConsistentCut;
+use crate::service::backup::{
+    UntilDiverged, copy, permit, source_from, source_query, stream, with_uncommitted,
+};
+use crate::service::group::{GroupHandle, Served};
+use crate::service::groups::GroupRouter;
 use crate::service::{Context, Operation};
-use bytes::Bytes;
-use raftwerk_channels::inbox;
-use raftwerk_channels::inbox::reply::QueryResult;
-use raftwerk_disk::backup::{BackupHeader, BackupSource, StoreBackup};
-use raftwerk_kv::{Keys, Payload, Store, StoreError};
-use raftwerk_net::background;
-use raftwerk_net::limits::{SLOW_BYTES, SLOW_TIME};
-use raftwerk_net::pace::{self, Memory, Shortage};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderValue, Method, Request, Response, header};
+use raftwerk_core::ReadPath;
+use raftwerk_disk::backup::MEDIA_TYPE;
+use raftwerk_kv::{Keys, Payload};
 use raftwerk_net::problem::ApiError;
-use raftwerk_net::rejections::Limit;
-use raftwerk_node::access::{Access, Secret};
-use raftwerk_node::settings::Settings;
-use raftwerk_node::unapplied::Unapplied;
+use raftwerk_wire::client::HEADER_OMITTED;
 use raftwerk_wire::problem::ErrorKind;
-use std::convert::Infallible;
-use std::io::{self, BufWriter, Write};
-use std::time::Duration;
-use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
-use tokio::time::{Instant, timeout};
+use std::io::{self, Write};
+use std::sync::Arc;
+use tokio::sync::SemaphorePermit;
 
-/// The maximum number of concurrent backups per process.
-const BACKUPS: usize = 2;
+/// `GET /v1/backup?read=&prefix=&uncommitted=`.
+pub async fn backup(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    serve(&groups, &call).await
+}
 
-/// The maximum duration of a download, if another backup is waiting or memory is high.
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
-
-/// How long a backup waits for a stalled one to release its permit.
-const PERMIT_WAIT: Duration = Duration::from_secs(1);
-
-/// The longest wait for other backups to finish.
-const QUEUE_TIMEOUT: Duration = Duration::from_secs(600);
-
-/// The number of chunks buffered for the client.
-const QUEUED_CHUNKS: usize = 4;
-const CHUNK_BYTES: usize = 256 << 10;
-
-static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
-static SHORTAGE: Shortage = Shortage::new();
-
-/// The query for a [`BackupSource`]. After a linearizable read, the store has every acknowledged
-/// write. A stale read also needs the unapplied log entries, which may hold some of them.
-fn source_query(linearizable: bool) -> inbox::ReadQuery {
-    if linearizable {
-        inbox::ReadQuery::All
-    } else {
-        inbox::ReadQuery::AllWithLog
+/// Serves a request whose body has been read.
+pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
+    let query = call.parameters()?;
+    let read_path = local_read_path(&query, "a backup")?;
+    let uncommitted = query.strict_flag("uncommitted")?;
+    // `hand_over` is the API's name for a key migration.
+    let migration_id = query.number("hand_over")?;
+    if (uncommitted || migration_id.is_some()) && read_path.is_some() {
+        let message = "uncommitted and hand_over require read=stale; other read modes already \
+                   include all acknowledged writes";
+        return Err(ApiError::new(ErrorKind::BadParameter, message));
     }
-}
-
-/// Unpacks the result of [`source_query`].
-fn source_from(result: QueryResult) -> Result<BackupSource, ApiError> {
-    match result {
-        QueryResult::All(store) => Ok(BackupSource::new(*store, Unapplied::default())),
-        QueryResult::AllWithLog(Some((store, unapplied))) => {
-            Ok(BackupSource::new(*store, unapplied))
-        }
-        _ => Err(ApiError::unexpected_result()),
-    }
-}
-
-/// Applies the uncommitted log tail to the copy, off the async runtime.
-async fn with_uncommitted(
-    mut source: BackupSource,
-    is_main: bool,
-) -> Result<BackupSource, ApiError> {
-    let applied = background::run(move || source.apply_log(is_main).map(|()| source));
-    applied
-        .await
-        .map_err(|_| ApiError::stopping())?
-        .map_err(|reason| {
-            let reason = format!(
-                "cannot apply the log tail: {reason}. Try another node, or take the backup without \
-             uncommitted entries"
-            );
-            ApiError::new(ErrorKind::NotPossible, reason)
-        })
-}
-
-/// Copies one group for an etcd snapshot. As in etcd, it works without a leader.
-pub struct Export {
-    pub range_check: RangeCheck,
-}
-
-impl Operation for Export {
-    type Reply = StoreBackup;
-
-    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let group = cx.group;
-        // Only an explicitly stale backup may come from a cluster that has yielded to another.
-        group.node.check_admitted(cx.origin.forwarded)?;
-        // Without a leader, fall back to a stale read.
-        let linearizable = cx.group.leader.borrow().leader.is_some();
-        let found = group
-            .read_checked(
-                cx.origin,
-                group.local_path(linearizable).await,
-                source_query(linearizable),
-            )
-            .await?;
-        group.check_range(self.range_check, &Keys::all())?;
-        copy(group, source_from(found.result)?, Payload::default()).await
-    }
-}
-
-/// A permit for one backup.
-async fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
-    permit_within(PERMIT_WAIT).await
-}
-
-/// Waits for a permit, for callers that do not retry. The number of waiters needs no limit here,
-/// because concurrent etcd calls are already limited.
-pub(crate) async fn queued_permit() -> Result<SemaphorePermit<'static>, ApiError> {
-    permit_within(QUEUE_TIMEOUT).await
-}
-
-async fn permit_within(limit: Duration) -> Result<SemaphorePermit<'static>, ApiError> {
-    match timeout(limit, SHORTAGE.wait_for(PERMITS.acquire())).await {
-        Ok(Ok(permit)) => Ok(permit),
-        _ => Err(Limit::Backups.overloaded(format!(
-            "this node is already serving {BACKUPS} backups; try again later or use another node"
-        ))),
-    }
-}
-
-/// Prepares a backup of the keys under `prefix`. Only a full backup includes the users.
-pub(crate) async fn copy(
-    group: &GroupHandle,
-    source: BackupSource,
-    prefix: Payload,
-) -> Result<StoreBackup, ApiError> {
-    let settings = group.node.settings();
-    let number = group.number();
-    let mut head = base_header(group);
-    // A stale backup also describes the log entries that this node has not applied. Record whether
-    // that log is `suspect`, which means that it has lost entries to corruption.
-    if source.unapplied.last().is_some() {
-        head.suspect = group.status().await?.suspect;
-    }
-    let saved = background::run(move || source.finish(&settings.ranges, number, head));
-    let (head, store) = saved.await.map_err(|_| ApiError::stopping())?;
-    copy_with(head, store, prefix).await
-}
-
-/// The header fields common to all backups of a group.
-fn base_header(group: &GroupHandle) -> BackupHeader {
-    let range = group.range.as_ref().map(|range| range.name.clone());
-    BackupHeader {
-        cluster: group.node.cluster.clone(),
-        node: group.node.id,
-        version: env!("CARGO_PKG_VERSION").to_string(),
-        created: std::time::UNIX_EPOCH
-            .elapsed()
-            .unwrap_or_default()
-            .as_secs(),
-        // A restore derives the store's new revision from the wall clock. `lead` is how far the
-        // revision is already ahead of that clock, which the next restore must add.
-        lead: group.node.settings().revision_lead.unwrap_or(0),
-        protected: group.node.settings().access.enabled,
-        range: range.unwrap_or_default(),
-        ..BackupHeader::default()
-    }
-}
-
-async fn copy_with(
-    head: BackupHeader,
-    store: Store,
-    prefix: Payload,
-) -> Result<StoreBackup, ApiError> {
-    // A store that is being restored shows no keys. Its backup would be empty, and could overwrite
-    // the very file that is being restored.
-    if store.is_importing() {
-        return Err(super::txn::rejected(StoreError::Importing));
-    }
-    let copy = background::run(move || {
-        // Only a full backup includes the users and roles.
-        let access = prefix.is_empty().then(|| Settings::of(&store).access);
-        StoreBackup::new(store, prefix, head, users(access.unwrap_or_default()))
-    });
-    copy.await.map_err(|_| ApiError::stopping())
-}
-
-/// Serializes users and roles for a backup. Omits the token secret, with which a reader could forge
-/// tokens.
-pub(crate) fn users(mut access: Access) -> Vec<u8> {
-    if access.users.is_empty() && access.roles.is_empty() {
-        return Vec::new();
-    }
-    access.secret = Secret::default();
-    serde_json::to_vec(&access).expect("all map keys are strings")
-}
-
-/// Streams the output of `write` in chunks, produced only as fast as the client reads them.
-/// `permit` is held until the end.
-pub(crate) fn stream(
-    permit: impl Send + 'static,
-    write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
-) -> impl futures_util::Stream<Item = Result<Bytes, Infallible>> {
-    let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
-    let client = ChunkWriter {
-        sender,
-        runtime: Handle::current(),
-        started_at: Instant::now(),
+    let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
+    let download = Download {
+        call,
+        read_path,
+        prefix,
+        uncommitted,
+        migration_id,
     };
-    background::run(move || {
-        // If the client is gone or does not read, the body ends early, which a client can detect.
-        let mut writer = BufWriter::with_capacity(CHUNK_BYTES, client);
-        let _ = write(&mut writer);
-        // Release the permit before the channel closes. `into_parts` avoids a blocking flush.
-        drop((permit, writer.into_parts()));
-    });
-    // Hold one chunk back, so that the permit is free by the time the client has the last chunk.
-    futures_util::stream::unfold((chunks, None), |(mut chunks, held)| async {
-        let chunk = match held {
-            Some(chunk) => chunk,
-            None => chunks.recv().await?,
-        };
-        let next = chunks.recv().await;
-        Some((Ok(chunk), (chunks, next)))
+    let (_, backup) = groups.request(call, &download).await?;
+    Ok(match backup {
+        Backup::Proxied(response) => response,
+        Backup::Local(file) => with_revision_headers(
+            respond(call, file.result),
+            file.node,
+            file.term,
+            file.revision,
+        ),
     })
 }
 
-/// A writer that fails once the group's local replica is known to have diverged, so that a backup
-/// in progress stays incomplete.
-pub(crate) struct UntilDiverged<'a>(pub &'a GroupHandle, pub &'a mut dyn Write);
-
-impl Write for UntilDiverged<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let checked = self.0.check_not_diverged();
-        checked.map_err(|error| io::Error::other(error.problem().detail.clone()))?;
-        self.1.write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.1.flush()
-    }
+struct Download<'a> {
+    call: &'a HttpCall,
+    /// The read consistency, or `None` for a stale read.
+    read_path: Option<ReadPath>,
+    prefix: Payload,
+    /// Whether to also apply the log entries that are not known to be committed.
+    uncommitted: bool,
+    /// Selects the group that this key migration moves keys out of, instead of routing by `prefix`.
+    migration_id: Option<u64>,
 }
 
-/// A blocking writer that sends chunks to the response body.
-struct ChunkWriter {
-    sender: mpsc::Sender<Bytes>,
-    runtime: Handle,
-    started_at: Instant,
+enum Backup {
+    Local(Served<File>),
+    Proxied(Response<Body>),
 }
 
-impl Write for ChunkWriter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let length = bytes.len().min(CHUNK_BYTES);
-        let send = self.sender.send(Bytes::copy_from_slice(&bytes[..length]));
-        let before = Memory::current();
-        let must_yield = |pause: Duration| {
-            let memory = Memory::current();
-            let is_overdue = pace::since(self.started_at) >= DOWNLOAD_TIMEOUT;
-            // A steady reader needs longer for a chunk than for the unit in which others are timed.
-            memory.needs_copy_back(before, pause / (CHUNK_BYTES / SLOW_BYTES) as u32)
-                || (memory.is_high && is_overdue)
-                || (SHORTAGE.is_active() && (is_overdue || pause >= SLOW_TIME))
-        };
-        match self
-            .runtime
-            .block_on(pace::unless_stalled(send, must_yield))
-        {
-            Some(Ok(())) => Ok(length),
-            Some(Err(_)) => Err(io::ErrorKind::BrokenPipe.into()),
-            None => Err(Limit::SlowReader.reject(io::ErrorKind::TimedOut.into())),
+type Writer = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+
+/// A backup that is written while the client reads it.
+struct File {
+    permit: SemaphorePermit<'static>,
+    length: u64,
+    /// The number of entries at the end of this node's log that the backup omits. They may be
+    /// committed.
+    omitted: u64,
+    write: Writer,
+}
+
+impl Operation for Download<'_> {
+    type Reply = Backup;
+
+    fn is_cluster_wide(&self) -> bool {
+        self.migration_id.is_some()
+    }
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let Download {
+            call,
+            read_path,
+            uncommitted,
+            migration_id,
+            ..
+        } = *self;
+        let groups = cx.groups;
+        let prefix = self.prefix.clone();
+        // A full backup of a cluster with ranges needs a consistent cut across all groups. That is
+        // not possible for a stale read, or in the old format. Such a backup comes from a single
+        // group, and `sole_group` below rejects it if its keys span several.
+        let is_whole_cluster = prefix.is_empty() && !call.names_range() && read_path.is_some();
+        let has_ranges = groups.node.settings().ranges.groups().next().is_some();
+        if is_whole_cluster && has_ranges && accepts_leases_and_users(call) {
+            return backup_all_groups(groups, call).await;
         }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        let mut group = match migration_id {
+            Some(id) => source_of(groups, id)?,
+            None => cx.sole_group(&Keys::prefix(&prefix))?,
+        };
+        // Routing ignores a local replica that is being added or removed. Use it anyway for a
+        // backup with uncommitted entries, because it may be the only replica left that has an
+        // acknowledged write.
+        if uncommitted && let Some(local) = groups.with_replica(group.number()) {
+            group = local;
+        }
+        if !group.has_local_replica() {
+            return group.proxy_get(call).await.map(Backup::Proxied);
+        }
+        let permit = permit().await?;
+        let query = source_query(/* linearizable */ read_path.is_some());
+        let (found, served) = group
+            .read_checked(cx.origin, read_path, query)
+            .await?
+            .split();
+        let mut source = source_from(found)?;
+        match migration_id {
+            // A backup of a migration's source includes the keys that are being moved. Any other
+            // backup must cover only keys that still belong to this group.
+            Some(id) => source.include_migration(id),
+            None => group.check_routing(cx.origin, || Some(Keys::prefix(&prefix)))?,
+        }
+        // The store may know that some of the keys have migrated away, even if the range map does
+        // not show that yet. Fail instead of returning an incomplete backup.
+        if !prefix.is_empty() {
+            group.check_store(cx.origin, &source.store, &Keys::prefix(&prefix))?;
+        }
+        if uncommitted {
+            source = with_uncommitted(source, /* is_main */ group.range.is_none()).await?;
+        }
+        let omitted = source.unapplied.count();
+        let mut backup = copy(&group, source, prefix).await?;
+        if !accepts_leases_and_users(call) {
+            backup = backup.in_format_1();
+        }
+        let length = backup.length();
+        let revision = backup.store().revision();
+        let write: Writer = Box::new(move |to| backup.write(UntilDiverged(&group, to)));
+        Ok(Backup::Local(Served {
+            revision,
+            ..served.with(File {
+                permit,
+                length,
+                omitted,
+                write,
+            })
+        }))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use futures_util::{FutureExt, StreamExt};
-    use std::sync::Arc;
+/// The local replica of the group that key migration `id` moves keys from. It is found by the
+/// migration's ID, because a range that is being merged away no longer has a name.
+fn source_of(groups: &GroupRouter, id: u64) -> Result<Arc<GroupHandle>, ApiError> {
+    let settings = groups.node.settings();
+    let state = settings
+        .ranges
+        .migration
+        .as_ref()
+        .filter(|migration| migration.id == id);
+    let local = state.and_then(|state| match state.source {
+        raftwerk_node::node::MAIN => Some(Arc::clone(&groups.main)),
+        source => groups.with_replica(source),
+    });
+    local.ok_or_else(|| {
+        let message = format!(
+            "key migration {id} is not in progress, or its source has no replica on this \
+                     node"
+        );
+        ApiError::new(ErrorKind::NotPossible, message)
+    })
+}
 
-    #[tokio::test]
-    async fn snapshot_waits_for_running_backups() {
-        let running = PERMITS.acquire_many(BACKUPS as u32).await.unwrap();
-        let mut queued = Box::pin(queued_permit());
-        assert!(queued.as_mut().now_or_never().is_none());
-        drop(running);
-        assert!(queued.await.is_ok());
-    }
+/// Backs up a cluster with ranges. The response headers carry the term and revision of `main`.
+async fn backup_all_groups(groups: &GroupRouter, call: &HttpCall) -> Result<Backup, ApiError> {
+    let node = &groups.node;
+    let permit = permit().await?;
+    let cut = ConsistentCut::take(groups).await?;
+    // Authorize again: only now has this node applied the permissions at the backup's revision.
+    node.authorize(&call.caller, |permissions| permissions.root())?;
+    let length = cut.length;
+    let main_revision = cut.revisions[0];
+    let result = File {
+        permit,
+        length,
+        omitted: 0,
+        write: Box::new(move |to| cut.write(to)),
+    };
+    let term = groups.main.leader.borrow().term;
+    Ok(Backup::Local(Served {
+        result,
+        node: node.id,
+        term,
+        revision: main_revision,
+        age_ms: None,
+    }))
+}
 
-    #[tokio::test]
-    async fn permit_is_released_before_the_last_chunk() {
-        let permit = Arc::new(());
-        let chunks = stream(Arc::clone(&permit), |writer| {
-            writer.write_all(b"all")?;
-            writer.flush()?;
-            // Simulates the low-priority thread being descheduled.
-            std::thread::sleep(Duration::from_millis(50));
-            Ok(())
-        });
-        let last = std::pin::pin!(chunks).next().await;
-        assert_eq!(last, Some(Ok(Bytes::from("all"))));
-        assert_eq!(Arc::strong_count(&permit), 1);
-    }
+fn respond(call: &HttpCall, file: File) -> Response<Body> {
+    let body = match call.method {
+        Method::HEAD => Body::empty(),
+        _ => Body::from_stream(stream(file.permit, file.write)),
+    };
+    let mut response = Response::new(body);
+    let content_type = HeaderValue::from_static("application/octet-stream");
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, content_type);
+    response
+        .headers_mut()
+        .insert(HEADER_OMITTED, file.omitted.into());
+    let length = HeaderValue::from(file.length);
+    response
+        .headers_mut()
+        .insert(header::CONTENT_LENGTH, length);
+    response
+}
+
+/// Whether the client accepts the newest format. Older clients do not, and cannot read it.
+fn accepts_leases_and_users(call: &HttpCall) -> bool {
+    let lists = call.headers.get_all(header::ACCEPT).iter();
+    let mut types = lists.flat_map(|list| list.to_str().unwrap_or_default().split([',', ';']));
+    types.any(|media_type| media_type.trim().eq_ignore_ascii_case(MEDIA_TYPE))
 }

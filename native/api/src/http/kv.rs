@@ -8,14 +8,18 @@ mod merged;
 
 pub use list::list;
 
-use super::query::{self, QueryParams, bytes};
+use super::call::HttpCall;
+use super::query;
+use super::query::QueryParams;
+use super::response::{HttpResult, with_age, with_revision_headers};
 use super::sessions::session_of;
-use super::txn::rejected;
+use crate::encoding::bytes;
+use crate::encoding::json::json;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
-use crate::service::group::{RangeCheck, Served};
+use crate::service::errors::{record_if_too_large, rejected};
+use crate::service::group::RangeCheck;
 use crate::service::groups::GroupRouter;
 use crate::service::{Get, Write};
-use crate::{HttpCall, HttpResult, json, with_revision_headers};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
@@ -29,9 +33,7 @@ use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_node::AppliedWrite;
-use raftwerk_wire::client::{
-    HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ReadMode, WriteResult,
-};
+use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, Item, ReadMode, WriteResult};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
@@ -411,16 +413,6 @@ pub(crate) fn validation_error(error: &CommandError) -> ApiError {
     }
 }
 
-/// Records a validation error that is due to a size limit.
-pub(crate) fn record_if_too_large(error: &CommandError) {
-    use CommandError::{KeyTooLong, TooManyOperations, TransactionTooLong, ValueTooLong};
-    if let KeyTooLong { .. } | ValueTooLong { .. } | TransactionTooLong { .. } | TooManyOperations =
-        error
-    {
-        Limit::RequestSize.record();
-    }
-}
-
 /// Converts a key and value to their JSON form.
 pub(crate) fn item(kv: &KeyValue) -> Item {
     let key = bytes::key_text(&kv.key);
@@ -460,15 +452,6 @@ fn fits(bytes: usize, bytes_left: &mut usize) -> bool {
     fits
 }
 
-/// An upper bound for the JSON of these keys and values.
-pub(crate) fn json_bound(found: &[KeyValue]) -> usize {
-    // Escaping expands a byte to at most six. The constant covers field names and numbers.
-    let bytes = found
-        .iter()
-        .map(|kv| 256 + 6 * (kv.key.len() + kv.value.len()));
-    bytes.sum::<usize>().min(LIST_BYTES)
-}
-
 /// The size of an item's JSON, including its comma.
 fn json_length(item: &Item) -> usize {
     struct Count(usize);
@@ -499,24 +482,6 @@ fn error_response(node: NodeId, error: ApiError, term: u64) -> Response<Body> {
         response
             .headers_mut()
             .insert(HeaderName::from_static(name), HeaderValue::from(value));
-    }
-    response
-}
-
-impl<T> Served<T> {
-    /// Adds the headers that say where and when this was read. Only a stale read, for which `path`
-    /// is `None`, reports its age.
-    pub fn add_headers(&self, response: Response<Body>, path: Option<ReadPath>) -> Response<Body> {
-        let response = with_revision_headers(response, self.node, self.term, self.revision);
-        with_age(response, self.age_ms.filter(|_| path.is_none()))
-    }
-}
-
-/// Adds the age of a stale read. A node that has just started may not know it.
-fn with_age(mut response: Response<Body>, age: Option<u64>) -> Response<Body> {
-    if let Some(age) = age {
-        let name = HeaderName::from_static(HEADER_AGE);
-        response.headers_mut().insert(name, HeaderValue::from(age));
     }
     response
 }

@@ -1,12 +1,14 @@
 //! `/v1/leases`: grants, inspects, renews and revokes leases. A key is deleted when its lease ends.
 
+use super::call::HttpCall;
 use super::kv::{session_error, take_fitting, validation_error};
-use super::txn::rejected;
+use super::response::{HttpResult, no_content, with_revision_headers};
 use crate::auth::lease_token::LeaseToken;
+use crate::encoding::json::json;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
+use crate::service::errors::rejected;
 use crate::service::groups::GroupRouter;
-use crate::service::{Lookup, RenewLease, RevokeLease, Write};
-use crate::{HttpCall, HttpResult, json, no_content, with_revision_headers};
+use crate::service::{Lookup, RenewLease, RevokeLease, Write, random_id};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode};
@@ -164,12 +166,6 @@ fn with_token(
 
 fn id(call: &HttpCall) -> Result<i64, ApiError> {
     parse(call.path().rsplit('/').next().unwrap_or_default())
-}
-
-/// A random lease ID of 53 bits, which JavaScript represents exactly. If the random number
-/// generator fails, this returns 0, which lets the store choose the ID.
-pub(crate) fn random_id() -> i64 {
-    getrandom::u64().map_or(0, |bits| (bits >> (64 - 53)).cast_signed())
 }
 
 /// Parses a lease ID.

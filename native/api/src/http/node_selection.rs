@@ -4,7 +4,7 @@
 //! their responses may be unbounded. `observe` relays its own stream.
 
 use super::query::QueryParams;
-use crate::HttpResult;
+use super::response::HttpResult;
 use crate::limits::{CONNECT_TIMEOUT, REQUEST_TIMEOUT};
 use crate::service::local_node::LocalNode;
 use axum::body::Body;

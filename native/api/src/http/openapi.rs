@@ -9,9 +9,10 @@
 
 mod descriptions;
 
-use super::middleware::HttpState;
-use crate::console::browse::{BrowsePage, VersionPage};
+use crate::encoding::json::json;
 use crate::limits::MAX_NODE_ID;
+use crate::routes::middleware::HttpState;
+use crate::service::browse::{BrowsePage, VersionPage};
 use ValueType::{
     Any, Bytes, Cursor, ETag, EventId, Events, Flag, Id, Key, Number, OneOf, Positive, RangeName,
     Signed, SignedOr, Star, Text, Type,
@@ -412,7 +413,7 @@ const OPERATIONS: &[Operation] = &[
 
 /// `GET /v1/openapi.json`.
 pub async fn get(State(state): State<Arc<HttpState>>) -> Response<Body> {
-    crate::json(StatusCode::OK, &document(state.lease_reads))
+    json(StatusCode::OK, &document(state.lease_reads))
 }
 
 /// Builds the OpenAPI document. A node without `--lease-reads` omits that read mode.

@@ -3,8 +3,7 @@
 //! Keys are bytes, so paths are decoded here instead of in the router. Unknown parameters are rejected:
 //! a misspelled `if_revision` must not become an unconditional write.
 
-pub mod bytes;
-
+use crate::encoding::bytes::last_key;
 use raftwerk_net::percent::decode;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
@@ -163,6 +162,17 @@ pub fn encode(bytes: &[u8]) -> String {
         }
     }
     text
+}
+
+/// Parses the `next` parameter.
+///
+/// # Errors
+/// It is not a cursor.
+pub fn next(query: &QueryParams) -> Result<Option<Vec<u8>>, ApiError> {
+    let message = "next must be the value of \"next\" in the previous page";
+    let key =
+        |cursor| last_key(cursor).ok_or_else(|| ApiError::new(ErrorKind::BadParameter, message));
+    query.bytes("next").map(key).transpose()
 }
 
 #[cfg(test)]

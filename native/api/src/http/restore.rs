@@ -6,14 +6,17 @@
 
 mod ranges;
 
+use super::call::HttpCall;
 use super::query::QueryParams;
-use super::ranges::Ranges;
+use super::response::{HttpResult, no_content, with_revision_headers};
 use crate::auth::login::secrets::random_secret;
 use crate::limits::RESTORE_BYTES;
+use crate::service::backup::users_of;
+use crate::service::errors::rejected;
 use crate::service::group::{GroupHandle, RequestContext, Served};
 use crate::service::groups::{GroupRouter, Scope};
+use crate::service::ranges::Ranges;
 use crate::service::{Context, CopyStore, Internal, Operation};
-use crate::{HttpCall, HttpResult, no_content, with_revision_headers};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::Request;
@@ -194,7 +197,7 @@ async fn propose(
             revision,
             age_ms: None,
         }),
-        Stored::Rejected(error) => Err(super::txn::rejected(error)),
+        Stored::Rejected(error) => Err(rejected(error)),
         _ => Err(ApiError::unexpected_result()),
     }
 }
@@ -247,18 +250,6 @@ fn bad_chunk(cause: impl Display) -> ApiError {
     ApiError::new(ErrorKind::BadBackup, message)
 }
 
-/// The users and roles in a backup, if it has any.
-///
-/// # Errors
-/// They cannot be read.
-pub fn users_of(backup: &Preamble) -> Result<Option<Access>, BackupError> {
-    if backup.users.is_empty() {
-        return Ok(None);
-    }
-    let users = serde_json::from_slice(&backup.users);
-    users.map_err(|_| BackupError::Corrupt("the users cannot be read"))
-}
-
 /// Activates the backup's users just before `finish`, the encoded last step, makes the keys
 /// visible. The keys are thus never unprotected. If that would disable authentication, the cluster
 /// keeps its current users instead.
@@ -276,7 +267,7 @@ async fn adopt_users(
         Stored::Imported { .. } => return Ok(()),
         // Do not go on to propose `finish`. A chunk that is still in flight could make it succeed
         // after all, and the keys would then be visible without their users.
-        Stored::Rejected(error) => return Err(super::txn::rejected(error)),
+        Stored::Rejected(error) => return Err(rejected(error)),
         _ => return Err(ApiError::unexpected_result()),
     }
     // A backup omits the secret that signs tokens.

@@ -1,12 +1,14 @@
 //! `/v1/sessions`: open and close sessions for exactly-once writes (thesis 6.3).
 
+use super::call::HttpCall;
 use super::kv::{session, session_error};
+use super::response::{HttpResult, no_content, with_revision_headers};
 use crate::auth::login::secrets::{decrypt_session_id, encrypt_session_id};
+use crate::encoding::json::json;
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::Write;
 use crate::service::groups::GroupRouter;
 use crate::service::local_node::LocalNode;
-use crate::{HttpCall, HttpResult, json, no_content, with_revision_headers};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};

@@ -5,29 +5,28 @@
 //! memory for them. An error would be wrong then, because the transaction has already executed.
 
 use super::body;
-use super::kv::{json_bound, session_error, take_fitting, validation_error};
-use super::query::bytes;
+use super::call::HttpCall;
+use super::kv::{session_error, take_fitting, validation_error};
+use super::response::{HttpResult, with_revision_headers};
 use super::sessions::session_of;
-use crate::encoding::decoding;
+use crate::encoding::json::json;
+use crate::encoding::{bytes, decoding};
 use crate::etcd::Etcd;
-use crate::limits::{EXECUTED_WAIT, LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
-use crate::service::Write;
+use crate::limits::{LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
+use crate::service::errors::rejected;
 use crate::service::groups::GroupRouter;
-use crate::{HttpCall, HttpResult, json, with_revision_headers};
+use crate::service::{Write, json_bound, page_bytes};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use raftwerk_kv::{
     Command, CommandResult as Stored, Compare, Detail, KeyValue, Keys, Limits, MAX_KEY_BYTES,
-    Operation, OperationResult, Payload, Put, Range, Relation, StoreError, Target, Transaction,
+    Operation, OperationResult, Payload, Put, Range, Relation, Target, Transaction,
 };
-use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
-use raftwerk_net::rejections::Limit;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::transaction::{self as wire, Condition, Step, StepResult, Txn, TxnResult};
 use std::sync::Arc;
-use tokio::time::timeout;
 
 /// The lease ID that detaches a key from any lease.
 const NO_LEASE: i64 = 0;
@@ -115,16 +114,6 @@ fn limits(max_request_bytes: usize) -> Limits {
     limits
 }
 
-/// Reserves `bytes` of response memory for the keys that a transaction has read. Returns how many
-/// bytes of them the response may hold: one list page, or 0 if the memory did not become available
-/// in time. The transaction has already executed, so its outcome must be reported either way.
-pub(crate) async fn page_bytes(bytes: usize) -> usize {
-    timeout(EXECUTED_WAIT, response::wait(bytes))
-        .await
-        .inspect_err(|_| Limit::ResponseMemory.record())
-        .map_or(0, |()| LIST_BYTES)
-}
-
 /// An upper bound on the keys that a transaction returns. Each read has a limit or a single key.
 fn keys_read(transaction: &Transaction) -> usize {
     let operations = transaction.success.iter().chain(&transaction.failure);
@@ -135,40 +124,6 @@ fn keys_read(transaction: &Transaction) -> usize {
         Operation::Put(_) | Operation::Delete { .. } => 0,
     });
     keys.sum()
-}
-
-/// The API error for a store error.
-pub(crate) fn rejected(error: StoreError) -> ApiError {
-    let message = error.to_string();
-    match error {
-        StoreError::Compacted { .. } => ApiError::new(ErrorKind::Compacted, message),
-        StoreError::Future { .. } => ApiError::new(ErrorKind::FutureRevision, message),
-        StoreError::NotEmpty => ApiError::new(ErrorKind::NotEmpty, message),
-        StoreError::Importing => {
-            let message = format!(
-                "{message}. Nothing was done; try again later. If `raftwerk restore` was \
-                 interrupted, rerun it or run `raftwerk restore --abort`"
-            );
-            ApiError::new(ErrorKind::Restoring, message)
-        }
-        StoreError::Sealed => {
-            let message = format!("{message}. Nothing was done; try again shortly");
-            ApiError::new(ErrorKind::OldMap, message)
-        }
-        StoreError::Moved => {
-            let message = format!(
-                "{message}. Nothing was done; `raftwerk range list` shows which range owns \
-                         them"
-            );
-            ApiError::new(ErrorKind::WrongRange, message)
-        }
-        StoreError::NoSuchKey
-        | StoreError::NoSuchMigration
-        | StoreError::NoSuchLease
-        | StoreError::LeaseExists
-        | StoreError::NoSuchImport
-        | StoreError::IncompleteImport => ApiError::new(ErrorKind::NotPossible, message),
-    }
 }
 
 fn transaction(txn: Txn) -> Result<Transaction, ApiError> {

@@ -8,13 +8,14 @@ mod merged;
 mod source;
 mod stream;
 
+use super::call::HttpCall;
 use super::kv::{local_read_path, validation_error};
 use super::query::QueryParams;
+use super::response::{HttpResult, with_revision_headers};
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::group::RangeCheck;
 use crate::service::groups::{GroupRouter, HEADER_ROUTED};
 use crate::service::{Context, Operation, Requester, Subscribe};
-use crate::{HttpCall, HttpResult, with_revision_headers};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, header};

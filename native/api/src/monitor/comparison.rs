@@ -2,34 +2,27 @@
 //!
 //! Results are kept in the settings, so they survive restarts and elections, and every node reports them.
 
-mod results;
-
-pub use results::{local_problem, problems};
-
-use crate::forwarding::{ForwardedOperation, Forwarder};
-use crate::http::members::transfer_leadership;
-use crate::http::ranges::Ranges;
+use crate::forwarding::Forwarder;
 use crate::monitor::health::local_groups;
+use crate::service::digest::{Digest, DigestRequest, digest};
+use crate::service::divergence::{Misses, describe, problems};
 use crate::service::group::{GroupHandle, RequestContext};
 use crate::service::groups::GroupRouter;
 use crate::service::local_node::LocalNode;
+use crate::service::members::transfer_leadership;
+use crate::service::messages::ForwardedOperation;
+use crate::service::ranges::Ranges;
 use futures_util::future::join_all;
 use raftwerk_channels::inbox::PriorityEvent;
-use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::comparison::{COMPARISON_LEVEL, GroupMember};
 use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
-use raftwerk_wire::problem::ErrorKind;
-use results::{Misses, describe};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
@@ -48,66 +41,11 @@ const LEAD_TIMES: [Duration; 3] = [
     Duration::from_secs(2),
 ];
 
-/// How long a replica waits to reach the index. Writes may stop before it does.
-const CAPTURE_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// How long the leader waits for a connected replica's digest.
 const DIGEST_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How often a leader checks whether its own replica has diverged.
 const STEP_DOWN_INTERVAL: Duration = Duration::from_secs(1);
-
-/// A node hashes one store at a time.
-static HASHING: Semaphore = Semaphore::const_new(1);
-
-/// Requests the digest of a replica's store at a log index.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub struct DigestRequest {
-    group: GroupId,
-    replica: ReplicaId,
-    index: u64,
-}
-
-/// The response to a [`DigestRequest`].
-#[derive(Serialize, Deserialize)]
-pub struct Digest {
-    digest: u64,
-    hashing_time: Duration,
-}
-
-/// Serves a [`DigestRequest`].
-pub async fn digest(main: &GroupHandle, request: DigestRequest) -> Result<Digest, ApiError> {
-    let unavailable = || {
-        let detail = "this node has no such replica, or it is not at the requested log index";
-        ApiError::new(ErrorKind::NotReady, detail)
-    };
-    let node = &main.node;
-    let inbox = if request.group == MAIN {
-        (request.replica == node.id.main_replica()).then(|| Arc::clone(&main.local().inbox))
-    } else {
-        let settings = node.settings();
-        let range = settings.ranges.group(request.group);
-        let replica = range.and_then(|range| node.peers.groups.get(range.group).replica());
-        let replica = replica.filter(|replica| replica.id == request.replica);
-        replica.map(|replica| Arc::clone(&replica.inbox))
-    };
-    let (reply, captured) = oneshot::channel();
-    let inbox = inbox.ok_or_else(unavailable)?;
-    inbox.push_event(PriorityEvent::StoreAt(request.index, reply));
-    let Ok(Ok(store)) = timeout(CAPTURE_TIMEOUT, captured).await else {
-        return Err(unavailable());
-    };
-    let permit = HASHING.acquire().await;
-    let hashed = background::run(move || {
-        let _permit = permit;
-        let started = Instant::now();
-        Digest {
-            digest: store.content_digest(),
-            hashing_time: started.elapsed(),
-        }
-    });
-    hashed.await.map_err(|_| ApiError::stopping())
-}
 
 /// Compares replicas periodically, and moves leadership away from diverged ones. Never returns.
 pub async fn run(groups: &GroupRouter, ranges: &Ranges) {

@@ -4,17 +4,13 @@ mod disk_probe;
 mod files;
 mod lag;
 mod settling;
-mod startup;
 
-pub use startup::Startup;
-
-use crate::dns::DNS_RECORD_INVALID;
-use crate::http::ranges::{leaderless_ranges, range_advice};
-use crate::monitor::comparison;
 use crate::monitor::tasks::{self, TASK_FAILED};
+use crate::service::divergence::{self, REPLICA_DIVERGED};
 use crate::service::group::GroupHandle;
 use crate::service::groups::GroupRouter;
 use crate::service::local_node::LocalNode;
+use crate::service::ranges::{leaderless_ranges, range_advice};
 use raftwerk_channels::clock;
 use raftwerk_channels::progress::Progress;
 use raftwerk_net::problem::ApiError;
@@ -36,8 +32,8 @@ use tracing::{info, warn};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub const DISK_STALLED: &str = "disk_stalled";
+pub const DNS_RECORD_INVALID: &str = "dns_record_invalid";
 pub const MEMORY_HIGH: &str = "memory_high";
-pub const REPLICA_DIVERGED: &str = "replica_diverged";
 const CERTIFICATE_REJECTED: &str = "certificate_rejected";
 const NOT_READY: &str = "not_ready";
 
@@ -211,7 +207,7 @@ fn other_problems(main: &GroupHandle) -> Vec<HealthProblem> {
         }
     }
     problems.extend(node.findings());
-    problems.extend(comparison::problems(node));
+    problems.extend(divergence::problems(node));
     problems.extend(tasks::problem().map(|problem| problem.on(node.id)));
     if let Some(err) = node.peers.client.certificates().and_then(Tls::reload_error) {
         let message = format!("it rejected its changed certificate files: {err}");
@@ -314,7 +310,7 @@ pub async fn check_ready(main: &GroupHandle) -> Result<(), ApiError> {
 /// A diverged replica or a stalled disk on this node. Load balancers must send clients elsewhere.
 pub fn hardware_problem(node: &LocalNode) -> Option<HealthProblem> {
     let mut findings = node.findings().into_iter();
-    comparison::local_problem(node)
+    divergence::local_problem(node)
         .or_else(|| files::lost_files(node))
         .or_else(|| findings.find(|problem| problem.kind == DISK_STALLED))
 }

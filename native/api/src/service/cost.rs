@@ -3,9 +3,14 @@
 //! A write cannot be rejected once it is in the log, even if it stalls every member or its response is
 //! too large to deliver.
 
-use crate::limits::{FORWARDED_REPLY_BYTES, WRITE_COMPARED_KEYS, WRITE_READ_KEYS};
-use raftwerk_kv::{Keys, Limits, Operation, Range, Store, Transaction};
+use crate::limits::{
+    EXECUTED_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES, WRITE_COMPARED_KEYS, WRITE_READ_KEYS,
+};
+use raftwerk_kv::{KeyValue, Keys, Limits, Operation, Range, Store, Transaction};
+use raftwerk_net::budget::response;
 use raftwerk_net::limits::OUTBOUND_BYTES;
+use raftwerk_net::rejections::Limit;
+use tokio::time::timeout;
 
 /// Why a transaction was rejected without effect.
 #[derive(Debug, PartialEq, Eq)]
@@ -193,6 +198,25 @@ fn sum_over_comparisons(transaction: &Transaction, size: &impl Fn(&Keys) -> usiz
         .iter()
         .map(|compare| size(&compare.keys));
     direct.chain(nested).sum()
+}
+
+/// An upper bound for the JSON of these keys and values.
+pub fn json_bound(found: &[KeyValue]) -> usize {
+    // Escaping expands a byte to at most six. The constant covers field names and numbers.
+    let bytes = found
+        .iter()
+        .map(|kv| 256 + 6 * (kv.key.len() + kv.value.len()));
+    bytes.sum::<usize>().min(LIST_BYTES)
+}
+
+/// Reserves `bytes` of response memory for the keys that a transaction has read. Returns how many
+/// bytes of them the response may hold: one list page, or 0 if the memory did not become available
+/// in time. The transaction has already executed, so its outcome must be reported either way.
+pub async fn page_bytes(bytes: usize) -> usize {
+    timeout(EXECUTED_WAIT, response::wait(bytes))
+        .await
+        .inspect_err(|_| Limit::ResponseMemory.record())
+        .map_or(0, |()| LIST_BYTES)
 }
 
 #[cfg(test)]

@@ -29,7 +29,6 @@ mod status;
 mod writes;
 
 pub use bypass::diverged;
-pub use errors::{RequestKind, rejection_error, stale_settings, too_old};
 pub use keys::RangeCheck;
 pub use origin::{RequestContext, Served};
 pub use reads::{Located, STALE_READ};

@@ -4,8 +4,8 @@
 
 use super::group::{GroupHandle, RequestContext};
 use super::local_node::LocalNode;
-use crate::HttpCall;
-use crate::auth::checks::Users;
+use super::users::Users;
+use crate::http::call::HttpCall;
 use crate::service::Context;
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_kv::Keys;
@@ -60,29 +60,6 @@ pub(crate) enum Scope<'a> {
     Named(&'a [u8]),
     /// An etcd call stays in the group that it started in.
     Group(&'a Arc<GroupHandle>),
-}
-
-impl HttpCall {
-    /// Whether the request names a range.
-    pub fn names_range(&self) -> bool {
-        self.headers.contains_key(HEADER_RANGE)
-    }
-
-    /// Whether a node routed the request to a range other than `main`.
-    pub fn is_routed_to_range(&self) -> bool {
-        self.headers.contains_key(HEADER_ROUTED)
-            && self
-                .headers
-                .get(HEADER_RANGE)
-                .is_some_and(|name| name != MAIN)
-    }
-
-    /// A copy of the request, routed to one range.
-    pub fn routed_to(&self, range: &str) -> HttpCall {
-        let mut call = self.clone();
-        set_routed_range(&mut call.headers, range);
-        call
-    }
 }
 
 /// Handles for all Raft groups, whether or not they have a local replica.

@@ -126,3 +126,9 @@ impl Operation for LeaseIds {
         LEASE_BYTES * store.leases().count()
     }
 }
+
+/// A random lease ID of 53 bits, which JavaScript represents exactly. If the random number
+/// generator fails, this returns 0, which lets the store choose the ID.
+pub fn random_id() -> i64 {
+    getrandom::u64().map_or(0, |bits| (bits >> (64 - 53)).cast_signed())
+}

@@ -1,12 +1,16 @@
 //! The node-wide state that the API shares across all Raft groups.
 
+use super::backup::Backups;
+use super::backup::pins::Pins;
+use super::startup::Startup;
 use crate::forwarding::connection_pool::ConnectionPool;
-use crate::http::backup::Backups;
-use crate::http::backup::pins::Pins;
-use crate::monitor::health::Startup;
-use crate::{ApiOptions, NodeChannels, NodeInfo};
+use crate::options::{ApiOptions, NodeInfo};
+use raftwerk_channels::inbox::Inbox;
+use raftwerk_channels::leadership::LeadershipReceiver;
 use raftwerk_channels::memory::memory_limit;
+use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::NodeHandle;
+use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_channels::stats::Activity;
 use raftwerk_core::Span;
@@ -285,4 +289,26 @@ pub(crate) fn not_admitted_error(reason: &Exclusion) -> ApiError {
         reason.kind(),
         format!("{reason}. Nothing was done; try another node"),
     )
+}
+
+/// The API's connections to the rest of the node.
+pub struct NodeChannels {
+    /// The event loop's input queue.
+    pub inbox: Arc<Inbox>,
+    /// The peer connections.
+    pub peers: Arc<Peers>,
+    /// The cluster settings, as published by the event loop.
+    pub settings: Arc<LocalSettings>,
+    /// The handle for node-wide requests.
+    pub node: Arc<NodeHandle>,
+    /// The observe stream.
+    pub observer: Arc<Observer>,
+    /// The Prometheus metrics.
+    pub metrics: Arc<Metrics>,
+    /// Request and fsync latencies for the console's next sample.
+    pub activity: Arc<Activity>,
+    /// The leader, as the event loop reports it.
+    pub leader: LeadershipReceiver,
+    /// The current shutdown phase.
+    pub phases: ShutdownPhases,
 }

@@ -1,5 +1,6 @@
 //! Point reads are served in the event loop, and scans get a copy of the store.
 
+use super::errors::rejected;
 use super::{Confirmation, Context, KEY_BYTES, Operation};
 use crate::limits::LIST_MAX;
 use crate::service::group::{FromResult, GroupHandle, RangeCheck, RequestContext, Served};
@@ -84,7 +85,7 @@ impl Operation for Scan {
         })?;
         // The store knows which keys are migrating, or have migrated to another group.
         for keys in &self.keys {
-            store.check_keys(keys).map_err(crate::http::txn::rejected)?;
+            store.check_keys(keys).map_err(rejected)?;
         }
         // The range map knows which keys belong to another range, even if they were never here.
         for keys in &self.keys {

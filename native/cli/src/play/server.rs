@@ -12,7 +12,7 @@ use axum::http::Uri;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get, post};
-use raftwerk_api::auth::supervisor_gate::{authenticate, console_token};
+use raftwerk_api::console::supervisor_gate::{authenticate, console_token};
 use raftwerk_api::console::{poll, probe};
 use raftwerk_api::http::validation;
 use raftwerk_api::wrong_method;

@@ -1,7 +1,7 @@
 //! Binary keys and values survive JSON encoding, and pagination neither skips nor repeats keys.
 
 use crate::common::{Cluster, problem};
-use raftwerk_api::http::query::bytes::decode_field;
+use raftwerk_api::encoding::bytes::decode_field;
 use raftwerk_api::http::query::encode;
 use raftwerk_wire::client::{Item, ListPage};
 

@@ -4,10 +4,11 @@
 use super::outages::LinkReport;
 use super::{permit, wanted_seconds};
 use crate::console::stats::Sampler;
-use crate::http::query::bytes::key_text;
+use crate::encoding::bytes::key_text;
+use crate::http::call::HttpCall;
+use crate::http::response::{HttpResult, large_json};
 use crate::limits::{JSON_BODY_BYTES, STATS_PEER_REQUESTS, STATS_TIMEOUT};
 use crate::service::group::GroupHandle;
-use crate::{HttpCall, HttpResult, large_json};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::Request;

@@ -1,9 +1,9 @@
 //! Samples this node's activity once per second, for the console's charts.
 
-use crate::auth::checks::Users;
 use crate::http::node_selection;
 use crate::service::groups::GroupRouter;
 use crate::service::local_node::LocalNode;
+use crate::service::users::Users;
 use axum::body::Body;
 use axum::http::Request;
 use futures_util::future::join;

@@ -1,9 +1,9 @@
 //! Authenticates etcd calls by the rules in `crate::auth::checks`.
 //! Methods not listed in [`required_access`] require root.
 
-use crate::auth::checks::RequiredAccess;
 use crate::etcd::EtcdCall;
 use crate::service::Requester;
+use crate::service::users::RequiredAccess;
 use raftwerk_net::grpc::Status;
 
 /// The call's service and method names.

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::etcd::proto::authpb::UserAddOptions;
 use crate::etcd::{auth, responses};
-use crate::users_of;
+use crate::service::backup::users_of;
 use prost::Message;
 use raftwerk_disk::backup::StoreBackup;
 use raftwerk_disk::backup::bolt::{Bucket, Layout, Value};

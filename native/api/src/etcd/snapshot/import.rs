@@ -218,7 +218,7 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, BackupErr
         access.roles.insert(stored.name, permissions.collect());
         Ok(())
     })?;
-    let users = crate::http::backup::users(access);
+    let users = crate::service::backup::users(access);
     if users.len() > MAX_LARGE_VALUE_BYTES - OTHER_SETTINGS_BYTES {
         let message = "its users and roles exceed the limit of 1.5 MiB: delete some in etcd and \
              take a new snapshot";

@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::auth::login::secrets::{matches, random_secret};
+use crate::service::backup::users_of;
 use raftwerk_disk::backup::{BackupError, BackupHeader, Reader, StoreBackup, bolt::Layout};
 use raftwerk_kv::{Command, Operation, Put, Request, Store, Transaction};
 use raftwerk_node::access::{self, Access, Change, Password, ROOT};
@@ -38,7 +39,12 @@ fn backup() -> StoreBackup {
         omitted_entries: 2,
         ..BackupHeader::default()
     };
-    StoreBackup::new(store, [].into(), head, crate::http::backup::users(users()))
+    StoreBackup::new(
+        store,
+        [].into(),
+        head,
+        crate::service::backup::users(users()),
+    )
 }
 
 /// Users with each kind of password: bcrypt, PBKDF2 and none.
@@ -137,7 +143,7 @@ fn imports_bumped_revision_and_overlapping_grants() {
     let reader = Reader::open(&backup[..]).unwrap();
     let preamble = &reader.preamble;
     assert_eq!((preamble.header.revision, preamble.header.keys), (1_000, 0));
-    let access = crate::users_of(preamble).unwrap().unwrap();
+    let access = users_of(preamble).unwrap().unwrap();
     // The separate read and write grants for one interval have merged.
     assert!(access.roles["app"] == [grant(PermissionType::ReadWrite)]);
 }

@@ -5,8 +5,8 @@
 
 use super::list::without_items;
 use super::{fits, item, json_length};
-use crate::HttpResult;
 use crate::encoding::chunks::{self, coalesce};
+use crate::http::response::HttpResult;
 use crate::limits::LIST_BYTES;
 use axum::http::{HeaderValue, header};
 use axum::response::IntoResponse;

@@ -1,13 +1,16 @@
 //! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
 
-use super::{json_bound, large_page, limit_of, merged, read_path, take_fitting};
-use crate::http::query::{QueryParams, bytes};
-use crate::http::txn::rejected;
+use super::{large_page, limit_of, merged, read_path, take_fitting};
+use crate::encoding::bytes;
+use crate::encoding::json::json;
+use crate::http::call::HttpCall;
+use crate::http::query::{self, QueryParams};
+use crate::http::response::HttpResult;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
+use crate::service::errors::rejected;
 use crate::service::group::{GroupHandle, RequestContext, Served};
 use crate::service::groups::{GroupRouter, across_ranges};
-use crate::service::{Context, Lookup, Operation};
-use crate::{HttpCall, HttpResult, json};
+use crate::service::{Context, Lookup, Operation, json_bound};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -204,5 +207,5 @@ fn after(query: &QueryParams) -> Result<Option<Payload>, ApiError> {
     let named = query
         .bytes("after")
         .map(|text| bytes::key_of(text).into_owned());
-    Ok(named.max(bytes::next(query)?).map(Payload::from))
+    Ok(named.max(query::next(query)?).map(Payload::from))
 }

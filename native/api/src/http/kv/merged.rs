@@ -3,7 +3,7 @@
 
 use super::json_length;
 use super::list::{self, Listing};
-use crate::http::query::bytes;
+use crate::encoding::bytes;
 use crate::limits::LIST_BYTES;
 use crate::service::Context;
 use raftwerk_net::problem::ApiError;

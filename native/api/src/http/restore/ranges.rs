@@ -5,9 +5,9 @@
 //! visible before the users are active, and `main` keeps importing while any work remains.
 
 use super::{encode_entry, propose};
-use crate::http::ranges::Ranges;
 use crate::service::group::{GroupHandle, RequestContext};
 use crate::service::groups::{GroupRouter, Scope, old_map};
+use crate::service::ranges::Ranges;
 use crate::service::{Context, Internal, Operation};
 use futures_util::future::try_join_all;
 use raftwerk_disk::backup::SavedRange;

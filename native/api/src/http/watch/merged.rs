@@ -8,9 +8,10 @@
 use super::source::{Source, Start};
 use super::stream::end;
 use super::{follows, range_is_gone};
+use crate::http::call::HttpCall;
+use crate::http::response::HttpResult;
 use crate::limits::{REQUEST_TIMEOUT, RETRY_DELAY};
 use crate::service::groups::{GroupRouter, across_ranges, old_map};
-use crate::{HttpCall, HttpResult};
 use axum::body::{Body, Bytes};
 use axum::http::header;
 use axum::response::IntoResponse;

@@ -4,9 +4,9 @@
 //! discard an incomplete event, so they see all of a revision or none of it.
 
 use super::feed::{Feed, Item};
-use crate::encoding::event_cache::{self, CacheKey, EVENT_CACHE};
+use crate::encoding::event_cache::{CacheKey, EVENT_CACHE};
+use crate::encoding::{bytes, event_cache};
 use crate::http::kv::item;
-use crate::http::query::bytes;
 use axum::body::{Body, Bytes};
 use futures_util::stream::try_unfold;
 use raftwerk_kv::{Change, Event, Update};

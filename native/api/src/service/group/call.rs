@@ -1,8 +1,11 @@
 //! Hands a request to the node, which routes, forwards and retries it. This is the only way into a
 //! replica, for requests from clients and from peers alike.
 
-use super::{GroupHandle, RequestContext, RequestKind, Served, rejection_error};
-use crate::forwarding::{ForwardedHead, ForwardedOperation, ForwardedRequest};
+use super::{GroupHandle, RequestContext, Served};
+use crate::forwarding::ForwardedRequest;
+use crate::forwarding::errors::{RequestKind, rejection_error};
+use crate::service::members;
+use crate::service::messages::{ForwardedHead, ForwardedOperation};
 use raftwerk_channels::call::{Completion, Envelope, Submission};
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::{ReadPath, Refusal, Span};
@@ -213,9 +216,7 @@ impl GroupHandle {
                 age_ms: None,
                 result: describe(self, result)?,
             }),
-            Completion::Admin(AdminOutcome::Invalid(error)) => {
-                Err(crate::http::members::rejection_error(error))
-            }
+            Completion::Admin(AdminOutcome::Invalid(error)) => Err(members::rejection_error(error)),
             Completion::Forwarded(node, reply) => {
                 Served::from_json(RequestKind::Change, node, &reply)
             }

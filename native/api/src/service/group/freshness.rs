@@ -1,7 +1,8 @@
 //! Carries out the rules of `raftwerk_node::access` that keep outdated state from authorizing a request.
 
 use super::settings::pre_write_error;
-use super::{GroupHandle, RequestContext, stale_settings};
+use super::{GroupHandle, RequestContext};
+use crate::forwarding::errors::stale_settings;
 use crate::limits::REQUEST_TIMEOUT;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Request, Store};

@@ -2,7 +2,8 @@
 //! routing.
 
 use super::{GroupHandle, RequestContext};
-use crate::HttpResult;
+use crate::http::response::HttpResult;
+use crate::service::errors::rejected;
 use crate::service::groups::{old_map, wrong_range};
 use axum::body::Body;
 use axum::http::Response;
@@ -32,7 +33,7 @@ impl RequestContext<'_> {
     pub(super) fn missing_keys_error(self, error: StoreError) -> ApiError {
         match error {
             StoreError::Moved if !self.has_explicit_range => old_map(),
-            _ => crate::http::txn::rejected(error),
+            _ => rejected(error),
         }
     }
 

@@ -1,20 +1,13 @@
 //! The protocol-independent context of a request, and of its result.
 
-use super::RequestKind;
-use crate::HttpCall;
-use crate::auth::checks;
-use crate::auth::login::Credentials;
 use crate::forwarding::ForwardedResponse;
+use crate::forwarding::errors::RequestKind;
 use crate::limits::FORWARDED_QUEUE_WAIT;
-use crate::service::Requester;
-use crate::service::groups::Scope;
 use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Caller, LeaseTicket};
 use raftwerk_node::forward::RetryWindow;
-use raftwerk_wire::client::HEADER_SESSION;
 use raftwerk_wire::ids::NodeId;
-use raftwerk_wire::ranges::HEADER_RANGE;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -92,33 +85,6 @@ impl RequestContext<'_> {
             // not "overloaded".
             Some(deadline) => deadline - Instant::now() + QUEUE_WAIT,
             None => QUEUE_WAIT,
-        }
-    }
-}
-
-impl Requester for HttpCall {
-    fn scope(&self) -> Scope<'_> {
-        self.headers
-            .get(HEADER_RANGE)
-            .map_or(Scope::ByKeys, |name| Scope::Named(name.as_bytes()))
-    }
-
-    fn credentials(&self) -> Credentials {
-        checks::credentials(self.path(), &self.headers, self.remote.as_deref())
-    }
-
-    fn origin(&self) -> RequestContext<'_> {
-        RequestContext {
-            caller: &self.caller,
-            forwarded: self.forwarded(),
-            // A node that routes a request sets the range header too, which does not count.
-            has_explicit_range: self.names_range() && !self.is_routed_to_range(),
-            // Checking this header is enough: a request that has it is rejected unless it also has
-            // a sequence number, and its route supports sessions.
-            has_session: self.headers.contains_key(HEADER_SESSION),
-            unconfirmed_settings: self.unconfirmed,
-            // The remaining fields keep their defaults.
-            ..RequestContext::NODE
         }
     }
 }

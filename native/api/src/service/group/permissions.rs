@@ -1,6 +1,7 @@
 //! The permission checks for reads and writes, shared by both APIs and by forwarded requests.
 
-use super::{GroupHandle, RequestContext, Served, stale_settings};
+use super::{GroupHandle, RequestContext, Served};
+use crate::forwarding::errors::stale_settings;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::QueryResult;
 use raftwerk_core::ReadPath;

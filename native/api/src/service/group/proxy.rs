@@ -3,9 +3,10 @@
 
 use super::GroupHandle;
 use crate::auth::login::Authenticator;
+use crate::http::call::HttpCall;
+use crate::http::response::HttpResult;
 use crate::limits::{CONNECT_TIMEOUT, FORWARD_TIMEOUT};
-use crate::service::groups::{HEADER_ROUTED, set_routed_range};
-use crate::{HttpCall, HttpResult};
+use crate::service::groups::{HEADER_ROUTED, old_map, set_routed_range};
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use raftwerk_net::client::channel::{Requests, Responses};
 use raftwerk_net::limits::REQUEST_HEAD_BYTES;
@@ -39,7 +40,7 @@ impl GroupHandle {
             raftwerk_node::node::best_replica_node(range, leader, is_reachable, is_diverged)
         });
         best.ok_or_else(|| match settings.ranges.is_retired(self.number()) {
-            true => crate::old_map(),
+            true => old_map(),
             false => self.with_advice(ApiError::no_leader()),
         })
     }
@@ -80,7 +81,7 @@ impl GroupHandle {
     /// request again: to another group if this one was removed, and otherwise to another replica.
     fn unreachable(&self) -> ApiError {
         match self.node.settings().ranges.is_retired(self.number()) {
-            true => crate::old_map(),
+            true => old_map(),
             false => ApiError::not_leader(),
         }
     }

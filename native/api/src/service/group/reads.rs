@@ -3,10 +3,12 @@
 //! The leader serves reads with [`ReadPath::Leader`] or [`ReadPath::Lease`]. All other reads use
 //! the local replica, and are forwarded only if there is none.
 
-use super::{GroupHandle, RequestContext, RequestKind, Served, results};
-use crate::forwarding::ForwardedOperation;
+use super::{GroupHandle, RequestContext, Served, results};
+use crate::forwarding::errors::RequestKind;
 use crate::limits::{HEALTH_TIMEOUT, LEADERLESS_TIMEOUT};
+use crate::service::errors::rejected;
 use crate::service::groups::old_map;
+use crate::service::messages::ForwardedOperation;
 use raftwerk_channels::call::Completion;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::{QueryResult, ReadResult, TimeToLive};
@@ -289,7 +291,7 @@ impl GroupHandle {
             // The requested lease is not in the store, but a migration (`Sealed`) or restore that
             // is in progress may still bring it. `old_map` makes the service retry the read.
             QueryResult::Undecided(StoreError::Sealed) => Err(old_map()),
-            QueryResult::Undecided(err) => Err(crate::http::txn::rejected(err)),
+            QueryResult::Undecided(err) => Err(rejected(err)),
             result => Ok(Served {
                 result,
                 node: self.node.id,

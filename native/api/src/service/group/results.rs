@@ -1,7 +1,10 @@
 //! Typed read results, and the wire form of queries and their results.
 
-use super::{GroupHandle, RequestContext, RequestKind, Served};
-use crate::forwarding::{ForwardedOperation, ForwardedResponse};
+use super::{GroupHandle, RequestContext, Served};
+use crate::forwarding::ForwardedResponse;
+use crate::forwarding::errors::RequestKind;
+use crate::service::json_bound;
+use crate::service::messages::ForwardedOperation;
 use raftwerk_channels::call::Envelope;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::{LeaseState, QueryResult, TimeToLive};
@@ -53,9 +56,7 @@ from_result! {
 }
 
 fn lease_bytes(lease: &Option<LeaseState>) -> usize {
-    lease
-        .as_ref()
-        .map_or(0, |lease| crate::http::kv::json_bound(&lease.items))
+    lease.as_ref().map_or(0, |lease| json_bound(&lease.items))
 }
 
 impl Served<QueryResult> {

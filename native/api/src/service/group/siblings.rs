@@ -3,6 +3,7 @@
 //! Earlier releases accepted such keys. Those that exist can still be read and deleted.
 
 use super::{GroupHandle, RequestContext};
+use crate::service::errors::rejected;
 use crate::service::groups::wrong_range;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
@@ -70,7 +71,7 @@ impl GroupHandle {
             .read(RequestContext::NODE, Some(ReadPath::Leader), &count)
             .await?;
         let found: Result<RangeResult, StoreError> = found.typed().result;
-        Ok(found.map_err(crate::http::txn::rejected)?.count)
+        Ok(found.map_err(rejected)?.count)
     }
 
     /// The parts of `keys` that belong to this range's siblings: the other ranges that were split

@@ -1,8 +1,11 @@
 //! Proposes encoded entries to a group. The service has already checked the keys that they name.
 
 use super::permissions::guarded_leases;
-use super::{GroupHandle, RequestContext, rejection_error};
-use crate::forwarding::{ForwardedOperation, applied_write};
+use super::{GroupHandle, RequestContext};
+use crate::forwarding::applied_write;
+use crate::forwarding::errors::rejection_error;
+use crate::service::errors::rejected;
+use crate::service::messages::ForwardedOperation;
 use raftwerk_channels::call::{Completion, Envelope, TrafficClass};
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::{Payload, Refusal};
@@ -181,7 +184,7 @@ fn reject_if_migrated(
         // sequence number with the no-op `Command::void`. The no-op's result is always
         // `NoSuchMigration`, and the session has now returned that cached result.
         CommandResult::Rejected(StoreError::NoSuchMigration) if origin.has_session => {
-            Err(crate::http::txn::rejected(StoreError::Moved))
+            Err(rejected(StoreError::Moved))
         }
         _ => Ok(applied),
     }

@@ -3,9 +3,9 @@
 
 use super::search::SearchScope;
 use super::{as_user, shared_lease_entry};
-use crate::http::leases::random_id;
 use crate::service::group::{GroupHandle, RequestContext, Served, pre_write_error};
 use crate::service::groups::{GroupRouter, old_map};
+use crate::service::random_id;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Lease, LeaseStep};

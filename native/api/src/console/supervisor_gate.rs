@@ -1,0 +1,168 @@
+//! Authenticates the requests that `raftwerk play` serves itself, by the same rules as a node.
+//!
+//! The supervisor records the keys and values of all nodes, and outlives them. It cannot leave the
+//! decision to a node, because those that still run may not know that authentication is enabled. So
+//! each node reports its users in its event stream, and the supervisor keeps the newest copy.
+
+use crate::auth::login::{Authenticator, Credentials};
+use crate::console::{observe, probe};
+use crate::encoding::json::json;
+use crate::http::checks::credentials;
+use crate::http::sign_in;
+use crate::http::sign_in::{ErrorStyle, Visit};
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use raftwerk_channels::settings::LocalSettings;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::{Access, Caller};
+use raftwerk_wire::access::Token;
+use raftwerk_wire::problem::ErrorKind;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// A node's users and roles. It includes the token secret, so only the supervisor may receive it.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct AccessReport {
+    /// The settings revision of `access`.
+    revision: u64,
+    /// The newest revision in which authentication is enabled. The node may not have applied it.
+    enabled_revision: u64,
+    access: Access,
+}
+
+/// Produces the reports for one event stream.
+pub(crate) struct AccessReporter<'a> {
+    /// `None` unless the subscriber is the supervisor.
+    settings: Option<&'a LocalSettings>,
+    /// The two revisions of the last report.
+    reported: (u64, u64),
+}
+
+impl<'a> AccessReporter<'a> {
+    pub fn new(settings: &'a LocalSettings, subscriber: &Caller) -> Self {
+        AccessReporter {
+            settings: (*subscriber == Caller::Supervisor).then_some(settings),
+            reported: (0, 0),
+        }
+    }
+
+    /// The JSON of a report, if the settings have changed since the last one.
+    pub fn poll(&mut self) -> Option<String> {
+        let applied = self.settings?.get();
+        let enabled_revision = self.settings?.known().enabled;
+        let revisions = (applied.revision, enabled_revision);
+        if std::mem::replace(&mut self.reported, revisions) == revisions {
+            return None;
+        }
+        let report = AccessReport {
+            revision: applied.revision,
+            enabled_revision,
+            access: applied.access.clone(),
+        };
+        Some(serde_json::to_string(&report).expect("all map keys are strings"))
+    }
+}
+
+/// The supervisor's copy of the users and roles.
+pub struct SupervisorGate {
+    newest: watch::Sender<Arc<AccessReport>>,
+    logins: Authenticator,
+}
+
+impl Default for SupervisorGate {
+    fn default() -> Self {
+        SupervisorGate {
+            newest: watch::Sender::default(),
+            logins: Authenticator::new(None),
+        }
+    }
+}
+
+impl SupervisorGate {
+    /// Takes over whatever is newer in a node's report.
+    pub fn on_report(&self, report: AccessReport) {
+        self.newest.send_modify(|newest| {
+            let newest = Arc::make_mut(newest);
+            newest.enabled_revision = newest.enabled_revision.max(report.enabled_revision);
+            if report.revision > newest.revision {
+                newest.revision = report.revision;
+                newest.access = report.access;
+            }
+        });
+    }
+
+    /// Checks that a caller may see all keys. Call this after reading the events to send, because
+    /// the report that protects an event arrives before it.
+    ///
+    /// # Errors
+    /// Authentication is or may be enabled, and the caller lacks the root role.
+    pub fn check_root(&self, caller: &Caller) -> Result<(), ApiError> {
+        let newest = self.newest.borrow();
+        if !newest.access.enabled && newest.enabled_revision > newest.revision {
+            let message = "authentication may be enabled, but no node has applied that change yet. \
+                           Try again shortly. If `raftwerk access enable` has failed, repeat it";
+            return Err(ApiError::new(ErrorKind::Starting, message));
+        }
+        Ok(newest.access.permissions(caller)?.root()?)
+    }
+
+    /// Waits until [`Self::check_root`] fails.
+    pub async fn no_longer_root(&self, caller: &Caller) {
+        let mut changes = self.newest.subscribe();
+        while self.check_root(caller).is_ok() && changes.changed().await.is_ok() {}
+    }
+}
+
+/// The supervisor's response to the console's probe. It is empty unless the browser has sent a valid
+/// password, which gets a token for the event stream.
+pub async fn console_token(
+    State(gate): State<Arc<SupervisorGate>>,
+    headers: HeaderMap,
+) -> Response {
+    let newest = Arc::clone(&gate.newest.borrow());
+    if let password @ Credentials::Password(..) = credentials(probe::PATH, &headers, None)
+        && let Ok(caller) = gate.logins.identify(&newest.access, password).await
+        && let Ok(token) = gate.logins.token(&newest.access, &caller)
+    {
+        let seconds = gate.logins.token_seconds;
+        let body = json(StatusCode::OK, &Token { token, seconds });
+        return ([("cache-control", "no-store")], body).into_response();
+    }
+    StatusCode::NO_CONTENT.into_response()
+}
+
+/// Middleware that requires the root role under `/v1/`, and a user for the console's page. It adds
+/// the [`Caller`] as an extension. The tutorial and the playground need no login.
+pub async fn authenticate(
+    State(gate): State<Arc<SupervisorGate>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    if Visit::of(&request) == Some(Visit::SignOut) {
+        return sign_in::sign_out_page();
+    }
+    let is_api = request.uri().path().starts_with("/v1/");
+    if !is_api && !sign_in::selects_console(&request) {
+        return next.run(request).await;
+    }
+    observe::restore_headers(&mut request);
+    let error_style = ErrorStyle::of(&request);
+    let presented = credentials(request.uri().path(), request.headers(), None);
+    let newest = Arc::clone(&gate.newest.borrow());
+    let result = async {
+        let caller = gate.logins.identify(&newest.access, presented).await?;
+        if is_api {
+            gate.check_root(&caller)?;
+        }
+        request.extensions_mut().insert(caller);
+        Ok(next.run(request).await)
+    };
+    let mut response = result
+        .await
+        .unwrap_or_else(|error| error_style.render(error));
+    error_style.add_challenge(&mut response);
+    response
+}

@@ -1,0 +1,205 @@
+//! Authenticates HTTP requests, and decides who may use each route.
+//! Routes not listed in [`required_access`] require root.
+//!
+//! The users and roles are part of the settings, which the Raft group `main` replicates. This
+//! node's copy may be outdated, so most requests first update it ([`settings_read_path`]).
+//! Single-key requests and transactions skip that step, and check the copy as they execute
+//! (`service`). Stale reads, and diagnostics on a node that cannot reach `main`, trust the copy
+//! unless the node knows that a newer one exists.
+//!
+//! A node that has not yet learned that authentication is enabled admits everybody. So a read is
+//! checked again after it has executed, and the leader rejects anonymous writes.
+
+use crate::auth::login::{Authenticator, Credentials, supervisor};
+use crate::service::group::RequestContext;
+use crate::service::users::{RequiredAccess, Users};
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
+use raftwerk_core::ReadPath;
+use raftwerk_net::problem::ApiError;
+use raftwerk_net::tls::Remote;
+use raftwerk_node::access::{Caller, ROOT};
+use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SESSION};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long a diagnostic request waits for `main` before the local settings decide.
+const DIAGNOSTIC_WAIT: Duration = Duration::from_millis(250);
+
+/// The access that a route requires.
+fn required_access(path: &str, remote: Option<&Remote>) -> RequiredAccess {
+    let Some(route) = path.strip_prefix("/v1/") else {
+        // The web UI's page holds no secret. It requires a user anyway, because a browser prompts
+        // for a password when it loads a page, but not when it opens a WebSocket.
+        let is_page = matches!(path, "/" | "/index.html");
+        return if is_page {
+            RequiredAccess::User
+        } else {
+            RequiredAccess::Public
+        };
+    };
+    match route.split_once('/').unwrap_or((route, "")) {
+        // The listener already restricts `/v1/peer` to other nodes.
+        ("tokens" | "openapi.json" | "peer", "") => RequiredAccess::Public,
+        // The handler tells an unknown caller no more than etcd's public status does.
+        ("cluster", "console") => RequiredAccess::Public,
+        // Nodes use these to find each other, to exchange statistics (`figures`) and to obtain IDs.
+        // The handler of `figures` itself hides key names from anyone but root.
+        ("cluster", "" | "figures" | "ids")
+            if remote.is_some_and(|remote| remote.may_use_node_routes) =>
+        {
+            RequiredAccess::Public
+        }
+        ("cluster" | "browse" | "versions", "") => RequiredAccess::User,
+        ("kv" | "txn" | "watch" | "leases" | "sessions", _) => RequiredAccess::User,
+        _ => RequiredAccess::Root,
+    }
+}
+
+/// A request extension that holds the revision of the settings (users and roles) by which this node
+/// identified the caller. Those settings may be outdated, so the request checks the revision as it
+/// executes.
+#[derive(Clone, Copy)]
+pub(crate) struct UnconfirmedSettings(pub u64);
+
+/// Whether executing the request will itself reveal that this node's users and roles are outdated.
+/// Such a request need not wait for a quorum read of them first.
+///
+/// A write in a client session is excluded. It is retried across elections, and a newly elected
+/// leader cannot tell at first whether the users and roles are current.
+fn detects_outdated_settings(request: &Parts) -> bool {
+    let path = request.uri.path();
+    let query = request.uri.query().unwrap_or_default();
+    // Only the default way of updating the settings (a `Follower` read) is skipped, so a GET with
+    // `read=stale` or `read=quorum` is excluded. With `node=`, another node may execute the
+    // request. A query with `%` is excluded too, because percent-encoding could hide these
+    // parameters.
+    (path.starts_with("/v1/kv/") || path == "/v1/txn")
+        && !request.headers.contains_key(HEADER_SESSION)
+        && settings_read_path(request) == Some(ReadPath::Follower)
+        && !query.contains("node=")
+        && !query.contains('%')
+}
+
+/// The kind of read that brings the cluster settings (users and roles) up to date before a request
+/// is admitted. `None` for diagnostics and stale reads, which must also work on an isolated node.
+fn settings_read_path(request: &Parts) -> Option<ReadPath> {
+    let has = |parameter| has_parameter(request, parameter);
+    match request.uri.path() {
+        "/" | "/index.html" | "/v1/chaos" | "/v1/cluster" | "/v1/observe" | "/v1/past" => None,
+        _ if !request.method.is_safe() => Some(ReadPath::Follower),
+        "/v1/cluster/members" | "/v1/figures" | "/v1/ranges" => None,
+        _ if has("read=stale") => None,
+        _ if has("read=quorum") => Some(ReadPath::Quorum),
+        _ => Some(ReadPath::Follower),
+    }
+}
+
+fn has_parameter(request: &Parts, parameter: &str) -> bool {
+    let query = request.uri.query().unwrap_or_default();
+    query.split('&').any(|pair| pair == parameter)
+}
+
+/// Whether the request's handler runs with the node's own permissions. Nothing checks the client
+/// after this point, so the node must first fetch the latest settings, even if its own copy says
+/// that authentication is disabled.
+pub(crate) fn acts_as_node(request: &Request<Body>) -> bool {
+    const PATHS: [&str; 4] = [
+        "/v1/ranges",
+        "/v1/ranges/plan",
+        "/v1/restore",
+        "/v1/cluster/ids",
+    ];
+    request.method() == Method::POST && PATHS.contains(&request.uri().path())
+}
+
+/// The headers that authenticate the same user when this node calls another node. By now,
+/// [`Users::authenticate`] has replaced the client's credentials with a token.
+pub(crate) fn proxy_headers(request: &HeaderMap) -> HeaderMap {
+    let token = request.get(header::AUTHORIZATION).cloned();
+    HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))
+}
+
+/// A request's credentials: its `Authorization` header, or else its client certificate.
+pub(crate) fn credentials(path: &str, headers: &HeaderMap, remote: Option<&Remote>) -> Credentials {
+    let header = headers.get(header::AUTHORIZATION);
+    let is_join_request = path == "/v1/cluster/members" && !headers.contains_key(HEADER_FORWARDED);
+    // A node's certificate counts as root only for its request to join the cluster. A node makes
+    // its other requests on behalf of clients, and those must not become root.
+    let name = remote.and_then(|remote| {
+        if remote.is_node {
+            is_join_request.then_some(ROOT)
+        } else {
+            remote.common_name.as_deref()
+        }
+    });
+    let from = remote.map(|remote| remote.address.ip());
+    Credentials::new(header.map(HeaderValue::as_bytes), name, from)
+}
+
+impl Users {
+    /// Identifies the sender of a request, checks that it may use the route, and adds its
+    /// [`Caller`] as an extension.
+    ///
+    /// Usually it also replaces the credentials with a token, in case the request is proxied to
+    /// another node. A certificate cannot be passed on, and a password should not be.
+    pub(crate) async fn authenticate(
+        &self,
+        request: Request<Body>,
+    ) -> Result<Request<Body>, ApiError> {
+        let (mut request, body) = request.into_parts();
+        let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
+        let required_access = required_access(request.uri.path(), remote);
+        if supervisor::is_from_supervisor(&request.headers) {
+            request.extensions.insert(Caller::Supervisor);
+        } else if detects_outdated_settings(&request)
+            // Fast path: identify the caller by this node's copy of the users and roles, and leave
+            // the credentials in the request. If execution shows that the copy was outdated, the
+            // caller is identified again.
+            && let Some((caller, revision)) =
+                self.recognize(credentials(request.uri.path(), &request.headers, remote))
+        {
+            request.extensions.insert(caller);
+            request.extensions.insert(UnconfirmedSettings(revision));
+        } else if required_access != RequiredAccess::Public {
+            match settings_read_path(&request) {
+                Some(path) => self.main.read_settings(RequestContext::NODE, path).await?,
+                None => self.refresh_if_reachable(&request).await?,
+            }
+            let presented = credentials(request.uri.path(), &request.headers, remote);
+            let settings = self.node.settings();
+            // A lease token allows only a few requests about one lease. Leave it in the request,
+            // because the replacement token below would carry all of the user's permissions.
+            if let Some((caller, scope)) = presented.lease_token(&settings.access)
+                && scope.admits(&request.method, &request.uri)
+            {
+                request.extensions.insert(caller);
+                request.extensions.insert(scope);
+                return Ok(Request::from_parts(request, body));
+            }
+            let caller = self.identify(presented.clone(), required_access).await?;
+            if let Ok(token) = Authenticator::relay_token(&settings.access, &caller, &presented) {
+                let token = HeaderValue::try_from(token).expect("a token is plain text");
+                request.headers.insert(header::AUTHORIZATION, token);
+            }
+            request.extensions.insert(caller);
+        }
+        Ok(Request::from_parts(request, body))
+    }
+
+    /// Updates the settings (users and roles) for a request that must also work on an isolated
+    /// node. The update is best effort, unless this node already knows that newer settings exist.
+    async fn refresh_if_reachable(&self, request: &Parts) -> Result<(), ApiError> {
+        let has_leader = self.main.leader.borrow().leader.is_some();
+        if has_leader && !has_parameter(request, "read=stale") {
+            let _ = timeout(
+                DIAGNOSTIC_WAIT,
+                self.main.sync_settings(RequestContext::NODE),
+            )
+            .await;
+        }
+        self.main.refresh_settings_if_stale().await
+    }
+}

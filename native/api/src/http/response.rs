@@ -1,0 +1,69 @@
+//! The responses and headers that several routes share.
+
+use crate::encoding::json::encoded_json;
+use crate::service::group::Served;
+use axum::body::Body;
+use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
+use axum::response::IntoResponse;
+use raftwerk_core::ReadPath;
+use raftwerk_net::budget::response;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::{HEADER_AGE, HEADER_NODE, HEADER_REVISION, HEADER_TERM};
+use raftwerk_wire::ids::NodeId;
+
+pub type HttpResult = Result<Response<Body>, ApiError>;
+
+/// A JSON response that may be large. Its memory is reserved only after encoding, when the size is
+/// known, so the caller must limit how many run at once.
+pub async fn large_json(value: impl serde::Serialize) -> HttpResult {
+    let text = serde_json::to_vec(&value);
+    let bytes = text.as_ref().map_or(0, Vec::len);
+    response::reserve(bytes).await?;
+    Ok(encoded_json(StatusCode::OK, text))
+}
+
+/// 204, for a write that `leader` executed.
+pub fn no_content(leader: NodeId) -> Response<Body> {
+    (
+        StatusCode::NO_CONTENT,
+        [(HEADER_NODE, HeaderValue::from(leader.0))],
+    )
+        .into_response()
+}
+
+/// Adds the node, term and revision headers.
+pub fn with_revision_headers(
+    mut response: Response<Body>,
+    node: NodeId,
+    term: u64,
+    revision: u64,
+) -> Response<Body> {
+    for (name, value) in [
+        (HEADER_NODE, node.0),
+        (HEADER_TERM, term),
+        (HEADER_REVISION, revision),
+    ] {
+        response
+            .headers_mut()
+            .insert(HeaderName::from_static(name), HeaderValue::from(value));
+    }
+    response
+}
+
+impl<T> Served<T> {
+    /// Adds the headers that say where and when this was read. Only a stale read, for which `path`
+    /// is `None`, reports its age.
+    pub fn add_headers(&self, response: Response<Body>, path: Option<ReadPath>) -> Response<Body> {
+        let response = with_revision_headers(response, self.node, self.term, self.revision);
+        with_age(response, self.age_ms.filter(|_| path.is_none()))
+    }
+}
+
+/// Adds the age of a stale read. A node that has just started may not know it.
+pub fn with_age(mut response: Response<Body>, age: Option<u64>) -> Response<Body> {
+    if let Some(age) = age {
+        let name = HeaderName::from_static(HEADER_AGE);
+        response.headers_mut().insert(name, HeaderValue::from(age));
+    }
+    response
+}

@@ -1,0 +1,316 @@
+//! The middleware around all routes. It checks requests, limits concurrency, charges responses and adds
+//! common headers.
+
+use super::cors;
+use crate::auth::login::supervisor;
+use crate::console::{observe, probe, stats};
+use crate::http::response::HttpResult;
+use crate::http::sign_in::{ErrorStyle, Visit};
+use crate::http::{checks, node_selection, sign_in, validation};
+use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_PER_CONNECTION};
+use crate::options::origin::Origin;
+use crate::options::{ApiOptions, NodeInfo, PageFn};
+use crate::service::group::GroupHandle;
+use crate::service::local_node::LocalNode;
+use crate::service::users::Users;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use axum::middleware::Next;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_net::budget::{response, share};
+use raftwerk_net::guard::{Guard, record_rejection};
+use raftwerk_net::limits::{FORWARDED_REQUESTS, QUEUE_WAIT};
+use raftwerk_net::listener::is_reserved_for;
+use raftwerk_net::pace::REQUEST_SHORTAGE;
+use raftwerk_net::problem::ApiError;
+use raftwerk_net::rejections::Limit;
+use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
+use raftwerk_wire::problem::ErrorKind;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::time::timeout;
+
+/// Routes whose responses carry the cluster ID. Their clients reconnect, and must notice a replaced
+/// cluster.
+const CLUSTER_ID_ROUTES: [&str; 2] = ["/v1/watch", "/v1/leases"];
+
+/// Routes that need no concurrency permit: the etcd JSON gateway (`/v3`, and `/ranges/NAME/v3` for
+/// one shard) and logins. They may wait for an etcd lock or a password hash, and holding a permit
+/// could block the very requests that they wait for. The etcd call limit and the password queue
+/// bound them instead.
+const WITH_OWN_LIMITS: [&str; 3] = ["/v3", "/ranges/", "/v1/tokens"];
+
+/// The middleware's state, and the settings for routes that do not use the store.
+pub(crate) struct HttpState {
+    node: Arc<LocalNode>,
+    users: Arc<Users>,
+    metrics: Arc<Metrics>,
+    guard: Guard,
+    /// `--console-urls`.
+    console_urls: Vec<Origin>,
+    /// Limits concurrent client requests.
+    requests: Semaphore,
+    /// A separate limit for requests from peers, probes and operators.
+    reserved_requests: Semaphore,
+    pub page: Option<PageFn>,
+    /// `--lease-reads`, for the OpenAPI document.
+    pub lease_reads: bool,
+}
+
+/// The middleware that wraps every route.
+pub async fn handle(
+    State(state): State<Arc<HttpState>>,
+    mut request: Request<Body>,
+    next: Next,
+) -> Response<Body> {
+    let is_api = request.uri().path().starts_with("/v1/");
+    let returns_cluster_id = CLUSTER_ID_ROUTES
+        .iter()
+        .any(|path| request.uri().path().starts_with(path));
+    // Only client requests are timed for the console's charts.
+    let is_preflight = request.method() == Method::OPTIONS;
+    let is_timed = !is_preflight && stats::is_client_request(&state.node, &request);
+    let started = is_timed.then(Instant::now);
+    observe::restore_headers(&mut request);
+    let cors_origin = cors::take_member_origin(&state.node, &state.console_urls, &mut request);
+    let error_style = ErrorStyle::of(&request);
+    let host_check = check_host(&state.guard, &mut request);
+    let wants_challenge = host_check.is_ok() && sign_in::wants_challenge(&request);
+    let result = match host_check.and_then(|()| check_cluster(&state.node, &request)) {
+        Err(error) => Err(error),
+        // A CORS preflight needs only the headers that are added below.
+        Ok(()) if cors_origin.is_some() && is_preflight => Ok(Response::default()),
+        Ok(()) if Visit::of(&request) == Some(Visit::SignOut) => Ok(sign_in::sign_out_page()),
+        Ok(()) => route(&state, request, next).await,
+    };
+    let mut response = result.unwrap_or_else(|error| error_style.render(error));
+    // The user wants to sign in with another password, which a browser sends only after a 401.
+    if wants_challenge && response.status() == StatusCode::FORBIDDEN {
+        *response.status_mut() = StatusCode::UNAUTHORIZED;
+    }
+    error_style.add_challenge(&mut response);
+    let headers = response.headers_mut();
+    if let Some(origin) = cors_origin {
+        cors::allow(origin, headers);
+    }
+    // Name the node that served the request. The handler may already have named another node, such
+    // as the leader to which it forwarded the request.
+    headers
+        .entry(HeaderName::from_static(HEADER_NODE))
+        .or_insert_with(|| HeaderValue::from(state.node.id.0));
+    if returns_cluster_id && let Ok(id) = HeaderValue::from_str(&state.node.cluster) {
+        headers.insert(HEADER_CLUSTER, id);
+    }
+    if is_api {
+        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        headers.insert(
+            header::X_CONTENT_TYPE_OPTIONS,
+            HeaderValue::from_static("nosniff"),
+        );
+    }
+    state.metrics.record_response(response.status().as_u16());
+    if let Some(started) = started {
+        let failed = response.status().is_server_error();
+        state
+            .node
+            .activity
+            .record_request(started.elapsed(), failed);
+    }
+    response
+}
+
+/// A request's connection permit and node permit.
+type Permits<'a> = (Option<OwnedSemaphorePermit>, SemaphorePermit<'a>);
+
+/// Waits for a permit, or returns `None` on timeout. HTTP/2 requests also take a per-connection
+/// permit, since only they can run concurrently on one connection.
+async fn acquire(permits: &Semaphore, version: Version) -> Option<Permits<'_>> {
+    let mut connection_permit = None;
+    if version == Version::HTTP_2
+        && let Some(permits) = share::requests(HTTP_REQUESTS_PER_CONNECTION)
+    {
+        connection_permit = Some(match Arc::clone(&permits).try_acquire_owned() {
+            Ok(permit) => permit,
+            Err(_) => with_queue_timeout(permits.acquire_owned()).await?,
+        });
+    }
+    match permits.try_acquire() {
+        Ok(permit) => Some((connection_permit, permit)),
+        Err(_) => Some((
+            connection_permit,
+            with_queue_timeout(REQUEST_SHORTAGE.wait_for(permits.acquire())).await?,
+        )),
+    }
+}
+
+/// Boxed, so that the future of a request that need not wait stays small.
+fn with_queue_timeout<T, E>(
+    permit: impl Future<Output = Result<T, E>>,
+) -> impl Future<Output = Option<T>> {
+    Box::pin(async { timeout(QUEUE_WAIT, permit).await.ok()?.ok() })
+}
+
+fn overloaded() -> ApiError {
+    let message =
+        "this node has too many requests in progress. Nothing was done; try again shortly";
+    Limit::Requests.overloaded(message)
+}
+
+/// Checks `Host` and `Origin`. A local proxy's forwarded host only gives a rejected request a second
+/// chance, because reads through such a proxy need no `--allowed-hosts`.
+fn check_host(guard: &Guard, request: &mut Request<Body>) -> Result<(), ApiError> {
+    guard
+        .check(request.method(), request.headers())
+        .or_else(|_| {
+            guard.restore_host(request.headers_mut());
+            guard.check(request.method(), request.headers())
+        })
+        .inspect_err(|error| record_rejection(error, request.headers()))
+}
+
+/// Rejects a request for another cluster, whose revisions and leases are meaningless here.
+fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiError> {
+    // The CLI and the console use these routes to find a live endpoint, and after a rejection there
+    // they would only report that no endpoint responds.
+    let is_exempt = ["/v1/cluster", probe::PATH].contains(&request.uri().path());
+    match request.headers().get(HEADER_CLUSTER) {
+        Some(id) if *id != *node.cluster && !is_exempt => {
+            let message = format!(
+                "this node belongs to cluster {}, but the client expected {}: the cluster was \
+                 replaced, restored or recovered. Nothing was done; restart the client",
+                node.cluster,
+                id.to_str().unwrap_or("another")
+            );
+            Err(ApiError::new(ErrorKind::OtherCluster, message))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Authenticates a request, waits for its permits, validates its parameters and runs its handler.
+async fn route(state: &HttpState, mut request: Request<Body>, next: Next) -> HttpResult {
+    // Authenticate before taking a permit, because password hashing may queue for a long time.
+    if state.needs_authentication(&request) {
+        request = Box::pin(state.users.authenticate(request)).await?;
+    }
+    let mut _permits = None;
+    let mut has_waited = false;
+    if let Some(permits) = state.semaphore_for(&request) {
+        let mut acquired = pin!(acquire(permits, request.version()));
+        // Await the permits, and note whether they were available at once.
+        let acquired = poll_fn(|context| {
+            let polled = acquired.as_mut().poll(context);
+            has_waited |= polled.is_pending();
+            polled
+        });
+        _permits = Some(acquired.await.ok_or_else(overloaded)?);
+    }
+    // The caller may have lost its permissions while it waited, so authenticate it again.
+    if has_waited && state.needs_authentication(&request) {
+        request = Box::pin(state.users.authenticate(request)).await?;
+    }
+    let request = validation::check(request).await?;
+    match node_selection::target_url(&state.node, &request)? {
+        // Responses outside `/v1/` are not charged to the memory budget here. The web UI's files
+        // are static, and the etcd gateway charges each message itself.
+        None if !request.uri().path().starts_with("/v1/") => Ok(next.run(request).await),
+        None => {
+            let is_safe = request.method().is_safe();
+            let (response, reservation) = response::scope(pin!(next.run(request))).await;
+            response::charge(response, reservation, is_safe).await
+        }
+        // `?node=` selects another node.
+        Some(url) => Box::pin(node_selection::proxy(&state.node, url, request)).await,
+    }
+}
+
+impl HttpState {
+    pub fn new(
+        main: &GroupHandle,
+        users: Arc<Users>,
+        options: &ApiOptions,
+        info: NodeInfo,
+    ) -> HttpState {
+        HttpState {
+            node: Arc::clone(&main.node),
+            users,
+            metrics: Arc::clone(&main.local().metrics),
+            guard: info.guard,
+            console_urls: options.console_urls.clone(),
+            requests: Semaphore::new(HTTP_REQUESTS),
+            reserved_requests: Semaphore::new(FORWARDED_REQUESTS as usize),
+            page: info.page,
+            lease_reads: options.lease_reads,
+        }
+    }
+
+    fn needs_authentication(&self, request: &Request<Body>) -> bool {
+        self.node.local_settings.may_require_auth()
+            || supervisor::is_from_supervisor(request.headers())
+            || checks::acts_as_node(request)
+    }
+
+    /// The concurrency limit that applies to a request, or `None` if its route has its own. Peers,
+    /// probes and operators have a separate limit, so that busy clients cannot keep them waiting.
+    fn semaphore_for(&self, request: &Request<Body>) -> Option<&Semaphore> {
+        let path = request.uri().path();
+        if WITH_OWN_LIMITS
+            .iter()
+            .any(|prefix| path.starts_with(prefix))
+        {
+            None
+        } else if is_reserved_for(request) {
+            Some(&self.reserved_requests)
+        } else {
+            Some(&self.requests)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use tokio::task::unconstrained;
+
+    #[test]
+    fn forwarded_host_must_be_allowed_only_for_writes() {
+        let guard = Guard::new([127, 0, 0, 1].into(), []);
+        for (method, host, passes) in [
+            ("PUT", "localhost:8080", true),
+            ("PUT", "public.example", false),
+            ("GET", "public.example", true),
+        ] {
+            let mut request = Request::builder()
+                .method(method)
+                .header("host", "127.0.0.1:7878")
+                .header("x-forwarded-host", host)
+                .header("origin", format!("http://{host}"))
+                .body(Body::empty())
+                .unwrap();
+            assert_eq!(
+                check_host(&guard, &mut request).is_ok(),
+                passes,
+                "{method} {host}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn one_connection_gets_a_quarter_of_the_permits() {
+        let permits = Semaphore::new(HTTP_REQUESTS);
+        let free = || acquire(&permits, Version::HTTP_2).now_or_never().flatten();
+        let acquire_all = || {
+            unconstrained(share::scope(async {
+                Vec::from_iter(std::iter::from_fn(free))
+            }))
+        };
+        let first = acquire_all().await;
+        let second = acquire_all().await;
+        assert_eq!([first.len(), second.len()], [HTTP_REQUESTS / 4; 2]);
+    }
+}
