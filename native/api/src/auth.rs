@@ -1,4 +1,4 @@
-//! Authentication and authorization of client requests.
+//! Passwords and tokens. `service::users` identifies callers with them.
 
 pub(crate) mod lease_token;
 pub mod login;

@@ -48,8 +48,8 @@ use errors::EtcdError;
 use proto::etcdserverpb as pb;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{
-    Command, CommandResult, Compacted, Detail, Keys, Limits, Range, RangeResult, Store,
-    Transaction, Watch, keys_of,
+    Command, CommandResult, Compacted, Detail, Keys, Range, RangeResult, Store, Transaction, Watch,
+    keys_of,
 };
 use raftwerk_net::grpc::{CallHeaders, Messages, Responses, Status};
 use raftwerk_net::limits::GRPC_STREAMS;
@@ -85,8 +85,6 @@ pub(super) struct Etcd {
     /// connection.
     pub max_streams: usize,
     gateway_streams: Arc<Semaphore>,
-    /// Request size limits. A whole request may be no larger than the largest value.
-    pub limits: Limits,
     /// Limits the calls that wait for a lock. Each holds a permit until it gets the lock, or until
     /// its key has been removed from the lock's queue.
     lock_calls: Arc<Semaphore>,
@@ -111,7 +109,6 @@ impl Etcd {
             server_version: info.version,
             range_ports: options.etcd_range.clone(),
             max_streams,
-            limits: options.bounds.request_limits(),
             gateway_streams: Arc::new(Semaphore::new(max_streams)),
             lock_calls: Arc::new(Semaphore::new(LOCK_CALLS as usize)),
             next_lock_call: AtomicU64::new(0),
@@ -246,7 +243,7 @@ impl EtcdCall {
     /// Executes a command. A rejection by the store is an error.
     async fn write(&self, command: Command) -> Result<CommandResult, EtcdError> {
         command
-            .validate_within(self.etcd.limits)
+            .validate_within(self.group.node.request_limits)
             .map_err(errors::invalid)?;
         let write = Write::new(command, Detail::Revisions);
         // If the cost of a transaction depends on the data, estimate it first, and reject a
@@ -343,7 +340,7 @@ impl EtcdCall {
             return Ok(self.write(Command::Transaction(transaction)).await?);
         }
         transaction
-            .validate_within(self.etcd.limits)
+            .validate_within(self.group.node.request_limits)
             .map_err(errors::invalid)?;
         let keys = keys_of(&Command::Transaction(transaction.clone()));
         let scan = self.scan_operation(keys, linearizable).await;

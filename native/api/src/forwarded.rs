@@ -3,6 +3,8 @@
 
 mod older_versions;
 
+use crate::etcd::Etcd;
+use crate::forwarding;
 use crate::forwarding::{ForwardedRequest, ForwardedResponse};
 use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES};
 use crate::service::backup::pins::execute_step;
@@ -14,7 +16,6 @@ use crate::service::messages::{ForwardedHead, ForwardedOperation};
 use crate::service::ranges::{midpoint, usage};
 use crate::service::relay::Relayer;
 use crate::service::{Lookup, browse, members, page_bytes, relay};
-use crate::{Api, forwarding};
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
@@ -34,12 +35,19 @@ use raftwerk_wire::problem::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::pin::pin;
+use std::sync::Arc;
+
+/// The components that execute forwarded requests.
+pub(crate) struct Receiver<'a> {
+    pub groups: &'a Arc<GroupRouter>,
+    pub etcd: &'a Arc<Etcd>,
+}
 
 /// Serves the forwarded requests of another node until it or this one stops.
-pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
+pub(crate) async fn serve(receiver: &Receiver<'_>, upgrade: OnUpgrade) -> Option<()> {
     let (reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
     let requests = forwarding::messages::<ForwardedRequest>(reader, MAX_FRAME_BYTES);
-    let groups = &*api.groups;
+    let groups = &**receiver.groups;
     let mut requests = pin!(requests.peekable());
     // A node of an older version (feature level 6) forwards watches and other streams on a separate
     // connection, with its own protocol. Only that protocol's requests have a `step` field.
@@ -49,7 +57,7 @@ pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
     };
     let relayer = Relayer::new(&groups.node);
     let replies = if has_streams {
-        older_versions::replies(api, requests).left_stream()
+        older_versions::replies(receiver, requests).left_stream()
     } else {
         requests
             .take_until(groups.main.closed())

@@ -2,7 +2,7 @@
 //!
 //! A connection starts as an HTTP upgrade of `/v1/propose`. All groups share the connections to a peer,
 //! and requests that arrive together share one write. Each request gets one response. Unbounded
-//! responses use the HTTP/2 proxy instead (`group::proxy`).
+//! responses use the HTTP/2 proxy instead (`service::group::proxy`).
 
 mod codec;
 mod connection;

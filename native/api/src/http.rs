@@ -1,15 +1,17 @@
-//! The native HTTP API: its middleware, request parsing and route handlers.
+//! The native HTTP API: its request parsing, authentication and route handlers.
 
 pub(crate) mod backup;
 pub(crate) mod body;
 pub(crate) mod call;
 pub(crate) mod checks;
 pub(crate) mod kv;
+mod lease_token;
 pub(crate) mod leases;
 pub(crate) mod maintenance;
 pub(crate) mod members;
 pub(crate) mod node_selection;
 pub(crate) mod openapi;
+mod proxy;
 pub mod query;
 pub(crate) mod ranges;
 pub(crate) mod response;

@@ -1,16 +1,17 @@
 //! The client protocols: HTTP, the etcd v3 API and DNS.
 //!
-//! Handlers parse a request, submit it to `service`, and encode the reply.
+//! Handlers parse a request, submit it to `service`, and encode the reply. The modules form layers.
+//! Each uses only those in the rows above its own, which `layers.rs` checks.
 //!
-//! | Module | Role |
+//! | Layer | Role |
 //! |---|---|
+//! | `limits` | Bounds on requests and responses |
+//! | `options`, `auth`, `encoding`, `forwarding` | Flags; passwords and tokens; large and binary messages; the connections that carry forwarded requests |
+//! | `service` | Every operation that more than one protocol uses, and the messages that forward them |
+//! | `monitor` | Background checks of health, memory and replica consistency |
 //! | `http`, `etcd`, `dns` | The three client protocols |
 //! | `console` | The routes behind the web UI's console |
-//! | `auth` | Authentication and authorization |
-//! | `service` | The operations that all protocols share |
-//! | `forwarding` | Requests that one node forwards to another |
-//! | `encoding` | Decoding and encoding of large messages |
-//! | `monitor` | Background checks of health, memory and replica consistency |
+//! | `routes`, `forwarded` | The middleware and status routes; the receiving side of forwarding |
 //!
 //! | Route | Module |
 //! |---|---|
@@ -22,11 +23,11 @@
 //! | `/v1/backup` | `http::backup` |
 //! | `/v1/restore` | `http::restore` |
 //! | `/v1/sessions`, `/v1/sessions/{id}` | `http::sessions` |
-//! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `http::status` |
+//! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `routes::status` |
 //! | `/v1/cluster/members`, `/v1/cluster/members/{id}`, `/v1/cluster/transfer` | `http::members` |
 //! | `/v1/compact`, `/v1/alarms` | `http::maintenance` |
 //! | `/v1/ranges`, `/v1/ranges/plan` | `http::ranges` |
-//! | `/v1/tokens`, `/v1/access` | `auth::users` |
+//! | `/v1/tokens`, `/v1/access` | `http::users` |
 //! | `/poll` | `console::poll` |
 //! | `/v1/observe` | `console::observe` |
 //! | `/v1/cluster/console` | `console::probe` |
@@ -39,7 +40,7 @@
 //! | anything outside `/v1/` | the embedded web UI |
 //!
 //! Every error is `application/problem+json`, and every wait and body is bounded. Cross-origin requests
-//! are rejected (`raftwerk_net::guard`). New routes under `/v1/` require root by default (`auth::checks`).
+//! are rejected (`raftwerk_net::guard`). New routes under `/v1/` require root by default (`http::checks`).
 //! Parameters, headers and bodies that `http::openapi` does not list are rejected (`http::validation`).
 
 pub mod auth;
@@ -50,6 +51,8 @@ pub mod etcd;
 mod forwarded;
 pub mod forwarding;
 pub mod http;
+#[cfg(test)]
+mod layers;
 pub mod limits;
 mod monitor;
 pub mod options;
@@ -81,8 +84,8 @@ use etcd::Etcd;
 use futures_util::future::BoxFuture;
 use http::response::HttpResult;
 use http::{
-    backup, kv, leases, maintenance, members, openapi, ranges, restore, sessions, txn, users,
-    watch, websocket,
+    backup, kv, leases, maintenance, members, ranges, restore, sessions, txn, users, watch,
+    websocket,
 };
 use hyper::upgrade::OnUpgrade;
 use monitor::{comparison, health, memory_alarm};
@@ -181,7 +184,7 @@ fn table() -> Vec<(&'static str, MethodRouter<RouterState>)> {
         ("/v1/figures", get(stats::cluster_stats_handler)),
         ("/v1/chaos", post(chaos::chaos)),
         ("/v1/peer", get(peer)),
-        ("/v1/openapi.json", get(openapi::get)),
+        ("/v1/openapi.json", get(routes::openapi)),
         ("/metrics", get(status::metrics)),
         ("/healthz", get(status::healthz)),
         ("/readyz", get(status::readyz)),
@@ -316,11 +319,19 @@ impl listener::Protocols for Api {
     }
 
     fn max_message_bytes(&self) -> usize {
-        self.etcd.limits.value_bytes + limits::GRPC_EXCESS_BYTES
+        self.groups.node.request_limits.value_bytes + limits::GRPC_EXCESS_BYTES
     }
 
     fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()> {
-        Box::pin(async { forwarded::serve(self, upgrade).await.unwrap_or_default() })
+        let receiver = forwarded::Receiver {
+            groups: &self.groups,
+            etcd: &self.etcd,
+        };
+        Box::pin(async move {
+            forwarded::serve(&receiver, upgrade)
+                .await
+                .unwrap_or_default()
+        })
     }
 }
 

@@ -6,7 +6,6 @@ pub mod units;
 
 pub use bounds::LimitOptions;
 
-use crate::service::backup::BackupSchedule;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use origin::Origin;
@@ -77,16 +76,6 @@ pub struct ApiOptions {
     /// Resource limits.
     #[command(flatten)]
     pub bounds: LimitOptions,
-}
-
-impl ApiOptions {
-    pub(crate) fn backup_schedule(&self) -> Option<BackupSchedule> {
-        Some(BackupSchedule {
-            dir: self.backup_dir.clone()?,
-            interval: self.backup_interval.unwrap_or(3_600),
-            keep: self.backup_keep.unwrap_or(24).into(),
-        })
-    }
 }
 
 /// The identity and addresses of a node, known once it has joined and bound its listeners.

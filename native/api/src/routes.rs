@@ -1,5 +1,18 @@
 //! The parts of the HTTP server that combine several protocols.
 
-pub(crate) mod cors;
+mod cors;
 pub(crate) mod middleware;
 pub(crate) mod status;
+
+use crate::encoding::json::json;
+use crate::http::openapi;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use middleware::HttpState;
+use std::sync::Arc;
+
+/// `GET /v1/openapi.json`.
+pub async fn openapi(State(state): State<Arc<HttpState>>) -> Response {
+    json(StatusCode::OK, &openapi::document(state.lease_reads))
+}

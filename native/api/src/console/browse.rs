@@ -4,7 +4,7 @@ use crate::encoding::json::encoded_json;
 use crate::http::call::HttpCall;
 use crate::http::kv::{limit_of, local_read_path};
 use crate::http::query;
-use crate::http::response::HttpResult;
+use crate::http::response::{HttpResult, with_range_header, with_read_headers};
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::browse::scan::{self, Listing, Show};
 use crate::service::browse::{Search, Versions};
@@ -47,7 +47,9 @@ pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
     let (_, (page, source)) = groups.request(&call, &Search { path, listing }).await?;
     let response = encode(page).await?;
     match source {
-        Some((group, served)) => group.with_range_header(Ok(served.add_headers(response, path))),
+        Some((group, served)) => {
+            with_range_header(&group, Ok(with_read_headers(&served, response, path)))
+        }
         None => Ok(response),
     }
 }
@@ -73,7 +75,10 @@ pub async fn versions(
     };
     let (group, found) = groups.request(&call, &versions_request).await?;
     let (page, served) = found.split();
-    group.with_range_header(Ok(served.add_headers(encode(page).await?, path)))
+    with_range_header(
+        &group,
+        Ok(with_read_headers(&served, encode(page).await?, path)),
+    )
 }
 
 async fn encode(page: impl Serialize + Send + 'static) -> HttpResult {

@@ -73,7 +73,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     }
     let remote = request.extensions().get::<Arc<raftwerk_net::tls::Remote>>();
     // Base64 makes values a third larger, so twice the value limit leaves enough space.
-    let max_bytes = GATEWAY_BODY_BYTES.max(2 * etcd.limits.value_bytes);
+    let max_bytes = GATEWAY_BODY_BYTES.max(2 * etcd.groups.node.request_limits.value_bytes);
     let call = EtcdCall {
         is_from_gateway: true,
         ..EtcdCall::new(etcd, head, remote.cloned())

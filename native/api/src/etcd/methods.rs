@@ -266,7 +266,7 @@ where
     let response = async move {
         let request = first_request(requests).await?;
         count_request(&call, &request);
-        let limit = call.etcd.limits.value_bytes;
+        let limit = call.group.node.request_limits.value_bytes;
         let bytes = request.clone();
         let decoded = decoding::decode(bytes.len(), move || decode_within(limit, bytes)).await??;
         let response = handler(call, decoded).await?;
@@ -403,7 +403,7 @@ fn count_request(call: &EtcdCall, request: &[u8]) {
 
 fn decode<Q: Message + Default>(call: &EtcdCall, request: Bytes) -> Result<Q, Status> {
     count_request(call, &request);
-    decode_within(call.etcd.limits.value_bytes, request)
+    decode_within(call.group.node.request_limits.value_bytes, request)
 }
 
 fn decode_within<Q: Message + Default>(max_bytes: usize, request: Bytes) -> Result<Q, Status> {

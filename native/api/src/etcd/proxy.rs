@@ -48,7 +48,11 @@ pub(super) async fn forward(
 ) -> Result<Responses, Status> {
     let (upstream, responses) = call.submit(&Connect { call: &call, path }).await?;
     let may_write = WRITE_METHODS.iter().any(|name| path.ends_with(name));
-    let sending = send(requests, upstream, call.etcd.limits.value_bytes);
+    let sending = send(
+        requests,
+        upstream,
+        call.group.node.request_limits.value_bytes,
+    );
     let responses = until(sending, receive(responses, may_write));
     // A stopping node lets KV calls finish, and interrupts only long-running ones.
     Ok(if path.contains(".KV/") {

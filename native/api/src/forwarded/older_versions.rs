@@ -6,12 +6,13 @@ mod streams;
 
 pub use streams::replies;
 
+use super::Receiver;
 use super::{catch_up, decode_head};
+use crate::etcd;
 use crate::forwarding::ForwardedRequest;
 use crate::http::call::HttpCall;
 use crate::http::{backup, watch};
 use crate::service::messages::ForwardedHead;
-use crate::{Api, etcd};
 use axum::body::{Body, Bytes};
 use axum::http::{Method, Response};
 use futures_util::{StreamExt, TryFutureExt, TryStreamExt, stream};
@@ -48,13 +49,13 @@ struct Get {
     headers: Vec<(String, String)>,
 }
 
-impl Handlers for Api {
+impl Handlers for Receiver<'_> {
     fn open(&self, request: ForwardedRequest, messages: Messages) -> Opened {
         let head = decode_head::<StreamOperation>(&self.groups.main, &request);
         let is_watch =
             matches!(&head, Ok(head) if matches!(head.operation, StreamOperation::Watch(_)));
-        let groups = Arc::clone(&self.groups);
-        let etcd = Arc::clone(&self.etcd);
+        let groups = Arc::clone(self.groups);
+        let etcd = Arc::clone(self.etcd);
         let opened = async move {
             let ForwardedHead {
                 caller,

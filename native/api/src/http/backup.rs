@@ -1,6 +1,7 @@
 //! `GET /v1/backup`.
 
 use super::call::HttpCall;
+use super::proxy::proxy_get;
 use super::response::{HttpResult, with_revision_headers};
 use crate::http::kv::local_read_path;
 use crate::limits::JSON_BODY_BYTES;
@@ -126,7 +127,7 @@ impl Operation for Download<'_> {
             group = local;
         }
         if !group.has_local_replica() {
-            return group.proxy_get(call).await.map(Backup::Proxied);
+            return proxy_get(&group, call).await.map(Backup::Proxied);
         }
         let permit = permit().await?;
         let query = source_query(/* linearizable */ read_path.is_some());

@@ -4,8 +4,8 @@ use super::{checks, query};
 use crate::auth::lease_token;
 use crate::auth::login::Credentials;
 use crate::service::Requester;
-use crate::service::group::RequestContext;
-use crate::service::groups::{HEADER_ROUTED, Scope, set_routed_range};
+use crate::service::group::{GroupHandle, RequestContext};
+use crate::service::groups::{GroupRouter, HEADER_ROUTED, Scope, set_routed_range};
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, Method, Request};
 use raftwerk_net::problem::ApiError;
@@ -80,6 +80,13 @@ impl HttpCall {
 
     pub fn forwarded(&self) -> bool {
         self.headers.contains_key(HEADER_FORWARDED)
+    }
+
+    /// The group that the request selects, or else `main`.
+    pub async fn group(&self, groups: &GroupRouter) -> Result<Arc<GroupHandle>, ApiError> {
+        let name = self.headers.get(HEADER_RANGE);
+        let name = name.map_or(MAIN.as_bytes(), |name| name.as_bytes());
+        groups.named(name, self.forwarded()).await
     }
 
     pub fn is_read(&self) -> bool {

@@ -10,6 +10,7 @@
 //! A node that has not yet learned that authentication is enabled admits everybody. So a read is
 //! checked again after it has executed, and the leader rejects anonymous writes.
 
+use super::lease_token;
 use crate::auth::login::{Authenticator, Credentials, supervisor};
 use crate::service::group::RequestContext;
 use crate::service::users::{RequiredAccess, Users};
@@ -116,7 +117,7 @@ pub(crate) fn acts_as_node(request: &Request<Body>) -> bool {
 }
 
 /// The headers that authenticate the same user when this node calls another node. By now,
-/// [`Users::authenticate`] has replaced the client's credentials with a token.
+/// [`authenticate`] has replaced the client's credentials with a token.
 pub(crate) fn proxy_headers(request: &HeaderMap) -> HeaderMap {
     let token = request.get(header::AUTHORIZATION).cloned();
     HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))
@@ -139,67 +140,65 @@ pub(crate) fn credentials(path: &str, headers: &HeaderMap, remote: Option<&Remot
     Credentials::new(header.map(HeaderValue::as_bytes), name, from)
 }
 
-impl Users {
-    /// Identifies the sender of a request, checks that it may use the route, and adds its
-    /// [`Caller`] as an extension.
-    ///
-    /// Usually it also replaces the credentials with a token, in case the request is proxied to
-    /// another node. A certificate cannot be passed on, and a password should not be.
-    pub(crate) async fn authenticate(
-        &self,
-        request: Request<Body>,
-    ) -> Result<Request<Body>, ApiError> {
-        let (mut request, body) = request.into_parts();
-        let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
-        let required_access = required_access(request.uri.path(), remote);
-        if supervisor::is_from_supervisor(&request.headers) {
-            request.extensions.insert(Caller::Supervisor);
-        } else if detects_outdated_settings(&request)
-            // Fast path: identify the caller by this node's copy of the users and roles, and leave
-            // the credentials in the request. If execution shows that the copy was outdated, the
-            // caller is identified again.
-            && let Some((caller, revision)) =
-                self.recognize(credentials(request.uri.path(), &request.headers, remote))
+/// Identifies the sender of a request, checks that it may use the route, and adds its
+/// [`Caller`] as an extension.
+///
+/// Usually it also replaces the credentials with a token, in case the request is proxied to
+/// another node. A certificate cannot be passed on, and a password should not be.
+pub(crate) async fn authenticate(
+    users: &Users,
+    request: Request<Body>,
+) -> Result<Request<Body>, ApiError> {
+    let (mut request, body) = request.into_parts();
+    let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
+    let required_access = required_access(request.uri.path(), remote);
+    if supervisor::is_from_supervisor(&request.headers) {
+        request.extensions.insert(Caller::Supervisor);
+    } else if detects_outdated_settings(&request)
+        // Fast path: identify the caller by this node's copy of the users and roles, and leave
+        // the credentials in the request. If execution shows that the copy was outdated, the
+        // caller is identified again.
+        && let Some((caller, revision)) =
+            users.recognize(credentials(request.uri.path(), &request.headers, remote))
+    {
+        request.extensions.insert(caller);
+        request.extensions.insert(UnconfirmedSettings(revision));
+    } else if required_access != RequiredAccess::Public {
+        match settings_read_path(&request) {
+            Some(path) => users.main.read_settings(RequestContext::NODE, path).await?,
+            None => refresh_if_reachable(users, &request).await?,
+        }
+        let presented = credentials(request.uri.path(), &request.headers, remote);
+        let settings = users.node.settings();
+        // A lease token allows only a few requests about one lease. Leave it in the request,
+        // because the replacement token below would carry all of the user's permissions.
+        if let Some((caller, scope)) = presented.lease_token(&settings.access)
+            && lease_token::admits(scope, &request.method, &request.uri)
         {
             request.extensions.insert(caller);
-            request.extensions.insert(UnconfirmedSettings(revision));
-        } else if required_access != RequiredAccess::Public {
-            match settings_read_path(&request) {
-                Some(path) => self.main.read_settings(RequestContext::NODE, path).await?,
-                None => self.refresh_if_reachable(&request).await?,
-            }
-            let presented = credentials(request.uri.path(), &request.headers, remote);
-            let settings = self.node.settings();
-            // A lease token allows only a few requests about one lease. Leave it in the request,
-            // because the replacement token below would carry all of the user's permissions.
-            if let Some((caller, scope)) = presented.lease_token(&settings.access)
-                && scope.admits(&request.method, &request.uri)
-            {
-                request.extensions.insert(caller);
-                request.extensions.insert(scope);
-                return Ok(Request::from_parts(request, body));
-            }
-            let caller = self.identify(presented.clone(), required_access).await?;
-            if let Ok(token) = Authenticator::relay_token(&settings.access, &caller, &presented) {
-                let token = HeaderValue::try_from(token).expect("a token is plain text");
-                request.headers.insert(header::AUTHORIZATION, token);
-            }
-            request.extensions.insert(caller);
+            request.extensions.insert(scope);
+            return Ok(Request::from_parts(request, body));
         }
-        Ok(Request::from_parts(request, body))
+        let caller = users.identify(presented.clone(), required_access).await?;
+        if let Ok(token) = Authenticator::relay_token(&settings.access, &caller, &presented) {
+            let token = HeaderValue::try_from(token).expect("a token is plain text");
+            request.headers.insert(header::AUTHORIZATION, token);
+        }
+        request.extensions.insert(caller);
     }
+    Ok(Request::from_parts(request, body))
+}
 
-    /// Updates the settings (users and roles) for a request that must also work on an isolated
-    /// node. The update is best effort, unless this node already knows that newer settings exist.
-    async fn refresh_if_reachable(&self, request: &Parts) -> Result<(), ApiError> {
-        let has_leader = self.main.leader.borrow().leader.is_some();
-        if has_leader && !has_parameter(request, "read=stale") {
-            let _ = timeout(
-                DIAGNOSTIC_WAIT,
-                self.main.sync_settings(RequestContext::NODE),
-            )
-            .await;
-        }
-        self.main.refresh_settings_if_stale().await
+/// Updates the settings (users and roles) for a request that must also work on an isolated
+/// node. The update is best effort, unless this node already knows that newer settings exist.
+async fn refresh_if_reachable(users: &Users, request: &Parts) -> Result<(), ApiError> {
+    let has_leader = users.main.leader.borrow().leader.is_some();
+    if has_leader && !has_parameter(request, "read=stale") {
+        let _ = timeout(
+            DIAGNOSTIC_WAIT,
+            users.main.sync_settings(RequestContext::NODE),
+        )
+        .await;
     }
+    users.main.refresh_settings_if_stale().await
 }

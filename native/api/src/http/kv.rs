@@ -11,7 +11,7 @@ pub use list::list;
 use super::call::HttpCall;
 use super::query;
 use super::query::QueryParams;
-use super::response::{HttpResult, with_age, with_revision_headers};
+use super::response::{HttpResult, with_age, with_range_header, with_revision_headers};
 use super::sessions::session_of;
 use crate::encoding::bytes;
 use crate::encoding::json::json;
@@ -63,10 +63,13 @@ pub async fn get(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
     let age = found.age_ms.filter(|_| path.is_none());
     let Some(item) = found.result.map_err(rejected)?.items.pop() else {
         let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
-        return group.with_range_header(Ok(with_age(
-            error_response(found.node, error.at_revision(found.revision), found.term),
-            age,
-        )));
+        return with_range_header(
+            &group,
+            Ok(with_age(
+                error_response(found.node, error.at_revision(found.revision), found.term),
+                age,
+            )),
+        );
     };
     let mut response = Response::new(Body::from(axum::body::Bytes::from_owner(
         item.value.clone(),
@@ -80,10 +83,13 @@ pub async fn get(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
         .headers_mut()
         .insert(header::CONTENT_TYPE, content_type);
     let response = with_revision_headers(response, found.node, found.term, item.mod_revision);
-    group.with_range_header(Ok(conditions::with_etag(
-        &call.headers,
-        with_age(response, age),
-    )))
+    with_range_header(
+        &group,
+        Ok(conditions::with_etag(
+            &call.headers,
+            with_age(response, age),
+        )),
+    )
 }
 
 /// `/v1/kv/`: a key is missing.
@@ -206,7 +212,7 @@ async fn execute_write(
             current,
         } => {
             let error = precondition_error(current.as_ref()).at_revision(revision);
-            return group.with_range_header(Ok(error_response(leader, error, term)));
+            return with_range_header(&group, Ok(error_response(leader, error, term)));
         }
         // This is a retry of the session's latest write, whose response is normally cached.
         Stored::StaleSequence { last } if session.is_some_and(|tag| tag.sequence == last) => {
@@ -223,12 +229,15 @@ async fn execute_write(
         previous,
         deleted,
     };
-    group.with_range_header(Ok(with_revision_headers(
-        json(StatusCode::OK, &written),
-        leader,
-        term,
-        revision,
-    )))
+    with_range_header(
+        &group,
+        Ok(with_revision_headers(
+            json(StatusCode::OK, &written),
+            leader,
+            term,
+            revision,
+        )),
+    )
 }
 
 fn precondition_error(current: Option<&KeyValue>) -> ApiError {

@@ -2,7 +2,7 @@
 
 use super::call::HttpCall;
 use super::kv::{session_error, take_fitting, validation_error};
-use super::response::{HttpResult, no_content, with_revision_headers};
+use super::response::{HttpResult, no_content, with_range_header, with_revision_headers};
 use crate::auth::lease_token::LeaseToken;
 use crate::encoding::json::json;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
@@ -59,12 +59,15 @@ pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body
                 time,
                 token_scope_for(lease),
             );
-            group.with_range_header(Ok(with_revision_headers(
-                response,
-                applied.leader,
-                applied.term,
-                revision,
-            )))
+            with_range_header(
+                &group,
+                Ok(with_revision_headers(
+                    response,
+                    applied.leader,
+                    applied.term,
+                    revision,
+                )),
+            )
         }
         Stored::Rejected(error) => Err(rejected(error)),
         other => Err(session_error(&other)),
@@ -81,12 +84,15 @@ pub async fn renew(State(groups): State<Arc<GroupRouter>>, request: Request<Body
     let token_scope = call.lease_token.unwrap_or(LeaseToken::Renewal(lease));
     let time = LeaseTime { lease, seconds };
     let response = with_token(&groups, &call, StatusCode::OK, time, token_scope);
-    group.with_range_header(Ok(with_revision_headers(
-        response,
-        found.node,
-        found.term,
-        found.revision,
-    )))
+    with_range_header(
+        &group,
+        Ok(with_revision_headers(
+            response,
+            found.node,
+            found.term,
+            found.revision,
+        )),
+    )
 }
 
 /// `GET /v1/leases/{id}`.
@@ -109,12 +115,15 @@ pub async fn show(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
         shared_with,
     };
     let response = json(StatusCode::OK, &details);
-    group.with_range_header(Ok(with_revision_headers(
-        response,
-        found.node,
-        found.term,
-        found.revision,
-    )))
+    with_range_header(
+        &group,
+        Ok(with_revision_headers(
+            response,
+            found.node,
+            found.term,
+            found.revision,
+        )),
+    )
 }
 
 /// `GET /v1/leases?after=`.
@@ -125,12 +134,15 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
     let lookup = Lookup::leases(after);
     let (group, found) = groups.request(&call, &lookup).await?;
     let response = json(StatusCode::OK, &found.result);
-    group.with_range_header(Ok(with_revision_headers(
-        response,
-        found.node,
-        found.term,
-        found.revision,
-    )))
+    with_range_header(
+        &group,
+        Ok(with_revision_headers(
+            response,
+            found.node,
+            found.term,
+            found.revision,
+        )),
+    )
 }
 
 /// `DELETE /v1/leases/{id}`.
@@ -138,7 +150,10 @@ pub async fn revoke(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let revoke = RevokeLease(id(&call)?);
     let (group, revoked) = groups.request(&call, &revoke).await?;
-    group.with_range_header(Ok(no_content(revoked.ok_or_else(unknown_lease)?.leader)))
+    with_range_header(
+        &group,
+        Ok(no_content(revoked.ok_or_else(unknown_lease)?.leader)),
+    )
 }
 
 /// The response to a grant or renewal. With authentication, it carries a token that can keep the

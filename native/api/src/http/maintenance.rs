@@ -1,7 +1,7 @@
 //! `/v1/compact` and `/v1/alarms`: what an operator needs to recover from a full store.
 
 use super::call::HttpCall;
-use super::response::HttpResult;
+use super::response::{HttpResult, with_range_header};
 use crate::encoding::json::json;
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::ChangeSettings;
@@ -21,7 +21,7 @@ pub async fn compact(State(groups): State<Arc<GroupRouter>>, request: Request<Bo
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let requested = call.parameters()?.number("revision")?;
     let (group, compacted) = groups.request(&call, &Compact(requested)).await?;
-    group.with_range_header(Ok(json(StatusCode::OK, &Compaction { compacted })))
+    with_range_header(&group, Ok(json(StatusCode::OK, &Compaction { compacted })))
 }
 
 /// `GET /v1/alarms` lists the active alarms, and `DELETE /v1/alarms?alarm=` also disarms one type.

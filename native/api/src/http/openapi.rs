@@ -9,17 +9,13 @@
 
 mod descriptions;
 
-use crate::encoding::json::json;
 use crate::limits::MAX_NODE_ID;
-use crate::routes::middleware::HttpState;
 use crate::service::browse::{BrowsePage, VersionPage};
 use ValueType::{
     Any, Bytes, Cursor, ETag, EventId, Events, Flag, Id, Key, Number, OneOf, Positive, RangeName,
     Signed, SignedOr, Star, Text, Type,
 };
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::{Method, Response, StatusCode};
+use axum::http::Method;
 use raftwerk_kv::MAX_KEY_BYTES;
 use raftwerk_wire::access::{AccessChange, AccessList, Login, Token};
 use raftwerk_wire::client::health::{AlarmList, Compaction};
@@ -35,7 +31,6 @@ use raftwerk_wire::recording::ClusterRecording;
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use raftwerk_wire::watch::{EVENT_STREAM, WatchUpdate};
 use serde_json::{Value, json};
-use std::sync::Arc;
 use utoipa::OpenApi;
 
 /// The URL of a node: a host, and a port up to 65535.
@@ -411,13 +406,8 @@ const OPERATIONS: &[Operation] = &[
     ("get", "/readyz", "Check readiness", &[], None, 200, Some(Text)),
 ];
 
-/// `GET /v1/openapi.json`.
-pub async fn get(State(state): State<Arc<HttpState>>) -> Response<Body> {
-    json(StatusCode::OK, &document(state.lease_reads))
-}
-
 /// Builds the OpenAPI document. A node without `--lease-reads` omits that read mode.
-fn document(lease_reads: bool) -> Value {
+pub fn document(lease_reads: bool) -> Value {
     let mut document = json!(Types::openapi());
     let types = &mut document["components"]["schemas"];
     for type_name in ["Chaos", "MemberChange", "RangeChange", "TransferTo"] {

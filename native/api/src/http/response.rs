@@ -1,7 +1,7 @@
 //! The responses and headers that several routes share.
 
 use crate::encoding::json::encoded_json;
-use crate::service::group::Served;
+use crate::service::group::{GroupHandle, Served};
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
 use axum::response::IntoResponse;
@@ -10,6 +10,7 @@ use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{HEADER_AGE, HEADER_NODE, HEADER_REVISION, HEADER_TERM};
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::ranges::HEADER_RANGE;
 
 pub type HttpResult = Result<Response<Body>, ApiError>;
 
@@ -50,15 +51,6 @@ pub fn with_revision_headers(
     response
 }
 
-impl<T> Served<T> {
-    /// Adds the headers that say where and when this was read. Only a stale read, for which `path`
-    /// is `None`, reports its age.
-    pub fn add_headers(&self, response: Response<Body>, path: Option<ReadPath>) -> Response<Body> {
-        let response = with_revision_headers(response, self.node, self.term, self.revision);
-        with_age(response, self.age_ms.filter(|_| path.is_none()))
-    }
-}
-
 /// Adds the age of a stale read. A node that has just started may not know it.
 pub fn with_age(mut response: Response<Body>, age: Option<u64>) -> Response<Body> {
     if let Some(age) = age {
@@ -66,4 +58,28 @@ pub fn with_age(mut response: Response<Body>, age: Option<u64>) -> Response<Body
         response.headers_mut().insert(name, HeaderValue::from(age));
     }
     response
+}
+
+/// Adds the header that names the range to which the response's revision belongs.
+pub fn with_range_header(group: &GroupHandle, result: HttpResult) -> HttpResult {
+    let mut response: Response<Body> = result?;
+    if let Some(name) = group
+        .range
+        .as_ref()
+        .and_then(|range| range.name.parse().ok())
+    {
+        response.headers_mut().insert(HEADER_RANGE, name);
+    }
+    Ok(response)
+}
+
+/// Adds the headers that say where and when a result was read. Only a stale read, for which `path`
+/// is `None`, reports its age.
+pub fn with_read_headers<T>(
+    served: &Served<T>,
+    response: Response<Body>,
+    path: Option<ReadPath>,
+) -> Response<Body> {
+    let response = with_revision_headers(response, served.node, served.term, served.revision);
+    with_age(response, served.age_ms.filter(|_| path.is_none()))
 }

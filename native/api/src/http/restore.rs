@@ -52,7 +52,7 @@ pub async fn restore(
     if query.text("do")? == Some("find") {
         let mut response = no_content(groups.node.id);
         // Only check that a selected range exists. The ID is always read from `main`.
-        groups.selected(&call).await?;
+        call.group(&groups).await?;
         let read = CopyStore {
             linearizable: true,
             is_public: false,

@@ -2,7 +2,7 @@
 
 use super::call::HttpCall;
 use super::kv::{session, session_error};
-use super::response::{HttpResult, no_content, with_revision_headers};
+use super::response::{HttpResult, no_content, with_range_header, with_revision_headers};
 use crate::auth::login::secrets::{decrypt_session_id, encrypt_session_id};
 use crate::encoding::json::json;
 use crate::limits::JSON_BODY_BYTES;
@@ -29,12 +29,15 @@ pub async fn open(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
             let response = json(StatusCode::CREATED, &SessionOpened { session });
             // Opening a session creates no revision, so report the latest one that this node knows.
             let revision = group.local_revision().unwrap_or(0);
-            group.with_range_header(Ok(with_revision_headers(
-                response,
-                applied.leader,
-                applied.term,
-                revision,
-            )))
+            with_range_header(
+                &group,
+                Ok(with_revision_headers(
+                    response,
+                    applied.leader,
+                    applied.term,
+                    revision,
+                )),
+            )
         }
         other => Err(session_error(&other)),
     }
@@ -53,7 +56,7 @@ pub async fn close(State(groups): State<Arc<GroupRouter>>, request: Request<Body
     let write = Write::new(Command::CloseSession { session }, Detail::Unbounded);
     let (group, applied) = groups.request(&call, &write).await?;
     match applied.result {
-        Stored::SessionClosed => group.with_range_header(Ok(no_content(applied.leader))),
+        Stored::SessionClosed => with_range_header(&group, Ok(no_content(applied.leader))),
         Stored::UnknownSession => {
             let message = "there is no such session; it may already be closed";
             Err(ApiError::new(ErrorKind::NoSuchSession, message))

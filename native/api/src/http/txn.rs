@@ -7,11 +7,10 @@
 use super::body;
 use super::call::HttpCall;
 use super::kv::{session_error, take_fitting, validation_error};
-use super::response::{HttpResult, with_revision_headers};
+use super::response::{HttpResult, with_range_header, with_revision_headers};
 use super::sessions::session_of;
 use crate::encoding::json::json;
 use crate::encoding::{bytes, decoding};
-use crate::etcd::Etcd;
 use crate::limits::{LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
 use crate::service::errors::rejected;
 use crate::service::groups::GroupRouter;
@@ -32,12 +31,8 @@ use std::sync::Arc;
 const NO_LEASE: i64 = 0;
 
 /// `POST /v1/txn`.
-pub async fn txn(
-    State(groups): State<Arc<GroupRouter>>,
-    State(etcd): State<Arc<Etcd>>,
-    request: Request<Body>,
-) -> HttpResult {
-    let limits = limits(etcd.limits.value_bytes);
+pub async fn txn(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let limits = limits(groups.node.request_limits.value_bytes);
     let call = HttpCall::read(request, TXN_BYTES.max(2 * limits.value_bytes)).await?;
     let text = call.body.clone();
     let txn = decoding::decode(text.len(), move || body::object::<Txn>(&text)).await;
@@ -88,12 +83,15 @@ pub async fn txn(
                 results,
             };
             let response = json(StatusCode::OK, &result);
-            group.with_range_header(Ok(with_revision_headers(
-                response,
-                applied.leader,
-                applied.term,
-                revision,
-            )))
+            with_range_header(
+                &group,
+                Ok(with_revision_headers(
+                    response,
+                    applied.leader,
+                    applied.term,
+                    revision,
+                )),
+            )
         }
         Stored::Rejected(error) => Err(rejected(error)),
         other => Err(session_error(&other)),

@@ -37,7 +37,7 @@ pub async fn token(
     let token = users.log_in(user, password, from).await?;
     let seconds = users.logins.token_seconds;
     // A token is valid in every range, so the request may name one. Only check that it exists.
-    groups.selected(&call).await?;
+    call.group(&groups).await?;
     Ok(json(StatusCode::OK, &Token { token, seconds }))
 }
 

@@ -10,6 +10,7 @@ mod stream;
 
 use super::call::HttpCall;
 use super::kv::{local_read_path, validation_error};
+use super::proxy::proxy_get;
 use super::query::QueryParams;
 use super::response::{HttpResult, with_revision_headers};
 use crate::limits::JSON_BODY_BYTES;
@@ -134,9 +135,9 @@ enum Opened {
 /// Opens the watch in one group: the range that the request names, or else `main`. Without a local
 /// replica, the watch is proxied to a node that has one.
 async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError> {
-    let group = groups.selected(call).await?;
+    let group = call.group(groups).await?;
     if !group.has_local_replica() {
-        let response = group.proxy_get(call).await?;
+        let response = proxy_get(&group, call).await?;
         let closing = async move { group.closed().await };
         let until_closed =
             |body: Body| Body::from_stream(body.into_data_stream().take_until(closing));

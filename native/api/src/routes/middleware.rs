@@ -195,7 +195,7 @@ fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiErr
 async fn route(state: &HttpState, mut request: Request<Body>, next: Next) -> HttpResult {
     // Authenticate before taking a permit, because password hashing may queue for a long time.
     if state.needs_authentication(&request) {
-        request = Box::pin(state.users.authenticate(request)).await?;
+        request = Box::pin(checks::authenticate(&state.users, request)).await?;
     }
     let mut _permits = None;
     let mut has_waited = false;
@@ -211,7 +211,7 @@ async fn route(state: &HttpState, mut request: Request<Body>, next: Next) -> Htt
     }
     // The caller may have lost its permissions while it waited, so authenticate it again.
     if has_waited && state.needs_authentication(&request) {
-        request = Box::pin(state.users.authenticate(request)).await?;
+        request = Box::pin(checks::authenticate(&state.users, request)).await?;
     }
     let request = validation::check(request).await?;
     match node_selection::target_url(&state.node, &request)? {

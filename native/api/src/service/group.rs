@@ -31,6 +31,7 @@ mod writes;
 pub use bypass::diverged;
 pub use keys::RangeCheck;
 pub use origin::{RequestContext, Served};
+pub use proxy::check_proxied_size;
 pub use reads::{Located, STALE_READ};
 pub use results::FromResult;
 pub use settings::{pre_write_error, settings_too_large};

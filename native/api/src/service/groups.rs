@@ -5,7 +5,6 @@
 use super::group::{GroupHandle, RequestContext};
 use super::local_node::LocalNode;
 use super::users::Users;
-use crate::http::call::HttpCall;
 use crate::service::Context;
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_kv::Keys;
@@ -158,15 +157,6 @@ impl GroupRouter {
             let message = format!("there is no range {name:?}; `raftwerk range list` shows them");
             ApiError::new(ErrorKind::NoSuchRange, message)
         })
-    }
-
-    /// The group that an HTTP request selects, or else `main`.
-    pub async fn selected(&self, call: &HttpCall) -> Result<Arc<GroupHandle>, ApiError> {
-        let name = call
-            .headers
-            .get(HEADER_RANGE)
-            .map_or(MAIN.as_bytes(), HeaderValue::as_bytes);
-        self.named(name, call.forwarded()).await
     }
 
     /// The group that owns all of these keys.

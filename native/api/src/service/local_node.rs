@@ -1,7 +1,7 @@
 //! The node-wide state that the API shares across all Raft groups.
 
-use super::backup::Backups;
 use super::backup::pins::Pins;
+use super::backup::{BackupSchedule, Backups};
 use super::startup::Startup;
 use crate::forwarding::connection_pool::ConnectionPool;
 use crate::options::{ApiOptions, NodeInfo};
@@ -14,6 +14,7 @@ use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_channels::stats::Activity;
 use raftwerk_core::Span;
+use raftwerk_kv::Limits;
 use raftwerk_net::client::channel::Channel;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhases;
@@ -71,6 +72,8 @@ pub struct LocalNode {
     pub startup: Startup,
     /// The store size above which a write raises the NOSPACE alarm.
     pub quota_bytes: Option<u64>,
+    /// Request size limits. A whole request may be no larger than the largest value.
+    pub request_limits: Limits,
     /// `--memory-bytes`.
     pub memory_bytes: Option<u64>,
     /// The memory limit in effect. Without `--memory-bytes`, it is derived from the cgroup's limit.
@@ -89,7 +92,7 @@ impl LocalNode {
         LocalNode {
             id: info.id,
             cluster: info.cluster.to_string(),
-            backups: options.backup_schedule().map(|schedule| {
+            backups: BackupSchedule::of(options).map(|schedule| {
                 Arc::new(Backups::new(
                     schedule,
                     &info.cluster.to_string(),
@@ -107,6 +110,7 @@ impl LocalNode {
             startup: Startup::default(),
             watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
             quota_bytes: options.bounds.quota(),
+            request_limits: options.bounds.request_limits(),
             memory_bytes: options.bounds.memory_bytes,
             memory_limit: watch::Sender::new(memory_limit(options.bounds.memory_bytes)),
             memory_full: AtomicBool::new(false),

@@ -5,7 +5,6 @@
 //! cannot do. Only short-lived calls accept large requests.
 
 use super::{EtcdCall, lines, requests};
-use crate::http::websocket::TRY_AGAIN;
 use crate::limits::{GATEWAY_FRAME_BYTES, GATEWAY_LARGE_SOCKETS, HEALTH_TIMEOUT, PEER_READ_BYTES};
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
@@ -146,7 +145,7 @@ async fn admit(
     let busy = "too many large requests are in progress. Nothing was done";
     timeout(QUEUE_WAIT, reserve)
         .await
-        .map_err(|_| Limit::RequestMemory.reject((TRY_AGAIN.into(), busy)))
+        .map_err(|_| Limit::RequestMemory.reject((CloseCode::Again, busy)))
 }
 
 /// Reads into `buffered` until it holds a complete message, or more than `GATEWAY_FRAME_BYTES`.

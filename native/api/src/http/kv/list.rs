@@ -4,8 +4,9 @@ use super::{large_page, limit_of, merged, read_path, take_fitting};
 use crate::encoding::bytes;
 use crate::encoding::json::json;
 use crate::http::call::HttpCall;
+use crate::http::lease_token::check_queue;
 use crate::http::query::{self, QueryParams};
-use crate::http::response::HttpResult;
+use crate::http::response::{HttpResult, with_range_header, with_read_headers};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::service::errors::rejected;
 use crate::service::group::{GroupHandle, RequestContext, Served};
@@ -55,7 +56,7 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
     let at_revision = query.number("revision")?.filter(|revision| *revision > 0);
     // A lease token may list only the keys of a lock or election that its lease takes part in.
     if let Some(token) = call.lease_token {
-        Box::pin(token.check_queue(&groups, &call, &prefix)).await?;
+        Box::pin(check_queue(token, &groups, &call, &prefix)).await?;
     }
     let listing = Listing {
         path,
@@ -74,7 +75,7 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
                 ..=BUDGET_MEDIUM => json(StatusCode::OK, &to_json_page(&page)),
                 _ => large_page::respond(page).await?,
             };
-            group.with_range_header(Ok(served.add_headers(response, path)))
+            with_range_header(&group, Ok(with_read_headers(&served, response, path)))
         }
     }
 }

@@ -8,6 +8,7 @@
 
 use super::consistent_cut::ConsistentCut;
 use super::{base_header, copy_with, queued_permit};
+use crate::options::ApiOptions;
 use crate::service::divergence::local_problem;
 use crate::service::groups::GroupRouter;
 use raftwerk_disk::backup::{LOST_REVISIONS, PartialBackup};
@@ -45,6 +46,14 @@ pub struct BackupSchedule {
 }
 
 impl BackupSchedule {
+    pub(crate) fn of(options: &ApiOptions) -> Option<BackupSchedule> {
+        Some(BackupSchedule {
+            dir: options.backup_dir.clone()?,
+            interval: options.backup_interval.unwrap_or(3_600),
+            keep: options.backup_keep.unwrap_or(24).into(),
+        })
+    }
+
     /// The highest revision in the names of a directory's scheduled backups, or 0.
     #[must_use]
     pub fn highest_revision_in(dir: &Path) -> u64 {

@@ -2,14 +2,10 @@
 //! routing.
 
 use super::{GroupHandle, RequestContext};
-use crate::http::response::HttpResult;
 use crate::service::errors::rejected;
 use crate::service::groups::{old_map, wrong_range};
-use axum::body::Body;
-use axum::http::Response;
 use raftwerk_kv::{Keys, Store, StoreError};
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::ranges::HEADER_RANGE;
 
 /// How `main` treats a read or watch of keys that belong to a range.
 #[derive(Clone, Copy)]
@@ -131,18 +127,5 @@ impl GroupHandle {
             }
             _ => keys,
         }
-    }
-
-    /// Adds the header that names the range to which the response's revision belongs.
-    pub fn with_range_header(&self, result: HttpResult) -> HttpResult {
-        let mut response: Response<Body> = result?;
-        if let Some(name) = self
-            .range
-            .as_ref()
-            .and_then(|range| range.name.parse().ok())
-        {
-            response.headers_mut().insert(HEADER_RANGE, name);
-        }
-        Ok(response)
     }
 }

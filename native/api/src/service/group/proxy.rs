@@ -3,11 +3,9 @@
 
 use super::GroupHandle;
 use crate::auth::login::Authenticator;
-use crate::http::call::HttpCall;
-use crate::http::response::HttpResult;
-use crate::limits::{CONNECT_TIMEOUT, FORWARD_TIMEOUT};
-use crate::service::groups::{HEADER_ROUTED, old_map, set_routed_range};
-use axum::http::{HeaderMap, HeaderValue, Request, header};
+use crate::limits::CONNECT_TIMEOUT;
+use crate::service::groups::old_map;
+use axum::http::{HeaderMap, HeaderValue, Request};
 use raftwerk_net::client::channel::{Requests, Responses};
 use raftwerk_net::limits::REQUEST_HEAD_BYTES;
 use raftwerk_net::problem::ApiError;
@@ -16,12 +14,7 @@ use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::HEADER_RANGE;
-use raftwerk_wire::watch::HEADER_LAST_EVENT;
 use tokio::time::timeout;
-
-/// Largest error response that is read from a replica.
-const PROBLEM_BYTES: usize = 256 << 10;
 
 impl GroupHandle {
     /// Chooses a node with a replica of this range, for a request that any replica can serve. Fails
@@ -45,17 +38,6 @@ impl GroupHandle {
         })
     }
 
-    /// Proxies a `GET` with a streaming response.
-    pub async fn proxy_get(&self, call: &HttpCall) -> HttpResult {
-        let node = self.replica_host(call.forwarded())?;
-        check_size(&call.target, &self.proxy_headers(call))?;
-        self.node.check_admitted(/* forwarded */ false)?;
-        let response = timeout(FORWARD_TIMEOUT, self.get_at(node, call))
-            .await
-            .map_err(|_elapsed| self.with_advice(ApiError::no_leader()))?;
-        response.unwrap_or_else(|| Err(self.unreachable()))
-    }
-
     /// Opens a gRPC call at a replica. Retrying is safe, because no message has been sent yet.
     pub async fn proxy_call(
         &self,
@@ -64,7 +46,7 @@ impl GroupHandle {
         headers: &HeaderMap,
     ) -> Result<(Requests, Responses), ApiError> {
         let node = self.replica_host(forwarded)?;
-        check_size(path, headers)?;
+        check_proxied_size(path, headers)?;
         self.node.check_admitted(/* forwarded */ false)?;
         self.call_at(node, path, headers)
             .await
@@ -79,7 +61,7 @@ impl GroupHandle {
 
     /// The error for a replica that cannot be reached. Either error makes the service route the
     /// request again: to another group if this one was removed, and otherwise to another replica.
-    fn unreachable(&self) -> ApiError {
+    pub fn unreachable(&self) -> ApiError {
         match self.node.settings().ranges.is_retired(self.number()) {
             true => old_map(),
             false => ApiError::not_leader(),
@@ -99,22 +81,8 @@ impl GroupHandle {
         opened.ok()?.ok()
     }
 
-    /// Sends `call` to `node` as a `GET`. Returns `None` if that node is unreachable, stopping or
-    /// diverged.
-    async fn get_at(&self, node: NodeId, call: &HttpCall) -> Option<HttpResult> {
-        let (url, request) = self.proxy_request(node, &call.target, self.proxy_headers(call))?;
-        let channel = self.node.channel_to(node);
-        let response = channel.get(&url, request).await.ok()?;
-        if response.status().is_success() {
-            return Some(Ok(response));
-        }
-        let body = axum::body::to_bytes(response.into_body(), PROBLEM_BYTES).await;
-        let error = ApiError::from_problem(serde_json::from_slice(&body.ok()?).ok()?);
-        (!matches!(error.kind(), ErrorKind::Stopping | ErrorKind::Diverged)).then_some(Err(error))
-    }
-
     /// The address of `node`, and the request to send to it, marked as forwarded.
-    fn proxy_request(
+    pub fn proxy_request(
         &self,
         node: NodeId,
         target: &str,
@@ -130,33 +98,11 @@ impl GroupHandle {
         *request.headers_mut() = headers;
         Some((url, request))
     }
-
-    fn proxy_headers(&self, call: &HttpCall) -> HeaderMap {
-        let token = self.proxy_token(&call.caller);
-        let mut headers = HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)));
-        for name in [HEADER_LAST_EVENT, HEADER_RANGE, HEADER_ROUTED, "accept"] {
-            if let Some(value) = call.headers.get(name) {
-                headers.insert(name, value.clone());
-            }
-        }
-        // If the client named no range, tell the receiver which one this node has chosen.
-        if let Some(range) = &self.range
-            && !call.names_range()
-        {
-            set_routed_range(&mut headers, &range.name);
-        }
-        // In a request that a node has routed, `HEADER_ROUTED` carries the generation (version) of
-        // the sender's range map. A receiver with an older map then updates its own.
-        if let Some(generation) = headers.get_mut(HEADER_ROUTED) {
-            *generation = self.node.settings().ranges.generation.into();
-        }
-        headers
-    }
 }
 
 /// Rejects a request whose URL and headers may be too large to proxy. In HTTP/2, oversized headers
 /// are a connection error, which would also end the streams of all other clients.
-fn check_size(target: &str, headers: &HeaderMap) -> Result<(), ApiError> {
+pub fn check_proxied_size(target: &str, headers: &HeaderMap) -> Result<(), ApiError> {
     /// For header names and the headers that are added later.
     const OVERHEAD_BYTES: usize = 2 << 10;
     // Estimate the size after HPACK's Huffman coding, in which a common byte takes at most 1 byte,
@@ -177,14 +123,15 @@ fn check_size(target: &str, headers: &HeaderMap) -> Result<(), ApiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use axum::http::header;
 
     #[test]
     fn longest_key_fits_but_expanding_headers_do_not() {
         // A 16 KiB key fits even if every byte is percent-encoded.
         let target = format!("/v1/watch?key={}", "%FF".repeat(16 << 10));
-        assert!(check_size(&target, &HeaderMap::new()).is_ok());
+        assert!(check_proxied_size(&target, &HeaderMap::new()).is_ok());
         // This header is shorter than that URL, but HPACK expands each raw 0xff to almost 4 bytes.
         let value = HeaderValue::from_bytes(&[0xff; 20_000]).unwrap();
-        assert!(check_size("/", &HeaderMap::from_iter([(header::ACCEPT, value)])).is_err());
+        assert!(check_proxied_size("/", &HeaderMap::from_iter([(header::ACCEPT, value)])).is_err());
     }
 }
