@@ -270,8 +270,9 @@ impl Api {
         let main = &self.groups.main;
         let routes = Api::routes(Arc::clone(&self));
         let phases = main.node.phases.clone();
+        let capacity = Arc::clone(&main.node.permits.capacity);
         tokio::select! {
-            () = listener::serve(listeners, routes, Some(self.clone()), phases) => {}
+            () = listener::serve(listeners, routes, Some(self.clone()), capacity, phases) => {}
             () = supervise("member list", etcd::maintain_member_list(main, &self.profile)) => {}
             () = supervise("statistics", self.sampler.run()) => {}
             () = supervise("backup", run_schedule(&self.groups)) => {}

@@ -191,3 +191,14 @@ pub const MAX_NODE_ID: u64 = (1 << 53) - 1;
 /// The maximum number of etcd lock and election calls per node. A call counts while it waits, and
 /// after a cancellation until its key has been removed.
 pub const LOCK_CALLS: u32 = 16_384;
+
+/// The maximum number of concurrent backups on a node.
+pub(crate) const BACKUPS: usize = 2;
+
+/// The maximum number of concurrent scans for the key browser.
+pub(crate) const MAX_SCANS: usize = 2;
+
+/// How many large pages are merged at once, because their keys and values do not count toward the
+/// response memory budget until the page is complete. Reserving that memory up front could
+/// deadlock: reading a group through another node waits for the same budget.
+pub(crate) const LARGE_MERGES: usize = 4;

@@ -27,6 +27,7 @@ pub(crate) mod local_node;
 pub(crate) mod members;
 pub(crate) mod messages;
 mod operation;
+pub(crate) mod permits;
 pub(crate) mod ranges;
 mod read;
 pub(crate) mod relay;

@@ -26,6 +26,7 @@ pub(crate) mod viewer;
 
 use anyhow::{Result, anyhow, bail};
 use data_dir::PlayDir;
+use raftwerk_net::pace::Capacity;
 // `Cluster` parses untrusted input, and is public so that `tests/decoders` can fuzz it.
 pub use data_dir::{Cluster, DEFAULT_NODES, MAX_NODES};
 use event_hub::EventHub;
@@ -86,10 +87,12 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
     let routes = server::routes(&hub, &client);
     let (shutdown, shutdown_receiver) = tokio::sync::watch::channel(ShutdownPhase::default());
     let listeners = vec![(listener, ListenerPolicy::OPEN)];
+    let capacity = Arc::<Capacity>::default();
     let mut serving = tokio::spawn(listener::serve(
         listeners,
         routes,
         /* protocols */ None,
+        Arc::clone(&capacity),
         shutdown_receiver.clone(),
     ));
     print_line(&describe(&fleet, &dir, port, is_new));
@@ -104,6 +107,7 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
             vec![(listener, policy)],
             routes,
             /* protocols */ None,
+            capacity,
             shutdown_receiver,
         ));
         print_line(&format!(

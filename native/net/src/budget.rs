@@ -57,7 +57,7 @@ pub mod share;
 
 use crate::grpc::deadline;
 use crate::limits::{BUDGET_MEDIUM, BUDGET_SMALL, INBOUND_BYTES, OUTBOUND_BYTES};
-use crate::pace::{CONNECTION_SHORTAGE, Memory, REQUEST_SHORTAGE, unless_stalled};
+use crate::pace::{Memory, unless_stalled};
 use axum::body::Bytes;
 use share::Share;
 use std::pin::pin;
@@ -286,9 +286,10 @@ impl Budget {
         }
         // A waiting request may hold its body, its permits and a copy of the store.
         let blocks_others = || {
+            let capacity = share::capacity();
             INBOUND.is_exhausted()
-                || CONNECTION_SHORTAGE.is_active()
-                || REQUEST_SHORTAGE.is_active()
+                || capacity.connections.is_active()
+                || capacity.requests.is_active()
                 || Memory::current().is_short()
         };
         let expires_at = deadline::for_queue(Instant::now());
@@ -562,7 +563,7 @@ mod tests {
     async fn wait_for_own_share_expires_only_during_a_shortage() {
         let budget = Budget::with_shares(8 * MIB, |share| &share.outbound);
         let now = Instant::now();
-        share::scope(async {
+        share::scope(Default::default(), async {
             // The share of 3 MiB has room for one message. Its client reads that message only after
             // the next request's timeout has expired.
             let unread = std::cell::Cell::new(budget.wait(2 * MIB).await);
@@ -573,8 +574,8 @@ mod tests {
             };
             let _second = budget.wait_until(2 * MIB, now, read_late).await.unwrap();
             // Two other connections fill the pool.
-            let _third = share::scope(budget.wait(2 * MIB)).await;
-            let _fourth = share::scope(budget.wait(2 * MIB)).await;
+            let _third = share::scope(Default::default(), budget.wait(2 * MIB)).await;
+            let _fourth = share::scope(Default::default(), budget.wait(2 * MIB)).await;
             assert!(budget.wait_until(2 * MIB, now, || false).await.is_none());
         })
         .await;
@@ -596,12 +597,12 @@ mod tests {
                 // That request waits only for its own connection, so other connections are
                 // unaffected.
                 assert!(!reservations[0].is_contended() && !budget.is_exhausted());
-                let other = share::scope(budget.wait(bytes.min(2 * MIB)));
+                let other = share::scope(Default::default(), budget.wait(bytes.min(2 * MIB)));
                 assert!(other.now_or_never().is_some());
                 reservations[0].shrink(0);
                 assert!(next.now_or_never().is_some());
             };
-            share::scope(greedy_connection).await;
+            share::scope(Default::default(), greedy_connection).await;
         }
     }
 }

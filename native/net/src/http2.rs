@@ -91,7 +91,7 @@ pub async fn serve(
     let service = &service;
     let streams = SharedStreams::new(service.max_streams());
     let mut reader = Reader::default();
-    let admission = &admission::Admission::new();
+    let admission = &admission::Admission::new(crate::budget::share::capacity());
     // `FuturesUnordered` polls a future only when it is woken, not on every socket event. That is
     // why even the single `closing` future is put into one.
     let mut closing = FuturesUnordered::from_iter([closing]);

@@ -14,6 +14,7 @@ pub use policy::ListenerPolicy;
 
 use crate::grpc::{CallHeaders, Messages, Responses};
 use crate::open_files::SocketLimits;
+use crate::pace::Capacity;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use crate::tls::Remote;
 use axum::Router;
@@ -78,9 +79,10 @@ pub async fn serve(
     listeners: Vec<Listener>,
     routes: Router,
     protocols: Option<Arc<dyn Protocols>>,
+    capacity: Arc<Capacity>,
     phases: ShutdownPhases,
 ) {
-    let permits = Arc::new(Permits::new(SocketLimits::current()));
+    let permits = Arc::new(Permits::new(SocketLimits::current(), capacity));
     let accept = |listener| accept(listener, &permits, &routes, protocols.as_ref(), &phases);
     join_all(listeners.into_iter().map(accept)).await;
 }
@@ -106,7 +108,8 @@ async fn accept(
         );
         // Give the connection its own share of the memory budgets, and move it to the low-priority
         // threads while it handles large messages.
-        crate::background::serve(crate::budget::share::scope(served))
+        let capacity = Arc::clone(&permits.capacity);
+        crate::background::serve(crate::budget::share::scope(capacity, served))
     };
     let mut connections = JoinSet::new();
     loop {

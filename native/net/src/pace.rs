@@ -9,12 +9,12 @@
 //! | Permits | a [`Shortage`] is reported, because a request waits for one or was rejected |
 //! | The node's memory | the memory monitor says so in [`Memory`] |
 
-use crate::limits::{SLOW_TIME, SLOW_TIME_UNDER_PRESSURE, STALL_TIMEOUT};
+use crate::limits::{HTTP2_REQUESTS_OF_NODE, SLOW_TIME, SLOW_TIME_UNDER_PRESSURE, STALL_TIMEOUT};
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 
 /// The shortest and longest time between two checks of a stalled client.
@@ -23,15 +23,6 @@ const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a reported shortage lasts. Every stalled client is checked within this time.
 const SHORTAGE_TIME: Duration = Duration::from_secs(2);
-
-/// Connections and calls, which any stalled client may hold.
-pub static CONNECTION_SHORTAGE: Shortage = Shortage::new();
-
-/// Watches, and the connections that may carry them.
-pub static WATCH_SHORTAGE: Shortage = Shortage::new();
-
-/// The permits of running HTTP requests. An upload holds one, but a response does not.
-pub static REQUEST_SHORTAGE: Shortage = Shortage::new();
 
 /// Tests set this variable to make clients' pauses count that many times.
 static SPEEDUP: LazyLock<u32> = LazyLock::new(|| {
@@ -88,6 +79,34 @@ pub async fn unless_stalled<T>(
 /// Has all stalled clients checked, because something has just run short.
 pub(crate) fn recheck() {
     RECHECK.notify_waiters();
+}
+
+/// The permits and shortages that all connections of one server share. Code that runs in a
+/// connection's task finds them with [`share::capacity`](crate::budget::share::capacity).
+#[derive(Debug)]
+pub struct Capacity {
+    /// Connections and calls, which any stalled client may hold.
+    pub connections: Shortage,
+    /// Watches, and the connections that may carry them.
+    pub watches: Shortage,
+    /// The permits of running HTTP requests. An upload holds one, but a response does not.
+    pub requests: Shortage,
+    /// Subscriptions to `/v1/observe`.
+    pub observers: Shortage,
+    /// The running requests of all HTTP/2 connections, except gRPC calls.
+    pub(crate) http2_requests: Semaphore,
+}
+
+impl Default for Capacity {
+    fn default() -> Capacity {
+        Capacity {
+            connections: Shortage::new(),
+            watches: Shortage::new(),
+            requests: Shortage::new(),
+            observers: Shortage::new(),
+            http2_requests: Semaphore::new(HTTP2_REQUESTS_OF_NODE),
+        }
+    }
 }
 
 /// Whether one kind of permit has recently run out.

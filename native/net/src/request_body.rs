@@ -2,7 +2,7 @@
 
 use crate::budget::{INBOUND, share};
 use crate::limits::{BODY_DRAIN_BYTES, BODY_TIMEOUT, SLOW_TIME};
-use crate::pace::{self, CONNECTION_SHORTAGE, Memory, REQUEST_SHORTAGE};
+use crate::pace::{self, Memory};
 use crate::problem::ApiError;
 use crate::rejections::Limit;
 use axum::body::{Body, Bytes, HttpBody};
@@ -33,7 +33,7 @@ impl Upload {
             let is_slow = has_paused || pace::since(self.0) > SLOW_TIME;
             // Requests on the same connection share its link, so they gain nothing if a steady
             // upload fails.
-            (is_slow && (is_contended() || CONNECTION_SHORTAGE.is_active()))
+            (is_slow && (is_contended() || share::capacity().connections.is_active()))
                 || (has_paused && Memory::current().is_high)
                 || (has_paused && (INBOUND.is_share_exhausted() || share::is_at_request_limit()))
         };
@@ -93,7 +93,7 @@ async fn next_frame(
     upload: &Upload,
     is_contended: impl Fn() -> bool,
 ) -> Result<Option<Frame<Bytes>>, ApiError> {
-    let is_contended = move || is_contended() || REQUEST_SHORTAGE.is_active();
+    let is_contended = move || is_contended() || share::capacity().requests.is_active();
     let Some(frame) = upload.receive(body.frame(), is_contended).await else {
         let message = "timed out reading the body. Nothing was done; send it again";
         return Err(ApiError::new(ErrorKind::SlowBody, message));

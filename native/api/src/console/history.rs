@@ -9,7 +9,7 @@ use crate::encoding::json::encoded_json;
 use crate::http::call::HttpCall;
 use crate::http::query::QueryParams;
 use crate::http::response::HttpResult;
-use crate::limits::{HISTORY_REQUESTS, HISTORY_TIMEOUT, JSON_BODY_BYTES};
+use crate::limits::{HISTORY_TIMEOUT, JSON_BODY_BYTES};
 use crate::service::group::GroupHandle;
 use axum::body::Body;
 use axum::extract::State;
@@ -26,10 +26,6 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::recording::{ClusterRecording, RecordingItem, VERSION, Window};
 use std::sync::Arc;
 use std::time::Instant;
-use tokio::sync::Semaphore;
-
-/// Limits concurrent requests, each of which holds the histories of all nodes.
-static PERMITS: Semaphore = Semaphore::const_new(HISTORY_REQUESTS);
 
 /// `GET /v1/past?own=&max_age_ms=&min_age_ms=`.
 pub(crate) async fn history_handler(
@@ -44,7 +40,7 @@ pub(crate) async fn history_handler(
     let mut permit = None;
     if !is_local_only {
         let message = "too many concurrent recording requests; try again shortly";
-        let acquired = PERMITS.try_acquire();
+        let acquired = main.node.permits.histories.try_acquire();
         permit = Some(acquired.map_err(|_| Limit::Console.overloaded(message))?);
         other_nodes.extend(main.node.peers.links.ids());
     }

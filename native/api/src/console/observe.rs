@@ -111,8 +111,9 @@ pub async fn observe(
     let this_boot = group.local().observer.boot();
     let after = resume_at.and_then(|(boot, after)| (boot == this_boot).then_some(after));
     Ok(upgrade.on_upgrade(async move |mut socket| {
+        let subscriber = Subscriber::new(&mut socket, &group.node.permits.capacity.observers);
         let result = tokio::select! {
-            result = stream(&group, &console, &caller, Subscriber::new(&mut socket), after) => result,
+            result = stream(&group, &console, &caller, subscriber, after) => result,
             () = group.node.no_longer_root(&caller) => Err(close_reason(GOING_AWAY, "the root role is required")),
             () = group.closed() => Err(close_reason(GOING_AWAY, "the node is stopping")),
         };
@@ -132,7 +133,7 @@ async fn stream(
 ) -> Result<(), CloseReason> {
     let observer = &group.local().observer;
     let Some(mut subscription) = observer.subscribe() else {
-        super::subscriber::report_too_many();
+        super::subscriber::report_too_many(&group.node.permits.capacity.observers);
         return Err(close_reason(TRY_AGAIN, "too many subscribers"));
     };
     let mut settings_changes = group.node.local_settings.subscribe();

@@ -13,7 +13,7 @@ use crate::http::response::HttpResult;
 use crate::http::websocket::{GOING_AWAY, close_socket};
 use crate::limits::{HEALTH_TIMEOUT, OBSERVE_ITEM_BYTES, PEER_READ_BYTES, REQUEST_TIMEOUT};
 use crate::service::group::GroupHandle;
-use axum::extract::ws::{WebSocket, WebSocketUpgrade};
+use axum::extract::ws::WebSocketUpgrade;
 use axum::http::HeaderMap;
 use futures_util::{FutureExt, StreamExt};
 use raftwerk_channels::clock;
@@ -59,15 +59,16 @@ pub(crate) async fn relay(
     upgrade: WebSocketUpgrade,
 ) -> HttpResult {
     let Ok(permit) = Arc::clone(&console.relays).try_acquire_owned() else {
-        super::subscriber::report_too_many();
+        super::subscriber::report_too_many(&group.node.permits.capacity.observers);
         let message = "too many relayed streams on this node; try again shortly";
         return Err(ApiError::new(ErrorKind::Overloaded, message));
     };
     let mut upstream = dial(&group, node, position, credentials).await?;
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let _permit = permit;
+        let subscriber = Subscriber::new(&mut socket, &group.node.permits.capacity.observers);
         let end = tokio::select! {
-            end = relay_messages(&mut upstream, &mut socket) => end,
+            end = relay_messages(&mut upstream, subscriber) => end,
             () = group.closed() => close_reason(GOING_AWAY, "the node is stopping"),
         };
         let _ = timeout(HEALTH_TIMEOUT, upstream.close(None)).await;
@@ -165,11 +166,8 @@ pub async fn subscribe(
 }
 
 /// Relays messages until either side disconnects. Returns the other node's close reason, if any.
-pub async fn relay_messages(upstream: &mut Upstream, socket: &mut WebSocket) -> CloseReason {
-    copy(upstream, Subscriber::new(socket))
-        .await
-        .err()
-        .flatten()
+pub async fn relay_messages(upstream: &mut Upstream, subscriber: Subscriber<'_>) -> CloseReason {
+    copy(upstream, subscriber).await.err().flatten()
 }
 
 async fn copy(upstream: &mut Upstream, mut subscriber: Subscriber<'_>) -> Result<(), CloseReason> {

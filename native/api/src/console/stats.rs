@@ -17,7 +17,7 @@ use crate::auth::login::Credentials;
 use crate::console::{collect, credentials};
 use crate::http::call::HttpCall;
 use crate::http::response::{HttpResult, large_json};
-use crate::limits::{JSON_BODY_BYTES, STATS_REQUESTS, STATS_TIMEOUT};
+use crate::limits::{JSON_BODY_BYTES, STATS_TIMEOUT};
 use crate::service::ranges::leader_of;
 use crate::service::users::RequiredAccess;
 use axum::body::Body;
@@ -49,9 +49,6 @@ const RATE_SECONDS: usize = 3;
 /// A second is omitted until all nodes have had this long to record it.
 const SAMPLE_DELAY_MS: u64 = 300;
 
-/// Limits concurrent requests, each of which holds the statistics of all nodes.
-static PERMITS: Semaphore = Semaphore::const_new(STATS_REQUESTS);
-
 /// `GET /v1/figures?seconds=`.
 /// Collects the statistics of every member, assesses their health, and merges them.
 pub async fn cluster_stats_handler(
@@ -59,7 +56,7 @@ pub async fn cluster_stats_handler(
     request: Request<Body>,
 ) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
-    let _permit = permit(&PERMITS)?;
+    let _permit = permit(&sampler.node.permits.stats)?;
     let wanted = wanted_seconds(&call)?;
     // `None` if the caller may not see the names of keys and users. It then gets only the numbers.
     let viewer = sampler.root_caller(&call).await;

@@ -18,12 +18,10 @@ use raftwerk_net::rejections::Limit;
 use std::time::Duration;
 use tokio::time::sleep;
 
-static SHORTAGE: Shortage = Shortage::new();
-
 /// Records that a subscriber was rejected, so that stalled ones make way for its next attempt.
-pub fn report_too_many() {
+pub fn report_too_many(shortage: &Shortage) {
     Limit::Console.record();
-    SHORTAGE.report();
+    shortage.report();
 }
 
 /// The close code and reason that end a stream, or `None` if the subscriber has disconnected.
@@ -38,15 +36,18 @@ pub fn close_reason(code: u16, text: &'static str) -> CloseReason {
 /// Sends items to one subscriber, individually or in batches.
 pub struct Subscriber<'a> {
     socket: &'a mut WebSocket,
+    /// Reported when the server rejects another subscriber.
+    shortage: &'a Shortage,
     /// The pending batch, if the subscriber has requested batching.
     batch: Option<SubscriberBatch>,
 }
 
 impl<'a> Subscriber<'a> {
     /// Creates a subscriber in unbatched mode.
-    pub fn new(socket: &'a mut WebSocket) -> Subscriber<'a> {
+    pub fn new(socket: &'a mut WebSocket, shortage: &'a Shortage) -> Subscriber<'a> {
         Subscriber {
             socket,
+            shortage,
             batch: None,
         }
     }
@@ -62,7 +63,7 @@ impl<'a> Subscriber<'a> {
         text: impl FnOnce() -> Utf8Bytes,
     ) -> Result<(), CloseReason> {
         let Some(batch) = &mut self.batch else {
-            return write(self.socket.feed(Message::Text(text()))).await;
+            return write(self.shortage, self.socket.feed(Message::Text(text()))).await;
         };
         batch.add(clock::now().0, class_and_time(), text);
         if batch.is_overfull() {
@@ -83,10 +84,10 @@ impl<'a> Subscriber<'a> {
                 return Err(close_reason(TOO_SLOW, "too slow: no batch was requested"));
             }
             if let Some(text) = batch.take(now) {
-                write(self.socket.feed(Message::Text(text.into()))).await?;
+                write(self.shortage, self.socket.feed(Message::Text(text.into()))).await?;
             }
         }
-        write(self.socket.flush()).await
+        write(self.shortage, self.socket.flush()).await
     }
 
     /// Waits until the subscriber sends a message or a batch is due. This is cancel safe.
@@ -111,8 +112,11 @@ impl<'a> Subscriber<'a> {
     }
 }
 
-async fn write(write: impl Future<Output = Result<(), axum::Error>>) -> Result<(), CloseReason> {
-    let must_yield = |pause| pause >= OBSERVE_WRITE_TIMEOUT && SHORTAGE.is_active();
+async fn write(
+    shortage: &Shortage,
+    write: impl Future<Output = Result<(), axum::Error>>,
+) -> Result<(), CloseReason> {
+    let must_yield = |pause| pause >= OBSERVE_WRITE_TIMEOUT && shortage.is_active();
     let Some(written) = unless_stalled(write, must_yield).await else {
         Limit::SlowReader.record();
         return Err(close_reason(TOO_SLOW, "too slow: timed out sending events"));
@@ -127,10 +131,11 @@ mod tests {
 
     #[tokio::test]
     async fn stalled_subscriber_yields_only_to_a_rejected_one() {
-        let mut stalled = std::pin::pin!(write(std::future::pending()));
+        let shortage = Shortage::new();
+        let mut stalled = std::pin::pin!(write(&shortage, std::future::pending()));
         let long_pause = OBSERVE_WRITE_TIMEOUT * 3 / 2;
         assert!(timeout(long_pause, &mut stalled).await.is_err());
-        report_too_many();
+        report_too_many(&shortage);
         let result = timeout(Duration::from_secs(60), stalled).await.unwrap();
         assert!(matches!(result, Err(Some((code, _))) if code == TOO_SLOW));
     }

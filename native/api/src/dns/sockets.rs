@@ -29,8 +29,6 @@ const TCP_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// At that limit, the queries per connection, so that one client cannot hold a slot forever.
 const MAX_QUERIES_PER_CONNECTION: usize = 128;
 
-static SHORTAGE: Shortage = Shortage::new();
-
 /// Pause after an error such as "too many open files".
 const ERROR_BACKOFF: Duration = Duration::from_millis(100);
 
@@ -134,6 +132,7 @@ impl Sockets {
 
     async fn serve_tcp(&self, responder: &Arc<Responder<impl DnsSource>>) {
         let mut tasks = JoinSet::new();
+        let shortage = Arc::new(Shortage::new());
         loop {
             match self.tcp.accept().await {
                 Ok((stream, _)) => {
@@ -141,9 +140,10 @@ impl Sockets {
                     // Connections are short only once another client is waiting.
                     if tasks.len() >= MAX_CONNECTIONS {
                         Limit::DnsConnections.record();
-                        SHORTAGE.wait_for(tasks.join_next()).await;
+                        shortage.wait_for(tasks.join_next()).await;
                     }
-                    tasks.spawn(serve_connection(stream, Arc::clone(responder)));
+                    let responder = Arc::clone(responder);
+                    tasks.spawn(serve_connection(stream, responder, Arc::clone(&shortage)));
                 }
                 Err(_) => sleep(ERROR_BACKOFF).await,
             }
@@ -154,17 +154,18 @@ impl Sockets {
 async fn serve_connection(
     mut stream: TcpStream,
     responder: Arc<Responder<impl DnsSource>>,
+    shortage: Arc<Shortage>,
 ) -> Option<()> {
     stream.set_nodelay(true).ok()?;
     let mut queries = 0;
-    while queries < MAX_QUERIES_PER_CONNECTION || !SHORTAGE.is_active() {
+    while queries < MAX_QUERIES_PER_CONNECTION || !shortage.is_active() {
         queries += 1;
         let exchange = async {
             let question = read_frame(&mut stream).await.ok()?;
             let reply = responder.reply(&question, Transport::Tcp).await?;
             write_frame(&mut stream, &reply).await.ok()
         };
-        let must_yield = |pause| pause >= TCP_QUERY_TIMEOUT && SHORTAGE.is_active();
+        let must_yield = |pause| pause >= TCP_QUERY_TIMEOUT && shortage.is_active();
         unless_stalled(exchange, must_yield).await??;
     }
     Some(())

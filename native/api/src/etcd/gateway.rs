@@ -27,7 +27,6 @@ use raftwerk_net::grpc::{CallHeaders, Code, Messages, Outgoing, Responses, Statu
 use raftwerk_net::http2::Duplex;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::listener::{Endless, Hangup, UNBUFFERED};
-use raftwerk_net::pace::CONNECTION_SHORTAGE;
 use serde::de::IgnoredAny;
 use serde_json::json;
 use std::convert::Infallible;
@@ -89,7 +88,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
             response.extensions_mut().insert(endless);
         }
         let socket = websocket::serve(call, method, upgrade, max_bytes);
-        tokio::spawn(background::serve(share::scope(socket)));
+        tokio::spawn(background::serve(share::scope(share::capacity(), socket)));
         return response;
     }
     let allow = [(header::ALLOW, "POST")];
@@ -264,7 +263,8 @@ fn responses(call: EtcdCall, requests: Messages, hangup: Option<Hangup>) -> Resp
         // If the deadline passes first, the call runs without a permit and only reports the
         // timeout.
         let permit = Arc::clone(&call.etcd.gateway_streams).acquire_owned();
-        let permit = std::pin::pin!(CONNECTION_SHORTAGE.wait_for(permit));
+        let capacity = Arc::clone(&call.group.node.permits.capacity);
+        let permit = std::pin::pin!(capacity.connections.wait_for(permit));
         let permit = deadline::before(call.head.deadline, permit).await;
         methods::run(call, requests).inspect(move |_| {
             // Capturing the permit holds it until the response stream is dropped.

@@ -21,10 +21,7 @@ use raftwerk_net::grpc::Status;
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
-use tokio::sync::{Semaphore, SemaphorePermit};
-
-/// Hashing reads the whole store, so a node computes one hash at a time.
-static HASHING: Semaphore = Semaphore::const_new(1);
+use tokio::sync::OwnedSemaphorePermit;
 
 pub async fn status(call: EtcdCall, _: pb::StatusRequest) -> Result<pb::StatusResponse, Status> {
     let status = call.group.status().await?;
@@ -188,7 +185,8 @@ async fn hash_in_background<T: Send + 'static>(
     call: &EtcdCall,
     work: impl FnOnce(&Store) -> T + Send + 'static,
 ) -> Result<T, Status> {
-    let permit = HASHING.acquire().await;
+    let permits = &call.group.node.permits;
+    let permit = permits.etcd_hashes.clone().acquire_owned().await;
     let store = call.stale_store().await?;
     let done = background::run(move || {
         let _permit = permit;
@@ -218,7 +216,8 @@ pub fn snapshot(
     call: EtcdCall,
     _: pb::SnapshotRequest,
 ) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
-    let start = move |permit: SemaphorePermit<'static>| async move {
+    let node = call.group.node.clone();
+    let start = move |permit: OwnedSemaphorePermit| async move {
         // A client that names no range expects the snapshot to have all keys, so fail if ranges own
         // some. A client that names a group gets that group's keys.
         let range_check = if call.head.range.is_empty() {
@@ -237,7 +236,8 @@ pub fn snapshot(
         let snapshot =
             background::run(move || Snapshot::from_backup(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();
-        let chunks = backup::stream(permit, move |writer| {
+        let shortage = call.group.node.permits.backup_shortage.clone();
+        let chunks = backup::stream(permit, shortage, move |writer| {
             snapshot.write(backup::UntilDiverged(&call.group, writer))
         })
         .boxed();
@@ -265,7 +265,7 @@ pub fn snapshot(
     // The permit limits concurrent backups. Building the snapshot cannot be interrupted, so run it
     // on a separate task, which keeps the permit even if the client cancels the call.
     stream::once(async move {
-        let permit = backup::queued_permit().await?;
+        let permit = backup::queued_permit(&node.permits).await?;
         tokio::spawn(start(permit)).await?
     })
     .try_flatten()

@@ -6,7 +6,7 @@ use super::{
     EtcdCall, auth, cluster, kv, lease, list, lock, maintenance, pb, probes, range_stream, watch,
 };
 use crate::encoding::decoding;
-use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS_TIMEOUT};
+use crate::limits::ETCD_LEADERLESS_TIMEOUT;
 use crate::service::group::GroupHandle;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
@@ -14,12 +14,11 @@ use futures_util::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
 use raftwerk_net::budget::response::Account;
 use raftwerk_net::grpc::{Code, Messages, Responses, Status, deadline};
-use raftwerk_net::pace::CONNECTION_SHORTAGE;
 use raftwerk_net::rejections::Limit;
 use std::sync::Arc;
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
 
 /// A method of the API.
@@ -112,9 +111,6 @@ const SERVER_FAILURES: [Code; 5] = [
 /// On shutdown, a watch stream has this long to send its final progress notifications and end itself.
 const WATCH_DRAIN: Duration = Duration::from_millis(500);
 
-/// Limits the concurrent etcd calls on this node.
-static CALLS: Semaphore = Semaphore::const_new(ETCD_CALLS);
-
 /// Records a call's metrics when dropped, because a cancelled call never runs to completion.
 struct RunningCall {
     main: Arc<GroupHandle>,
@@ -123,7 +119,7 @@ struct RunningCall {
     code: Option<Code>,
     /// When the call started, if its latency is recorded.
     started: Option<Instant>,
-    _permit: Option<SemaphorePermit<'static>>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Drop for RunningCall {
@@ -168,7 +164,7 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         return reject(Code::Unimplemented.with_message(format!("unknown method {path}")));
     };
     let main = Arc::clone(&call.etcd.groups.main);
-    let permit = CALLS.try_acquire();
+    let permit = Arc::clone(&main.node.permits.etcd_calls).try_acquire_owned();
     let deadline = call.head.deadline;
     // Latency is recorded only for key and lease calls, and only at the client's node.
     let is_timed = method.gateway.starts_with("kv/")
@@ -177,7 +173,7 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
     // `call.group` is still `main` here. For a call that names a range, `run_in_range` checks for a
     // leader once it has found that range.
     let responses = if permit.is_err() {
-        CONNECTION_SHORTAGE.report();
+        main.node.permits.capacity.connections.report();
         Limit::Requests.record();
         reject(BUSY)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {

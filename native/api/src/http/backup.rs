@@ -23,7 +23,7 @@ use raftwerk_wire::client::HEADER_OMITTED;
 use raftwerk_wire::problem::ErrorKind;
 use std::io::{self, Write};
 use std::sync::Arc;
-use tokio::sync::SemaphorePermit;
+use tokio::sync::OwnedSemaphorePermit;
 
 /// `GET /v1/backup?read=&prefix=&uncommitted=`.
 pub async fn backup(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
@@ -55,7 +55,7 @@ pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
     Ok(match backup {
         Backup::Proxied(response) => response,
         Backup::Local(file) => with_revision_headers(
-            respond(call, file.result),
+            respond(groups, call, file.result),
             file.node,
             file.term,
             file.revision,
@@ -83,7 +83,7 @@ type Writer = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// A backup that is written while the client reads it.
 struct File {
-    permit: SemaphorePermit<'static>,
+    permit: OwnedSemaphorePermit,
     length: u64,
     /// The number of entries at the end of this node's log that the backup omits. They may be
     /// committed.
@@ -129,7 +129,7 @@ impl Operation for Download<'_> {
         if !group.has_local_replica() {
             return proxy_get(&group, call).await.map(Backup::Proxied);
         }
-        let permit = permit().await?;
+        let permit = permit(&groups.node.permits).await?;
         let query = source_query(/* linearizable */ read_path.is_some());
         let (found, served) = group
             .read_checked(cx.origin, read_path, query)
@@ -195,7 +195,7 @@ fn source_of(groups: &GroupRouter, id: u64) -> Result<Arc<GroupHandle>, ApiError
 /// Backs up a cluster with ranges. The response headers carry the term and revision of `main`.
 async fn backup_all_groups(groups: &GroupRouter, call: &HttpCall) -> Result<Backup, ApiError> {
     let node = &groups.node;
-    let permit = permit().await?;
+    let permit = permit(&groups.node.permits).await?;
     let cut = ConsistentCut::take(groups).await?;
     // Authorize again: only now has this node applied the permissions at the backup's revision.
     node.authorize(&call.caller, |permissions| permissions.root())?;
@@ -217,10 +217,11 @@ async fn backup_all_groups(groups: &GroupRouter, call: &HttpCall) -> Result<Back
     }))
 }
 
-fn respond(call: &HttpCall, file: File) -> Response<Body> {
+fn respond(groups: &GroupRouter, call: &HttpCall, file: File) -> Response<Body> {
+    let shortage = Arc::clone(&groups.node.permits.backup_shortage);
     let body = match call.method {
         Method::HEAD => Body::empty(),
-        _ => Body::from_stream(stream(file.permit, file.write)),
+        _ => Body::from_stream(stream(file.permit, shortage, file.write)),
     };
     let mut response = Response::new(body);
     let content_type = HeaderValue::from_static("application/octet-stream");

@@ -22,7 +22,6 @@ use raftwerk_net::budget::{response, share};
 use raftwerk_net::guard::{Guard, record_rejection};
 use raftwerk_net::limits::{FORWARDED_REQUESTS, QUEUE_WAIT};
 use raftwerk_net::listener::is_reserved_for;
-use raftwerk_net::pace::REQUEST_SHORTAGE;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
@@ -142,7 +141,7 @@ async fn acquire(permits: &Semaphore, version: Version) -> Option<Permits<'_>> {
         Ok(permit) => Some((connection_permit, permit)),
         Err(_) => Some((
             connection_permit,
-            with_queue_timeout(REQUEST_SHORTAGE.wait_for(permits.acquire())).await?,
+            with_queue_timeout(share::capacity().requests.wait_for(permits.acquire())).await?,
         )),
     }
 }
@@ -305,7 +304,7 @@ mod tests {
         let permits = Semaphore::new(HTTP_REQUESTS);
         let free = || acquire(&permits, Version::HTTP_2).now_or_never().flatten();
         let acquire_all = || {
-            unconstrained(share::scope(async {
+            unconstrained(share::scope(Default::default(), async {
                 Vec::from_iter(std::iter::from_fn(free))
             }))
         };

@@ -12,6 +12,8 @@ mod schedule;
 pub use schedule::{BackupSchedule, Backups, run_schedule};
 
 use super::errors::rejected;
+use super::permits::NodePermits;
+use crate::limits::BACKUPS;
 use crate::service::group::{GroupHandle, RangeCheck};
 use crate::service::{Context, Operation};
 use bytes::Bytes;
@@ -30,13 +32,11 @@ use raftwerk_node::unapplied::Unapplied;
 use raftwerk_wire::problem::ErrorKind;
 use std::convert::Infallible;
 use std::io::{self, BufWriter, Write};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, timeout};
-
-/// The maximum number of concurrent backups per process.
-const BACKUPS: usize = 2;
 
 /// The maximum duration of a download, if another backup is waiting or memory is high.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
@@ -50,9 +50,6 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The number of chunks buffered for the client.
 const QUEUED_CHUNKS: usize = 4;
 const CHUNK_BYTES: usize = 256 << 10;
-
-static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
-static SHORTAGE: Shortage = Shortage::new();
 
 /// The query for a [`BackupSource`]. After a linearizable read, the store has every acknowledged
 /// write. A stale read also needs the unapplied log entries, which may hold some of them.
@@ -120,18 +117,22 @@ impl Operation for Export {
 }
 
 /// A permit for one backup.
-pub async fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
-    permit_within(PERMIT_WAIT).await
+pub async fn permit(permits: &NodePermits) -> Result<OwnedSemaphorePermit, ApiError> {
+    permit_within(permits, PERMIT_WAIT).await
 }
 
 /// Waits for a permit, for callers that do not retry. The number of waiters needs no limit here,
 /// because concurrent etcd calls are already limited.
-pub(crate) async fn queued_permit() -> Result<SemaphorePermit<'static>, ApiError> {
-    permit_within(QUEUE_TIMEOUT).await
+pub(crate) async fn queued_permit(permits: &NodePermits) -> Result<OwnedSemaphorePermit, ApiError> {
+    permit_within(permits, QUEUE_TIMEOUT).await
 }
 
-async fn permit_within(limit: Duration) -> Result<SemaphorePermit<'static>, ApiError> {
-    match timeout(limit, SHORTAGE.wait_for(PERMITS.acquire())).await {
+async fn permit_within(
+    permits: &NodePermits,
+    limit: Duration,
+) -> Result<OwnedSemaphorePermit, ApiError> {
+    let permit = Arc::clone(&permits.backups).acquire_owned();
+    match timeout(limit, permits.backup_shortage.wait_for(permit)).await {
         Ok(Ok(permit)) => Ok(permit),
         _ => Err(Limit::Backups.overloaded(format!(
             "this node is already serving {BACKUPS} backups; try again later or use another node"
@@ -210,11 +211,13 @@ pub(crate) fn users(mut access: Access) -> Vec<u8> {
 /// `permit` is held until the end.
 pub(crate) fn stream(
     permit: impl Send + 'static,
+    shortage: Arc<Shortage>,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> impl futures_util::Stream<Item = Result<Bytes, Infallible>> {
     let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
     let client = ChunkWriter {
         sender,
+        shortage,
         runtime: Handle::current(),
         started_at: Instant::now(),
     };
@@ -255,6 +258,7 @@ impl Write for UntilDiverged<'_> {
 /// A blocking writer that sends chunks to the response body.
 struct ChunkWriter {
     sender: mpsc::Sender<Bytes>,
+    shortage: Arc<Shortage>,
     runtime: Handle,
     started_at: Instant,
 }
@@ -270,7 +274,7 @@ impl Write for ChunkWriter {
             // A steady reader needs longer for a chunk than for the unit in which others are timed.
             memory.needs_copy_back(before, pause / (CHUNK_BYTES / SLOW_BYTES) as u32)
                 || (memory.is_high && is_overdue)
-                || (SHORTAGE.is_active() && (is_overdue || pause >= SLOW_TIME))
+                || (self.shortage.is_active() && (is_overdue || pause >= SLOW_TIME))
         };
         match self
             .runtime
@@ -303,12 +307,12 @@ pub fn users_of(backup: &Preamble) -> Result<Option<Access>, BackupError> {
 mod tests {
     use super::*;
     use futures_util::{FutureExt, StreamExt};
-    use std::sync::Arc;
 
     #[tokio::test]
     async fn snapshot_waits_for_running_backups() {
-        let running = PERMITS.acquire_many(BACKUPS as u32).await.unwrap();
-        let mut queued = Box::pin(queued_permit());
+        let permits = NodePermits::default();
+        let running = permits.backups.acquire_many(BACKUPS as u32).await.unwrap();
+        let mut queued = Box::pin(queued_permit(&permits));
         assert!(queued.as_mut().now_or_never().is_none());
         drop(running);
         assert!(queued.await.is_ok());
@@ -317,7 +321,7 @@ mod tests {
     #[tokio::test]
     async fn permit_is_released_before_the_last_chunk() {
         let permit = Arc::new(());
-        let chunks = stream(Arc::clone(&permit), |writer| {
+        let chunks = stream(Arc::clone(&permit), Arc::default(), |writer| {
             writer.write_all(b"all")?;
             writer.flush()?;
             // Simulates the low-priority thread being descheduled.

@@ -1,7 +1,7 @@
 //! The key browser's view of the store.
 //!
 //! The event loop only provides a cheap clone of the store. Scans run on other threads, at most
-//! [`MAX_SCANS`] at a time, and each request's work is bounded (see `scan`). A user sees only
+//! [`MAX_SCANS`](crate::limits::MAX_SCANS) at a time, and each request's work is bounded (see `scan`). A user sees only
 //! the keys that it may read, and nothing reveals the others.
 
 mod bodies;
@@ -26,16 +26,10 @@ use raftwerk_wire::access::PermissionType;
 use scan::Listing;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
-
-/// The maximum number of concurrent scans per process.
-const MAX_SCANS: usize = 2;
 
 /// The maximum number of ranges queried concurrently for one request.
 const MAX_CONCURRENT_RANGES: usize = 8;
-
-static PERMITS: Semaphore = Semaphore::const_new(MAX_SCANS);
 
 /// Browses every Raft group that has keys with the prefix, and merges their pages. `path` is the
 /// read consistency, or `None` for a stale read.
@@ -231,7 +225,8 @@ where
     // Fail if the keys have migrated to another group, because the page would miss them.
     group.check_store(origin, &found.result, keys)?;
     let work = prepare()?;
-    let permit = timeout(QUEUE_WAIT, PERMITS.acquire()).await.map_err(|_| {
+    let permit = Arc::clone(&group.node.permits.scans).acquire_owned();
+    let permit = timeout(QUEUE_WAIT, permit).await.map_err(|_| {
         let message = "too many concurrent searches; try again shortly or use another node";
         Limit::Console.overloaded(message)
     })?;

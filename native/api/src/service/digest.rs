@@ -10,14 +10,11 @@ use raftwerk_wire::problem::ErrorKind;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// How long a replica waits to reach the index. Writes may stop before it does.
 const CAPTURE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A node hashes one store at a time.
-static HASHING: Semaphore = Semaphore::const_new(1);
 
 /// Requests the digest of a replica's store at a log index.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -56,7 +53,7 @@ pub async fn digest(main: &GroupHandle, request: DigestRequest) -> Result<Digest
     let Ok(Ok(store)) = timeout(CAPTURE_TIMEOUT, captured).await else {
         return Err(unavailable());
     };
-    let permit = HASHING.acquire().await;
+    let permit = Arc::clone(&node.permits.digests).acquire_owned().await;
     let hashed = background::run(move || {
         let _permit = permit;
         let started = Instant::now();

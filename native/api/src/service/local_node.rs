@@ -2,6 +2,7 @@
 
 use super::backup::pins::Pins;
 use super::backup::{BackupSchedule, Backups};
+use super::permits::NodePermits;
 use super::startup::Startup;
 use crate::forwarding::connection_pool::ConnectionPool;
 use crate::options::{ApiOptions, NodeInfo};
@@ -43,6 +44,7 @@ pub struct LocalNode {
     pub backups: Option<Arc<Backups>>,
     /// The store copies that this node retains for cluster-wide backups.
     pub pins: Arc<Pins>,
+    pub permits: NodePermits,
     pub own_url: PeerUrl,
     pub peers: Arc<Peers>,
     /// The settings of the cluster, as far as this node knows them.
@@ -101,6 +103,7 @@ impl LocalNode {
                 ))
             }),
             pins: Arc::new(Pins::new(&shared.node)),
+            permits: NodePermits::default(),
             problems: watch::Sender::default(),
             findings: watch::Sender::default(),
             data: info.data.clone(),

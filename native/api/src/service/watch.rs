@@ -9,7 +9,6 @@ use raftwerk_channels::watches::Watcher;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Compacted, EVENT_BYTES, Event, Keys, Update, Watch};
 use raftwerk_net::budget::response;
-use raftwerk_net::pace::WATCH_SHORTAGE;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::Caller;
@@ -70,7 +69,7 @@ impl Operation for Subscribe {
             }),
             Err(OpenWatchError::Compacted(compacted)) => Err(compacted),
             Err(OpenWatchError::TooMany(limit)) => {
-                WATCH_SHORTAGE.report();
+                group.node.permits.capacity.watches.report();
                 let message = format!(
                     "this node has reached its limit of {limit} watches; close one or use another \
                      node"

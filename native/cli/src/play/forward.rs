@@ -8,9 +8,9 @@ use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
 use raftwerk_api::limits::GRACE;
 use raftwerk_channels::leadership;
+use raftwerk_net::budget::share;
 use raftwerk_net::client::{Client, ClientError};
 use raftwerk_net::open_files::SocketLimits;
-use raftwerk_net::pace::WATCH_SHORTAGE;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::proxy::ProxyRequest;
 use raftwerk_net::rejections::Limit;
@@ -55,7 +55,7 @@ static WATCHES: LazyLock<Semaphore> =
 /// Proxies a watch until its node freezes or exits. The client then resumes at another node.
 pub async fn watch(State(forwarder): State<Forwarder>, request: Request) -> Response {
     let Ok(permit) = WATCHES.try_acquire() else {
-        WATCH_SHORTAGE.report();
+        share::capacity().watches.report();
         let message =
             "too many watches are open on this port; close one or connect directly to a node";
         return Limit::Watches.overloaded(message).into_response();

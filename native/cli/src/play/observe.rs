@@ -7,7 +7,6 @@
 //! [`SupervisorEvent`]: raftwerk_wire::observe::SupervisorEvent
 
 use super::event_hub::EventHub;
-use axum::extract::ws::WebSocket;
 use axum::extract::{Extension, State};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
@@ -56,8 +55,9 @@ pub async fn observe(
         Ok(upgrade) => upgrade,
         Err(error) => return error.into_response(),
     };
+    let capacity = raftwerk_net::budget::share::capacity();
     let Ok(permit) = Arc::clone(&state.permits).try_acquire_owned() else {
-        raftwerk_api::console::subscriber::report_too_many();
+        raftwerk_api::console::subscriber::report_too_many(&capacity.observers);
         let detail = format!(
             "the limit of {MAX_CONNECTIONS} web UI connections is reached; close a tab and \
                               reload"
@@ -71,12 +71,10 @@ pub async fn observe(
     upgrade.on_upgrade(async move |mut socket| {
         // A query with `range=` asks for one range's events instead of the whole cluster's.
         let stream = async {
+            let subscriber = Subscriber::new(&mut socket, &capacity.observers);
             match query.filter(|query| query.contains("range=")) {
-                None => serve(&state.hub, &caller, &mut socket)
-                    .await
-                    .err()
-                    .flatten(),
-                Some(query) => serve_range(&state.hub, &query, &headers, &mut socket).await,
+                None => serve(&state.hub, &caller, subscriber).await.err().flatten(),
+                Some(query) => serve_range(&state.hub, &query, &headers, subscriber).await,
             }
         };
         let close = tokio::select! {
@@ -98,20 +96,23 @@ async fn serve_range(
     hub: &EventHub,
     query: &str,
     request: &HeaderMap,
-    socket: &mut WebSocket,
+    subscriber: Subscriber<'_>,
 ) -> CloseReason {
     let login = request.get(header::AUTHORIZATION).cloned();
     let credentials = HeaderMap::from_iter(login.map(|login| (header::AUTHORIZATION, login)));
     let Some(mut upstream) = super::relay::dial_range(hub, query, credentials).await else {
         return close_reason(TRY_AGAIN, "that replica cannot be reached");
     };
-    raftwerk_api::console::relay::relay_messages(&mut upstream, socket).await
+    raftwerk_api::console::relay::relay_messages(&mut upstream, subscriber).await
 }
 
 /// Sends the cluster's events until the stream ends. The reason for closing the socket is returned
 /// as an error, so that `?` can end the stream.
-async fn serve(hub: &EventHub, caller: &Caller, socket: &mut WebSocket) -> Result<(), CloseReason> {
-    let mut subscriber = Subscriber::new(socket);
+async fn serve(
+    hub: &EventHub,
+    caller: &Caller,
+    mut subscriber: Subscriber<'_>,
+) -> Result<(), CloseReason> {
     let (backlog, mut receiver) = hub.subscribe();
     let check_root = || hub.gate.check_root(caller).map_err(|_| not_root());
     check_root()?;

@@ -16,9 +16,9 @@ use raftwerk_api::console::supervisor_gate::{authenticate, console_token};
 use raftwerk_api::console::{poll, probe};
 use raftwerk_api::http::validation;
 use raftwerk_api::wrong_method;
+use raftwerk_net::budget::share;
 use raftwerk_net::client::Client;
 use raftwerk_net::guard::Guard;
-use raftwerk_net::pace::REQUEST_SHORTAGE;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::proxy::take_node;
 use raftwerk_net::rejections::Limit;
@@ -143,7 +143,7 @@ async fn admit(
         return ApiError::new(ErrorKind::Forbidden, &error.problem().detail).into_response();
     }
     let Ok(_permit) = admission.permits.try_acquire() else {
-        REQUEST_SHORTAGE.report();
+        share::capacity().requests.report();
         let message = "too many requests are in progress. Nothing was done; try again shortly";
         return Limit::Requests.overloaded(message).into_response();
     };

@@ -36,6 +36,13 @@ pub async fn serve(listener: TcpListener, recording: Vec<u8>) -> Result<()> {
     ));
     browser::open(&url);
     let (_phase, phases) = tokio::sync::watch::channel(ShutdownPhase::default());
-    listener::serve(vec![(listener, ListenerPolicy::OPEN)], routes, None, phases).await;
+    listener::serve(
+        vec![(listener, ListenerPolicy::OPEN)],
+        routes,
+        None,
+        Default::default(),
+        phases,
+    )
+    .await;
     Ok(())
 }

@@ -8,7 +8,7 @@ use crate::limits::{
     BUDGET_SMALL, GRPC_STALL_TIMEOUT, READ_RATE_BYTES, SLOW_TIME, SLOW_TIME_UNDER_PRESSURE,
     SLOW_WRITE_TIME,
 };
-use crate::pace::{CONNECTION_SHORTAGE, Memory, WATCH_SHORTAGE, wait_for_stall};
+use crate::pace::{Capacity, Memory, wait_for_stall};
 use crate::rejections::Limit;
 use bytes::Bytes;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -92,7 +92,7 @@ impl Delivery {
                 && is_pause_too_long(pause, self.reservation.is_write);
             blocks_others
                 || self.is_overdue()
-                || (pause >= GRPC_STALL_TIMEOUT && is_under_pressure())
+                || (pause >= GRPC_STALL_TIMEOUT && is_under_pressure(&share::capacity()))
                 || (self.unread_copy.is_some() && Memory::current().needs_copy_back(before, pause))
         })
         .await;
@@ -158,14 +158,14 @@ impl UnreadResponses {
 
 /// Completes when the client has read nothing for so long that its HTTP stream or connection should
 /// be closed. The caller drops this future when the client makes progress.
-pub async fn stalled(carries_watch: bool) {
+pub async fn stalled(capacity: Arc<Capacity>, carries_watch: bool) {
     let before = Memory::current();
     let stalled_since = Instant::now();
     wait_for_stall(|pause| {
         let holds_copy = || any_unread(|response| response.holds_copy) && !has_unread_write();
         (OUTBOUND.is_exhausted() && must_release_memory(stalled_since, Instant::now()))
-            || (pause >= SLOW_TIME && is_under_pressure())
-            || (pause >= SLOW_TIME && carries_watch && WATCH_SHORTAGE.is_active())
+            || (pause >= SLOW_TIME && is_under_pressure(&capacity))
+            || (pause >= SLOW_TIME && carries_watch && capacity.watches.is_active())
             || (Memory::current().needs_copy_back(before, pause) && holds_copy())
     })
     .await;
@@ -173,14 +173,14 @@ pub async fn stalled(carries_watch: bool) {
 }
 
 /// Whether anything that a stalled reader on the current connection may hold is short.
-fn is_under_pressure() -> bool {
+fn is_under_pressure(capacity: &Capacity) -> bool {
     // A paused client blocks only itself with its share. New requests show that the connection is in
     // use, for example by a proxy's other clients.
     let is_share_needed = OUTBOUND.is_share_exhausted()
         && share::with(|share| share.shortage.is_active()) == Some(true);
     is_share_needed
         || OUTBOUND.is_exhausted()
-        || CONNECTION_SHORTAGE.is_active()
+        || capacity.connections.is_active()
         || Memory::current().is_high
 }
 
@@ -249,7 +249,7 @@ mod tests {
     #[tokio::test]
     async fn buffered_response_times_out_even_if_read_steadily() {
         let body = Bytes::from(vec![7; MIB]);
-        share::scope(async {
+        share::scope(Default::default(), async {
             for (is_write, time) in [(false, SLOW_TIME), (true, SLOW_WRITE_TIME)] {
                 let in_time = Instant::now() + time;
                 // The client has read the first bytes. Passing the same time twice to
@@ -266,7 +266,7 @@ mod tests {
 
     #[tokio::test]
     async fn short_pause_does_not_cancel_write_response() {
-        share::scope(async {
+        share::scope(Default::default(), async {
             let stalled_since = Instant::now();
             let now = Instant::now() + SLOW_TIME_UNDER_PRESSURE;
             // The pause is tolerated only while the response to a write is unread.

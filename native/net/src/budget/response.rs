@@ -228,7 +228,7 @@ mod tests {
     #[tokio::test]
     async fn streamed_body_is_charged_unless_exempt() {
         for is_exempt in [false, true] {
-            share::scope(async {
+            share::scope(Default::default(), async {
                 let chunks = Body::from(vec![0; LARGE]).into_data_stream();
                 let mut response = Response::new(Body::from_stream(chunks));
                 if is_exempt {
@@ -252,7 +252,7 @@ mod tests {
     #[tokio::test]
     async fn large_response_is_charged_once() {
         for reservations in [vec![], vec![LARGE / 8], vec![LARGE / 2, LARGE, LARGE]] {
-            share::scope(async {
+            share::scope(Default::default(), async {
                 let handler = pin!(async {
                     for bytes in reservations {
                         reserve(bytes).await.unwrap();

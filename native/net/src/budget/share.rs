@@ -6,7 +6,7 @@
 
 use super::Pools;
 use super::delivery::UnreadResponses;
-use crate::pace::Shortage;
+use crate::pace::{Capacity, Shortage};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
 
@@ -18,6 +18,8 @@ tokio::task_local! {
 /// most connections never need them.
 #[derive(Default)]
 pub(super) struct Share {
+    /// What the connection shares with the others of its server.
+    capacity: Arc<Capacity>,
     /// The part of the memory budget for requests that this connection may use.
     pub inbound: OnceLock<Pools>,
     /// The same for the budget for responses.
@@ -31,8 +33,18 @@ pub(super) struct Share {
 }
 
 /// Serves a connection with a share of its own.
-pub fn scope<F: Future>(connection: F) -> impl Future<Output = F::Output> {
-    SHARE.scope(Arc::default(), connection)
+pub fn scope<F: Future>(capacity: Arc<Capacity>, connection: F) -> impl Future<Output = F::Output> {
+    let share = Share {
+        capacity,
+        ..Share::default()
+    };
+    SHARE.scope(Arc::new(share), connection)
+}
+
+/// The capacity of the current connection's server. Outside a connection, nothing is short.
+#[must_use]
+pub fn capacity() -> Arc<Capacity> {
+    with(|share| Arc::clone(&share.capacity)).unwrap_or_default()
 }
 
 /// Charges `work`, which will run in another task, to the current connection.

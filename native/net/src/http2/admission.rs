@@ -4,10 +4,9 @@
 //! excess requests wait, and are refused only if the queue is full or the wait times out.
 
 use super::hpack::Field;
-use crate::limits::{
-    HTTP2_QUEUE_BYTES, HTTP2_REQUESTS_OF_CONNECTION, HTTP2_REQUESTS_OF_NODE, QUEUE_WAIT,
-};
-use crate::pace::CONNECTION_SHORTAGE;
+use crate::limits::{HTTP2_QUEUE_BYTES, HTTP2_REQUESTS_OF_CONNECTION, QUEUE_WAIT};
+use crate::pace::Capacity;
+use std::sync::Arc;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
@@ -15,11 +14,12 @@ use tokio::time::timeout;
 const REQUEST_BYTES: usize = 1 << 10;
 const HEADER_BYTES: usize = 96;
 
-static NODE_PERMITS: Semaphore = Semaphore::const_new(HTTP2_REQUESTS_OF_NODE);
+/// The process's memory for queued requests.
 static QUEUED_BYTES: Semaphore = Semaphore::const_new(HTTP2_QUEUE_BYTES);
 
 /// The limits of one connection.
 pub struct Admission {
+    capacity: Arc<Capacity>,
     connection_permits: Semaphore,
     /// One request per connection is exempt from the node-wide limit, as in HTTP/1.
     exempt_permit: Semaphore,
@@ -39,8 +39,9 @@ pub struct Permit<'a> {
 }
 
 impl Admission {
-    pub fn new() -> Admission {
+    pub fn new(capacity: Arc<Capacity>) -> Admission {
         Admission {
+            capacity,
             connection_permits: Semaphore::new(HTTP2_REQUESTS_OF_CONNECTION),
             exempt_permit: Semaphore::new(1),
         }
@@ -52,7 +53,7 @@ impl Admission {
             && let Ok(_node_permit) = self
                 .exempt_permit
                 .try_acquire()
-                .or_else(|_| NODE_PERMITS.try_acquire())
+                .or_else(|_| self.capacity.http2_requests.try_acquire())
         {
             return Some(Ticket::Admitted(Permit {
                 connection: Some(connection),
@@ -76,9 +77,14 @@ impl Admission {
     /// entirely.
     async fn wait(&self) -> Option<Permit<'_>> {
         let connection = Some(self.connection_permits.acquire().await.ok()?);
+        let Capacity {
+            connections,
+            http2_requests,
+            ..
+        } = &*self.capacity;
         let _node_permit = tokio::select! {
             permit = self.exempt_permit.acquire() => permit.ok()?,
-            permit = CONNECTION_SHORTAGE.wait_for(NODE_PERMITS.acquire()) => permit.ok()?,
+            permit = connections.wait_for(http2_requests.acquire()) => permit.ok()?,
         };
         Some(Permit {
             connection,

@@ -7,6 +7,7 @@ use super::hpack::{self, Field};
 use super::streams::SharedStreams;
 use super::{Service, is_cancellable};
 use crate::budget::delivery::stalled;
+use crate::budget::share;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, HTTP2_BODY_WINDOW_BYTES, SLOW_BYTES};
 use crate::listener::{Endless, UNBUFFERED};
 use crate::problem::ApiError;
@@ -260,7 +261,7 @@ async fn send(streams: &SharedStreams, id: u32, mut body: Body, is_watch: bool) 
             tokio::select! {
                 biased;
                 () = poll_fn(|context| streams.lock().send(id, &mut chunk, context.waker())) => {}
-                () = stalled(is_watch) => return Err(CANCEL),
+                () = stalled(share::capacity(), is_watch) => return Err(CANCEL),
             }
         }
     }

@@ -18,7 +18,7 @@
 
 use crate::limits::{CONNECTION_HEADROOM_BYTES, IDLE_CLOSED_AFTER, PERMIT_WAIT};
 use crate::open_files::SocketLimits;
-use crate::pace::{CONNECTION_SHORTAGE, Memory, WATCH_SHORTAGE};
+use crate::pace::{Capacity, Memory};
 use crate::rejections::Limit;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -41,6 +41,7 @@ pub enum Endless {
 
 /// All permits of one server.
 pub struct Permits {
+    pub capacity: Arc<Capacity>,
     max_clients: usize,
     max_reserved: usize,
     /// How many connections may be open in addition to `max_clients`.
@@ -102,8 +103,9 @@ pub struct StreamPermit {
 impl Permits {
     /// Creates the permits for these connection limits.
     #[must_use]
-    pub fn new(limits: SocketLimits) -> Permits {
+    pub fn new(limits: SocketLimits, capacity: Arc<Capacity>) -> Permits {
         Permits {
+            capacity,
             max_clients: limits.clients,
             max_reserved: limits.reserved,
             max_extra: limits.watch_connections,
@@ -120,7 +122,7 @@ impl Permits {
         loop {
             match self.try_acquire() {
                 Some(permit) => return permit,
-                None => CONNECTION_SHORTAGE.report(),
+                None => self.capacity.connections.report(),
             }
             let _ = timeout(POLL_INTERVAL, self.freed.notified()).await;
         }
@@ -173,7 +175,7 @@ impl Permits {
                 // An evicted connection frees its permit soon, so that is always worth waiting for.
                 let has_evicted = table.evict_longest_idle();
                 if !has_evicted {
-                    CONNECTION_SHORTAGE.report();
+                    self.capacity.connections.report();
                 }
                 // This connection keeps its reserved permit while it waits. Waiting clients must
                 // not lock out peers, so it gives up if over half of those permits are in use.
@@ -200,7 +202,7 @@ impl Permits {
         if kind == Endless::Watch {
             let is_first = !state.carries_watch();
             if is_first && table.watching_count >= self.max_watching {
-                WATCH_SHORTAGE.report();
+                self.capacity.watches.report();
                 return Limit::WatchConnections.reject(None);
             }
             state.watch_count.fetch_add(1, Relaxed);
@@ -348,12 +350,13 @@ mod tests {
 
     /// Permits for this many client and reserved connections, and for one connection with a watch.
     fn permits(clients: usize, reserved: usize) -> Arc<Permits> {
-        Arc::new(Permits::new(SocketLimits {
+        let limits = SocketLimits {
             clients,
             reserved,
             relays: 0,
             watch_connections: 1,
-        }))
+        };
+        Arc::new(Permits::new(limits, Arc::default()))
     }
 
     /// The server allows one client connection, plus one connection that carries a watch.

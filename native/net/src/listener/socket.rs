@@ -76,8 +76,10 @@ impl Socket {
         }
         self.state().set_writing(true);
         let carries_watch = self.state().carries_watch();
+        // A WebSocket is served outside its connection's task.
+        let capacity = &self.permit.permits().capacity;
         let stall = self.stall.get_or_insert_with(|| StallTimer {
-            timeout: Box::pin(stalled(carries_watch)),
+            timeout: Box::pin(stalled(Arc::clone(capacity), carries_watch)),
             bytes_sent: 0,
         });
         ready!(stall.timeout.as_mut().poll(cx));
@@ -155,9 +157,12 @@ mod tests {
             .connect(listener.local_addr().unwrap())
             .await
             .unwrap();
-        let permit = Arc::new(Permits::new(SocketLimits::for_file_limit(1_024)))
-            .acquire()
-            .await;
+        let permit = Arc::new(Permits::new(
+            SocketLimits::for_file_limit(1_024),
+            Arc::default(),
+        ))
+        .acquire()
+        .await;
         let mut socket = Socket::new(listener.accept().await.unwrap().0, permit);
         // The client never reads, so write until the kernel accepts no more. That must happen near
         // `UNSENT_BYTES` (128 KiB), far below Linux's default send buffer limit of 4 MiB.

@@ -105,7 +105,13 @@ pub async fn serve<T>(
     let (phase, phases) = watch::channel(ShutdownPhase::Draining);
     let mut listeners = vec![(socket, policy)];
     listeners.extend(probes);
-    let mut server = pin!(listener::serve(listeners, routes, None, phases));
+    let mut server = pin!(listener::serve(
+        listeners,
+        routes,
+        None,
+        Default::default(),
+        phases
+    ));
     let result = tokio::select! {
         result = search => result,
         () = &mut server => unreachable!("a listener runs until it is closed"),

@@ -7,7 +7,7 @@ use crate::console::stats::Sampler;
 use crate::encoding::bytes::key_text;
 use crate::http::call::HttpCall;
 use crate::http::response::{HttpResult, large_json};
-use crate::limits::{JSON_BODY_BYTES, STATS_PEER_REQUESTS, STATS_TIMEOUT};
+use crate::limits::{JSON_BODY_BYTES, STATS_TIMEOUT};
 use crate::service::group::GroupHandle;
 use axum::body::Body;
 use axum::extract::State;
@@ -21,7 +21,6 @@ use raftwerk_wire::metrics::{LEASE_KEYS, LeaseMetrics, MAX_COUNTED, MAX_LISTED, 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// A smaller clock difference may be only the message's transit time.
@@ -30,10 +29,6 @@ const CLOCK_TOLERANCE_MS: u64 = 2_000;
 const LINK_CLOCK_TOLERANCE_MS: u64 = 250;
 /// The maximum number of watches examined per store.
 const MAX_EXAMINED_WATCHES: usize = 1_000;
-
-/// Limits requests from peers separately, so that two nodes that collect at once cannot reject each
-/// other.
-static PERMITS: Semaphore = Semaphore::const_new(STATS_PEER_REQUESTS);
 
 /// The statistics that a node sends to the node that collects them.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -105,7 +100,7 @@ pub async fn node_stats_handler(
     request: Request<Body>,
 ) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
-    let _permit = permit(&PERMITS)?;
+    let _permit = permit(&sampler.node.permits.peer_stats)?;
     // Only a caller that may see the names of keys gets the leases and watched keys.
     let with_names = sampler.root_caller(&call).await.is_some();
     let stats = sampler

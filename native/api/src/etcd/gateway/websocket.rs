@@ -35,7 +35,8 @@ type Socket = WebSocketStream<TokioIo<Upgraded>>;
 const METHODS_WITH_VALUES: [&str; 3] = ["Put", "Txn", "Proclaim"];
 
 /// Limits the sockets that are receiving a large message. The length of a fragmented message is not
-/// known in advance, so each of these sockets reserves memory for the largest possible one.
+/// known in advance, so each of these sockets reserves memory for the largest possible one. That
+/// memory is the process's, so these permits are too.
 static LARGE_SOCKETS: Semaphore = Semaphore::const_new(GATEWAY_LARGE_SOCKETS);
 static SHORTAGE: Shortage = Shortage::new();
 

@@ -9,21 +9,16 @@ use crate::service::Context;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{Item, ListPage, RangeRevision};
 use std::collections::BTreeMap;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::OwnedSemaphorePermit;
 
-/// Merging copies keys and values. Beyond this many bytes, a request needs one of [`LARGE_MERGES`].
+/// Merging copies keys and values. Beyond this many bytes, a request needs a permit.
 const SMALL_MERGE_BYTES: usize = 32 << 10;
-
-/// Limits how many large pages are merged at once, because their keys and values do not count
-/// toward the response memory budget until the page is complete. Reserving that memory up front
-/// could deadlock: reading a group through another node waits for the same budget.
-static LARGE_MERGES: Semaphore = Semaphore::const_new(4);
 
 /// A merged page, and the length of its JSON.
 pub struct Merged {
     pub page: ListPage,
     pub bytes: usize,
-    _permit: Option<SemaphorePermit<'static>>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 /// Accumulates the smallest keys seen so far, within the page limits.
@@ -98,7 +93,8 @@ pub async fn page(
             .map(|kv| size_of::<Item>() + kv.key.len() + kv.value.len())
             .sum();
         if merger.bytes + bytes > SMALL_MERGE_BYTES && permit.is_none() {
-            permit = LARGE_MERGES.acquire().await.ok();
+            let permits = cx.groups.node.permits.large_merges.clone();
+            permit = permits.acquire_owned().await.ok();
         }
         let page = list::to_json_page(&found);
         revisions.push(RangeRevision {

@@ -352,7 +352,9 @@ async fn back_up(
     if let Some(problem) = local_problem(&groups.node) {
         return Err(ScheduleError::Diverged(problem.message));
     }
-    let permit = queued_permit().await.map_err(ScheduleError::Read)?;
+    let permit = queued_permit(&groups.node.permits)
+        .await
+        .map_err(ScheduleError::Read)?;
     let store = groups
         .main
         .linearizable_store()
