@@ -3,11 +3,26 @@
 //! A stalled client harms nobody until something that it holds runs short. So [`wait_for_stall`]
 //! allows [`STALL_TIMEOUT`], and each caller adds a shorter limit that applies only during a shortage.
 //!
-//! | Resource | It is short while |
-//! |---|---|
-//! | Request and response memory | a [budget](crate::budget), or the connection's share, is exhausted |
-//! | Permits | a [`Shortage`] is reported, because a request waits for one or was rejected |
-//! | The node's memory | the memory monitor says so in [`Memory`] |
+//! # Who yields to which shortage
+//!
+//! A client yields only what it holds. The last column names the code that applies the rule, and
+//! the manual's "Slow clients" table has the times.
+//!
+//! | Shortage | It lasts while | Who yields | Where |
+//! |---|---|---|---|
+//! | Response memory | requests wait for [`OUTBOUND`](crate::budget::OUTBOUND) | Stalled readers. Those that hold a reservation go first, and readers of a write's response last. | `budget::delivery` |
+//! | Request memory | requests wait for [`INBOUND`](crate::budget::INBOUND) | Slow uploads that hold a reservation | `request_body` |
+//! | A connection's share | the connection has used up its half of a budget, or its request slots | Its paused uploads. If it keeps sending requests, also its stalled readers. | both |
+//! | Connections and calls | [`Capacity::connections`] is active | Stalled readers and slow uploads | both |
+//! | Request slots | [`Capacity::requests`] is active | Slow HTTP uploads | `request_body` |
+//! | Watches | [`Capacity::watches`] is active | Stalled connections and HTTP streams that carry a watch | `budget::delivery` |
+//! | Memory, early | [`Memory::is_history_at_risk`] | Stalled readers that hold a copy of the store: large lists and backups | [`Memory::needs_copy_back`] |
+//! | Memory, late | [`Memory::is_high`] | Also all other stalled readers, and paused uploads | both |
+//! | Observers | [`Capacity::observers`] is active | Stalled subscribers of `/v1/observe` | the API's `console::subscriber` |
+//! | Backups, DNS connections, large gateway messages | their own [`Shortage`] is active | Stalled holders of that permit | the API's `service::backup`, `dns` and `etcd::gateway` |
+//!
+//! A request that waits for memory holds its body and its permits. After its queue timeout, it
+//! fails during any of the shortages of memory, connections or request slots.
 
 use crate::limits::{HTTP2_REQUESTS_OF_NODE, SLOW_TIME, SLOW_TIME_UNDER_PRESSURE, STALL_TIMEOUT};
 use std::pin::pin;
