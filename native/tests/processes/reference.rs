@@ -1,4 +1,4 @@
-//! Generates the pages in docs/reference and fails if they are stale. `RAFTWERK_BLESS=1` updates them.
+//! Generates the pages in docs/reference and fails if they are stale. `RAFTWERK_REWRITE=1` updates them.
 
 mod cli;
 mod http;
@@ -7,7 +7,7 @@ use crate::common::Cluster;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::{BTreeMap, BTreeSet};
 
-const BLESS: &str = "RAFTWERK_BLESS=1 cargo test -p raftwerk-native --test processes reference";
+const REWRITE: &str = "RAFTWERK_REWRITE=1 cargo test -p raftwerk-native --test processes reference";
 
 const ERRORS: &str = r#"The HTTP API reports errors as `application/problem+json`:
 
@@ -41,12 +41,14 @@ and `process_` metrics support existing etcd dashboards and alerts.
 fn check(name: &str, title: &str, body: &str) {
     let path = format!("{}/../docs/reference/{name}.md", env!("CARGO_MANIFEST_DIR"));
     let body = body.trim_end();
-    let page = format!("# {title}\n\n<!-- Generated. To update: {BLESS} -->\n\n{body}\n");
-    if std::env::var("RAFTWERK_BLESS").is_ok_and(|value| value == "1") {
+    let page = format!("# {title}\n\n<!-- Generated. To update: {REWRITE} -->\n\n{body}\n");
+    let is_set = |name| std::env::var(name).is_ok_and(|value| value == "1");
+    // Existing scripts use the second name.
+    if is_set("RAFTWERK_REWRITE") || is_set("RAFTWERK_BLESS") {
         std::fs::write(&path, &page).unwrap();
     }
     let is_current = std::fs::read_to_string(&path).is_ok_and(|found| found == page);
-    assert!(is_current, "{path} is stale; run `{BLESS}`");
+    assert!(is_current, "{path} is stale; run `{REWRITE}`");
 }
 
 /// A Markdown table, or nothing if there are no rows.
