@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// Version 0.7.0.
-const BASELINE: &str = "5cdc5db82e06a2b7375189d3ece8487354052d00";
+/// Version 0.8.0.
+const BASELINE: &str = "91614b911d89d639b9b6fdbf4d689255d3a4d856";
 
 /// Checks that the package has no mutation testing machinery, can be published, and has clean rustdoc.
 pub fn package(workspace: &Workspace) -> Result<Outcome> {
