@@ -10,6 +10,7 @@ mod lease;
 mod lock;
 mod node_process;
 mod outcomes;
+mod prefixes;
 mod proxied;
 mod reference;
 mod running;

@@ -267,6 +267,7 @@ const LIST: &[Parameter] = &[
     ("limit", "query", Positive, "Page size, from 1 to 1,000. Defaults to 100"),
     ("next", "query", Cursor, "The `next` cursor from the previous page"),
     ("after", "query", Text, "Start after this key"),
+    ("keys_only", "query", Flag, "Leave the values empty"),
 ];
 
 #[rustfmt::skip]

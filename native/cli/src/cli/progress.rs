@@ -9,18 +9,18 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 pub struct Progress {
     label: &'static str,
     unit: &'static str,
-    total: u64,
+    total: Option<u64>,
     last_drawn: Option<Instant>,
     enabled: bool,
 }
 
 impl Progress {
-    /// Creates an indicator that counts up to `total` of `unit`.
-    pub fn new(label: &'static str, unit: &'static str, total: u64) -> Progress {
+    /// Creates an indicator that counts `unit`, up to `total` if that is known.
+    pub fn new(label: &'static str, unit: &'static str, total: impl Into<Option<u64>>) -> Progress {
         Progress {
             label,
             unit,
-            total,
+            total: total.into(),
             last_drawn: None,
             enabled: stderr().is_terminal(),
         }
@@ -36,14 +36,17 @@ impl Progress {
             return;
         }
         self.last_drawn = Some(Instant::now());
-        let percent = (done * 100).checked_div(self.total).unwrap_or(100);
-        let label = self.label;
-        let unit = self.unit;
-        let total = self.total;
-        let _ = write!(
-            stderr(),
-            "\r{label} {percent:3} %, {done} of {total} {unit} "
-        );
+        let Progress { label, unit, .. } = self;
+        let _ = match self.total {
+            Some(total) => {
+                let percent = (done * 100).checked_div(total).unwrap_or(100);
+                write!(
+                    stderr(),
+                    "\r{label} {percent:3} %, {done} of {total} {unit} "
+                )
+            }
+            None => write!(stderr(), "\r{label} {done} {unit} "),
+        };
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! An operation that may have taken effect must never be reported as failed.
 
+use super::prefixes::import_keys;
 use crate::commands::{code, stdout_of};
 use crate::common::Cluster;
 use axum::Router;
@@ -52,18 +53,17 @@ fn run(proxy: &str, args: &[&str]) -> Output {
 async fn prefix_delete_fails_definitely_only_if_nothing_was_deleted() {
     let cluster = Cluster::start(1, &[]);
     let sweep = ["del", "p/", "--prefix", "--json"];
-    // The proxy's status for each of the two deletes (`None` forwards it), and the expected result.
-    for (first, second, status, outcome) in [
-        (Some(403), Some(403), 1, "failed"),
-        (Some(403), Some(502), 2, "unknown"),
-        (Some(502), Some(403), 2, "unknown"),
-        (None, Some(403), 2, "unknown"),
+    // The proxy's status for each transaction (`None` forwards it), and the expected result. The
+    // keys need two transactions, and one with an unknown outcome is retried once.
+    for (statuses, status, outcome, deleted) in [
+        ([Some(403), None], 1, "failed", 0),
+        ([Some(502), Some(403)], 2, "unknown", 0),
+        ([None, Some(403)], 2, "unknown", 128),
     ] {
-        stdout_of(&cluster, &["put", "p/1", "1", "--timeout", "60"]);
-        stdout_of(&cluster, &["put", "p/2", "1"]);
+        import_keys(&cluster, "p/", 130, "v");
+        let sent = Arc::new(AtomicUsize::new(0));
         let proxy = proxy(cluster.url(1), move |incoming| match incoming {
-            "DELETE /v1/kv/p%2F1" => first,
-            "DELETE /v1/kv/p%2F2" => second,
+            "POST /v1/txn" => statuses[sent.fetch_add(1, SeqCst)],
             _ => None,
         });
         let finished = run(&proxy.await, &sweep);
@@ -73,6 +73,8 @@ async fn prefix_delete_fails_definitely_only_if_nothing_was_deleted() {
             (status, &outcome.into()),
             "{printed}"
         );
+        let count = format!("{deleted} keys with the prefix");
+        assert!(printed.to_string().contains(&count), "{printed}");
     }
 }
 

@@ -36,6 +36,7 @@ pub struct Listing {
     /// The revisions of individual groups, by name.
     revisions: BTreeMap<String, u64>,
     pub limit: usize,
+    keys_only: bool,
 }
 
 impl Listing {
@@ -45,7 +46,7 @@ impl Listing {
     }
 }
 
-/// `GET /v1/kv?prefix=&limit=&next=&revision=&revisions=`.
+/// `GET /v1/kv?prefix=&limit=&next=&revision=&revisions=&keys_only=`.
 pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
@@ -65,6 +66,7 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
         at_revision,
         revisions: revisions(&query)?,
         limit,
+        keys_only: query.flag("keys_only")?,
     };
     let (_, listed) = groups.request(&call, &listing).await?;
     match listed {
@@ -144,6 +146,7 @@ pub async fn read(
         // Revision 0 selects the latest.
         revision: at_revision.unwrap_or(0),
         limit: listing.limit as u64,
+        keys_only: listing.keys_only,
         ..Range::of(group.visible_keys(origin, listing.remaining()))
     };
     let (found, mut served) = Lookup::page(listing.path, range)

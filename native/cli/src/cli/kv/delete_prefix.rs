@@ -5,16 +5,25 @@
 //! deleted.
 
 use super::list::key;
+use super::pages::request_page;
 use super::{name, path};
 use crate::cli::endpoints::{Endpoints, parse_json, percent_encode};
 use crate::cli::output::{Failure, Output};
+use crate::cli::progress::Progress;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
 use hyper::http::Method;
+use raftwerk_kv::MAX_OPERATIONS;
+use raftwerk_net::client::Response;
 use raftwerk_wire::client::{ListPage, WriteResult};
+use raftwerk_wire::problem::ErrorKind::{
+    AcrossRanges, Denied, NoSpace, NoSuchPath, TooLarge, TooOld,
+};
+use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use serde_json::json;
-use tokio::task::JoinSet;
 
-const MAX_CONCURRENT_DELETES: usize = 32;
+/// The limit on the keys of one transaction. With base64, it stays below a proxy's usual 1 MiB.
+const MAX_BATCH_BYTES: usize = 512 << 10;
 
 /// Deletes all keys with this prefix, or only counts them.
 pub async fn delete_prefix(
@@ -22,8 +31,9 @@ pub async fn delete_prefix(
     prefix: &[u8],
     dry_run: bool,
 ) -> Result<Output, Failure> {
-    let mut count = 0;
-    let result = each_page(endpoints, prefix, dry_run, &mut count).await;
+    let mut deletion = Deletion::default();
+    let result = deletion.run(endpoints.clone(), prefix, dry_run).await;
+    let count = deletion.count;
     let keys = if count == 1 { "key" } else { "keys" };
     match result {
         Ok(()) if dry_run => Ok(Output::line(
@@ -48,91 +58,133 @@ pub async fn delete_prefix(
     }
 }
 
-/// Lists the prefix page by page and deletes each page's keys. `count` stays valid after an error.
-async fn each_page(
+/// What a delete has done so far. It stays valid after an error.
+#[derive(Default)]
+struct Deletion {
+    count: u64,
+    /// The first release has no transactions.
+    lacks_transactions: bool,
+}
+
+impl Deletion {
+    /// Lists the prefix page by page and deletes each page's keys.
+    async fn run(
+        &mut self,
+        mut endpoints: Endpoints,
+        prefix: &[u8],
+        dry_run: bool,
+    ) -> Result<(), Failure> {
+        let start = format!("/v1/kv?limit=1000&prefix={}", percent_encode(prefix));
+        let mut page_path = start.clone();
+        let mut keys_only = true;
+        let mut progress = Progress::new(if dry_run { "found" } else { "deleted" }, "keys", None);
+        loop {
+            let response = request_page(&mut endpoints, &page_path, &mut keys_only).await?;
+            // Listing has no side effects, so this failure never has an unknown outcome.
+            let page: ListPage = parse_json(&response).map_err(|failure| Failure {
+                outcome_unknown: false,
+                ..failure
+            })?;
+            let keys = page.items.iter().map(key).collect::<Result<Vec<_>, _>>()?;
+            if dry_run {
+                self.count += keys.len() as u64;
+                progress.update(self.count);
+            } else {
+                self.delete(&endpoints, &keys, &mut progress).await?;
+            }
+            let Some(last) = keys.last().filter(|_| page.more) else {
+                return Ok(());
+            };
+            page_path = format!("{start}&after={}", percent_encode(last));
+        }
+    }
+
+    /// Deletes sorted keys in batches. A batch that is rejected as a whole, for example because it
+    /// spans two ranges, is split.
+    async fn delete(
+        &mut self,
+        endpoints: &Endpoints,
+        keys: &[Vec<u8>],
+        progress: &mut Progress,
+    ) -> Result<(), Failure> {
+        let mut pending = Vec::from_iter(keys.chunks(MAX_OPERATIONS).rev());
+        while let Some(batch) = pending.pop() {
+            let bytes: usize = batch.iter().map(Vec::len).sum();
+            let can_split = batch.len() > 1;
+            if !can_split || (bytes <= MAX_BATCH_BYTES && !self.lacks_transactions) {
+                let Err(failure) = self.delete_batch(endpoints, batch).await else {
+                    progress.update(self.count);
+                    continue;
+                };
+                match failure.server_error {
+                    _ if !can_split || failure.outcome_unknown => return Err(failure),
+                    Some(NoSuchPath | TooOld) => self.lacks_transactions = true,
+                    Some(AcrossRanges | Denied | NoSpace | TooLarge) => {}
+                    _ => return Err(failure),
+                }
+            }
+            pending.extend(batch.chunks(batch.len().div_ceil(2)).rev());
+        }
+        Ok(())
+    }
+
+    /// Deletes keys in one write, and counts those that existed.
+    async fn delete_batch(
+        &mut self,
+        endpoints: &Endpoints,
+        keys: &[Vec<u8>],
+    ) -> Result<(), Failure> {
+        let (deleted, retried) = if let [only] = keys {
+            let (response, retried) =
+                send(endpoints, Method::DELETE, &path(only)?, Bytes::new()).await?;
+            let result: WriteResult = parse_json(&response)?;
+            (u64::from(result.deleted != Some(false)), retried)
+        } else {
+            let (response, retried) =
+                send(endpoints, Method::POST, "/v1/txn", transaction(keys)).await?;
+            let result: TxnResult = parse_json(&response)?;
+            let counts = result.results.iter().map(|step| match step {
+                StepResult::Delete { deleted } => *deleted,
+                _ => 0,
+            });
+            (counts.sum(), retried)
+        };
+        // After a retry, a missing key counts as deleted by the first attempt.
+        self.count += if retried { keys.len() as u64 } else { deleted };
+        Ok(())
+    }
+}
+
+fn transaction(keys: &[Vec<u8>]) -> Bytes {
+    let delete = |key| Step::Delete {
+        key: String::new(),
+        key_base64: Some(BASE64_STANDARD.encode(key)),
+    };
+    let txn = Txn {
+        then: keys.iter().map(delete).collect(),
+        ..Txn::default()
+    };
+    json!(txn).to_string().into()
+}
+
+/// Sends a delete, and once more if its outcome is unknown. Also returns whether it was retried.
+async fn send(
     endpoints: &Endpoints,
-    prefix: &[u8],
-    dry_run: bool,
-    count: &mut usize,
-) -> Result<(), Failure> {
-    let start = format!("/v1/kv?limit=1000&prefix={}", percent_encode(prefix));
-    let mut page_path = start.clone();
-    loop {
-        let (from, response) = endpoints
-            .request(Method::GET, &page_path, Bytes::new())
-            .await?;
-        // Listing has no side effects, so this failure never has an unknown outcome.
-        let page: ListPage = parse_json(&response).map_err(|failure| Failure {
-            outcome_unknown: false,
+    method: Method,
+    path: &str,
+    body: Bytes,
+) -> Result<(Response, bool), Failure> {
+    match endpoints.request(method.clone(), path, body.clone()).await {
+        Err(failure) if failure.outcome_unknown => {}
+        result => return Ok((result?.1, false)),
+    }
+    // The first attempt may have deleted the keys, whatever the second one reports.
+    let (_, response) = endpoints
+        .request(method, path, body)
+        .await
+        .map_err(|failure| Failure {
+            outcome_unknown: true,
             ..failure
         })?;
-        let keys = page.items.iter().map(key).collect::<Result<Vec<_>, _>>()?;
-        let last = keys.last().cloned().unwrap_or_default();
-        if dry_run {
-            *count += keys.len();
-        } else {
-            // Prefer the node that served the listing.
-            delete(&endpoints.preferring(from), keys, count).await?;
-        }
-        if !page.more {
-            return Ok(());
-        }
-        page_path = format!("{start}&after={}", percent_encode(&last));
-    }
-}
-
-/// Deletes keys concurrently. After an error, it only waits for requests already in flight.
-async fn delete(
-    endpoints: &Endpoints,
-    keys: Vec<Vec<u8>>,
-    count: &mut usize,
-) -> Result<(), Failure> {
-    let mut in_flight = JoinSet::new();
-    let mut keys = keys.into_iter();
-    let mut error: Option<Failure> = None;
-    loop {
-        while in_flight.len() < MAX_CONCURRENT_DELETES
-            && error.is_none()
-            && let Some(key) = keys.next()
-        {
-            let endpoints = endpoints.clone();
-            in_flight.spawn(async move { delete_one(&endpoints, &key).await });
-        }
-        let failure = match in_flight.join_next().await {
-            Some(Ok(Ok(deleted))) => {
-                *count += usize::from(deleted);
-                continue;
-            }
-            Some(Ok(Err(failure))) => failure,
-            Some(Err(err)) => Failure::outcome_unknown(err.to_string()),
-            None => return error.map_or(Ok(()), Err),
-        };
-        // An unknown outcome takes precedence over a definite failure.
-        if error
-            .as_ref()
-            .is_none_or(|earlier| !earlier.outcome_unknown)
-        {
-            error = Some(failure);
-        }
-    }
-}
-
-/// Deletes a key, retrying once if the outcome is unknown. Returns whether the key existed.
-async fn delete_one(endpoints: &Endpoints, key: &[u8]) -> Result<bool, Failure> {
-    let path = path(key)?;
-    let mut result = endpoints.request(Method::DELETE, &path, Bytes::new()).await;
-    let retried = result
-        .as_ref()
-        .is_err_and(|failure| failure.outcome_unknown);
-    if retried {
-        result = endpoints.request(Method::DELETE, &path, Bytes::new()).await;
-    }
-    // The first attempt may have deleted it, whatever the second one reports.
-    let (_, response) = result.map_err(|failure| Failure {
-        outcome_unknown: failure.outcome_unknown || retried,
-        ..failure
-    })?;
-    let response: WriteResult = parse_json(&response)?;
-    // After a retry, a missing key counts as deleted by the first attempt.
-    Ok(retried || response.deleted != Some(false))
+    Ok((response, true))
 }

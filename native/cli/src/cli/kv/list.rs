@@ -65,7 +65,7 @@ pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Fa
         (_, Some(after)) => format!("&after={}", percent_encode(&bytes(after, flags.base64)?)),
         _ => String::new(),
     };
-    let mut pages = Pages::new(endpoints, path, position, flags.revision);
+    let mut pages = Pages::new(endpoints, path, position, flags.revision, flags.keys);
     let mut remaining = flags
         .limit
         .unwrap_or(if flags.all { u64::MAX } else { DEFAULT_LIMIT });

@@ -24,6 +24,8 @@ pub struct Pages {
     /// Whether requests name `revisions`. Nodes before 0.8.0 reject that parameter, so it is sent only
     /// once a group has changed.
     names_revisions: bool,
+    /// Whether requests ask for keys without their values.
+    keys_only: bool,
     /// Where the first page came from.
     source: Option<Source>,
 }
@@ -41,6 +43,7 @@ impl Pages {
         path: String,
         position: String,
         revision: Option<u64>,
+        keys_only: bool,
     ) -> Pages {
         Pages {
             endpoints: endpoints.clone(),
@@ -49,6 +52,7 @@ impl Pages {
             revision,
             revisions: Vec::new(),
             names_revisions: false,
+            keys_only,
             source: None,
         }
     }
@@ -120,11 +124,7 @@ impl Pages {
             path += "&revisions=";
             path += &percent_encode(Vec::from_iter(pairs).join(",").as_bytes());
         }
-        let (url, response) = self
-            .endpoints
-            .request(Method::GET, &path, Bytes::new())
-            .await?;
-        self.endpoints = self.endpoints.preferring(url);
+        let response = request_page(&mut self.endpoints, &path, &mut self.keys_only).await?;
         Ok((parse_json(&response)?, response))
     }
 
@@ -142,6 +142,28 @@ impl Pages {
             }
         }
         true
+    }
+}
+
+/// Requests one page of a list, and prefers the node that served it from then on. Nodes up to 0.8.0
+/// reject `keys_only`, which is then turned off.
+pub async fn request_page(
+    endpoints: &mut Endpoints,
+    path: &str,
+    keys_only: &mut bool,
+) -> Result<Response, Failure> {
+    loop {
+        let path = format!("{path}{}", if *keys_only { "&keys_only=true" } else { "" });
+        match endpoints.request(Method::GET, &path, Bytes::new()).await {
+            Ok((url, response)) => {
+                *endpoints = endpoints.preferring(url);
+                return Ok(response);
+            }
+            Err(failure) if *keys_only && failure.server_error == Some(ErrorKind::BadParameter) => {
+                *keys_only = false;
+            }
+            Err(failure) => return Err(failure),
+        }
     }
 }
 

@@ -1,0 +1,92 @@
+//! Commands that list, delete or recover all keys with a prefix.
+
+use crate::commands::lock::{output_of, started};
+use crate::commands::{PROGRAM, stdout_of};
+use crate::common::Cluster;
+use raftwerk_wire::client::ListPage;
+use serde_json::{Map, Value, json};
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use tokio::net::{TcpListener, TcpStream};
+
+/// Writes the keys `PREFIX000`, `PREFIX001` and so on.
+pub fn import_keys(cluster: &Cluster, prefix: &str, count: usize, value: &str) {
+    let keys = Map::from_iter((0..count).map(|key| (format!("{key:03}"), Value::from(value))));
+    let file = cluster.scratch_file();
+    std::fs::write(&file, json!({"prefix": prefix, "keys": keys}).to_string()).unwrap();
+    stdout_of(
+        cluster,
+        &["import", file.to_str().unwrap(), "--timeout", "60"],
+    );
+}
+
+fn revision(cluster: &Cluster, prefix: &str) -> u64 {
+    let page = output_of(cluster, &format!("list {prefix} --json"));
+    serde_json::from_str::<ListPage>(&page).unwrap().revision
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn listing_and_deleting_keys_downloads_no_values() {
+    let cluster = started(1);
+    output_of(&cluster, "range add upper p/010..q");
+    import_keys(&cluster, "p/", 20, &"v".repeat(100_000));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let relay = listener.local_addr().unwrap().to_string();
+    let node = cluster.url(1).replace("http://", "");
+    let received = Arc::new(AtomicU64::new(0));
+    let counter = Arc::clone(&received);
+    tokio::spawn(async move {
+        loop {
+            let (mut from_client, mut to_client) = listener.accept().await.unwrap().0.into_split();
+            let (mut from_node, mut to_node) =
+                TcpStream::connect(&node).await.unwrap().into_split();
+            let counter = Arc::clone(&counter);
+            tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_node).await });
+            tokio::spawn(async move {
+                use tokio::io::{AsyncReadExt, AsyncWriteExt};
+                let mut chunk = [0; 4_096];
+                while let Ok(length @ 1..) = from_node.read(&mut chunk).await {
+                    counter.fetch_add(length as u64, SeqCst);
+                    let _ = to_client.write_all(&chunk[..length]).await;
+                }
+            });
+        }
+    });
+    for (line, last_line) in [
+        ("list p/ --keys --all", "p/019"),
+        ("list p/00 --keys", "p/009"),
+        ("del p/ --prefix --dry-run", "20 keys would be deleted"),
+        ("del p/ --prefix", "deleted 20 keys"),
+    ] {
+        let mut command = Command::new(PROGRAM);
+        let output = command
+            .args(line.split(' '))
+            .args(["--endpoint", &relay])
+            .output()
+            .unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(printed.lines().last(), Some(last_line), "{output:?}");
+        assert!(received.load(SeqCst) < 100_000, "{line}");
+    }
+}
+
+#[test]
+fn prefix_delete_writes_batches_even_in_a_full_store() {
+    let cluster = Cluster::start(1, &["--quota-bytes", "1MiB"]);
+    import_keys(&cluster, "p/", 1_100, "v");
+    let large = "v".repeat(100_000);
+    let is_full = |key| {
+        !super::run(&cluster, &["put", &format!("q/{key}"), &large])
+            .status
+            .success()
+    };
+    assert!((0..20).any(is_full));
+    let before = revision(&cluster, "p/");
+    assert_eq!(
+        output_of(&cluster, "del p/ --prefix"),
+        "deleted 1100 keys\n"
+    );
+    // The first page of 1,000 keys takes eight transactions.
+    assert_eq!(revision(&cluster, "p/"), before + 9);
+}
