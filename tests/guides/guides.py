@@ -135,6 +135,8 @@ GUIDES = [
         raftwerk get user/1 --read follower""",
         # The procedures are alternatives, so each starts from the original data.
         before={
+            "--only delete": """revision=$(raftwerk put app/mode on | cut -d ' ' -f 2)
+                raftwerk del app/ --prefix""",
             # The page recovers the newest log. A stopping leader starts an election, so n3 is sure
             # to be ahead of n4 only if it has applied a write that followed the stop of n4.
             "inspect n2": """stop_node n4
@@ -146,7 +148,12 @@ GUIDES = [
                 for id in 3 4 5; do start $id; done
                 eventually 'raftwerk status | grep "range recover users"'""",
         },
-        replace={"recover n3": "recover n3 --yes", "/var/backups/raftwerk": ". --yes"},
+        replace={
+            "--from 1 ": "--from $revision ",
+            "--revision 41": "--revision $revision",
+            "recover n3": "recover n3 --yes",
+            "/var/backups/raftwerk": ". --yes",
+        },
         check="test $(raftwerk get user/1) = Ada",
     ),
     Guide(

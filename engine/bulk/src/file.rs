@@ -85,6 +85,19 @@ pub async fn export(transport: &impl Transport, prefix: &[u8]) -> Result<Export,
     write(transport, prefix, found.keys).await
 }
 
+/// Exports the keys that had a prefix at a past revision.
+///
+/// # Errors
+/// As for [`export`]. Also, the revision is compacted, or the prefix spans several ranges.
+pub async fn export_at(
+    transport: &impl Transport,
+    prefix: &[u8],
+    revision: u64,
+) -> Result<Export, Error> {
+    let found = read::scan_at(transport, prefix, revision).await?;
+    write(transport, prefix, found.keys).await
+}
+
 /// Exports the values that a plan replaces or deletes. Importing the file brings them back.
 ///
 /// # Errors

@@ -37,7 +37,7 @@ pub use destination::{Ambiguity, Destination};
 pub use diff::{Diff, Hunk, unchanged};
 pub use error::{Access, Error};
 pub use escape::{escape_key, escape_line, is_binary, unescape_key};
-pub use file::{Document, Export, Format, export, export_old_values, parse};
+pub use file::{Document, Export, Format, export, export_at, export_old_values, parse};
 pub use plan::{Change, Kind, Operation, Plan, Selection, plan};
 pub use read::Stored;
 pub use transport::{Phase, Progress, Request, Response, Transport};

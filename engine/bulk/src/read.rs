@@ -169,6 +169,22 @@ pub async fn scan(transport: &impl Transport, prefix: &[u8]) -> Result<Found, Er
     }
 }
 
+/// Reads every key with a prefix at a past revision of its group.
+pub async fn scan_at(
+    transport: &impl Transport,
+    prefix: &[u8],
+    revision: u64,
+) -> Result<Found, Error> {
+    let cursor = Cursor {
+        revision,
+        ..Cursor::new(prefix)
+    };
+    let listing = cursor.list(transport, MAX_KEYS).await;
+    Ok(listing
+        .map_err(|err| err.during(Access::List, prefix))?
+        .found)
+}
+
 async fn scan_once(transport: &impl Transport, prefix: &[u8]) -> Result<Found, Error> {
     let listing = Cursor::new(prefix).list(transport, MAX_KEYS).await?;
     if !listing.is_torn {

@@ -50,6 +50,9 @@ pub struct ExportFlags {
     /// Write to this file instead of standard output. It is replaced only if the export succeeds.
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
+    /// Export the keys as they were at this revision. Each range has its own, so select one with --range if the prefix spans several.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    revision: Option<u64>,
     #[command(flatten)]
     client_flags: ClientFlags,
 }
@@ -86,8 +89,17 @@ pub fn export(flags: &ExportFlags) -> ExitCode {
     let result = execute(&flags.client_flags, async |endpoints| {
         let connection = Connection::new(endpoints);
         let prefix = flags.prefix.as_deref().unwrap_or_default();
-        let export = raftwerk_bulk::export(&connection, prefix.as_bytes()).await;
-        let mut export = export.map_err(|err| connection.failure(&err))?;
+        let mut export = match flags.revision {
+            None => {
+                let export = raftwerk_bulk::export(&connection, prefix.as_bytes()).await;
+                export.map_err(|err| connection.failure(&err))?
+            }
+            Some(revision) => {
+                let export =
+                    raftwerk_bulk::export_at(&connection, prefix.as_bytes(), revision).await;
+                export.map_err(|err| explain_revision(connection.failure(&err), revision))?
+            }
+        };
         if let Some(path) = flags
             .output
             .as_deref()
@@ -117,6 +129,22 @@ pub fn export(flags: &ExportFlags) -> ExitCode {
     // The file is already JSON, so `--json` affects only errors.
     let json = flags.client_flags.json && result.is_err();
     output::print(result, json, CommandKind::Query)
+}
+
+/// Rewords the errors of `export --revision` that need other advice than a list's.
+fn explain_revision(mut failure: Failure, revision: u64) -> Failure {
+    match failure.server_error {
+        Some(ErrorKind::Compacted) => {
+            failure.detail = format!(
+                "revision {revision} is compacted, so nothing was exported. Only a backup can still have its keys"
+            );
+        }
+        Some(ErrorKind::AcrossRanges) => {
+            failure.detail = "the prefix spans several ranges, and each has its own revisions. Export one at a time with --range; `raftwerk range list` shows them".into();
+        }
+        _ => {}
+    }
+    failure
 }
 
 /// `import FILE`.
@@ -283,7 +311,7 @@ fn alternatives(ambiguity: &Ambiguity) -> String {
 }
 
 /// Quotes a prefix for a shell.
-fn argument(prefix: &[u8]) -> String {
+pub fn argument(prefix: &[u8]) -> String {
     shell_quote(prefix).unwrap_or_else(|| format!("$'{}'", prefix.escape_ascii()))
 }
 

@@ -3,6 +3,7 @@
 mod delete_prefix;
 mod list;
 mod pages;
+mod undo;
 
 pub use delete_prefix::delete_prefix;
 pub use list::{ListFlags, list};
@@ -176,7 +177,7 @@ pub async fn del(endpoints: &Endpoints, flags: &DelFlags) -> Result<Output, Fail
         {
             return super::files::save_and_delete(endpoints, &key, file).await;
         }
-        return delete_prefix(endpoints, &key, flags.dry_run).await;
+        return delete_prefix(endpoints, &key, flags.dry_run, &flags.client_flags).await;
     }
     let query = if flags.prev {
         "?prev=true".to_string()

@@ -90,3 +90,56 @@ fn prefix_delete_writes_batches_even_in_a_full_store() {
     // The first page of 1,000 keys takes eight transactions.
     assert_eq!(revision(&cluster, "p/"), before + 9);
 }
+
+#[test]
+fn printed_exports_undo_a_delete_until_it_is_compacted() {
+    let cluster = started(1);
+    output_of(&cluster, "range add upper p/200..q");
+    import_keys(&cluster, "p/", 300, "v");
+    let original = output_of(&cluster, "list --all");
+    let dir = tempfile::tempdir().unwrap();
+    // `script` runs the command on a pseudo-terminal.
+    let on_terminal = |line: &str| {
+        let line = line.replacen("raftwerk", &format!("'{PROGRAM}'"), 1);
+        let mut script = Command::new("script");
+        let output = script
+            .args(["-qec", &line, "/dev/null"])
+            .current_dir(&dir)
+            .output()
+            .unwrap();
+        (
+            output.status.success(),
+            String::from_utf8(output.stdout).unwrap(),
+        )
+    };
+    let flags = format!("--endpoint {}", cluster.url(1));
+    let (_, printed) = on_terminal(&format!(
+        "raftwerk del p/ --prefix {flags} --user ada:hunter2"
+    ));
+    assert!(
+        printed.contains("--user ada:PASSWORD") && !printed.contains("hunter2"),
+        "{printed}"
+    );
+    let exports = Vec::from_iter(
+        printed
+            .lines()
+            .filter(|line| line.contains("raftwerk export")),
+    );
+    assert_eq!(exports.len(), 2, "{printed}");
+    for export in &exports {
+        assert!(on_terminal(export).0, "{export}");
+    }
+    for file in std::fs::read_dir(&dir).unwrap() {
+        output_of(
+            &cluster,
+            &format!("import {}", file.unwrap().path().display()),
+        );
+    }
+    assert_eq!(output_of(&cluster, "list --all"), original);
+
+    let (succeeded, error) = on_terminal(&format!("raftwerk export p/ --revision 2 {flags}"));
+    assert!(!succeeded && error.contains("with --range"), "{error}");
+    output_of(&cluster, "compact");
+    let (succeeded, error) = on_terminal(exports[0]);
+    assert!(!succeeded && error.contains("is compacted"), "{error}");
+}

@@ -6,7 +6,9 @@
 
 use super::list::key;
 use super::pages::request_page;
+use super::undo::Undo;
 use super::{name, path};
+use crate::cli::ClientFlags;
 use crate::cli::endpoints::{Endpoints, parse_json, percent_encode};
 use crate::cli::output::{Failure, Output};
 use crate::cli::progress::Progress;
@@ -19,8 +21,11 @@ use raftwerk_wire::client::{ListPage, WriteResult};
 use raftwerk_wire::problem::ErrorKind::{
     AcrossRanges, Denied, NoSpace, NoSuchPath, TooLarge, TooOld,
 };
+use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use serde_json::json;
+use std::collections::BTreeMap;
+use std::io::{IsTerminal, stderr};
 
 /// The limit on the keys of one transaction. With base64, it stays below a proxy's usual 1 MiB.
 const MAX_BATCH_BYTES: usize = 512 << 10;
@@ -30,28 +35,37 @@ pub async fn delete_prefix(
     endpoints: &Endpoints,
     prefix: &[u8],
     dry_run: bool,
+    flags: &ClientFlags,
 ) -> Result<Output, Failure> {
     let mut deletion = Deletion::default();
     let result = deletion.run(endpoints.clone(), prefix, dry_run).await;
     let count = deletion.count;
+    let advice = deletion
+        .undo
+        .advice(prefix, flags)
+        .filter(|_| stderr().is_terminal() && !flags.json);
     let keys = if count == 1 { "key" } else { "keys" };
     match result {
         Ok(()) if dry_run => Ok(Output::line(
             json!({ "found": count }),
             format!("{count} {keys} would be deleted"),
         )),
-        Ok(()) => Ok(Output::line(
-            json!({ "deleted": count }),
-            format!("deleted {count} {keys}"),
-        )),
+        Ok(()) => Ok(Output {
+            note: advice,
+            ..Output::line(
+                json!({ "deleted": count }),
+                format!("deleted {count} {keys}"),
+            )
+        }),
         Err(failure) if dry_run => Err(failure),
         Err(failure) => Err(Failure {
             outcome_unknown: failure.outcome_unknown || count > 0,
             detail: format!(
                 "{}\n{count} {keys} with the prefix {} had already been deleted. Run the command \
-                 again to delete the rest",
+                 again to delete the rest{}",
                 failure.detail,
-                name(prefix)
+                name(prefix),
+                advice.map_or(String::new(), |advice| format!("\n{advice}"))
             ),
             ..failure
         }),
@@ -62,6 +76,9 @@ pub async fn delete_prefix(
 #[derive(Default)]
 struct Deletion {
     count: u64,
+    undo: Undo,
+    /// The revision at which each range was read for the current page.
+    listed_at: BTreeMap<String, u64>,
     /// The first release has no transactions.
     lacks_transactions: bool,
 }
@@ -86,6 +103,15 @@ impl Deletion {
                 ..failure
             })?;
             let keys = page.items.iter().map(key).collect::<Result<Vec<_>, _>>()?;
+            self.undo.spans_ranges |= !page.revisions.is_empty();
+            self.listed_at = BTreeMap::from_iter(
+                page.revisions
+                    .into_iter()
+                    .map(|read| (read.range, read.revision)),
+            );
+            self.listed_at
+                .entry(range_of(&response))
+                .or_insert(page.revision);
             if dry_run {
                 self.count += keys.len() as u64;
                 progress.update(self.count);
@@ -134,11 +160,16 @@ impl Deletion {
         endpoints: &Endpoints,
         keys: &[Vec<u8>],
     ) -> Result<(), Failure> {
-        let (deleted, retried) = if let [only] = keys {
+        let (response, revision, deleted, retried) = if let [only] = keys {
             let (response, retried) =
                 send(endpoints, Method::DELETE, &path(only)?, Bytes::new()).await?;
             let result: WriteResult = parse_json(&response)?;
-            (u64::from(result.deleted != Some(false)), retried)
+            (
+                response,
+                result.revision,
+                u64::from(result.deleted != Some(false)),
+                retried,
+            )
         } else {
             let (response, retried) =
                 send(endpoints, Method::POST, "/v1/txn", transaction(keys)).await?;
@@ -147,12 +178,34 @@ impl Deletion {
                 StepResult::Delete { deleted } => *deleted,
                 _ => 0,
             });
-            (counts.sum(), retried)
+            (response, result.revision, counts.sum(), retried)
         };
         // After a retry, a missing key counts as deleted by the first attempt.
         self.count += if retried { keys.len() as u64 } else { deleted };
+        let range = range_of(&response);
+        // The revision of a lost first attempt is unknown, but it followed the list.
+        let before = match retried {
+            true => self
+                .listed_at
+                .get(&range)
+                .copied()
+                .filter(|revision| *revision > 0),
+            false => (deleted > 0).then(|| revision - 1),
+        };
+        if let Some(before) = before {
+            self.undo.revisions.entry(range).or_insert(before);
+        }
         Ok(())
     }
+}
+
+/// The range that has served a request.
+fn range_of(response: &Response) -> String {
+    let name = response
+        .headers
+        .get(HEADER_RANGE)
+        .and_then(|name| name.to_str().ok());
+    name.unwrap_or(MAIN).to_string()
 }
 
 fn transaction(keys: &[Vec<u8>]) -> Bytes {
