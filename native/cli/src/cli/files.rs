@@ -243,6 +243,10 @@ async fn prepare(connection: &Connection<'_>, flags: &ImportFlags) -> Result<Ope
     };
     let file = read(&flags.file)
         .map_err(|err| Failure::new("input", format!("cannot read {name}: {err}")))?;
+    if raftwerk_disk::backup::BackupError::check_magic(&file).is_ok() {
+        let detail = format!("{name} is a backup, not an export: use `raftwerk restore`");
+        return Err(Failure::new("bad_file", detail));
+    }
     let document = raftwerk_bulk::parse(connection, &file).await;
     let document = document.map_err(|err| Failure::new("bad_file", format!("{name}: {err}")))?;
     drop(file);

@@ -172,12 +172,16 @@ pub async fn del(endpoints: &Endpoints, flags: &DelFlags) -> Result<Output, Fail
             let message = "an empty KEY matches every key; add --all to delete all keys";
             return Err(Failure::new("usage", message));
         }
-        if let Some(file) = &flags.save_old
-            && !flags.dry_run
-        {
-            return super::files::save_and_delete(endpoints, &key, file).await;
+        let mut output = match &flags.save_old {
+            Some(file) if !flags.dry_run => {
+                super::files::save_and_delete(endpoints, &key, file).await?
+            }
+            _ => delete_prefix(endpoints, &key, flags.dry_run, &flags.client_flags).await?,
+        };
+        if output.json["deleted"] == 0 || output.json["found"] == 0 {
+            output.note = super::hints::wildcard(&key);
         }
-        return delete_prefix(endpoints, &key, flags.dry_run, &flags.client_flags).await;
+        return Ok(output);
     }
     let query = if flags.prev {
         "?prev=true".to_string()

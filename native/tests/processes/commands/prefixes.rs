@@ -143,3 +143,18 @@ fn printed_exports_undo_a_delete_until_it_is_compacted() {
     let (succeeded, error) = on_terminal(exports[0]);
     assert!(!succeeded && error.contains("is compacted"), "{error}");
 }
+
+#[test]
+fn wildcards_and_backup_files_get_a_hint() {
+    let cluster = started(1);
+    let file = cluster.scratch_file().display().to_string();
+    stdout_of(&cluster, &["backup", &file]);
+    for (args, hint) in [
+        (&["del", "ci*", "--prefix"][..], "no wildcards"),
+        (&["del", "ci*", "--prefix", "--dry-run"], "no wildcards"),
+        (&["import", &file], "raftwerk restore"),
+    ] {
+        let printed = String::from_utf8(super::run(&cluster, args).stderr).unwrap();
+        assert!(printed.contains(hint), "{args:?}: {printed}");
+    }
+}
