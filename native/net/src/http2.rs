@@ -15,6 +15,7 @@ mod exchange;
 mod flood;
 pub(crate) mod frames;
 pub(crate) mod hpack;
+mod probe;
 pub(crate) mod streams;
 mod unread;
 
@@ -98,6 +99,7 @@ pub async fn serve(
     let mut grpc_calls = FuturesUnordered::new();
     let mut http_requests = FuturesUnordered::new();
     let mut ping = interval_at(Instant::now() + HTTP2_PING_INTERVAL, HTTP2_PING_INTERVAL);
+    let mut probe = probe::Probe::default();
     // Whether requests were in progress when `service.set_busy` was last called.
     let mut reported_busy = false;
     let result = poll_fn(|context| {
@@ -159,6 +161,9 @@ pub async fn serve(
         while let Poll::Ready(Some(_)) = grpc_calls.poll_next_unpin(context) {}
         while !http_requests.is_empty() && http_requests.poll_next_unpin(context).is_ready() {}
         streams.lock().limit_unread();
+        if probe.poll(context, bytes_read > 0) {
+            streams.lock().frame(PING, NO_FLAGS, CONNECTION_ID, &[0; 8]);
+        }
         let has_requests = !grpc_calls.is_empty() || !http_requests.is_empty();
         if reported_busy != has_requests {
             reported_busy = has_requests;

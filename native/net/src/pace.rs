@@ -12,7 +12,7 @@
 //! |---|---|---|---|
 //! | Response memory | requests wait for [`OUTBOUND`](crate::budget::OUTBOUND) | Stalled readers. Those that hold a reservation go first, and readers of a write's response last. | `budget::delivery` |
 //! | Request memory | requests wait for [`INBOUND`](crate::budget::INBOUND) | Slow uploads that hold a reservation | `request_body` |
-//! | A connection's share | the connection has used up its half of a budget, or its request slots | Its paused uploads. If it keeps sending requests, also its stalled readers. | both |
+//! | A connection's share | the connection has used up its half of a budget, or its request slots | Its paused uploads, if it still answers pings. If it keeps sending requests, also its stalled readers. | both |
 //! | Connections and calls | [`Capacity::connections`] is active | Stalled readers and slow uploads | both |
 //! | Request slots | [`Capacity::requests`] is active | Slow HTTP uploads | `request_body` |
 //! | Watches | [`Capacity::watches`] is active | Stalled connections and HTTP streams that carry a watch | `budget::delivery` |

@@ -32,10 +32,12 @@ impl Upload {
             let has_paused = pause >= BODY_TIMEOUT;
             let is_slow = has_paused || pace::since(self.0) > SLOW_TIME;
             // Requests on the same connection share its link, so they gain nothing if a steady
-            // upload fails.
+            // upload fails, or if the whole link has stalled (`http2::probe`).
+            let blocks_own_connection =
+                || share::is_blocking_requests() && share::responsive_for() >= BODY_TIMEOUT;
             (is_slow && (is_contended() || share::capacity().connections.is_active()))
                 || (has_paused && Memory::current().is_high)
-                || (has_paused && (INBOUND.is_share_exhausted() || share::is_at_request_limit()))
+                || (has_paused && blocks_own_connection())
         };
         let input = pace::unless_stalled(input, must_yield).await;
         input.or_else(|| Limit::SlowUpload.reject(None))
@@ -133,6 +135,33 @@ async fn collect(
 mod tests {
     use super::*;
     use axum::response::IntoResponse;
+    use std::future::pending;
+    use std::pin::pin;
+    use tokio::time::timeout;
+
+    #[tokio::test]
+    async fn paused_upload_yields_its_share_only_if_the_link_works() {
+        share::scope(Default::default(), async {
+            let requests = share::requests(1).unwrap();
+            let _only_permit = requests.acquire().await;
+            let upload = Upload::start();
+            let mut paused = pin!(upload.receive(pending::<()>(), || false));
+            share::record_input();
+            let stall = BODY_TIMEOUT * 3 / 2;
+            assert!(timeout(stall, &mut paused).await.is_err());
+            // The link resumes, but this upload does not.
+            let resumed_at = Instant::now();
+            loop {
+                share::record_input();
+                if timeout(BODY_TIMEOUT / 50, &mut paused).await.is_ok() {
+                    break;
+                }
+                assert!(resumed_at.elapsed() < 12 * BODY_TIMEOUT);
+            }
+            assert!(resumed_at.elapsed() >= BODY_TIMEOUT);
+        })
+        .await;
+    }
 
     #[tokio::test]
     async fn body_is_complete_or_rejected() {

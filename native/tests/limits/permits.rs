@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use hyper::http::Request;
 use raftwerk_net::client::channel::{Channel, ChannelOptions};
 use raftwerk_net::client::{Client, Limits};
+use raftwerk_net::limits::{BUDGET_MEDIUM, INBOUND_BYTES};
 use raftwerk_wire::peer_url::PeerUrl;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
@@ -277,4 +278,32 @@ async fn stalled_clients_make_way_at_the_connection_limit() {
         let is_served = async || get(&cluster, 1, "/v1/kv/missing").await == 404;
         wait_for("a new client is served", is_served).await;
     }
+}
+
+/// The connection stands for a proxy, which answers pings while some of its clients have paused.
+#[tokio::test]
+async fn paused_uploads_make_way_on_a_working_connection() {
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader_of(&[1]).await;
+    let mut connection = cluster.client(1).http2().await;
+    let mut upload = |sent_bytes: usize| {
+        let request = axum::http::Request::put(format!("{}/v1/kv/k", cluster.url(1)));
+        let request = request.header("content-length", BUDGET_MEDIUM).body(());
+        let (response, mut body) = connection.send_request(request.unwrap(), false).unwrap();
+        let is_complete = sent_bytes == BUDGET_MEDIUM;
+        body.send_data(vec![7; sent_bytes].into(), is_complete)
+            .unwrap();
+        (response, body)
+    };
+    // A connection may use half of the quarter that is reserved for messages of this size.
+    let share_bytes = INBOUND_BYTES / 8;
+    let _paused = Vec::from_iter((0..share_bytes / BUDGET_MEDIUM).map(|_| upload(1)));
+    let reserved = async || cluster.metric(1, "request_memory_bytes").await as usize;
+    wait_for("the share to be used up", async || {
+        reserved().await == share_bytes
+    })
+    .await;
+    let (response, _body) = upload(BUDGET_MEDIUM);
+    let response = tokio::time::timeout(crate::common::TIMEOUT, response).await;
+    assert_eq!(response.unwrap().unwrap().status(), 200);
 }

@@ -4,11 +4,18 @@
 //! have none unless they [`inherit`] it. Limits are not per address, because a proxy or a single
 //! host may carry all of a node's clients.
 
-use super::Pools;
 use super::delivery::UnreadResponses;
-use crate::pace::{Capacity, Shortage};
-use std::sync::{Arc, OnceLock};
+use super::{INBOUND, Pools};
+use crate::limits::HTTP2_PROBE_INTERVAL;
+use crate::pace::{self, Capacity, Shortage};
+use std::ops::Range;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+/// A client that sends nothing for this long has missed two pings.
+const SILENCE: Duration = HTTP2_PROBE_INTERVAL.saturating_mul(2);
 
 tokio::task_local! {
     static SHARE: Arc<Share>;
@@ -30,6 +37,8 @@ pub(super) struct Share {
     requests: OnceLock<Arc<Semaphore>>,
     /// The large responses that the client has not finished reading.
     pub unread: UnreadResponses,
+    /// The first and last input since the client was last silent. See [`responsive_for`].
+    input: Mutex<Option<Range<Instant>>>,
 }
 
 /// Serves a connection with a share of its own.
@@ -64,7 +73,34 @@ pub fn requests(max: usize) -> Option<Arc<Semaphore>> {
     with(|share| Arc::clone(share.requests.get_or_init(new)))
 }
 
-/// Whether the current connection runs as many requests as [`requests`] allows.
-pub(crate) fn is_at_request_limit() -> bool {
-    with(|share| Some(share.requests.get()?.available_permits())).flatten() == Some(0)
+/// Whether further requests of the current connection have to wait, because it has used up its part
+/// of the memory for requests, or runs as many as [`requests`] allows.
+pub(crate) fn is_blocking_requests() -> bool {
+    INBOUND.is_share_exhausted()
+        || with(|share| Some(share.requests.get()?.available_permits())).flatten() == Some(0)
+}
+
+/// Records that the client has sent something while [`is_blocking_requests`].
+pub(crate) fn record_input() {
+    with(|share| {
+        let mut input = share.input.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        let recent = input.take().filter(|input| now - input.end < SILENCE);
+        *input = Some(recent.map_or(now, |input| input.start)..now);
+    });
+}
+
+/// How long the client has kept sending data or answering pings, or zero if it is silent now.
+pub(crate) fn responsive_for() -> Duration {
+    let input = with(|share| {
+        share
+            .input
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    });
+    let recent = input
+        .flatten()
+        .filter(|input| input.end.elapsed() < SILENCE);
+    recent.map_or(Duration::ZERO, |input| pace::since(input.start))
 }
