@@ -30,6 +30,9 @@ use tokio::time::timeout;
 /// How often a waiter rechecks, since nothing notifies it when a connection becomes idle.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The permits that stay free when memory runs short, for example for an operator who deletes keys.
+const SPARE_CONNECTIONS: usize = 64;
+
 /// Marks a response that may never end.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Endless {
@@ -64,6 +67,8 @@ struct PermitTable {
     streaming_count: usize,
     /// How many of those carry a watch.
     watching_count: usize,
+    /// How many further connections the free memory allows, or did when they were opened.
+    allowance: usize,
 }
 
 /// The activity of one connection, from which idleness is determined.
@@ -130,7 +135,7 @@ impl Permits {
 
     fn try_acquire(self: &Arc<Self>) -> Option<ConnectionPermit> {
         let mut table = self.lock();
-        let is_reserved = !self.has_free_client_permit(&table);
+        let is_reserved = !self.has_free_client_permit(&mut table, Memory::current());
         if is_reserved && table.reserved_count >= self.max_reserved {
             return None;
         }
@@ -165,7 +170,7 @@ impl Permits {
         loop {
             {
                 let mut table = self.lock();
-                if self.has_free_client_permit(&table) {
+                if self.has_free_client_permit(&mut table, Memory::current()) {
                     let was_reserved = state.reserved.swap(false, Relaxed);
                     if was_reserved {
                         table.reserved_count -= 1;
@@ -219,10 +224,18 @@ impl Permits {
         })
     }
 
-    fn has_free_client_permit(&self, table: &PermitTable) -> bool {
+    fn has_free_client_permit(&self, table: &mut PermitTable, memory: Memory) -> bool {
         let client_count = table.open.len() - table.reserved_count;
-        let affordable_count = (Memory::current().headroom / CONNECTION_HEADROOM_BYTES) as usize;
-        let extra_count = table.streaming_count.saturating_add(affordable_count);
+        let affordable_count = (memory.headroom / CONNECTION_HEADROOM_BYTES) as usize;
+        // The allowance follows the free memory down only as connections close. Otherwise the next
+        // client would have to wait until all of the excess was evicted.
+        let kept_count = match client_count.saturating_sub(self.max_clients + table.streaming_count)
+        {
+            0 => 0,
+            used_count => table.allowance.min(used_count + SPARE_CONNECTIONS),
+        };
+        table.allowance = affordable_count.max(kept_count);
+        let extra_count = table.streaming_count.saturating_add(table.allowance);
         client_count < self.max_clients + extra_count.min(self.max_extra)
     }
 
@@ -385,6 +398,42 @@ mod tests {
         assert!(permits.try_acquire().is_some());
         drop(last);
         assert!(permits.try_acquire().is_none());
+    }
+
+    #[test]
+    fn falling_memory_lowers_the_limit_only_as_connections_close() {
+        let limits = SocketLimits {
+            clients: 1_000,
+            reserved: 0,
+            relays: 0,
+            watch_connections: 1_000,
+        };
+        let opened = Arc::new(Permits::new(limits, Arc::default()));
+        let mut connections = Vec::from_iter(std::iter::from_fn(|| opened.try_acquire()));
+        // Judge those connections by a limit of 10, plus what the memory allows.
+        let permits = Permits::new(
+            SocketLimits {
+                clients: 10,
+                watch_connections: 5_000,
+                ..limits
+            },
+            Arc::default(),
+        );
+        let is_free = |affordable_count: u64| {
+            let headroom = affordable_count * CONNECTION_HEADROOM_BYTES;
+            let memory = Memory {
+                headroom,
+                ..Memory::default()
+            };
+            permits.has_free_client_permit(&mut opened.lock(), memory)
+        };
+        assert!(is_free(2_000) && is_free(1));
+        assert_eq!(opened.lock().allowance, 990 + SPARE_CONNECTIONS);
+        connections.truncate(500);
+        assert!(is_free(1));
+        assert_eq!(opened.lock().allowance, 490 + SPARE_CONNECTIONS);
+        connections.truncate(10);
+        assert!(!is_free(0));
     }
 
     #[tokio::test]
