@@ -21,7 +21,6 @@ use raftwerk_net::grpc::Status;
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::problem::ErrorKind;
-use tokio::sync::OwnedSemaphorePermit;
 
 pub async fn status(call: EtcdCall, _: pb::StatusRequest) -> Result<pb::StatusResponse, Status> {
     let status = call.group.status().await?;
@@ -217,7 +216,7 @@ pub fn snapshot(
     _: pb::SnapshotRequest,
 ) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     let node = call.group.node.clone();
-    let start = move |permit: OwnedSemaphorePermit| async move {
+    let start = move |permit: backup::Permit| async move {
         // A client that names no range expects the snapshot to have all keys, so fail if ranges own
         // some. A client that names a group gets that group's keys.
         let range_check = if call.head.range.is_empty() {
@@ -236,8 +235,7 @@ pub fn snapshot(
         let snapshot =
             background::run(move || Snapshot::from_backup(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();
-        let shortage = call.group.node.permits.backup_shortage.clone();
-        let chunks = backup::stream(permit, shortage, move |writer| {
+        let chunks = backup::stream(Some(permit), move |writer| {
             snapshot.write(backup::UntilDiverged(&call.group, writer))
         })
         .boxed();

@@ -7,7 +7,7 @@ use crate::http::kv::local_read_path;
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::backup::consistent_cut::ConsistentCut;
 use crate::service::backup::{
-    UntilDiverged, copy, permit, source_from, source_query, stream, with_uncommitted,
+    Permit, UntilDiverged, copy, permit, source_from, source_query, stream, with_uncommitted,
 };
 use crate::service::group::{GroupHandle, Served};
 use crate::service::groups::GroupRouter;
@@ -23,7 +23,6 @@ use raftwerk_wire::client::HEADER_OMITTED;
 use raftwerk_wire::problem::ErrorKind;
 use std::io::{self, Write};
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// `GET /v1/backup?read=&prefix=&uncommitted=`.
 pub async fn backup(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
@@ -55,7 +54,7 @@ pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
     Ok(match backup {
         Backup::Proxied(response) => response,
         Backup::Local(file) => with_revision_headers(
-            respond(groups, call, file.result),
+            respond(call, file.result),
             file.node,
             file.term,
             file.revision,
@@ -83,7 +82,7 @@ type Writer = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// A backup that is written while the client reads it.
 struct File {
-    permit: OwnedSemaphorePermit,
+    permit: Permit,
     length: u64,
     /// The number of entries at the end of this node's log that the backup omits. They may be
     /// committed.
@@ -217,11 +216,10 @@ async fn backup_all_groups(groups: &GroupRouter, call: &HttpCall) -> Result<Back
     }))
 }
 
-fn respond(groups: &GroupRouter, call: &HttpCall, file: File) -> Response<Body> {
-    let shortage = Arc::clone(&groups.node.permits.backup_shortage);
+fn respond(call: &HttpCall, file: File) -> Response<Body> {
     let body = match call.method {
         Method::HEAD => Body::empty(),
-        _ => Body::from_stream(stream(file.permit, shortage, file.write)),
+        _ => Body::from_stream(stream(Some(file.permit), file.write)),
     };
     let mut response = Response::new(body);
     let content_type = HeaderValue::from_static("application/octet-stream");

@@ -116,24 +116,31 @@ impl Operation for Export {
     }
 }
 
+/// The right to run one backup on this node.
+pub struct Permit {
+    _permit: OwnedSemaphorePermit,
+    /// Active while another backup waits for it.
+    shortage: Arc<Shortage>,
+}
+
 /// A permit for one backup.
-pub async fn permit(permits: &NodePermits) -> Result<OwnedSemaphorePermit, ApiError> {
+pub async fn permit(permits: &NodePermits) -> Result<Permit, ApiError> {
     permit_within(permits, PERMIT_WAIT).await
 }
 
 /// Waits for a permit, for callers that do not retry. The number of waiters needs no limit here,
 /// because concurrent etcd calls are already limited.
-pub(crate) async fn queued_permit(permits: &NodePermits) -> Result<OwnedSemaphorePermit, ApiError> {
+pub(crate) async fn queued_permit(permits: &NodePermits) -> Result<Permit, ApiError> {
     permit_within(permits, QUEUE_TIMEOUT).await
 }
 
-async fn permit_within(
-    permits: &NodePermits,
-    limit: Duration,
-) -> Result<OwnedSemaphorePermit, ApiError> {
+async fn permit_within(permits: &NodePermits, limit: Duration) -> Result<Permit, ApiError> {
     let permit = Arc::clone(&permits.backups).acquire_owned();
     match timeout(limit, permits.backup_shortage.wait_for(permit)).await {
-        Ok(Ok(permit)) => Ok(permit),
+        Ok(Ok(_permit)) => Ok(Permit {
+            _permit,
+            shortage: Arc::clone(&permits.backup_shortage),
+        }),
         _ => Err(Limit::Backups.overloaded(format!(
             "this node is already serving {BACKUPS} backups; try again later or use another node"
         ))),
@@ -208,16 +215,15 @@ pub(crate) fn users(mut access: Access) -> Vec<u8> {
 }
 
 /// Streams the output of `write` in chunks, produced only as fast as the client reads them.
-/// `permit` is held until the end.
+/// `permit` is held until the end. There is none if another node coordinates the backup.
 pub(crate) fn stream(
-    permit: impl Send + 'static,
-    shortage: Arc<Shortage>,
+    permit: Option<Permit>,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> impl futures_util::Stream<Item = Result<Bytes, Infallible>> {
     let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
     let client = ChunkWriter {
         sender,
-        shortage,
+        shortage: permit.as_ref().map(|permit| Arc::clone(&permit.shortage)),
         runtime: Handle::current(),
         started_at: Instant::now(),
     };
@@ -258,9 +264,23 @@ impl Write for UntilDiverged<'_> {
 /// A blocking writer that sends chunks to the response body.
 struct ChunkWriter {
     sender: mpsc::Sender<Bytes>,
-    shortage: Arc<Shortage>,
+    /// The shortage of the permit that this stream holds, if it holds one.
+    shortage: Option<Arc<Shortage>>,
     runtime: Handle,
     started_at: Instant,
+}
+
+impl ChunkWriter {
+    /// Whether a client that has paused since the measurement `before` must be disconnected.
+    fn must_yield(&self, before: Memory, pause: Duration) -> bool {
+        let memory = Memory::current();
+        let is_overdue = pace::since(self.started_at) >= DOWNLOAD_TIMEOUT;
+        let is_permit_needed = self.shortage.as_deref().is_some_and(Shortage::is_active);
+        // A steady reader needs longer for a chunk than for the unit in which others are timed.
+        memory.needs_copy_back(before, pause / (CHUNK_BYTES / SLOW_BYTES) as u32)
+            || (memory.is_high && is_overdue)
+            || (is_permit_needed && (is_overdue || pause >= SLOW_TIME))
+    }
 }
 
 impl Write for ChunkWriter {
@@ -268,14 +288,7 @@ impl Write for ChunkWriter {
         let length = bytes.len().min(CHUNK_BYTES);
         let send = self.sender.send(Bytes::copy_from_slice(&bytes[..length]));
         let before = Memory::current();
-        let must_yield = |pause: Duration| {
-            let memory = Memory::current();
-            let is_overdue = pace::since(self.started_at) >= DOWNLOAD_TIMEOUT;
-            // A steady reader needs longer for a chunk than for the unit in which others are timed.
-            memory.needs_copy_back(before, pause / (CHUNK_BYTES / SLOW_BYTES) as u32)
-                || (memory.is_high && is_overdue)
-                || (self.shortage.is_active() && (is_overdue || pause >= SLOW_TIME))
-        };
+        let must_yield = |pause| self.must_yield(before, pause);
         match self
             .runtime
             .block_on(pace::unless_stalled(send, must_yield))
@@ -320,8 +333,8 @@ mod tests {
 
     #[tokio::test]
     async fn permit_is_released_before_the_last_chunk() {
-        let permit = Arc::new(());
-        let chunks = stream(Arc::clone(&permit), Arc::default(), |writer| {
+        let permits = NodePermits::default();
+        let chunks = stream(permit(&permits).await.ok(), |writer| {
             writer.write_all(b"all")?;
             writer.flush()?;
             // Simulates the low-priority thread being descheduled.
@@ -330,6 +343,25 @@ mod tests {
         });
         let last = std::pin::pin!(chunks).next().await;
         assert_eq!(last, Some(Ok(Bytes::from("all"))));
-        assert_eq!(Arc::strong_count(&permit), 1);
+        assert_eq!(permits.backups.available_permits(), BACKUPS);
+    }
+
+    #[tokio::test]
+    async fn only_a_stream_with_a_permit_yields_to_a_waiting_backup() {
+        let permits = NodePermits::default();
+        let (ended, mut has_ended) = mpsc::unbounded_channel();
+        let _unread = [None, permit(&permits).await.ok()].map(|permit| {
+            let has_permit = permit.is_some();
+            let ended = ended.clone();
+            stream(permit, move |writer| {
+                let result = io::copy(&mut io::repeat(7), writer);
+                let _ = ended.send(has_permit);
+                result.map(drop)
+            })
+        });
+        let first = permits.backup_shortage.wait_for(has_ended.recv()).await;
+        assert_eq!(first, Some(true));
+        let second = permits.backup_shortage.wait_for(has_ended.recv());
+        assert!(timeout(SLOW_TIME / 4, second).await.is_err());
     }
 }

@@ -264,7 +264,6 @@ pub async fn execute_step(
     step: BackupStep,
 ) -> Result<Bytes, ApiError> {
     let pins = &group.node.pins;
-    let shortage = Arc::clone(&group.node.permits.backup_shortage);
     match step {
         BackupStep::Read(number) if group.node.is_diverged(number) => {
             return Err(diverged(group.node.id));
@@ -309,7 +308,7 @@ pub async fn execute_step(
         BackupStep::Read(group) => {
             let mut chunks = match pins.take(id, group)? {
                 Some(Pinned::Prepared(copy)) => {
-                    stream(/* permit */ (), shortage, move |to| copy.write(to)).boxed()
+                    stream(/* permit */ None, move |to| copy.write(to)).boxed()
                 }
                 Some(Pinned::Streaming(chunks)) => chunks,
                 _ => return Err(released_error()),
