@@ -32,6 +32,7 @@ pub mod metrics;
 pub mod node;
 pub mod observe;
 pub mod progress;
+pub mod redaction;
 pub mod settings;
 pub mod stats;
 pub mod watches;

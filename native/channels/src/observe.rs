@@ -36,6 +36,8 @@ pub struct Observer {
     subscribers: AtomicU64,
     /// When the last subscriber left, in microseconds on the node's clock, or 0.
     last_unsubscribe: AtomicU64,
+    /// See [`Observer::marker`].
+    marker: AtomicU64,
     metrics: Arc<Metrics>,
 }
 
@@ -85,6 +87,7 @@ impl Observer {
             view: watch::Sender::new(None),
             subscribers: AtomicU64::new(0),
             last_unsubscribe: AtomicU64::new(0),
+            marker: AtomicU64::new(0),
             metrics,
         }
     }
@@ -102,6 +105,17 @@ impl Observer {
     #[must_use]
     pub fn boot(&self) -> u64 {
         self.boot
+    }
+
+    /// The log index with which to [redact](crate::redaction) reports before they are sent, or 0.
+    #[must_use]
+    pub fn marker(&self) -> u64 {
+        self.marker.load(SeqCst)
+    }
+
+    /// Raises [`Observer::marker`].
+    pub fn on_marker(&self, index: u64) {
+        self.marker.fetch_max(index, SeqCst);
     }
 
     /// Whether there are subscribers, or the last one left less than `OBSERVE_LINGER` ago and may

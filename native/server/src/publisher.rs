@@ -15,6 +15,7 @@ mod sampler;
 
 use crate::limits::OBSERVE_VIEW_INTERVAL;
 use raftwerk_channels::observe::Observer;
+use raftwerk_channels::redaction::MarkerSearch;
 use raftwerk_core::trace::{Cause, Event};
 use raftwerk_core::{Body, Index, Message, Raft, Span, Time, WriteSeq};
 use raftwerk_kv::Store;
@@ -40,6 +41,7 @@ pub struct Publisher {
     /// Whether the node had subscribers at the start of this iteration.
     has_subscribers: bool,
     sampler: Sampler,
+    markers: MarkerSearch,
     /// The boot event and its ID, until the first subscriber gets it.
     boot_event: Option<(u64, Event)>,
     /// The serial number of the last message sent.
@@ -69,6 +71,7 @@ impl Publisher {
             observer,
             has_subscribers: false,
             sampler: Sampler::default(),
+            markers: MarkerSearch::default(),
             boot_event: None,
             last_serial: 0,
             last_event_id: 0,
@@ -84,6 +87,9 @@ impl Publisher {
     /// Enables the core's trace events, and publishes the events from its boot. The first event is
     /// also kept for the first subscriber, because it shows the node's initial term and log.
     pub fn on_boot(&mut self, raft: &mut Raft) {
+        if let Some(index) = self.markers.in_log(raft) {
+            self.observer.on_marker(index);
+        }
         raft.listen(true);
         while let Some(event) = raft.poll_event() {
             let event_id = self.last_event_id + 1;
@@ -112,6 +118,10 @@ impl Publisher {
     /// Takes a view (a copy of the node's state) for the event history and for the subscribers,
     /// whenever their next one is due. Then wakes the subscribers.
     pub fn end_iteration(&mut self, raft: &Raft, store: &Store, now: Time) {
+        let in_log = self.markers.in_log(raft);
+        if let Some(index) = in_log.max(self.markers.in_snapshot(store)) {
+            self.observer.on_marker(index);
+        }
         if self.observer.wants_state(now) {
             let view = Box::new(self.view(raft, store, now));
             self.observer.record(ReportKind::View(view));

@@ -1,6 +1,7 @@
 //! Event history: each node keeps its own, and the queried node collects all of them.
 
 use crate::common::Cluster;
+use crate::common::wait_for;
 use raftwerk_core::trace::Kind;
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::ClusterRecording;
@@ -153,5 +154,41 @@ async fn a_window_has_the_messages_of_an_unwatched_election() {
     ] {
         let path = format!("/v1/past?{query}");
         assert_eq!(cluster.client(leader).get(&path).await.status, 400);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn explicit_compaction_hides_earlier_values_from_observers() {
+    let mut cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
+    let client = cluster.client(leader);
+    let shown = async |cluster: &Cluster, node| {
+        format!(
+            "{:?} {:?}",
+            history(cluster, node, "").await,
+            cluster.view(node).await
+        )
+    };
+    assert_eq!(client.put("/v1/kv/password", "hunter2").await.status, 200);
+    // Wait for a sampled view, in addition to each node's current one.
+    wait_for("a recorded value", async || {
+        let own = history(&cluster, leader, "?own").await;
+        let has_value = |(_, report): &&(u64, Report)| format!("{report:?}").contains("hunter2");
+        own.iter().filter(has_value).count() > 1
+    })
+    .await;
+    assert_eq!(client.delete("/v1/kv/password").await.status, 200);
+    assert_eq!(client.post("/v1/compact", "").await.status, 200);
+    assert_eq!(client.put("/v1/kv/later", "visible").await.status, 200);
+    let restarted = leader % 3 + 1;
+    cluster.stop(restarted).await;
+    cluster.start(restarted);
+    for node in 1..=3 {
+        cluster
+            .wait_for_status(node, "applied", |status| status.revision == 4)
+            .await;
+        let shown = shown(&cluster, node).await;
+        assert!(shown.contains("put password=…") && shown.contains("put later=visible"));
+        assert!(!shown.contains("hunter2"), "{shown}");
     }
 }

@@ -16,6 +16,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Request, StatusCode};
 use futures_util::future::join;
 use raftwerk_channels::history::{Timestamp, sort_by_time};
+use raftwerk_channels::redaction::redact_event;
 use raftwerk_net::background;
 use raftwerk_net::budget::{Reservation, response};
 use raftwerk_net::problem::ApiError;
@@ -57,9 +58,10 @@ pub(crate) async fn history_handler(
     }
     let mut items = Vec::from_iter(recordings.into_iter().flat_map(|recording| recording.items));
     let cluster = main.node.cluster.clone();
+    let marker = main.local().observer.marker();
     let text = background::run(move || {
         items.extend(sort_by_time(local_items));
-        encode(cluster, end, window, items)
+        encode(cluster, end, window, marker, items)
     });
     let stopping = |_| ApiError::stopping();
     let text = text.await.map_err(stopping)?;
@@ -140,16 +142,21 @@ async fn collect_recordings(
     recordings.into_iter().flatten().collect()
 }
 
-/// Encodes a cluster's recording as JSON, oldest item first.
+/// Encodes a cluster's recording as JSON, oldest item first, without the values from before the log
+/// index `marker`.
 pub fn encode(
     cluster: String,
     end: Timestamp,
     window: Option<Window>,
+    marker: u64,
     mut items: Vec<RecordingItem>,
 ) -> Vec<u8> {
     items.sort_by_key(|item| std::cmp::Reverse(item.age));
     if let Some(window) = window {
         window.apply(&mut items);
+    }
+    for item in &mut items {
+        redact_event(&mut item.item, marker);
     }
     let recording = ClusterRecording {
         version: VERSION,

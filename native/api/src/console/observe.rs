@@ -23,6 +23,7 @@ use axum::http::{HeaderMap, HeaderValue, Request, header};
 use raftwerk_channels::clock;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::observe::{ItemsAfter, Observer};
+use raftwerk_channels::redaction::redact;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::rejections::Limit;
 use raftwerk_node::access::Caller;
@@ -137,7 +138,7 @@ async fn stream(
         return Err(close_reason(TRY_AGAIN, "too many subscribers"));
     };
     let mut settings_changes = group.node.local_settings.subscribe();
-    let access = &mut AccessReporter::new(&group.node.local_settings, caller);
+    let access = &mut AccessReporter::new(&group.node.local_settings, observer, caller);
     // Fix the position before taking the view, so that anything the view misses follows as an item.
     let mut position = after.unwrap_or_else(|| observer.newest());
     for kind in opening_reports(group, console).await {
@@ -256,7 +257,12 @@ async fn feed(
 ) -> Result<(), CloseReason> {
     // The supervisor must learn who may see a report before it receives the report.
     feed_access(subscriber, access).await?;
-    let text = || serde_json::to_string(report).unwrap_or_default().into();
+    let marker = access.marker();
+    let text = || {
+        serde_json::to_string(&*redact(report, marker))
+            .unwrap_or_default()
+            .into()
+    };
     subscriber
         .feed(|| (Class::of(report), report.clock), text)
         .await

@@ -14,6 +14,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Access, Caller};
@@ -31,29 +32,40 @@ pub struct AccessReport {
     /// The newest revision in which authentication is enabled. The node may not have applied it.
     enabled_revision: u64,
     access: Access,
+    /// See [`Observer::marker`]. The supervisor's own history needs it.
+    #[serde(default)]
+    marker: u64,
 }
 
 /// Produces the reports for one event stream.
 pub(crate) struct AccessReporter<'a> {
     /// `None` unless the subscriber is the supervisor.
     settings: Option<&'a LocalSettings>,
-    /// The two revisions of the last report.
-    reported: (u64, u64),
+    observer: &'a Observer,
+    /// The two revisions and the marker of the last report.
+    reported: (u64, u64, u64),
 }
 
 impl<'a> AccessReporter<'a> {
-    pub fn new(settings: &'a LocalSettings, subscriber: &Caller) -> Self {
+    pub fn new(settings: &'a LocalSettings, observer: &'a Observer, subscriber: &Caller) -> Self {
         AccessReporter {
             settings: (*subscriber == Caller::Supervisor).then_some(settings),
-            reported: (0, 0),
+            observer,
+            reported: (0, 0, 0),
         }
     }
 
-    /// The JSON of a report, if the settings have changed since the last one.
+    /// The log index before which the subscriber may see no values.
+    pub fn marker(&self) -> u64 {
+        self.observer.marker()
+    }
+
+    /// The JSON of a report, if the settings or the marker have changed since the last one.
     pub fn poll(&mut self) -> Option<String> {
         let applied = self.settings?.get();
         let enabled_revision = self.settings?.known().enabled;
-        let revisions = (applied.revision, enabled_revision);
+        let marker = self.marker();
+        let revisions = (applied.revision, enabled_revision, marker);
         if std::mem::replace(&mut self.reported, revisions) == revisions {
             return None;
         }
@@ -61,6 +73,7 @@ impl<'a> AccessReporter<'a> {
             revision: applied.revision,
             enabled_revision,
             access: applied.access.clone(),
+            marker,
         };
         Some(serde_json::to_string(&report).expect("all map keys are strings"))
     }
@@ -87,6 +100,7 @@ impl SupervisorGate {
         self.newest.send_modify(|newest| {
             let newest = Arc::make_mut(newest);
             newest.enabled_revision = newest.enabled_revision.max(report.enabled_revision);
+            newest.marker = newest.marker.max(report.marker);
             if report.revision > newest.revision {
                 newest.revision = report.revision;
                 newest.access = report.access;
@@ -107,6 +121,12 @@ impl SupervisorGate {
             return Err(ApiError::new(ErrorKind::Starting, message));
         }
         Ok(newest.access.permissions(caller)?.root()?)
+    }
+
+    /// The log index before which nobody may see values.
+    #[must_use]
+    pub fn marker(&self) -> u64 {
+        self.newest.borrow().marker
     }
 
     /// Waits until [`Self::check_root`] fails.

@@ -5,6 +5,7 @@ use super::errors::{COMPACTED, EtcdError, UNEXPECTED_RESULT, rejected};
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{EtcdCall, lease, requests, responses};
 use crate::service::compaction::steps_before;
+use raftwerk_channels::redaction::MARKER;
 use raftwerk_kv::{Command, CommandResult, Operation, Put, StoreError, Transaction};
 use raftwerk_net::background;
 use raftwerk_net::grpc::Status;
@@ -108,6 +109,8 @@ pub async fn compact(
         }
         Err(error) => return Err(error.into()),
     };
+    // Hide earlier values from the console. An error would be wrong here too.
+    let _ = call.write(MARKER).await;
     let header = call.header(current);
     Ok(pb::CompactionResponse { header })
 }

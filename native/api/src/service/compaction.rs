@@ -5,6 +5,7 @@ use super::group::{GroupHandle, RequestContext, Served};
 use super::messages::ForwardedOperation;
 use super::{Context, Operation};
 use raftwerk_channels::call::TrafficClass;
+use raftwerk_channels::redaction::MARKER;
 use raftwerk_kv::{COMPACTION_STEP, Command, CommandResult as Stored, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
@@ -22,7 +23,7 @@ impl Operation for Compact {
             .authorize(cx.origin.caller, |permissions| permissions.root())?;
         let mut compacted = 0;
         for revision in steps.result {
-            match compact_to(cx.group, cx.origin, revision).await {
+            match propose(cx.group, cx.origin, Command::Compact { revision }).await {
                 Ok(()) => compacted = revision,
                 // No earlier step has succeeded, so this error describes the whole request.
                 Err(error) if compacted == 0 => return Err(error),
@@ -34,16 +35,20 @@ impl Operation for Compact {
                 }
             }
         }
+        if propose(cx.group, cx.origin, MARKER).await.is_err() {
+            let message = "the history was compacted, but the console may still show its values; run it again";
+            return Err(ApiError::new(ErrorKind::OutcomeUnknown, message));
+        }
         Ok(compacted)
     }
 }
 
-async fn compact_to(
+async fn propose(
     group: &GroupHandle,
     origin: RequestContext<'_>,
-    revision: u64,
+    command: Command,
 ) -> Result<(), ApiError> {
-    let command = raftwerk_kv::Request::from(Command::Compact { revision }).encode();
+    let command = raftwerk_kv::Request::from(command).encode();
     match group
         .write(origin, command.into(), TrafficClass::Small)
         .await?

@@ -16,6 +16,7 @@ use raftwerk_api::console::supervisor_gate::SupervisorGate;
 use raftwerk_channels::clock;
 use raftwerk_channels::history::{EventHistory, Timestamp, sort_by_time};
 use raftwerk_channels::leadership::{Leadership, LeadershipReceiver};
+use raftwerk_channels::redaction::redact;
 use raftwerk_core::trace::Role;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
@@ -113,7 +114,7 @@ impl EventHub {
                 .flatten()
             {
                 let age_ms = cached.age_micros() / 1_000;
-                let report = Box::new(cached.report.clone());
+                let report = Box::new(redact(&cached.report, self.gate.marker()).into_owned());
                 initial_items.push(to_item(&SupervisorEvent::Cached { age_ms, report }));
             }
         }
@@ -295,7 +296,9 @@ pub async fn past(
     let end = Timestamp::now();
     let (cluster, items) = hub.recent_history(end.clock, window);
     hub.gate.check_root(&caller)?;
-    let text = spawn_blocking(move || encode(cluster, end, window, sort_by_time(items))).await;
+    let marker = hub.gate.marker();
+    let text =
+        spawn_blocking(move || encode(cluster, end, window, marker, sort_by_time(items))).await;
     let text =
         text.map_err(|_| ApiError::new(ErrorKind::Stopping, "the supervisor is stopping"))?;
     respond(text).await
