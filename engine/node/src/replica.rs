@@ -111,6 +111,8 @@ pub struct Replica<C> {
     compaction_index: Index,
     /// The configured retention, reduced to this replica's share of the node's memory.
     retention: Option<Retention>,
+    /// The share of that memory for compacted events that a watch has not read yet.
+    watch_bytes: u64,
     /// The snapshot threshold when memory is plentiful.
     configured_snapshot_bytes: u64,
     sent: applying::LastSent,
@@ -136,6 +138,7 @@ impl<C> Replica<C> {
         Replica {
             options,
             retention: options.retention,
+            watch_bytes: u64::MAX,
             configured_snapshot_bytes: raft.view().config().limits.snapshot_bytes,
             raft,
             store,

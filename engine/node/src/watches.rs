@@ -101,6 +101,18 @@ impl<R: Clone> OpenWatches<R> {
         self.uncompacted.count_entry(index, entry);
     }
 
+    /// Limits the memory that watches keep after a compaction, not counting the first compaction
+    /// that they have missed. It takes effect in [`OpenWatches::publish`].
+    pub(crate) fn limit_retained(&mut self, bytes: u64) {
+        self.uncompacted.memory_limit = Some(bytes);
+    }
+
+    /// The compacted history that stays in memory for watches that are behind.
+    #[must_use]
+    pub fn retained_bytes(&self) -> u64 {
+        self.uncompacted.bytes()
+    }
+
     /// Call after applying an entry.
     pub fn after_apply(&mut self, store: &Store) {
         self.uncompacted.applied(store);

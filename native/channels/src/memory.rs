@@ -60,7 +60,7 @@ impl MemoryGauge {
         resident >= percent(self.limit, HIGH_PERCENT)
     }
 
-    /// Records the resident memory and the total size of all stores. Returns whether the node is
+    /// Records the resident memory and the size of the data: all stores, and what readers hold. Returns whether the node is
     /// full.
     pub fn update(&mut self, resident: u64, data: u64) -> bool {
         let threshold = percent(self.limit, FULL_PERCENT);

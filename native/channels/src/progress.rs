@@ -27,6 +27,7 @@ pub struct Progress {
     keys: AtomicU64,
     bytes: AtomicU64,
     history_bytes: AtomicU64,
+    watch_bytes: AtomicU64,
     restoring: AtomicBool,
     has_seen_leader: AtomicBool,
     is_leader: AtomicBool,
@@ -165,6 +166,16 @@ impl Progress {
     /// The memory that the history uses.
     pub fn history_bytes(&self) -> u64 {
         self.history_bytes.load(Relaxed)
+    }
+
+    /// The compacted history that stays in memory for watches that are behind.
+    pub fn watch_bytes(&self) -> u64 {
+        self.watch_bytes.load(Relaxed)
+    }
+
+    /// Sets [`Progress::watch_bytes`].
+    pub fn set_watch_bytes(&self, bytes: u64) {
+        self.watch_bytes.store(bytes, Relaxed);
     }
 
     /// Whether an unfinished restore blocks writes.

@@ -36,6 +36,12 @@ impl Watches {
         self.lock().keys().len()
     }
 
+    /// See [`OpenWatches::retained_bytes`].
+    #[must_use]
+    pub fn retained_bytes(&self) -> u64 {
+        self.lock().retained_bytes()
+    }
+
     /// The keys of the oldest `limit` watches.
     #[must_use]
     pub fn keys(&self, limit: usize) -> Vec<Keys> {

@@ -17,9 +17,12 @@
 //! | Request slots | [`Capacity::requests`] is active | Slow HTTP uploads | `request_body` |
 //! | Watches | [`Capacity::watches`] is active | Stalled connections and HTTP streams that carry a watch | `budget::delivery` |
 //! | Memory, early | [`Memory::is_history_at_risk`] | Stalled readers that hold a copy of the store: large lists and backups | [`Memory::needs_copy_back`] |
-//! | Memory, late | [`Memory::is_high`] | Also all other stalled readers, and paused uploads | both |
+//! | Memory, late | [`Memory::is_high`] | Also all other stalled readers, and paused uploads. While it keeps running out, readers of large responses go first. | both |
 //! | Observers | [`Capacity::observers`] is active | Stalled subscribers of `/v1/observe` | the API's `console::subscriber` |
 //! | Backups, DNS connections, large gateway messages | their own [`Shortage`] is active | Stalled holders of that permit | the API's `service::backup`, `dns` and `etcd::gateway` |
+//!
+//! A watch that is behind also holds compacted events. The node drops those by itself once they
+//! exceed a share of its free memory (`raftwerk_node::watches`), and the watch then ends as compacted.
 //!
 //! A request that waits for memory holds its body and its permits. After its queue timeout, it
 //! fails during any of the shortages of memory, connections or request slots.
@@ -201,6 +204,12 @@ impl Memory {
         self.is_short() && self.headroom < before.headroom / 8 * 7
     }
 
+    /// Whether a reader must give up an unread response, because the node is about to reject new
+    /// data. It has paused since the measurement `before`.
+    pub(crate) fn needs_response_back(self, before: Memory, pause: Duration) -> bool {
+        self.is_high && self.is_running_out(before) && pause >= SLOW_TIME_UNDER_PRESSURE
+    }
+
     /// Whether a reader must give up its copy of the store, which keeps overwritten values in memory.
     /// It has paused since the measurement `before`, and gets less time if memory is running out fast.
     #[must_use]
@@ -240,5 +249,17 @@ mod tests {
         assert!(memory(400, true).needs_copy_back(before, SLOW_TIME_UNDER_PRESSURE));
         assert!(!memory(790, true).needs_copy_back(before, SLOW_TIME_UNDER_PRESSURE));
         assert!(memory(790, true).needs_copy_back(before, SLOW_TIME));
+        for (headroom, is_high, is_needed) in
+            [(400, false, false), (790, true, false), (400, true, true)]
+        {
+            let now = Memory {
+                is_high,
+                ..memory(headroom, true)
+            };
+            assert_eq!(
+                now.needs_response_back(before, SLOW_TIME_UNDER_PRESSURE),
+                is_needed
+            );
+        }
     }
 }

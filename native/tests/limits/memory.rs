@@ -1,5 +1,7 @@
 //! A node stays within its memory limit and its response budgets.
 
+use crate::common::grpc::watch_key_request;
+use crate::common::wait_for;
 use crate::common::{Cluster, TIMEOUT};
 use crate::launcher::PROGRAM;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -51,6 +53,25 @@ async fn follower_with_less_memory_shortens_history() {
     cluster.leader_of(&[1, small]).await;
     for _ in 0..400 {
         put_sized(&cluster, small, "a", 200_000).await;
+    }
+}
+
+#[tokio::test]
+async fn a_paused_watcher_does_not_fill_a_small_node() {
+    let cluster = with_ranges(&["--memory-bytes", "128MiB"], &[]).await;
+    for key in 0..120 {
+        put_sized(&cluster, 1, &format!("data/{key}"), 100_000).await;
+    }
+    let client = cluster.client(1);
+    let _unread = client
+        .grpc("etcdserverpb.Watch/Watch", watch_key_request("k"))
+        .await;
+    wait_for("the watch", async || {
+        cluster.metric(1, "watches").await == 1
+    })
+    .await;
+    for _ in 0..400 {
+        put_sized(&cluster, 1, "k", 300_000).await;
     }
 }
 

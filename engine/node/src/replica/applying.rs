@@ -110,7 +110,11 @@ impl<C> Replica<C> {
         // A halted replica's store may be ahead of its applied index.
         let watches = host.watches().filter(|_| self.halted.is_none());
         // Release the watches before waking readers or freeing old stores.
-        if let Some(published) = watches.map(|mut watches| watches.publish(&self.store)) {
+        let published = watches.map(|mut watches| {
+            watches.limit_retained(self.watch_bytes);
+            watches.publish(&self.store)
+        });
+        if let Some(published) = published {
             for reader in published.wake {
                 host.wake(reader);
             }

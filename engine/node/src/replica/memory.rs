@@ -11,6 +11,9 @@ const HEADROOM_PER_LOG_BYTE: u64 = 8;
 /// Bounds the write amplification from early snapshots.
 const STORE_BYTES_PER_LOG_BYTE: u64 = 8;
 
+/// A paused watch must lose its compacted events well before they fill the node.
+const HEADROOM_PER_WATCH_BYTE: u64 = 4;
+
 const MIN_SNAPSHOT_BYTES: u64 = 64 << 10;
 
 /// A measurement of the whole node.
@@ -63,6 +66,7 @@ impl<C> Replica<C> {
             retention.spared_bytes = usage.share(retention.spared_bytes, history);
             retention
         });
+        self.watch_bytes = usage.headroom / HEADROOM_PER_WATCH_BYTE / usage.replicas;
         let threshold = usage.snapshot_bytes(self.store.live_bytes() + history);
         let threshold = threshold.min(self.configured_snapshot_bytes);
         // A large store postpones its snapshots, but its whole log must fit in memory: a restart loads

@@ -15,6 +15,7 @@ pub(super) const MAX_COPIES: usize = 64;
 /// The age of a copy is the total size of the entries that were applied after it was taken. A copy
 /// is dropped when its age exceeds this limit plus the size of the history that its compaction
 /// removed. A watch that reads as fast as clients write can thus finish a revision of any size.
+/// A node with little free memory uses a lower limit.
 pub(super) const MAX_COPY_AGE_BYTES: u64 = 32 << 20;
 
 /// Larger entries cannot be compactions, so most writes are not decoded twice.
@@ -33,6 +34,8 @@ pub(super) struct StoreCopies {
     /// The total size of all entries so far. It measures the age of a copy.
     total_entry_bytes: u64,
     last_counted_index: u64,
+    /// The age limit that the node's free memory allows, if it is known.
+    pub memory_limit: Option<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -81,6 +84,10 @@ impl StoreCopies {
     /// Removes and returns the copies that are too old or no longer needed. `all_idle` means that
     /// every watch has caught up.
     pub fn expire(&mut self, store: &Store, all_idle: bool) -> Vec<Arc<Store>> {
+        let max_age = self
+            .memory_limit
+            .unwrap_or(u64::MAX)
+            .min(MAX_COPY_AGE_BYTES);
         // If the store is not at the last counted entry, it was installed from a snapshot. It then
         // shares no memory with the copies, so keeping them would be too expensive.
         let expires_all = all_idle || store.applied() != self.last_counted_index;
@@ -89,11 +96,19 @@ impl StoreCopies {
         let is_old = |copy: &&StoreCopy| {
             expires_all
                 || self.total_entry_bytes - copy.entry_bytes_when_taken
-                    > MAX_COPY_AGE_BYTES + copy.compacted_bytes.unwrap_or(0)
+                    > max_age + copy.compacted_bytes.unwrap_or(0)
         };
         let excess = self.copies.len().saturating_sub(MAX_COPIES);
         let count = self.copies.iter().take_while(is_old).count().max(excess);
         self.copies.drain(..count).map(|copy| copy.store).collect()
+    }
+
+    /// The compacted history that only the copies keep in memory.
+    pub fn bytes(&self) -> u64 {
+        self.copies
+            .iter()
+            .filter_map(|copy| copy.compacted_bytes)
+            .sum()
     }
 
     /// The oldest copy from which watch `id` can still read its next revision. Only copies that are

@@ -148,8 +148,17 @@ fn a_later_watch_does_not_see_what_was_compacted() {
 
 #[test]
 fn stalled_reader_loses_its_store_copy() {
-    // Three ways to lose the copy: too many compactions, too many bytes, or a snapshot install.
-    let limits: [fn(&mut Watches, &mut Store); 3] = [
+    // Four ways to lose the copy: too little memory, too many compactions, too many bytes, or a
+    // snapshot install.
+    let limits: [fn(&mut Watches, &mut Store); 4] = [
+        |watches, store| {
+            watches.limit_retained(1 << 20);
+            let half = Command::put("a", vec![0; 1 << 19]);
+            apply_and_publish(watches, store, [half.clone()]);
+            assert!(watches.retained_bytes() > 0);
+            apply_and_publish(watches, store, [half.clone(), half]);
+            assert_eq!(watches.retained_bytes(), 0);
+        },
         |watches, store| (0..MAX_COPIES).for_each(|_| write_and_compact(watches, store)),
         |watches, store| {
             let large = Command::put("a", vec![0; 1 << 20]);

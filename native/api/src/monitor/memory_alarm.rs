@@ -8,7 +8,9 @@ use crate::service::group::RequestContext;
 use crate::service::groups::GroupRouter;
 use raftwerk_channels::memory::{HIGH_PERCENT, MemoryGauge, memory_limit, resident_memory};
 use raftwerk_channels::node::NodeInput;
+use raftwerk_channels::progress::Progress;
 use raftwerk_kv::{COMPACTION_STEP, Command};
+use raftwerk_net::budget::OUTBOUND;
 use raftwerk_net::pace::Memory;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::MemoryUsage;
@@ -59,14 +61,18 @@ async fn measure(main: &GroupHandle, usage_sender: watch::Sender<Option<MemoryUs
                 node.memory_limit.send_replace(limit);
             }
         }
-        let mut store_bytes = main.local().inbox.progress().bytes();
+        // What slow readers hold counts as data, so that the alarm clears when they let go of it.
+        // The allocator may keep that memory resident.
+        let held_by = |replica: &Progress| replica.bytes() + replica.watch_bytes();
+        let mut data_bytes = held_by(main.local().inbox.progress());
+        data_bytes += OUTBOUND.reserved_bytes() as u64;
         let mut usage = MemoryUsage {
             headroom: u64::MAX,
             replicas: 1,
             history: main.local().inbox.progress().history_bytes(),
         };
         for range in node.peers.groups.replicas() {
-            store_bytes += range.inbox.progress().bytes();
+            data_bytes += held_by(range.inbox.progress());
             usage.history += range.inbox.progress().history_bytes();
             usage.replicas += 1;
         }
@@ -94,7 +100,7 @@ async fn measure(main: &GroupHandle, usage_sender: watch::Sender<Option<MemoryUs
         memory.publish();
         node.handle.send(NodeInput::Memory(usage));
         usage_sender.send_replace(Some(usage));
-        let is_full = gauge.update(resident, store_bytes);
+        let is_full = gauge.update(resident, data_bytes);
         let was_full = node.memory_full.swap(is_full, Relaxed);
         match (was_full, is_full) {
             (false, true) => warn!(

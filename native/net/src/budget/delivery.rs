@@ -90,7 +90,11 @@ impl Delivery {
             let blocks_others = holds_memory
                 && OUTBOUND.is_exhausted()
                 && is_pause_too_long(pause, self.reservation.is_write);
+            let fills_memory = holds_memory
+                && !self.reservation.is_write
+                && Memory::current().needs_response_back(before, pause);
             blocks_others
+                || fills_memory
                 || self.is_overdue()
                 || (pause >= GRPC_STALL_TIMEOUT && is_under_pressure(&share::capacity()))
                 || (self.unread_copy.is_some() && Memory::current().needs_copy_back(before, pause))
@@ -163,10 +167,13 @@ pub async fn stalled(capacity: Arc<Capacity>, carries_watch: bool) {
     let stalled_since = Instant::now();
     wait_for_stall(|pause| {
         let holds_copy = || any_unread(|response| response.holds_copy) && !has_unread_write();
+        let holds_memory =
+            || any_unread(|response| response.deadline.is_some()) && !has_unread_write();
         (OUTBOUND.is_exhausted() && must_release_memory(stalled_since, Instant::now()))
             || (pause >= SLOW_TIME && is_under_pressure(&capacity))
             || (pause >= SLOW_TIME && carries_watch && capacity.watches.is_active())
             || (Memory::current().needs_copy_back(before, pause) && holds_copy())
+            || (Memory::current().needs_response_back(before, pause) && holds_memory())
     })
     .await;
     Limit::SlowReader.record();

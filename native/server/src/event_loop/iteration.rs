@@ -86,6 +86,7 @@ impl Iteration<'_> {
         if progress.is_campaigning() && !was_campaigning {
             self.driver.metrics.elections.inc();
         }
+        progress.set_watch_bytes(self.driver.host.watches.retained_bytes());
         let client_watches = self.driver.host.watches.count();
         // A request that waits for a lock holds a watch too.
         let watches = client_watches + self.node.lock_watches(self.group);
