@@ -145,6 +145,7 @@ impl Raft {
             cause: Cause::Boot,
             tracer: Tracer::default(),
             uncapped_commit: Default::default(),
+            adaptive: Default::default(),
         };
         // Request IDs start at a random value, so that replies from before a restart cannot match.
         raft.reads.last_request_id = raft.rng.bits();

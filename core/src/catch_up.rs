@@ -60,7 +60,10 @@ impl Raft {
             // already have all entries.
             while peer.match_index >= round.goal && !round.done && failed_learner.is_none() {
                 let took = now.since(round.started_at);
-                if took < timing.election_min {
+                // Where all disks are slow, so is every round. A learner that has every committed
+                // entry would delay no commit.
+                let keeps_pace = self.adaptive.enabled && peer.match_index >= self.commit_index;
+                if took < timing.election_min || keeps_pace {
                     round.done = true;
                     caught_up.push((*node, round.number, took));
                 } else if round.number >= max_rounds {

@@ -58,6 +58,7 @@ impl Raft {
         let lease_blocked = self.transfer_target_may_win();
         self.commit_index = to;
         self.release_uncommitted(from, to);
+        self.compare_disks(from);
         self.trace_commit(from, to);
         if lease_blocked {
             self.trace_lease_regained();

@@ -126,6 +126,7 @@ impl Raft {
     /// is the first output, so that the disk works while messages are sent.
     #[inline(always)]
     fn drain_write(&mut self) {
+        self.track_unsynced();
         let disk = &self.durability;
         let last = self.log.last().index;
         let must_sync = self.must_sync();

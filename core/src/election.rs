@@ -29,9 +29,10 @@ impl Raft {
         let min = timing.election_min.0;
         let max = timing.election_max.0;
         let span = self.rng.between(min, max);
+        self.adaptive.on_timer_reset(Span(span));
         self.election = Deadline {
             set: self.now,
-            due: self.now + Span(span),
+            due: self.now + self.adaptive.backed_off(Span(span)),
         };
     }
 
@@ -61,6 +62,7 @@ impl Raft {
         self.trace(|_| Kind::ElectionTimedOut { waited, leader });
         self.forget_leader();
         if self.config.switches.pre_vote {
+            self.time_pre_vote();
             self.start_pre_vote();
         } else {
             self.start_election(ElectionReason::Timeout);
@@ -155,6 +157,7 @@ impl Raft {
         self.held_vote = None;
         self.ack = Default::default();
         self.failover.cancel();
+        self.back_off();
     }
 
     /// Converts to follower in `term`. `votedFor` is cleared only if the term increases.
@@ -190,6 +193,7 @@ impl Raft {
         let State::Leader(leading) = std::mem::replace(&mut self.state, State::Follower) else {
             unreachable!("checked above");
         };
+        self.adaptive.on_leadership_lost();
 
         // Queue each pending request's outcome for the host.
         for (_, ticket) in leading.pending_proposals {

@@ -99,6 +99,7 @@ impl Raft {
             // `become_follower` has just recorded this leader, but has not traced it.
             self.trace(|_| Kind::FoundLeader { leader: from });
         }
+        self.adaptive.on_leader_known();
         self.leader_heard = Some(self.now);
         self.promise_not_to_vote(Silence::HeardLeader);
         self.reset_election_timer();

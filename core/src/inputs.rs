@@ -123,6 +123,7 @@ impl Raft {
         }
         let durable = self.durability.index;
         self.trace(|_| Kind::Persisted { seq, durable });
+        self.adaptive.on_persisted(durable);
         self.reply_if_installed(previous_durable);
         self.on_hard_state_durable();
         let is_leader = matches!(self.state, State::Leader(_));

@@ -187,7 +187,8 @@ impl Raft {
             return Ok(());
         }
         // With lease reads, a promise not to vote can postpone the timer.
-        let latest = (set + self.config.timing.election_max).max(self.no_vote_period.until);
+        let longest = self.adaptive.longest(self.config.timing.election_max);
+        let latest = (set + longest).max(self.no_vote_period.until);
         if set > self.now || due <= set || due > latest {
             return self.broken("a node that does not lead has an election timer", detail());
         }

@@ -54,6 +54,7 @@ impl Raft {
         self.learner_campaign.is_due = false;
         self.leader = Some(own_id);
         self.leader_heard = None;
+        self.adaptive.on_leader_known();
         // A leader has no election timer.
         self.election = Deadline {
             set: now,
@@ -163,9 +164,13 @@ impl Raft {
     }
 
     /// When a leader with a stalled disk must give up leadership. A sole voter never does, because
-    /// no other node could lead.
+    /// no other node could lead. With adaptive timeouts, the others must also have proved faster.
     pub(crate) fn stalled_leader_deadline(&self) -> Option<Time> {
-        self.disk_stalled_due().filter(|_| !self.is_only_voter())
+        let due = self.disk_stalled_due().filter(|_| !self.is_only_voter())?;
+        if self.adaptive.enabled {
+            return Some(due.max(self.outpaced_at()?));
+        }
+        Some(due)
     }
 
     /// Check-quorum: steps down after an election timeout without contact with a quorum.

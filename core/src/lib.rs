@@ -376,7 +376,8 @@
 //! unreachable node may never report it, so you can also stop it once the change is `Committed`.
 //!
 //! See also [`Raft::transfer`] to move leadership, [`autopilot`] to replace failed voters automatically,
-//! [`Raft::peer_stopped`] for faster failover, and [`trace`] for an explanation of every transition.
+//! [`Raft::peer_stopped`] for faster failover, [`Raft::set_adaptive_timeouts`] for slow disks and links,
+//! and [`trace`] for an explanation of every transition.
 //!
 //! # Names in the paper
 //!
@@ -449,6 +450,8 @@ mod types;
 mod overflow;
 
 // Mutation testing replaces these modules with patched copies.
+#[cfg(not(mutants))]
+mod adaptive;
 #[cfg(not(mutants))]
 mod boot;
 #[cfg(not(mutants))]

@@ -3,6 +3,7 @@
 //! [`Raft::receive`] checks the cluster, address and term of every message in one place, so that no
 //! handler can omit a check. The other inputs are in `inputs`, and `drain` builds the outputs.
 
+use crate::adaptive::Adaptive;
 use crate::config::Config;
 use crate::durability::Durability;
 use crate::failover::Failover;
@@ -99,6 +100,7 @@ pub struct Raft {
     pub(crate) cause: Cause,
     pub(crate) tracer: Tracer,
     pub(crate) uncapped_commit: UncappedCommit,
+    pub(crate) adaptive: Adaptive,
 }
 
 impl Raft {

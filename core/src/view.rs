@@ -271,6 +271,11 @@ impl<'a> View<'a> {
         let until = self.0.no_vote_period.until;
         (until > Time(0)).then_some(until)
     }
+    /// Whether [adaptive timeouts](Raft::set_adaptive_timeouts) are on.
+    #[must_use]
+    pub fn has_adaptive_timeouts(self) -> bool {
+        self.0.adaptive.enabled
+    }
     /// Heartbeat timer of a leader.
     #[must_use]
     pub fn heartbeat(self) -> Option<Deadline> {

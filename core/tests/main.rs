@@ -1,6 +1,7 @@
 //! Tests of the core's public API, in one binary so that they are linked once. `cargo test -p
 //! raftwerk-core traps::` runs one module.
 
+mod adaptive;
 mod autopilot;
 mod eviction;
 mod failover;

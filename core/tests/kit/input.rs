@@ -21,6 +21,12 @@ pub enum Input {
     Evict,
     /// Makes a leader send its commit index as `leaderCommit`, even above the peer's `matchIndex`.
     UncapLeaderCommit,
+    /// Turns on adaptive timeouts.
+    AdaptTimeouts,
+    /// A hint that data from or to the peer is still in transit.
+    PeerTransmitting(NodeId),
+    /// The node's process has not run for this long.
+    Resumed(Span),
     Applied(Index),
     /// The connection to a peer is up (`true`) or down.
     Link(NodeId, bool),
@@ -54,6 +60,9 @@ impl Input {
             Input::PersistFailed(seq) => raft.persist_failed(now, seq),
             Input::Evict => while raft.evict_applied() {},
             Input::UncapLeaderCommit => raft.set_uncapped_leader_commit(true),
+            Input::AdaptTimeouts => raft.set_adaptive_timeouts(true),
+            Input::PeerTransmitting(peer) => raft.peer_transmitting(now, peer),
+            Input::Resumed(pause) => raft.resumed(now, pause),
             Input::DataLost => raft.forgot(now),
             Input::Applied(index) => raft.applied(now, index),
             Input::Link(peer, up) => raft.link(now, peer, up),

@@ -7,7 +7,7 @@
 //! restart the TTL of those leases and keep the deadlines of all others. An abandoned lease
 //! therefore restarts at most once.
 //!
-//! Time without a leader does not count, because clients cannot renew.
+//! Time without a leader, or with a stopped one, does not count, because clients cannot renew.
 //!
 //! A member that starts or loads a snapshot assumes that all leases were renewed. So that a rolling
 //! restart does not keep leases alive, the leader logs the remaining TTLs before a leadership
@@ -145,6 +145,16 @@ impl LeaseDeadlines {
             ..LeaderState::default()
         };
         self.rebuild_expiry_queue();
+    }
+
+    /// This process has not run for `pause`. Clients could not renew at a stopped leader, so the
+    /// pause does not count toward TTLs. A follower's pause is a gap in leader contact.
+    pub fn on_resumed(&mut self, now: Time, pause: Span) {
+        if self.is_leader() {
+            self.clock.paused_micros += pause.0;
+            // If the pause has cost the leadership, `tick` must not count it again.
+            self.clock.last_contact = Some(now);
+        }
     }
 
     /// Refills the expiry queue from `deadlines`. Only a leader has a queue.

@@ -23,7 +23,7 @@ use crate::waiting::{RequestState, Waiting};
 pub use memory::MemoryUsage;
 use raftwerk_core::trace::{Event, Role, Timer};
 use raftwerk_core::{
-    Index, Lane, LogId, Message, Output, Raft, SnapshotMeta, Streamed, Ticket, Time, WriteSeq,
+    Index, Lane, LogId, Message, Output, Raft, SnapshotMeta, Span, Streamed, Ticket, Time, WriteSeq,
 };
 use raftwerk_kv::Store;
 use raftwerk_wire::ids::ReplicaId;
@@ -43,6 +43,10 @@ pub enum ReplicaInput {
     Link(ReplicaId, bool),
     /// A peer's process has probably stopped. See [`Raft::peer_stopped`].
     PeerStopped(ReplicaId),
+    /// Data from or to a peer is still in transit. See [`Raft::peer_transmitting`].
+    PeerTransmitting(ReplicaId),
+    /// This process has not run for this long. See [`Raft::resumed`].
+    Resumed(Span),
     /// Every write up to this one is on disk.
     Persisted(WriteSeq),
     /// This write has failed.
@@ -187,6 +191,13 @@ impl<C> Replica<C> {
             ReplicaInput::Fire(timer) => self.raft.fire(now, timer),
             ReplicaInput::Link(peer, up) => self.raft.link(now, peer, up),
             ReplicaInput::PeerStopped(peer) => self.raft.peer_stopped(now, peer),
+            // A paused range replica drops the messages that the hint announces.
+            ReplicaInput::PeerTransmitting(_) if self.is_paused(now) => {}
+            ReplicaInput::PeerTransmitting(peer) => self.raft.peer_transmitting(now, peer),
+            ReplicaInput::Resumed(pause) => {
+                self.raft.resumed(now, pause);
+                self.leases.on_resumed(now, pause);
+            }
             ReplicaInput::Persisted(seq) => self.raft.persisted(now, seq),
             ReplicaInput::PersistFailed(seq) => self.raft.persist_failed(now, seq),
             ReplicaInput::DiskFull | ReplicaInput::LogBlocksCleanup => {

@@ -3,9 +3,12 @@
 
 use super::Replica;
 use crate::host::{Accepted, Host};
+use crate::request::ReadSubject;
+use crate::waiting::RequestState;
 use raftwerk_core::Time;
 use raftwerk_core::trace::Role;
 use raftwerk_kv::{Command, LeaseCheckpoint, LeaseLog, LeaseStep, Request};
+use std::collections::BTreeSet;
 
 impl<C> Replica<C> {
     /// Updates the lease clock with this member's role and last leader contact.
@@ -31,6 +34,7 @@ impl<C> Replica<C> {
             return;
         };
         let mut leases = self.leases.take_revocable(self.applied.0, cutoff);
+        self.spare_renewing_leases(&mut leases);
         self.leases.defer_shared_to_main(&mut leases, &self.store);
         if leases.is_empty() {
             return;
@@ -41,6 +45,25 @@ impl<C> Replica<C> {
         if !self.propose_internal(now, Request::from(revoke).encode(), Accepted::Leases, host) {
             self.leases.requeue(leases);
         }
+    }
+
+    /// Takes the leases whose renewal waits for a quorum out of `expired`. With adaptive timeouts, a
+    /// leader outlasts a long transmission that delays this confirmation.
+    fn spare_renewing_leases(&mut self, expired: &mut Vec<i64>) {
+        if expired.is_empty() || !self.raft.view().has_adaptive_timeouts() {
+            return;
+        }
+        let renewal = |(_, _, state): (_, _, &RequestState)| match *state {
+            RequestState::Reading(ReadSubject::Renewal(lease))
+            | RequestState::Confirmed {
+                subject: ReadSubject::Renewal(lease),
+                ..
+            } => Some(lease),
+            _ => None,
+        };
+        let renewing = BTreeSet::from_iter(self.waiting.iter().filter_map(renewal));
+        let spared = expired.extract_if(.., |lease| renewing.contains(lease));
+        self.leases.requeue(spared.collect());
     }
 
     /// The time up to which leases may expire now, or `None` if expiry has to wait for the store.

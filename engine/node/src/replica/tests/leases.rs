@@ -130,3 +130,29 @@ fn a_late_renewal_of_a_caller_that_is_gone_is_dropped() {
     harness.replica.drop_abandoned(|()| true);
     assert_eq!(harness.run(), None);
 }
+
+#[test]
+fn pause_of_the_leader_does_not_count_against_a_ttl() {
+    let mut harness = Harness::with_lease();
+    let pause = Span::millis(60_000);
+    harness.now = harness.now + Span::millis(4_000) + pause;
+    let resumed = ReplicaInput::Resumed(pause);
+    harness.replica.input(harness.now, resumed);
+    harness.run();
+    assert_eq!(harness.replica.seconds_left(7, harness.now), 6);
+    harness.now = harness.now + Span::millis(6_000);
+    harness.run();
+    assert_eq!(harness.replica.store().lease(7), None);
+}
+
+/// The renewal arrives in time, but is confirmed only after the deadline.
+#[test]
+fn lease_does_not_expire_while_its_renewal_awaits_confirmation() {
+    let mut harness = Harness::with_lease();
+    harness.replica.raft.set_adaptive_timeouts(true);
+    harness.now = harness.now + Span::millis(9_000);
+    harness.request(read(ReadSubject::Renewal(7)));
+    harness.now = harness.now + Span::millis(2_000);
+    assert!(is_permitted(&harness.run().or_else(|| harness.run())));
+    assert_eq!(harness.replica.seconds_left(7, harness.now), 10);
+}
