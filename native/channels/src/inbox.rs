@@ -44,6 +44,8 @@ pub enum PriorityEvent {
     },
     /// A peer's process has probably stopped.
     PeerStopped(ReplicaId),
+    /// This group's messages from or to a peer are delayed behind data that is still in transit.
+    PeerTransmitting(ReplicaId),
     /// A report from the snapshot thread.
     Snapshot(SnapshotEvent),
     /// The snapshot thread needs a copy of the store.
@@ -98,6 +100,7 @@ impl PriorityEvent {
                 | PriorityEvent::Members(_)
                 | PriorityEvent::StoreAt(..)
                 | PriorityEvent::TimeOut
+                | PriorityEvent::PeerTransmitting(_)
                 | PriorityEvent::Node(NodeInput::RefreshView(_) | NodeInput::Reports(..))
         )
     }

@@ -8,9 +8,10 @@ use crate::handshake::{
     CLOSE_GOING_AWAY, CLOSE_REJECTED, ProtocolError, close_code, decode_handshake, handle_close,
     handshake_for, truncate_reason, validate_sender,
 };
-use crate::keepalive::silence_timeout;
+use crate::keepalive::{max_setup_timeout, peer_timeout, silence_timeout};
 use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS, PROBE_HOLD};
 use crate::link_history::MEMBERS_CHANGED;
+use crate::transit::TransitReporter;
 use crate::{Peers, introduction, lock};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
 use axum::http::HeaderMap;
@@ -109,13 +110,14 @@ async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket)
             return;
         }
     }
-    let peer_hello = match timeout(PEER_CONNECT, read_handshake(socket)).await {
-        Ok(Some(Ok(peer_hello))) => peer_hello,
-        Ok(Some(Err(err))) => {
+    let limit = max_setup_timeout(peers.timing.election_max);
+    let peer_hello = match peer_timeout(limit, read_handshake(socket)).await.flatten() {
+        Some(Ok(peer_hello)) => peer_hello,
+        Some(Err(err)) => {
             warn!(parent: &peers.span, "rejected a connection to /v1/peer: {err}");
             return close(socket, CLOSE_REJECTED, &err.to_string()).await;
         }
-        Ok(None) | Err(_) => return,
+        None => return,
     };
     let node = peer_hello.node;
     if theirs.is_none() {
@@ -207,7 +209,8 @@ async fn await_rejection(
         socket.send(Ws::Binary(hello.into())).await.ok()?;
         socket.recv().await?.ok()
     };
-    if let Ok(Some(Ws::Close(Some(close)))) = timeout(PEER_CONNECT, response).await {
+    let limit = max_setup_timeout(peers.timing.election_max);
+    if let Some(Ws::Close(Some(close))) = peer_timeout(limit, response).await.flatten() {
         handle_close(peers, peer_hello.node, close.code, headers);
     }
 }
@@ -232,20 +235,21 @@ async fn receive_frames(
     let idle_timeout = silence_timeout(peers.timing.election_max);
     let node = peer_hello.node;
     let mut receiver = Receiver::default();
+    let mut transit = TransitReporter::new(&peers.groups, node, &peers.timing);
     let reason = loop {
         let received = tokio::select! {
-            received = timeout(idle_timeout, socket.recv()) => received,
+            received = peer_timeout(idle_timeout, socket.recv()) => received,
             _ = &mut registration.closed => return close_on_purpose(socket, MEMBERS_CHANGED).await,
         };
-        if let Ok(Some(Ok(Ws::Binary(bytes)))) = &received {
+        if let Some(Some(Ok(Ws::Binary(bytes)))) = &received {
             peers.metrics.peer_received_bytes.inc_by(bytes.len() as u64);
         }
-        // The outer `Err` is the timeout, `None` ends the stream, and the inner `Err` is a
-        // WebSocket error.
+        // The outer `None` is the timeout, the inner one ends the stream, and `Err` is a WebSocket
+        // error.
         match received {
-            Err(_) => break "silence".to_string(),
-            Ok(None | Some(Err(_) | Ok(Ws::Close(None)))) => return,
-            Ok(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, peer_hello) {
+            None => break "silence".to_string(),
+            Some(None | Some(Err(_) | Ok(Ws::Close(None)))) => return,
+            Some(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, peer_hello) {
                 Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, node, frame),
                 // A node that is excluded from its cluster ignores snapshots and leader reports.
                 Ok(_) if !peers.records.accepts_messages() => {}
@@ -255,13 +259,16 @@ async fn receive_frames(
                 Err(err) => break err.to_string(),
             },
             // The WebSocket library replies to pings.
-            Ok(Some(Ok(Ws::Ping(_) | Ws::Pong(_)))) => peers
-                .contacts
-                .mark_alive(peer_hello, registration.connection_number),
-            Ok(Some(Ok(Ws::Close(Some(close))))) => {
+            Some(Some(Ok(Ws::Ping(payload) | Ws::Pong(payload)))) => {
+                peers
+                    .contacts
+                    .mark_alive(peer_hello, registration.connection_number);
+                transit.report(&payload);
+            }
+            Some(Some(Ok(Ws::Close(Some(close))))) => {
                 return handle_close(peers, node, close.code, headers);
             }
-            Ok(Some(Ok(Ws::Text(_)))) => break "it sent text".to_string(),
+            Some(Some(Ok(Ws::Text(_)))) => break "it sent text".to_string(),
         }
     };
     warn!(parent: &peers.span, "closed the connection from node {node}: {reason}");

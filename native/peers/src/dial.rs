@@ -9,22 +9,23 @@
 //! process has probably stopped, which triggers fast failover. Any network error counts, not only a
 //! refused connection, because a proxy in front of a stopped process accepts and then closes it.
 
+use crate::connector::{self, Connector};
 use crate::handshake::{
     self, CLOSE_GOING_AWAY, close_code, decode_handshake, rejection_of, truncate_reason,
 };
-use crate::keepalive::ping_interval;
+use crate::keepalive::{max_setup_timeout, peer_timeout, ping_interval};
 use crate::limits::{PEER_CONNECT, PEER_REJECTED_BACKOFF, PEER_UNSENT_BYTES, PEER_WRITE_BATCH};
 use crate::link::{Link, MAX_REASONS};
 use crate::queue::Outgoing;
-use crate::writer::{Framing, Writer};
+use crate::transit::{self, TransitReporter};
+use crate::writer::Writer;
 use crate::{Peers, introduction, lock};
 use futures_util::stream::SplitStream;
 use futures_util::{SinkExt, StreamExt};
 use hyper::http::HeaderMap;
 use raftwerk_channels::clock;
 use raftwerk_core::{Span, Timing};
-use raftwerk_net::client::connect::{self, ConnectTimeouts};
-use raftwerk_net::client::{self, Stream};
+use raftwerk_net::client::{self, Stream, connect};
 use raftwerk_node::admission::{DuplicateCheck, WRONG_ADDRESS};
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PeerHello};
 use raftwerk_wire::peer_url::PeerUrl;
@@ -32,7 +33,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message as Ws;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -45,9 +46,9 @@ type Socket = WebSocketStream<Stream>;
 /// The maximum backoff after this node has rejected the peer.
 const MAX_REJECTED_BACKOFF: Duration = Duration::from_secs(10);
 
-/// A handshake takes two round trips, so a distant peer needs longer than for connecting. The timeout
-/// doubles up to this value each time that it expires.
-const MAX_HANDSHAKE_TIMEOUT: Duration = PEER_CONNECT.saturating_mul(2);
+/// A handshake takes two round trips, and connecting takes one. The handshake gets at least this
+/// many times as long as connecting took. Its timeout also doubles each time that it expires.
+const HANDSHAKE_ROUND_TRIPS: u32 = 4;
 
 /// The initial backoff.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(10);
@@ -134,9 +135,8 @@ fn duration(span: Span) -> Duration {
 
 /// Keeps the connection up, until the task is aborted.
 pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
-    // A hung connection attempt or handshake should not outlast an election timeout. The lower
-    // bound leaves it enough time if that timeout is very short.
-    let connect_timeout = duration(peers.timing.election_min).clamp(PEER_CONNECT / 4, PEER_CONNECT);
+    let mut connector = Connector::new(&peers.timing);
+    let connect_timeout = connector.short_timeout;
     let mut handshake_timeout = connect_timeout;
     let mut backoff = Backoff::new(&peers.timing);
     let mut url = link.url();
@@ -150,10 +150,9 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     // not mistaken for a stopped peer.
     let mut report_stop_until = Instant::now();
     let mut duplicate_check = DuplicateCheck::default();
-    let mut framing = Framing::Whole;
     let first_attempt = Instant::now().into_std();
     loop {
-        let opened = open(peers, link, &url, connect_timeout, &mut handshake_timeout).await;
+        let opened = open(peers, link, &url, &mut connector, &mut handshake_timeout).await;
         let disconnect = match opened {
             Err(disconnect) => {
                 peers.links.on_attempt_failed(link, first_attempt);
@@ -179,17 +178,10 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                 duplicate_check = DuplicateCheck::default();
                 backoff = Backoff::new(&peers.timing);
                 let mut last_response = Instant::now();
-                let disconnect =
-                    run_connection(peers, link, socket, framing, &mut last_response).await;
+                let disconnect = run_connection(peers, link, socket, &mut last_response).await;
                 // A peer that has missed a ping failed when it fell silent, long before the timeout.
                 let was_silent =
                     last_response.elapsed() > 2 * ping_interval(peers.timing.election_min);
-                // The silence may also mean that the link is too slow for a large message.
-                framing = if was_silent {
-                    Framing::Fragmented
-                } else {
-                    Framing::Whole
-                };
                 let failed_at = if was_silent {
                     last_response
                 } else {
@@ -248,28 +240,24 @@ async fn open(
     peers: &Arc<Peers>,
     link: &Link,
     url: &PeerUrl,
-    connect_timeout: Duration,
+    connector: &mut Connector,
     handshake_timeout: &mut Duration,
 ) -> Result<Socket, Disconnect> {
     let authority = url.authority.as_str();
-    // A DNS lookup that exceeds this timeout continues in the background, and the next attempt uses
-    // its result.
-    let dns = PEER_CONNECT;
-    let connect = connect_timeout;
-    let stream = peers
-        .client
-        .dial(url, ConnectTimeouts { dns, connect })
-        .await;
-    let stream = stream.map_err(|err| Disconnect::Lost(format!("cannot connect: {err}")))?;
+    let attempt = |limit| connector::attempt(&peers.client, url, limit);
+    let connected = connector.connect(url, attempt).await;
+    let (stream, connect_time) =
+        connected.map_err(|err| Disconnect::Lost(format!("cannot connect: {err}")))?;
     client::limit_unsent(&stream, PEER_UNSENT_BYTES);
+    link.round_trip.set(connect_time);
     let remote_address = client::address(&stream);
-    let handshake_result = timeout(
-        *handshake_timeout,
-        exchange_handshakes(peers, link, url, stream),
-    )
-    .await;
-    let handshake_result = handshake_result.unwrap_or_else(|_| {
-        *handshake_timeout = (*handshake_timeout * 2).min(MAX_HANDSHAKE_TIMEOUT);
+    let max_timeout = max_setup_timeout(peers.timing.election_max);
+    let limit = (connect_time * HANDSHAKE_ROUND_TRIPS)
+        .max(*handshake_timeout)
+        .min(max_timeout);
+    let handshake_result = peer_timeout(limit, exchange_handshakes(peers, link, url, stream)).await;
+    let handshake_result = handshake_result.unwrap_or_else(|| {
+        *handshake_timeout = limit * 2;
         Err(Disconnect::Lost("handshake timed out".to_string()))
     });
     // This step has no timeout, because it may wait for this node's own disk.
@@ -362,51 +350,72 @@ async fn run_connection(
     peers: &Peers,
     link: &Link,
     socket: Socket,
-    framing: Framing,
     last_response: &mut Instant,
 ) -> Disconnect {
     let (sink, stream) = socket.split();
+    let writer = Writer::new(sink, link, &peers.timing);
     let started_at = Instant::now();
     // A write may block for as long as pongs arrive. A peer that stops reading sends none.
     tokio::select! {
         // A busy writer must not use up the task's budget before the pongs are read.
         biased;
-        disconnect = read_pongs(peers, stream, started_at, last_response) => disconnect,
-        Err(disconnect) = write_frames(peers, link, Writer::new(sink, framing), started_at) => disconnect,
+        disconnect = read_pongs(peers, link, stream, started_at, last_response) => disconnect,
+        Err(disconnect) = write_frames(peers, link, writer, started_at) => disconnect,
     }
 }
 
 /// Reads until the connection closes or falls silent.
 async fn read_pongs(
     peers: &Peers,
+    link: &Link,
     mut stream: SplitStream<Socket>,
     started_at: Instant,
     last_response: &mut Instant,
 ) -> Disconnect {
-    let idle_timeout = duration(peers.timing.election_max);
-    let mut check = tokio::time::interval(ping_interval(peers.timing.election_min));
+    let timing = &peers.timing;
+    let interval = ping_interval(timing.election_min);
+    // Silence is counted in ticks, so that a pause of this process counts as one at most.
+    let mut check = tokio::time::interval(interval);
+    check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut silence = Duration::ZERO;
+    let mut last_periodic_pong = started_at;
+    let mut transit = TransitReporter::new(&peers.groups, link.id, timing);
     loop {
-        tokio::select! {
+        let incoming = tokio::select! {
             biased;
-            incoming = stream.next() => match incoming {
-                Some(Ok(Ws::Ping(_))) => *last_response = Instant::now(),
-                Some(Ok(Ws::Pong(echo))) => {
-                    *last_response = Instant::now();
-                    // The pong echoes the payload of the ping in `write_frames`.
-                    if let Ok(sent_micros) = echo[..].try_into().map(u64::from_be_bytes) {
-                        let uptime = *last_response - started_at;
-                        let round_trip = uptime.saturating_sub(Duration::from_micros(sent_micros));
-                        peers.metrics.round_trips.add(round_trip);
-                    }
-                }
-                other => return classify_close(other),
-            },
+            incoming = stream.next() => incoming,
             _ = check.tick() => {
-                if last_response.elapsed() > idle_timeout {
+                if silence >= duration(timing.election_max) {
                     return Disconnect::Lost("no response within an election timeout".to_string());
                 }
+                silence += interval;
+                continue;
             }
+        };
+        let now = Instant::now();
+        match incoming {
+            Some(Ok(Ws::Ping(_))) => {}
+            // A pong comes from the peer's connection, and not from its replicas. It excuses their
+            // silence only while the periodic pings, and thus the heartbeats, are held up.
+            Some(Ok(Ws::Pong(echo))) if transit::names_groups(&echo) => {
+                if now - last_periodic_pong > interval * 3 / 2 {
+                    transit.report(&echo);
+                }
+            }
+            // The pong echoes the payload of the ping in `write_frames`.
+            Some(Ok(Ws::Pong(echo))) => {
+                if let Ok(sent_micros) = echo[..].try_into().map(u64::from_be_bytes) {
+                    let uptime = now - started_at;
+                    let round_trip = uptime.saturating_sub(Duration::from_micros(sent_micros));
+                    peers.metrics.round_trips.add(round_trip);
+                    link.round_trip.set(round_trip);
+                    last_periodic_pong = now;
+                }
+            }
+            other => return classify_close(other),
         }
+        *last_response = now;
+        silence = Duration::ZERO;
     }
 }
 
@@ -414,10 +423,11 @@ async fn read_pongs(
 async fn write_frames(
     peers: &Peers,
     link: &Link,
-    mut writer: Writer,
+    mut writer: Writer<'_>,
     started_at: Instant,
 ) -> Result<Infallible, Disconnect> {
     let mut ping = tokio::time::interval(ping_interval(peers.timing.election_min));
+    ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             () = link.wake_sender.notified() => send_queued(peers, link, &mut writer).await?,
@@ -433,7 +443,11 @@ async fn write_frames(
 
 /// Writes one batch of messages, and one snapshot chunk if no more messages are queued. It returns
 /// even if more is queued, so that pings are sent in between.
-async fn send_queued(peers: &Peers, link: &Link, writer: &mut Writer) -> Result<(), Disconnect> {
+async fn send_queued(
+    peers: &Peers,
+    link: &Link,
+    writer: &mut Writer<'_>,
+) -> Result<(), Disconnect> {
     // Tokio runs this task as soon as one Raft group has queued a message. With ranges (shards),
     // other groups are often about to send too, so yield once to get their messages into the same
     // write.
@@ -514,6 +528,7 @@ mod tests {
     use crate::limits::PEER_FRAGMENT_BYTES;
     use crate::snapshot_transfer::tests::harness;
     use raftwerk_core::{ClusterId, Config};
+    use raftwerk_net::client::connect::ConnectTimeouts;
     use raftwerk_wire::ids::{NodeId, ReplicaId};
     use std::net::TcpStream;
     use tokio_tungstenite::tungstenite::protocol::{Role, WebSocket};
@@ -545,9 +560,10 @@ mod tests {
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let url = PeerUrl::parse(&format!("http://{}", silent.local_addr().unwrap())).unwrap();
         let mut limit = Duration::from_millis(10);
-        let opened = open(peers, &link, &url, Duration::from_secs(60), &mut limit).await;
+        let mut connector = Connector::new(&peers.timing);
+        let opened = open(peers, &link, &url, &mut connector, &mut limit).await;
         assert!(opened.is_err());
-        assert_eq!(limit, Duration::from_millis(20));
+        assert!(limit >= Duration::from_millis(20), "{limit:?}");
     }
 
     #[tokio::test]
@@ -577,14 +593,7 @@ mod tests {
                 std::thread::sleep(pause);
             }
         });
-        let disconnect = run_connection(
-            peers,
-            &link,
-            socket,
-            Framing::Fragmented,
-            &mut Instant::now(),
-        )
-        .await;
+        let disconnect = run_connection(peers, &link, socket, &mut Instant::now()).await;
         assert_eq!(
             disconnect.reason(),
             "no response within an election timeout"
@@ -599,8 +608,8 @@ mod tests {
     async fn connection_closes_when_peer_becomes_too_old() {
         let peers = &harness().peers;
         let (socket, _remote) = socket_pair(peers).await;
-        let mut writer = Writer::new(socket.split().0, Framing::Whole);
         let link = peers.links.find(NodeId(2)).unwrap();
+        let mut writer = Writer::new(socket.split().0, &link, &peers.timing);
         let peer_level = 6;
         lock(&peers.levels.known).record_peer(link.id, peer_level);
         assert!(send_queued(peers, &link, &mut writer).await.is_ok());

@@ -90,6 +90,14 @@ impl Group {
         let newest = state.replica_id_by_node.entry(node).or_default();
         *newest = replica.max(*newest);
     }
+
+    fn report_peer(&self, node: NodeId, event: impl Fn(ReplicaId) -> PriorityEvent) {
+        let state = lock(&self.state);
+        let peer = state.replica_id_by_node.get(&node);
+        if let (Some(local), Some(peer)) = (&state.local_replica, peer) {
+            local.inbox.push_event(event(*peer));
+        }
+    }
 }
 
 impl Groups {
@@ -202,12 +210,21 @@ impl Groups {
     pub(crate) fn report_peer(&self, node: NodeId, event: impl Fn(ReplicaId) -> PriorityEvent) {
         self.main.push_event(event(node.main_replica()));
         for group in self.existing() {
-            let state = lock(&group.state);
-            if let (Some(local), Some(peer)) =
-                (&state.local_replica, state.replica_id_by_node.get(&node))
-            {
-                local.inbox.push_event(event(*peer));
-            }
+            group.report_peer(node, &event);
+        }
+    }
+
+    /// Like [`Self::report_peer`], for one group.
+    pub(crate) fn report_peer_in(
+        &self,
+        group: GroupId,
+        node: NodeId,
+        event: impl Fn(ReplicaId) -> PriorityEvent,
+    ) {
+        if group == MAIN {
+            self.main.push_event(event(node.main_replica()));
+        } else if let Some(range) = self.ranges[group.index() - 1].get() {
+            range.report_peer(node, event);
         }
     }
 }

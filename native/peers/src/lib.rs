@@ -47,6 +47,7 @@
 
 pub mod accept;
 mod cluster_flags;
+mod connector;
 mod contacts;
 mod dial;
 mod discovery;
@@ -66,6 +67,7 @@ mod roster;
 pub mod seeds;
 mod snapshot_transfer;
 mod tasks;
+mod transit;
 mod writer;
 
 pub use cluster_flags::flags;
@@ -309,6 +311,12 @@ impl Peers {
         self.records
             .locations()
             .former_urls(introduction::unix_seconds())
+    }
+
+    /// The Raft timing of this node.
+    #[must_use]
+    pub fn timing(&self) -> &Timing {
+        &self.timing
     }
 
     /// Whether this node reaches all its peers with TLS.

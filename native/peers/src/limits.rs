@@ -17,13 +17,14 @@ const _: () = assert!(MAX_FRAME_BYTES as u64 + (8 << 20) <= PEER_QUEUE_BYTES);
 /// Messages written to a peer's socket before it is flushed.
 pub(crate) const PEER_WRITE_BATCH: usize = 64;
 
-/// The bytes between two pings on a connection that may be slow.
+/// The bytes between two pings inside a transmission. A link must carry them within `election_min`,
+/// which takes about 300 kbit/s by default.
 pub(crate) const PEER_FRAGMENT_BYTES: usize = 16 << 10;
 
 /// The maximum number of incoming peer connections.
 pub(crate) const PEER_CONNECTIONS: usize = 64;
 
-/// The timeout for connecting to a peer, and for the handshake.
+/// The timeout for connecting to a nearby peer, and for the handshake.
 pub const PEER_CONNECT: Duration = Duration::from_millis(1_000);
 
 /// How long a recovered cluster's probe stays open. The next one follows when it closes, so a test

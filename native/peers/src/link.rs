@@ -7,7 +7,7 @@ use raftwerk_node::admission::PeerAddress;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -21,6 +21,30 @@ const STARTUP_GRACE: Duration = Duration::from_secs(30);
 
 /// The same after an orderly stop. By default, a self-healing cluster removes the peer sooner.
 const RESTART_GRACE: Duration = Duration::from_secs(60);
+
+/// The measured round-trip times of a link, in microseconds.
+#[derive(Default)]
+pub(crate) struct RoundTrip {
+    latest: AtomicU64,
+    longest: AtomicU64,
+}
+
+impl RoundTrip {
+    pub fn set(&self, time: Duration) {
+        let micros = time.as_micros() as u64;
+        self.latest.store(micros, SeqCst);
+        self.longest.fetch_max(micros, SeqCst);
+    }
+
+    pub fn latest(&self) -> Duration {
+        Duration::from_micros(self.latest.load(SeqCst))
+    }
+
+    /// The longest since the previous call.
+    pub fn take_longest(&self) -> Duration {
+        Duration::from_micros(self.longest.swap(0, SeqCst))
+    }
+}
 
 /// The outgoing connection to one peer.
 pub(crate) struct Link {
@@ -38,6 +62,7 @@ pub(crate) struct Link {
     /// Notified when something is queued.
     pub wake_sender: Notify,
     pub up: AtomicBool,
+    pub round_trip: RoundTrip,
     /// Why there is no connection; `None` before the first try.
     pub error: Mutex<Option<String>>,
     /// The errors logged since the last connection. A set is needed because two errors may
@@ -61,6 +86,7 @@ impl Link {
             snapshot_transfer_lock: tokio::sync::Mutex::default(),
             wake_sender: Notify::new(),
             up: AtomicBool::new(false),
+            round_trip: RoundTrip::default(),
             error: Mutex::default(),
             logged_errors: Mutex::default(),
             expected_by: Mutex::new(Some(Instant::now() + STARTUP_GRACE)),

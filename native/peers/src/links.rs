@@ -2,6 +2,7 @@
 //! can be cut to simulate a partition.
 
 use crate::groups::Groups;
+use crate::limits::PEER_CONNECT;
 use crate::link::Link;
 use crate::link_history::{LinkChange, LinkHistory};
 use crate::lock;
@@ -19,7 +20,7 @@ use raftwerk_wire::ranges::LeaderReport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tracing::{Span, info};
 
 /// The maximum number of known peers, including non-members.
@@ -101,6 +102,21 @@ impl Links {
     #[must_use]
     pub fn url(&self, id: NodeId) -> Option<PeerUrl> {
         self.find(id).map(|link| link.url())
+    }
+
+    /// The timeout for opening another connection to a peer. It allows for the round trips of TCP,
+    /// TLS and a first exchange, as measured on the link.
+    #[must_use]
+    pub fn connect_timeout(&self, id: NodeId) -> Duration {
+        let round_trip = self.find(id).map(|link| link.round_trip.latest());
+        PEER_CONNECT.max(4 * round_trip.unwrap_or_default())
+    }
+
+    /// The longest round trip to each connected peer since the previous call.
+    #[must_use]
+    pub fn take_longest_round_trips(&self) -> Vec<(NodeId, Duration)> {
+        let longest = |link: Arc<Link>| (link.id, link.round_trip.take_longest());
+        self.connected().map(longest).collect()
     }
 
     /// Whether a peer may have left `url`. A forwarded request names neither its node nor its

@@ -1,6 +1,7 @@
 //! The bounded send queue for one peer. New messages evict old ones, and AppendEntries go last.
 
 use crate::limits::{PEER_QUEUE_BYTES, PEER_QUEUE_MESSAGES};
+use crate::transit::ActiveGroups;
 use raftwerk_channels::inbox::message_bytes;
 use raftwerk_core::{Body, Message};
 use raftwerk_disk::wal::MAIN;
@@ -52,6 +53,7 @@ impl Outgoing {
 pub struct Queue {
     /// The latest encoded reports of the ranges that this node leads.
     pub leader_reports: Option<Vec<u8>>,
+    pub(crate) active: ActiveGroups,
     appends: VecDeque<Outgoing>,
     others: VecDeque<Outgoing>,
     bytes: u64,
@@ -61,6 +63,8 @@ impl Queue {
     /// Adds a message, and returns those that it evicts: AppendEntries first, oldest first.
     #[must_use]
     pub fn push(&mut self, outgoing: Outgoing) -> Vec<Outgoing> {
+        self.active
+            .record(outgoing.group, &outgoing.message.body, outgoing.queued);
         let mut evicted = Vec::new();
         while self.appends.len() + self.others.len() >= PEER_QUEUE_MESSAGES
             || self.bytes + outgoing.bytes > PEER_QUEUE_BYTES

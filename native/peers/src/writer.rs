@@ -1,13 +1,16 @@
 //! The sending half of an outgoing connection.
 //!
-//! On a slow link, a ping can wait behind a large AppendEntries for so long that both nodes consider
-//! the connection dead. WebSocket allows pings between the fragments of a message (RFC 6455, section
-//! 5.4), which shows both that bytes still arrive.
+//! On a slow link, pings and heartbeats can wait behind a large AppendEntries for so long that both
+//! nodes consider the other dead. WebSocket allows pings between the fragments of a message (RFC 6455,
+//! section 5.4), which shows both that bytes still arrive (see `transit`).
 
 use crate::limits::PEER_FRAGMENT_BYTES;
+use crate::link::Link;
 use futures_util::SinkExt;
 use futures_util::stream::SplitSink;
+use raftwerk_core::Timing;
 use raftwerk_net::client::Stream;
+use std::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
@@ -15,35 +18,26 @@ use tokio_tungstenite::tungstenite::{Bytes, Message as Ws, Result};
 
 type Sink = SplitSink<WebSocketStream<Stream>, Ws>;
 
-/// How messages are written.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Framing {
-    Whole,
-    /// With a ping after every [`PEER_FRAGMENT_BYTES`]. This costs the peer a copy and many pongs,
-    /// so it is used only after a connection has fallen silent.
-    Fragmented,
-}
-
-pub(crate) struct Writer {
+pub(crate) struct Writer<'a> {
     sink: Sink,
-    framing: Framing,
+    link: &'a Link,
+    timing: &'a Timing,
     bytes_until_ping: usize,
 }
 
-impl Writer {
-    pub fn new(sink: Sink, framing: Framing) -> Writer {
+impl<'a> Writer<'a> {
+    pub fn new(sink: Sink, link: &'a Link, timing: &'a Timing) -> Writer<'a> {
         Writer {
             sink,
-            framing,
+            link,
+            timing,
             bytes_until_ping: PEER_FRAGMENT_BYTES,
         }
     }
 
-    /// Writes a message without flushing. If this is canceled, the connection must be closed.
+    /// Writes a message without flushing, with a ping after every [`PEER_FRAGMENT_BYTES`] on the
+    /// connection. If this is canceled, the connection must be closed.
     pub async fn feed(&mut self, message: Vec<u8>) -> Result<()> {
-        if self.framing == Framing::Whole {
-            return self.sink.feed(Ws::binary(message)).await;
-        }
         let mut rest = Bytes::from(message);
         let mut kind = Data::Binary;
         while !rest.is_empty() {
@@ -54,7 +48,10 @@ impl Writer {
             kind = Data::Continue;
             if self.bytes_until_ping == 0 {
                 self.bytes_until_ping = PEER_FRAGMENT_BYTES;
-                self.sink.feed(Ws::Ping(Bytes::new())).await?;
+                let pings = self.link.queue().active.pings(self.timing, Instant::now());
+                for payload in pings {
+                    self.sink.feed(Ws::Ping(payload.into())).await?;
+                }
             }
         }
         Ok(())

@@ -12,6 +12,7 @@
 //! | `group`, `host`             | per-replica state                                      |
 //! | `iteration`                 | runs one replica                                       |
 //! | `log_buffer`                | lets the ranges share an fsync                         |
+//! | `pauses`                    | measures the time in which the process did not run     |
 //! | `callers`, `changes`        | replies and reads; leader, membership and disk changes |
 //! | `snapshots`, `large_command` | work on other threads                                  |
 
@@ -23,6 +24,7 @@ mod iteration;
 mod large_command;
 mod log_buffer;
 mod node;
+mod pauses;
 mod snapshots;
 
 pub use group::ReplicaParts;
@@ -30,6 +32,7 @@ pub use group::ReplicaParts;
 use crate::helper::Work;
 use group::GroupDriver;
 use iteration::Iteration;
+use pauses::Pauses;
 use raftwerk_api::forwarding::Forwarder;
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
@@ -51,9 +54,6 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
-
-/// Limits each sleep, because Tokio's timer does not count time during which the host is suspended.
-const MAX_SLEEP: Span = Span::millis(1_000);
 
 /// A node runs a replica of the cluster-wide Raft group `main`, and may run replicas of ranges,
 /// each of which is a Raft group of its own. After running range replicas for this long, the loop
@@ -92,6 +92,7 @@ pub struct EventLoop {
     forwarder: Forwarder,
     /// The attempts in flight to forward a write that the node made itself, not for a client.
     internal_attempts: BTreeSet<AttemptId>,
+    pauses: Pauses,
     channels: Channels,
 }
 
@@ -113,8 +114,10 @@ impl EventLoop {
         if let Some(settings) = node[MAIN].settings() {
             publish_settings(settings, &channels.settings, &channels.peers);
         }
+        let pauses = Pauses::new(clock::now(), &node[MAIN].raft().view().config().timing);
         EventLoop {
             node,
+            pauses,
             groups,
             forwarder: Forwarder::new(&channels.peers, &channels.node.inbox),
             internal_attempts: BTreeSet::new(),
@@ -135,7 +138,10 @@ impl EventLoop {
                     .for_each(|driver| driver.close(&self.channels.peers));
                 return result;
             }
-            let sleep_for = self.deadline().since(clock::now()).min(MAX_SLEEP);
+            // The limit is also needed because Tokio's timer does not count time during which the
+            // host is suspended.
+            let now = clock::now();
+            let sleep_for = self.deadline().min(self.pauses.next_check(now)).since(now);
             // Resetting the timer in every iteration would be expensive, so a pending timer is only
             // ever moved to an earlier time. One that fires too early costs one empty iteration.
             // Tokio's timer has a resolution of 1 ms, so a smaller move is not worth a reset.
@@ -260,7 +266,7 @@ impl EventLoop {
             peers: &self.channels.peers,
             settings: &self.channels.settings,
         };
-        iteration.run(batch);
+        iteration.run(batch, &mut self.pauses);
         // A replica that hit its limit of keys per iteration has more to apply, so it runs again.
         // Otherwise it waits for its next timer, or until subscribers are due a view of its state.
         driver.due = match driver.host.budget.is_exhausted() {

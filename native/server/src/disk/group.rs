@@ -157,6 +157,7 @@ impl GroupDisk {
         loaded.repairs.iter().for_each(|note| warn!("{note}"));
         let mut raft = Raft::boot(config, loaded.durable, clock::now())
             .map_err(|error| loss_error(&self.data, &error))?;
+        raft.set_adaptive_timeouts(true);
         // A suspect log has lost acknowledged entries, which only another voter can restore.
         if raft.view().suspect().is_some() {
             // Truncating the damaged log may have removed a membership change. Refuse to start if

@@ -3,13 +3,14 @@
 
 use super::group::GroupDriver;
 use super::large_command::LargeCommand;
+use super::pauses::Pauses;
 use crate::report;
 use raftwerk_channels::clock;
 use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::trace::Timer;
-use raftwerk_core::{Fence, Output, Time};
+use raftwerk_core::{Fence, Output, Span, Time};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_node::node::{ReplicaOutput, ReplicaWork};
 use raftwerk_node::{Node, ReplicaInput};
@@ -29,9 +30,15 @@ pub(super) struct Iteration<'a> {
 
 impl Iteration<'_> {
     /// Feeds the replica its events, queued requests and timers, then handles its outputs.
-    pub fn run(&mut self, batch: VecDeque<PriorityEvent>) {
+    pub fn run(&mut self, batch: VecDeque<PriorityEvent>, pauses: &mut Pauses) {
         let now = clock::now();
         self.driver.publisher.start_iteration(now);
+        // This must use the same `now` as the timers below, or a pause in between would fire them.
+        let total = pauses.total_at(now);
+        let reported = self.driver.reported_pauses.replace(total).unwrap_or(total);
+        if total > reported {
+            self.input(now, ReplicaInput::Resumed(Span(total.0 - reported.0)));
+        }
         for event in batch {
             self.handle_event(now, event);
         }
@@ -139,6 +146,9 @@ impl Iteration<'_> {
             PriorityEvent::PeerStopped(peer) => {
                 self.driver.publisher.on_peer_stopped();
                 self.input(now, ReplicaInput::PeerStopped(peer));
+            }
+            PriorityEvent::PeerTransmitting(peer) => {
+                self.input(now, ReplicaInput::PeerTransmitting(peer));
             }
             PriorityEvent::Snapshot(event) => self.on_snapshot_event(now, event),
             PriorityEvent::Store(reply) => {
