@@ -221,6 +221,7 @@ impl Forwarder {
         tokio::spawn(background::serve(connection::run(
             client,
             url.clone(),
+            self.peers.links.connect_timeout(node),
             traffic_class,
             receiver,
         )));

@@ -163,6 +163,12 @@ impl Metrics {
         self.writes.inc_by(writes as u64);
     }
 
+    /// The number of fsyncs so far, and their total time.
+    #[must_use]
+    pub fn sync_totals(&self) -> (u64, Duration) {
+        self.sync_seconds.totals()
+    }
+
     /// Counts one HTTP response.
     pub fn record_response(&self, status: u16) {
         self.http.count(status);

@@ -2,9 +2,7 @@
 
 use super::errors::{RequestKind, stale_settings};
 use super::{ForwardedRequest, ForwardedResponse, STALE_SETTINGS_ON_WIRE, encode, messages, write};
-use crate::limits::{
-    CONNECT_TIMEOUT, FORWARD_TIMEOUT, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST_TIMEOUT,
-};
+use crate::limits::{FORWARD_TIMEOUT, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST_TIMEOUT};
 use futures_util::StreamExt;
 use hyper_util::rt::TokioIo;
 use raftwerk_channels::call::{Envelope, ForwardResult, TrafficClass};
@@ -115,12 +113,13 @@ impl PendingForward {
 pub(super) async fn run(
     client: Client,
     url: Option<PeerUrl>,
+    connect_timeout: Duration,
     traffic_class: TrafficClass,
     mut queue: mpsc::UnboundedReceiver<Queued>,
 ) {
     let limits = Limits {
-        connect: CONNECT_TIMEOUT,
-        total: FORWARD_TIMEOUT,
+        connect: connect_timeout,
+        total: FORWARD_TIMEOUT.max(connect_timeout),
         ..Limits::default()
     };
     let reason = match url {

@@ -205,7 +205,8 @@ impl LocalNode {
     pub fn channel_to(&self, node: NodeId) -> Arc<Channel> {
         // The pool drops its channels to nodes that are no longer known.
         let is_known = |other: NodeId| self.address(other).is_some();
-        self.pool.channel(node, is_known)
+        let connect_timeout = self.peers.links.connect_timeout(node);
+        self.pool.channel(node, connect_timeout, is_known)
     }
 
     /// Fills in each member's URL, feature level (which identifies its version) and connection

@@ -29,6 +29,12 @@ impl Durations {
         self.nanoseconds.fetch_add(took.as_nanos() as u64, Relaxed);
     }
 
+    /// The number of samples, and their sum.
+    pub(super) fn totals(&self) -> (u64, Duration) {
+        let count = self.counts.iter().map(|count| count.load(Relaxed)).sum();
+        (count, Duration::from_nanos(self.nanoseconds.load(Relaxed)))
+    }
+
     /// A snapshot of the histogram, as a series with these labels.
     pub(super) fn series(&self, labels: Labels) -> Series {
         let counts = self.counts.iter().map(|count| count.load(Relaxed));

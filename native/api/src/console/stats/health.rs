@@ -9,11 +9,6 @@ use std::collections::BTreeSet;
 
 /// A disk with fewer free bytes is nearly full.
 const LOW_DISK_BYTES: u64 = 256 << 20;
-/// A second is slow if its fsyncs took longer than this on average (microseconds).
-const SLOW_FSYNC: u64 = 100_000;
-/// Fsyncs are reported as slow if at least [`SLOW_SECONDS`] of this many last seconds were slow.
-const RECENT_SECONDS: usize = 5;
-const SLOW_SECONDS: usize = 4;
 
 /// Sets the problems of the nodes and their links, and the fault tolerance. `known_leader` is the
 /// leader according to this node, and is used only if no node claims leadership.
@@ -126,7 +121,7 @@ fn broken_links(responding: &[&NodeStats]) -> BTreeSet<(u64, u64)> {
     broken
 }
 
-/// Warns of a disk that is nearly full or slow, before the node reports it as full or stalled.
+/// Warns of a disk that is nearly full, before the node reports it as full.
 fn disk_warnings(stats: &NodeStats) -> Vec<HealthProblem> {
     let node = &stats.node;
     let reports = |kind: &str| node.problems.iter().any(|problem| problem.kind == kind);
@@ -137,22 +132,6 @@ fn disk_warnings(stats: &NodeStats) -> Vec<HealthProblem> {
         warnings.push(
             Warning
                 .problem("disk_nearly_full", &message, "Free disk space.")
-                .on(NodeId(node.id)),
-        );
-    }
-    // Older releases also send their peers' samples.
-    let samples = stats.samples.iter().filter(|sample| sample.node == node.id);
-    let recent = samples
-        .rev()
-        .take(RECENT_SECONDS)
-        .map(|sample| &sample.syncs);
-    let slow = recent.filter(|syncs| syncs.micros.checked_div(syncs.count) > Some(SLOW_FSYNC));
-    if slow.count() >= SLOW_SECONDS && !reports("disk_stalled") {
-        let message = format!("its fsyncs take over {} ms", SLOW_FSYNC / 1_000);
-        let remedy = "Check its disk, and what else writes to it.";
-        warnings.push(
-            Warning
-                .problem("fsync_slow", &message, remedy)
                 .on(NodeId(node.id)),
         );
     }
@@ -251,29 +230,17 @@ mod tests {
     }
 
     #[test]
-    fn low_disk_and_slow_fsyncs_are_warnings() {
-        let kinds = |disk_free: u64, fsync_millis: [u64; 5]| {
+    fn low_disk_is_a_warning() {
+        let kinds = |disk_free: u64| {
             let mut stats = NodeStats::default();
             stats.node.disk_free = disk_free;
-            stats
-                .samples
-                .resize_with(fsync_millis.len(), Default::default);
-            for (sample, millis) in stats.samples.iter_mut().zip(fsync_millis) {
-                sample.syncs.count = 1;
-                sample.syncs.micros = millis * 1_000;
-            }
-            Vec::from_iter(
-                disk_warnings(&stats)
-                    .into_iter()
-                    .map(|problem| problem.kind),
-            )
+            let warnings = disk_warnings(&stats).into_iter();
+            Vec::from_iter(warnings.map(|problem| problem.kind))
         };
-        assert_eq!(kinds(LOW_DISK_BYTES / 2, [1; 5]), ["disk_nearly_full"]);
-        let four_slow_seconds = [200, 200, 1, 200, 200];
-        assert_eq!(kinds(2 * LOW_DISK_BYTES, four_slow_seconds), ["fsync_slow"]);
+        assert_eq!(kinds(LOW_DISK_BYTES / 2), ["disk_nearly_full"]);
+        assert!(kinds(2 * LOW_DISK_BYTES).is_empty());
         let unknown_free_space = 0;
-        let two_slow_seconds = [1, 1, 1, 900, 900];
-        assert!(kinds(unknown_free_space, two_slow_seconds).is_empty());
+        assert!(kinds(unknown_free_space).is_empty());
     }
 
     #[test]

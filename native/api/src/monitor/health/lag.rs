@@ -4,6 +4,8 @@
 //! samples ago.
 //! Nothing is sent to other nodes.
 
+mod slowness;
+
 use super::disk_probe::DiskProbe;
 use super::{DISK_STALLED, NOT_READY, local_groups, name_of};
 use crate::service::group::GroupHandle;
@@ -12,6 +14,7 @@ use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::health::Severity::Degraded;
 use raftwerk_wire::ids::{GroupId, NodeId, ReplicaId};
+use slowness::Slowness;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -44,6 +47,7 @@ impl Targets {
 #[derive(Default)]
 struct ReplicaTargets {
     writes: Targets,
+    synced: Targets,
     commit: Targets,
     /// The term at the previous sample, if the replica was the leader.
     led_term: Option<u64>,
@@ -65,6 +69,7 @@ struct Overdue {
 pub async fn run(groups: &GroupRouter, data_dir: &Path) {
     let mut replicas = BTreeMap::<(GroupId, ReplicaId), ReplicaTargets>::new();
     let mut probe = DiskProbe::default();
+    let mut slowness = Slowness::default();
     loop {
         sleep(Duration::from_secs(1)).await;
         let mut previous = std::mem::take(&mut replicas);
@@ -81,7 +86,14 @@ pub async fn run(groups: &GroupRouter, data_dir: &Path) {
         let is_probe_overdue = probe.tick(data_dir, is_wal_idle).await;
         overdue.fsync |= is_probe_overdue;
         overdue.disk_error.clone_from(&probe.error);
-        groups.node.set_findings("lag", overdue.problems());
+        let mut problems = overdue.problems();
+        let slow_disk = slowness.sample_disk(groups.main.local().metrics.sync_totals());
+        problems.extend(slow_disk.filter(|_| !overdue.fsync));
+        let peers = &groups.node.peers;
+        let election_min = Duration::from_micros(peers.timing().election_min.0);
+        let round_trips = peers.links.take_longest_round_trips();
+        problems.extend(slowness.sample_links(round_trips, election_min));
+        groups.node.set_findings("lag", problems);
     }
 }
 
@@ -90,9 +102,11 @@ impl ReplicaTargets {
     async fn sample(&mut self, group: &GroupHandle, overdue: &mut Overdue) {
         let peers = &group.node.peers;
         let progress = group.local().inbox.progress();
-        // The last WAL write that was queued a few seconds ago. By now, it should be synced.
+        // The last WAL write that was queued a few seconds ago. If it still waits, but earlier ones
+        // were synced meanwhile, the disk is only slow.
         let due_write = self.writes.sample(progress.written());
-        overdue.fsync |= progress.synced() < due_write;
+        let synced = progress.synced();
+        overdue.fsync |= self.synced.sample(synced) == synced && synced < due_write;
         // The commit index from a few seconds ago. By now, this replica should have applied it, and
         // the followers should have stored it.
         let due_index = self.commit.sample(progress.commit());

@@ -3,7 +3,6 @@
 
 use super::GroupHandle;
 use crate::auth::login::Authenticator;
-use crate::limits::CONNECT_TIMEOUT;
 use crate::service::groups::old_map;
 use axum::http::{HeaderMap, HeaderValue, Request};
 use raftwerk_net::client::channel::{Requests, Responses};
@@ -77,7 +76,8 @@ impl GroupHandle {
     ) -> Option<(Requests, Responses)> {
         let (url, request) = self.proxy_request(node, path, headers.clone())?;
         let channel = self.node.channel_to(node);
-        let opened = timeout(CONNECT_TIMEOUT, channel.call(&url, request)).await;
+        let connect_timeout = self.node.peers.links.connect_timeout(node);
+        let opened = timeout(connect_timeout, channel.call(&url, request)).await;
         opened.ok()?.ok()
     }
 
