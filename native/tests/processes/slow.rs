@@ -1,7 +1,9 @@
-//! A slow node or link does not slow down the rest of the cluster.
+//! A slow node or link is not taken for dead, and does not slow down the rest of the cluster.
 
-use crate::common::{Cluster, TIMEOUT};
+use crate::common::{Cluster, TIMEOUT, wait_for};
 use futures_util::future::join_all;
+use raftwerk_wire::client::Status;
+use raftwerk_wire::client::health::Severity;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -9,8 +11,16 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
-/// The one-way latency of the slow link.
-const DELAY: Duration = Duration::from_millis(80);
+/// What a proxy does to the data in each direction.
+#[derive(Clone, Copy, Default)]
+struct Link {
+    latency: Duration,
+    /// The time to transmit one byte.
+    byte_time: Duration,
+}
+
+/// Long enough that a busy host causes no election.
+const TIMING: [&str; 2] = ["--election-ms-min=1500", "--election-ms-max=2000"];
 
 async fn put(cluster: &Cluster, id: u64, key: &str, value: &str) -> u16 {
     let path = format!("/v1/kv/{key}");
@@ -83,13 +93,11 @@ async fn a_follower_behind_a_slow_link_catches_up() {
     let timing = ["--election-ms-min", "1500", "--election-ms-max", "3000"];
     let flags = ["--disk-reserve", "0", "--snapshot-entries", "300"];
     let mut cluster = Cluster::new(3, &[flags, timing].concat());
-    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let proxy_url = format!("http://{}", proxy.local_addr().unwrap());
-    cluster.proxy_urls.insert(3, proxy_url);
-    tokio::spawn(slow_proxy(
-        proxy,
-        cluster.url(3)["http://".len()..].to_string(),
-    ));
+    let distant = Link {
+        latency: Duration::from_millis(80),
+        ..Link::default()
+    };
+    add_proxy(&mut cluster, 3, distant).await;
     for id in cluster.ids() {
         cluster.restart(id);
     }
@@ -130,24 +138,106 @@ async fn a_follower_behind_a_slow_link_catches_up() {
     assert!(installed <= Some(2), "{installed:?} snapshots");
 }
 
-/// A TCP proxy that adds `DELAY` in each direction.
-async fn slow_proxy(from: TcpListener, to: String) {
+/// The entry takes four seconds to reach a follower, and the heartbeats wait behind it.
+#[tokio::test]
+async fn large_value_on_a_narrow_link_causes_no_election() {
+    let mut cluster = Cluster::new(3, &[["--disk-reserve", "0"], TIMING].concat());
+    let narrow = Link {
+        byte_time: Duration::from_micros(5),
+        ..Link::default()
+    };
+    for id in cluster.ids() {
+        add_proxy(&mut cluster, id, narrow).await;
+    }
+    for id in cluster.ids() {
+        cluster.restart(id);
+    }
+    let leader = cluster.leader().await;
+    let term = cluster.status(leader).await.term;
+    // On a busy host, the request may time out before the entry commits.
+    put(&cluster, leader, "large", &"x".repeat(800_000)).await;
+    cluster.put_with_retry(leader, "small", "x").await;
+    assert_eq!(cluster.status(leader).await.term, term);
+    assert_eq!(cluster.get(leader, "large").await.body.len(), 800_000);
+}
+
+#[tokio::test]
+async fn slow_link_is_a_warning() {
+    let mut cluster = Cluster::new(2, &[["--disk-reserve", "0"], TIMING].concat());
+    let distant = Link {
+        latency: Duration::from_millis(600),
+        ..Link::default()
+    };
+    add_proxy(&mut cluster, 2, distant).await;
+    for id in cluster.ids() {
+        cluster.restart(id);
+    }
+    let is_warned = |status: &Status| {
+        let mut problems = status.problems.iter();
+        problems.any(|problem| problem.kind == "link_slow" && problem.severity == Severity::Warning)
+    };
+    cluster.leader().await;
+    cluster.wait_for_status(1, "a warning", is_warned).await;
+    wait_for("a log line", async || {
+        let log = cluster.process(1).output();
+        log.contains("its round trips to node 2 take over 750 ms")
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn pause_of_all_nodes_costs_neither_the_leader_nor_a_lease() {
+    let cluster = Cluster::start(3, &[["--disk-reserve", "0"], TIMING].concat());
+    let leader = cluster.leader().await;
+    let term = cluster.status(leader).await.term;
+    let client = cluster.client(leader);
+    let granted = client.post("/v3/lease/grant", r#"{"ID":7,"TTL":5}"#).await;
+    assert_eq!(granted.status, 200);
+    let signal_all = |signal| {
+        cluster
+            .ids()
+            .into_iter()
+            .for_each(|id| cluster.signal(id, signal))
+    };
+    signal_all(Signal::STOP);
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    signal_all(Signal::CONT);
+    // `eA==` is "x".
+    let attached = client
+        .post("/v3/kv/put", r#"{"key":"eA==","lease":7}"#)
+        .await;
+    assert_eq!(attached.status, 200, "{attached:?}");
+    assert_eq!(cluster.status(leader).await.term, term);
+}
+
+/// Makes the other nodes reach node `id` through a TCP proxy.
+async fn add_proxy(cluster: &mut Cluster, id: u64, link: Link) {
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let proxy_url = format!("http://{}", proxy.local_addr().unwrap());
+    cluster.proxy_urls.insert(id, proxy_url);
+    let node = cluster.url(id)["http://".len()..].to_string();
+    tokio::spawn(slow_proxy(proxy, node, link));
+}
+
+async fn slow_proxy(from: TcpListener, to: String, link: Link) {
     while let Ok((client, _)) = from.accept().await {
         if let Ok(server) = TcpStream::connect(&to).await {
             let ((near_in, near_out), (far_in, far_out)) =
                 (client.into_split(), server.into_split());
-            tokio::spawn(delay(near_in, far_out));
-            tokio::spawn(delay(far_in, near_out));
+            tokio::spawn(delay(near_in, far_out, link));
+            tokio::spawn(delay(far_in, near_out, link));
         }
     }
 }
 
-async fn delay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
+async fn delay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, link: Link) {
     let (send, mut sent) = mpsc::channel(4_096);
     let reading = async move {
         let mut chunk = vec![0; 1 << 16];
+        let mut transmitted_at = Instant::now();
         while let Ok(count @ 1..) = from.read(&mut chunk).await {
-            let due = Instant::now() + DELAY;
+            transmitted_at = transmitted_at.max(Instant::now()) + link.byte_time * count as u32;
+            let due = transmitted_at + link.latency;
             if send.send((due, chunk[..count].to_vec())).await.is_err() {
                 return;
             }
