@@ -7,6 +7,7 @@
 mod clients;
 mod cluster;
 mod console_lag;
+mod degraded;
 mod instructions;
 mod overload;
 mod server;
@@ -68,13 +69,14 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         "server" => server::run,
         "instructions" => instructions::run,
         "overload" | "rude" => overload::run,
+        "degraded" => degraded::run,
         "ranges" => server::ranges::run,
         "console-overhead" | "watched" => server::console_overhead::run,
         "size" => size::run,
         "console-lag" | "page" => console_lag::run,
         _ => bail!(
-            "unknown benchmark; choose core, server, instructions, overload, ranges, size, \
-             console-overhead or console-lag"
+            "unknown benchmark; choose core, server, instructions, overload, degraded, ranges, \
+             size, console-overhead or console-lag"
         ),
     };
     let binary = take_file(&mut args, "--program")?;

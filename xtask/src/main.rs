@@ -74,6 +74,7 @@ Build and test commands for Raftwerk
                                  server            the server compared with etcd 3.5 or newer
                                  instructions      instructions and system calls per request, with Callgrind
                                  overload          a well-behaved client during overload, compared with etcd
+                                 degraded          availability with slow disks, links and nodes, compared with etcd; needs root
                                  ranges            up to 64 ranges on three and five nodes
                                  size              a node with ten million keys; needs 13 GiB of RAM and disk
                                  console-overhead  write throughput while a console is open

@@ -143,6 +143,7 @@ pub const VALGRIND: Need = program("valgrind", &["valgrind"]);
 pub const NODEJS: Need = program("node", &["nodejs"]);
 pub const PYTHON3: Need = program("python3", &["python3"]);
 const SCRIPT: Need = program("script", &["bsdutils"]);
+pub const STRACE: Need = program("strace", &["strace"]);
 /// `unshare` and `nsenter`.
 pub const UNSHARE: Need = program("unshare", &["util-linux"]);
 const PYTHON: Need = Need::Debian(Probe::Module("ensurepip"), &["python3", "python3-venv"]);

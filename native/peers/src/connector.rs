@@ -105,7 +105,9 @@ mod tests {
             Box::pin(async move {
                 sleep(limit.min(round_trip)).await;
                 let timed_out = ClientError::NotSent("connection timed out".to_string());
-                (round_trip < limit).then_some(((), round_trip)).ok_or(timed_out)
+                (round_trip < limit)
+                    .then_some(((), round_trip))
+                    .ok_or(timed_out)
             })
         }
     }
@@ -113,7 +115,8 @@ mod tests {
     #[tokio::test]
     async fn peer_beyond_the_short_timeout_is_reached() {
         let (mut connector, url) = connector();
-        let connected = async { while connector.connect(&url, network(SHORT * 5)).await.is_err() {} };
+        let connected =
+            async { while connector.connect(&url, network(SHORT * 5)).await.is_err() {} };
         assert!(timeout(Duration::from_secs(60), connected).await.is_ok());
     }
 
