@@ -362,7 +362,11 @@ pub fn main() -> ExitCode {
     match subcommand {
         CliCommand::Play(flags) => serve("play", play::run(flags)),
         CliCommand::Check(flags) => check::run(flags),
-        CliCommand::Node(flags) => serve("node", node::run(*flags)),
+        CliCommand::Node(mut flags) => {
+            flags.joins_as_existing = settings.is_from_etcd("join");
+            node::stop_signals::block();
+            serve("node", node::run(*flags))
+        }
         CliCommand::Config(flags) => output::print(settings.show(), flags.json, CommandKind::Query),
         CliCommand::Put(flags) => {
             run_client(&flags.client_flags, CommandKind::Write, async |endpoints| {

@@ -31,7 +31,7 @@ pub mod signals;
 pub mod start;
 mod systemd;
 
-pub use join::archive::{archive_if_removed, is_archive_pending};
+pub use join::archive::{archive_if_removed, must_finish_archive};
 pub use join::record::read as read_join_state;
 pub use start::RunningNode;
 

@@ -17,6 +17,9 @@ pub enum StartMode {
     Bootstrap,
     /// `--join`.
     Join,
+    /// etcd's `--initial-cluster-state existing`. It joins like `--join`, but only once: as in etcd, a
+    /// removed member stays removed.
+    Existing,
     /// `--initial-cluster`.
     InitialCluster,
 }
@@ -53,6 +56,12 @@ pub enum StartError {
 }
 
 impl StartFlags {
+    /// Whether the cluster assigns a new node's ID.
+    #[must_use]
+    pub fn cluster_assigns_id(&self) -> bool {
+        self.rejoins() || self.mode == StartMode::Existing
+    }
+
     /// Whether the cluster assigns the node's ID, and a new one after a removal. The driver then
     /// archives a removed node's data, and stores [`JoinState::after_removal`] before it plans.
     #[must_use]
@@ -104,7 +113,7 @@ impl StartFlags {
         let can_resume = !state.addresses().is_empty()
             || (self.mode == StartMode::Bootstrap && state.assignment.is_some());
         match (self.mode, self.id, self.cluster) {
-            (StartMode::Join, None, _) => Ok(StartPlan::Discover),
+            (StartMode::Join | StartMode::Existing, None, _) => Ok(StartPlan::Discover),
             (StartMode::Bootstrap | StartMode::Restart, None, _) if can_resume => {
                 Ok(StartPlan::Discover)
             }

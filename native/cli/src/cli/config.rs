@@ -185,6 +185,12 @@ impl Settings {
         added.filter_map(Setting::to_arg)
     }
 
+    /// Whether a flag's value is a translation of etcd's settings.
+    pub fn is_from_etcd(&self, flag: &str) -> bool {
+        self.get(flag)
+            .is_some_and(|setting| setting.source == Source::Etcd)
+    }
+
     fn file(&self) -> Option<&OsStr> {
         self.get(CONFIG)?.value.as_deref()
     }

@@ -69,9 +69,14 @@ extern "C" fn record() {
     }
 }
 
+/// Whether the parent process has ignored a signal for this one.
+pub fn is_ignored(signal: c_int) -> bool {
+    IGNORED.contains(signal)
+}
+
 /// Whether the parent process has ignored or blocked a signal for this one, as `nohup` does.
 pub fn is_suppressed(signal: c_int) -> bool {
-    IGNORED.contains(signal) || BLOCKED.contains(signal)
+    is_ignored(signal) || BLOCKED.contains(signal)
 }
 
 /// Makes a command start in the recorded state.

@@ -4,6 +4,7 @@ mod hangup;
 mod listen;
 mod previous_run;
 pub(super) mod restart;
+pub(super) mod stop_signals;
 
 use crate::ui;
 use anyhow::{Result, anyhow, bail};
@@ -20,7 +21,7 @@ use raftwerk_server::logging::{self, LogOptions};
 use raftwerk_server::options::names::NameOptions;
 use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions};
 use raftwerk_server::signals::{Signals, ignore_hangup};
-use raftwerk_server::{ExitReason, archive_if_removed, is_archive_pending, read_join_state};
+use raftwerk_server::{ExitReason, archive_if_removed, must_finish_archive, read_join_state};
 use raftwerk_wire::ids::NodeId;
 use std::io;
 use tokio::task::spawn_blocking;
@@ -62,12 +63,17 @@ pub struct NodeCommand {
     /// Exit when standard input closes; `raftwerk play` uses this.
     #[arg(long, hide = true, conflicts_with = "config")]
     pub(super) exit_with_parent: bool,
+    /// `--join` is a translation of etcd's `--initial-cluster-state existing`.
+    #[arg(skip)]
+    pub(super) joins_as_existing: bool,
 }
 
 impl NodeCommand {
     fn start_flags(&self) -> StartFlags {
         let mode = if self.options.bootstrap {
             StartMode::Bootstrap
+        } else if self.joins_as_existing {
+            StartMode::Existing
         } else if !self.options.join.is_empty() {
             StartMode::Join
         } else if !self.options.initial_cluster.is_empty() {
@@ -104,7 +110,7 @@ impl NodeCommand {
         }
         let flags = self.start_flags();
         let names = NameOptions {
-            cluster_assigns_id: flags.rejoins(),
+            cluster_assigns_id: flags.cluster_assigns_id(),
             flags,
             dns: dns.map(|dns| dns.address),
             ..NameOptions::default()
@@ -155,7 +161,7 @@ impl NodeCommand {
         check_writable(data)?;
         let flags = options.names.flags;
         // A removed node that may get a new ID starts over with an empty directory.
-        if flags.rejoins() || (flags.allow_new_id() && is_archive_pending(data)) {
+        if flags.rejoins() || (flags.allow_new_id() && must_finish_archive(data)) {
             archive_removed_data(&options)?;
         }
         let previous = PreviousRun::read(data)?;
@@ -247,13 +253,14 @@ fn archive_removed_data(options: &NodeOptions) -> Result<()> {
     Ok(())
 }
 
-/// Runs the node until it shuts down.
+/// Runs the node until it shuts down. The caller must have called [`stop_signals::block`].
 ///
 /// # Errors
 /// The node failed to start or hit a fatal error.
 pub async fn run(flags: NodeCommand) -> Result<()> {
     // Install signal handlers before anything slow, such as DNS resolution.
     let mut signals = Signals::catch()?;
+    stop_signals::deliver()?;
     ignore_hangup()?;
     if flags.exit_with_parent {
         exit_when_parent_exits()?;

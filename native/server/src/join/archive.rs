@@ -29,9 +29,20 @@ pub fn schedule(data: &Path) -> Result<(), NodeError> {
 }
 
 /// Whether archiving was scheduled or interrupted.
-#[must_use]
-pub fn is_archive_pending(data: &Path) -> bool {
+fn is_archive_pending(data: &Path) -> bool {
     data.join(STAGING_DIR).exists()
+}
+
+/// Whether even a node without `--join` and `--bootstrap` archives its data: files have already
+/// moved, or it has lost its ID to a copy. Otherwise such a node stays removed, although releases up
+/// to 0.8.0 scheduled an archive for one with `--initial-cluster-state existing`.
+#[must_use]
+pub fn must_finish_archive(data: &Path) -> bool {
+    let Ok(mut staged) = fs::read_dir(data.join(STAGING_DIR)) else {
+        return false;
+    };
+    let locations = read_json::<Locations>(&data.join(LOCATIONS_FILE));
+    staged.next().is_some() || matches!(locations, Ok(Some(locations)) if locations.is_copy)
 }
 
 /// If the node was removed from its cluster, moves its data into an archive directory so that it
@@ -119,6 +130,21 @@ fn archive_error(data: &Path, err: &io::Error) -> NodeError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn scheduled_archive_binds_only_a_copy_until_files_have_moved() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let data = temp_dir.path();
+        let locations = data.join(LOCATIONS_FILE);
+        fs::write(&locations, r#"{"is_copy":true}"#).unwrap();
+        assert!(!must_finish_archive(data));
+        schedule(data).unwrap();
+        assert!(must_finish_archive(data));
+        fs::write(&locations, "{}").unwrap();
+        assert!(!must_finish_archive(data));
+        move_entry(&locations, &data.join(STAGING_DIR).join(LOCATIONS_FILE)).unwrap();
+        assert!(must_finish_archive(data));
+    }
 
     #[test]
     fn keeps_one_archive_and_resumes_an_interrupted_move() {

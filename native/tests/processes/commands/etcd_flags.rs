@@ -306,6 +306,35 @@ fn member_added_via_etcd_api_joins_as_existing() {
 }
 
 #[test]
+fn removed_member_that_joined_as_existing_stays_removed() {
+    let cluster = Cluster::reserve_addresses(3);
+    let _first = cluster.launch(1, "node --data n1 --listen @1 --bootstrap");
+    cluster.expect_cli("put city Basel --endpoint @1", "status: 0");
+    let add = r#"-d {"peerURLs":["http://@2"]} @1/v3/cluster/member/add"#;
+    cluster.expect_curl(add, "200 OK");
+    let line = "node --name b --data-dir n2 --listen-peer-urls http://@2 --disk-reserve 0 \
+                --listen-client-urls http://@3 --initial-cluster a=http://@1,b=http://@2 \
+                --initial-cluster-state existing";
+    let data = cluster.directory().join("n2");
+    let marker = data.join("before-removal.new");
+    let expect_removed = || {
+        cluster.expect_curl("@3/v1/kv/city", "removed from the cluster; stop it");
+        assert!(data.join("log").exists() && !data.join("before-removal").exists());
+    };
+    let second = cluster.launch(2, line);
+    cluster.expect_cli("get city --read follower --endpoint @3", "Basel");
+    cluster.expect_change("member remove 2 --endpoint @1", "status: 0");
+    expect_removed();
+    drop(second);
+    assert!(!marker.exists());
+    // Releases up to 0.8.0 left this marker.
+    std::fs::create_dir(&marker).unwrap();
+    let _second = cluster.launch(2, line);
+    expect_removed();
+    cluster.expect_curl(add, "200 OK");
+}
+
+#[test]
 fn a_node_notifies_systemd() {
     let cluster = Cluster::reserve_addresses(4);
     let path = cluster.directory().join("notify");

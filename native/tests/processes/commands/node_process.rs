@@ -2,10 +2,13 @@
 
 use super::running::Running;
 use super::wrapper::{on_terminal, pid};
-use crate::common::Cluster;
+use crate::common::{Cluster, TIMEOUT, wait_blocking};
 use crate::launcher::PROGRAM;
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
 use std::fs::File;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 const CLOSED: &str = "the terminal was closed";
 
@@ -108,5 +111,35 @@ fn piped_configuration_survives_a_crash_and_a_rejoin() {
             &format!("-d {{}} http://@{id}/v3/cluster/member/list"),
             name,
         );
+    }
+}
+
+/// Each round sends its signal a little later after the old process has logged its last line.
+#[test]
+fn stop_signal_is_not_lost_while_a_node_restarts_itself() {
+    let cluster = Cluster::reserve_addresses(4);
+    let _first = cluster.launch(1, "node --data n1 --listen @1 --bootstrap");
+    for (n, signal, delay_ms) in [
+        (2, Signal::TERM, 0),
+        (3, Signal::INT, 1),
+        (4, Signal::TERM, 9),
+    ] {
+        let line = format!("node --data n{n} --listen @{n} --join @1 --disk-reserve 0");
+        let mut node = cluster.launch(n, &line);
+        expect_serving(&cluster, n);
+        let identity = std::fs::read(cluster.directory().join(format!("n{n}/identity.json")));
+        let identity: Value = serde_json::from_slice(&identity.unwrap()).unwrap();
+        let remove = format!("member remove {} --endpoint @1", identity["node"]);
+        cluster.expect_change(&remove, "status: 0");
+        // The usual polling interval would miss the restart.
+        let deadline = Instant::now() + TIMEOUT;
+        while !cluster.log(n).contains(": stopped\n") {
+            assert!(Instant::now() < deadline, "{}", cluster.log(n));
+            sleep(Duration::from_micros(100));
+        }
+        sleep(Duration::from_millis(delay_ms));
+        node.signal(signal).unwrap();
+        let status = wait_blocking("the node exits", || node.exit_status().unwrap());
+        assert!(status.success(), "{status}: {}", cluster.log(n));
     }
 }

@@ -4,7 +4,7 @@
 //! A closed terminal cannot tell which job was in its foreground, and `fg` need not send a signal, so
 //! the terminal is polled.
 
-use crate::cli::inherited::is_suppressed;
+use crate::cli::inherited::{is_ignored, is_suppressed};
 use rustix::fs::{Mode, OFlags, open};
 use rustix::io::Errno;
 use rustix::process::{Signal, getpgrp, getpid, kill_process};
@@ -27,7 +27,7 @@ pub fn stop_with_terminal() -> io::Result<()> {
         return Ok(());
     };
     // A script's `&` leaves the command in the script's process group, with SIGINT ignored.
-    let is_script_job = is_suppressed(libc::SIGINT) && getpgrp() != getpid();
+    let is_script_job = is_ignored(libc::SIGINT) && getpgrp() != getpid();
     if is_script_job || is_suppressed(libc::SIGHUP) {
         return Ok(());
     }

@@ -3,6 +3,7 @@
 //! `exec` ends every thread, discards memory and closes all sockets and files without running any
 //! cleanup, as SIGKILL does. The process keeps its ID, so a shell or container sees no exit.
 
+use super::stop_signals::exec_unless_stopped;
 use crate::cli::config::piped;
 use crate::cli::inherited;
 use raftwerk_server::logging;
@@ -20,12 +21,16 @@ const CRASH_DOWNTIME: Duration = Duration::from_secs(10);
 /// Restarts at once, so that no thread of a removed node can write to the new node's data
 /// directory. Returns only if it fails.
 pub fn rejoin() -> io::Error {
-    own_command().env_remove(CRASHED_VARIABLE).exec()
+    let mut command = own_command();
+    command.env_remove(CRASHED_VARIABLE);
+    exec_unless_stopped(command)
 }
 
 /// Injects a crash.
 pub fn crash() -> ! {
-    let err = own_command().env(CRASHED_VARIABLE, "1").exec();
+    let mut command = own_command();
+    command.env(CRASHED_VARIABLE, "1");
+    let err = exec_unless_stopped(command);
     // A failed `exec` has already reset signal handling, so the node cannot continue.
     error!("crashed by fault injection, and cannot restart: {err}. Restart the node");
     logging::flush();
