@@ -4,14 +4,17 @@
 //! members that they list, and trusts the most up-to-date node (see `rank`). Endpoints outside that
 //! node's cluster are reported as problems.
 
+mod absence;
 mod table;
 
 use super::endpoints::{Endpoints, failure_from_response};
 use super::older_versions::unreported_problems;
 use super::output::{Failure, Output};
+use absence::PeerReports;
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::ids::NodeId;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -34,6 +37,8 @@ type Report = Result<Status, NoStatus>;
 #[derive(Clone)]
 enum NoStatus {
     NeedsUser,
+    /// A node has responded that it cannot work.
+    Failed(String),
     Other(String),
 }
 
@@ -41,7 +46,7 @@ impl fmt::Display for NoStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             NoStatus::NeedsUser => "authentication required: use --user NAME:PASSWORD",
-            NoStatus::Other(reason) => reason,
+            NoStatus::Failed(reason) | NoStatus::Other(reason) => reason,
         })
     }
 }
@@ -50,6 +55,8 @@ impl fmt::Display for NoStatus {
 struct Row {
     member: MemberStatus,
     report: Report,
+    /// Empty if there is a report.
+    peers: PeerReports,
 }
 
 /// The cluster, as its nodes describe it.
@@ -181,7 +188,12 @@ async fn query_status(endpoints: &Endpoints, url: &str, request_timeout: Duratio
         return Err(NoStatus::NeedsUser);
     }
     if !response.status.is_success() {
-        return Err(NoStatus::Other(failure_from_response(&response).detail));
+        use ErrorKind::{Fenced, Starting, Stopping, Unhealthy};
+        let failure = failure_from_response(&response);
+        return Err(match failure.server_error {
+            Some(Fenced | Starting | Stopping | Unhealthy) => NoStatus::Failed(failure.detail),
+            _ => NoStatus::Other(failure.detail),
+        });
     }
     let status = serde_json::from_slice(&response.body);
     status
@@ -253,11 +265,27 @@ impl Overview {
                 };
                 Err(NoStatus::Other(mismatch))
             });
-            let member = member.clone();
-            Row { member, report }
+            // An endpoint may lead to the member by another way, such as a forwarded port.
+            let report = report.or_else(|reason| {
+                let mut all = reports.values().flatten();
+                let is_own = |status: &&Status| {
+                    status.cluster == freshest.cluster && status.node == member.id
+                };
+                all.find(is_own).cloned().ok_or(reason)
+            });
+            Row {
+                member: member.clone(),
+                report,
+                peers: PeerReports::default(),
+            }
         };
         let mut rows: Vec<Row> = freshest.members.iter().map(row).collect();
         rows.sort_by_key(|row| row.member.id);
+        for index in 0..rows.len() {
+            if rows[index].report.is_err() {
+                rows[index].peers = PeerReports::about(&rows[index].member, &rows);
+            }
+        }
         let non_members = endpoints.urls().iter().filter_map(|url| {
             let message = non_member_reason(&freshest, reports.get(url)?.as_ref().ok()?)?;
             Some((url.clone(), message))
@@ -274,6 +302,9 @@ impl Overview {
     fn problems(&self) -> Vec<HealthProblem> {
         let mut all = self.freshest.all_problems();
         all.retain(|problem| problem.node.is_none());
+        if let Some(problem) = all.iter_mut().find(|problem| problem.kind == "no_leader") {
+            absence::explain_no_leader(problem, &self.rows);
+        }
         let cluster_wide = all.clone();
         all.extend(self.rows.iter().flat_map(Row::problems));
         // If node 3 is down, every other node also reports that it cannot reach node 3. Drop those
@@ -287,7 +318,7 @@ impl Overview {
             all.push(Severity::Degraded.problem(
                 "wrong_endpoint",
                 &format!("{url}: {message}"),
-                /* remedy */ "",
+                "Use only members' addresses in --endpoint.",
             ));
         }
         all.sort();
@@ -302,7 +333,7 @@ impl Overview {
         // or has no row because it is no longer in the cluster.
         let is_explained = |member: &&MemberStatus| {
             let row = self.rows.iter().find(|row| row.member.id == member.id);
-            row.is_none_or(|row| row.report.is_err() || row.member.last_error.is_some())
+            row.is_none_or(|row| !row.is_running() || row.member.last_error.is_some())
         };
         let explained_members = report.members.iter().filter(is_explained);
         explained_members

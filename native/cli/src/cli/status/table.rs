@@ -1,6 +1,7 @@
 //! Formats `status` as a summary line and a table of members.
 
-use super::{Overview, Row};
+use super::absence::{UNREACHABLE, nodes};
+use super::{NoStatus, Overview, Row};
 use crate::cli::output;
 use raftwerk_wire::client::MemberStatus;
 use raftwerk_wire::client::health::{HealthProblem, Severity};
@@ -26,9 +27,14 @@ impl Overview {
         let mut text = format!("cluster {}: {leader_summary}\n", self.freshest.cluster);
         text.push_str(&table(&self.rows, is_terminal));
         for problem in self.problems() {
+            let is_unchecked = |row: &Row| {
+                Some(row.member.id) == problem.node
+                    && row.is_running()
+                    && !matches!(row.report, Err(NoStatus::Failed(_)))
+            };
             let severity = match problem.kind.as_str() {
-                // The heading and the table already show these.
-                "no_leader" | "replication" | "unreachable" => continue,
+                // It fails the check, but the cluster may well be healthy.
+                UNREACHABLE if self.rows.iter().any(is_unchecked) => "NOT CHECKED: ".to_string(),
                 // Scripts match these lines from their start.
                 "not_participating" | "range_no_leader" | "range_unavailable"
                 | "wrong_endpoint" => String::new(),
@@ -61,7 +67,7 @@ impl Overview {
             .filter(is_full)
             .map(|row| row.member.id.to_string())
             .collect();
-        let healthy = voters().filter(|row| row.report.is_ok() && !is_full(row));
+        let healthy = voters().filter(|row| row.is_running() && !is_full(row));
         let loses_quorum = 2 * healthy.count() <= voters().count();
         (loses_quorum && !full.is_empty()).then(|| {
             format!(
@@ -103,6 +109,11 @@ impl Overview {
 }
 
 impl Row {
+    /// Whether the member has given its status, or is connected to one that has.
+    pub(super) fn is_running(&self) -> bool {
+        self.report.is_ok() || !self.peers.connected.is_empty()
+    }
+
     pub(super) fn json(&self) -> Value {
         let MemberStatus {
             id,
@@ -118,30 +129,26 @@ impl Row {
             }),
             Err(err) => json!({
                 "id": id, "url": url, "kind": kind, "level": level, "reachable": false, "error": err.to_string(),
+                "connected_to": self.peers.connected,
             }),
         }
     }
 
     /// The problems of this member, as it and the most up-to-date node see them.
     pub(super) fn problems(&self) -> Vec<HealthProblem> {
-        let degraded = |kind, message: &str, remedy| {
-            Severity::Degraded
-                .problem(kind, message, remedy)
-                .on(self.member.id)
+        let id = self.member.id;
+        let mut all = match &self.report {
+            Ok(report) => report.all_problems(),
+            Err(reason) => vec![self.peers.problem(id, reason)],
         };
-        let Ok(report) = &self.report else {
-            let remedy = "Start it, check the network, or replace it.";
-            return vec![degraded("unreachable", "it is unreachable", remedy)];
-        };
-        let mut all = report.all_problems();
         // Drop cluster-wide problems, which do not belong to this row.
         all.retain(|problem| problem.node.is_some());
-        all.extend(
-            self.member
-                .last_error
-                .iter()
-                .map(|reason| degraded("replication", reason, "Check its log.")),
-        );
+        if let Some(reason) = &self.member.last_error
+            && self.is_running()
+        {
+            let problem = Severity::Degraded.problem("replication", reason, "Check its log.");
+            all.push(problem.on(id));
+        }
         all
     }
 
@@ -186,12 +193,21 @@ impl Row {
                 });
             }
             Err(err) => {
-                cells.push("not reachable".to_string());
+                let (state, note) = if self.is_running() {
+                    let peers = nodes(&self.peers.connected);
+                    (
+                        "connected",
+                        format!("according to {peers}; from here: {err}"),
+                    )
+                } else {
+                    ("not reachable", err.to_string())
+                };
+                cells.push(state.to_string());
                 // The term, leader, commit index, applied index, last index and revision are
                 // unknown.
                 cells.extend(std::iter::repeat_n("-".to_string(), 6));
                 cells.push(level);
-                cells.push(format!("{url}  ({err})"));
+                cells.push(format!("{url}  ({note})"));
             }
         }
         cells

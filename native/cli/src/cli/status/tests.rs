@@ -58,10 +58,12 @@ fn unreachable_member_is_marked() {
         Row {
             member: misconfigured,
             report: Ok(report(1, TERM, LED_BY_1)),
+            peers: PeerReports::default(),
         },
         Row {
             member: member(2),
             report: Err(NoStatus::Other("refused".into())),
+            peers: PeerReports::default(),
         },
     ];
     let text = table(&rows, PIPED);
@@ -318,4 +320,91 @@ async fn members_are_discovered_through_a_removed_node() {
         (url.clone(), Some(NodeId(1)))
     );
     assert_eq!(overview.non_members.len(), 1);
+}
+
+/// The overview of three members if only a forwarded port responds. It leads to node 1, which is
+/// connected to these nodes.
+async fn through_tunnel(connected: &[u64], change: fn(&mut Status)) -> Overview {
+    let mut status = report(1, TERM, LED_BY_1);
+    status.members.push(member(3));
+    for member in &mut status.members {
+        member.connected = member.id == status.node || connected.contains(&member.id.0);
+        member.last_error = (!member.connected).then(|| "timed out".to_string());
+    }
+    change(&mut status);
+    let tunnel = "http://tunnel:1".to_string();
+    let endpoints = Endpoints::new(std::slice::from_ref(&tunnel), TIMEOUT_SECONDS).unwrap();
+    let refused = |id| (member(id).url, Err(NoStatus::Other("refused".into())));
+    let mut reports = BTreeMap::from([1, 2, 3].map(refused));
+    reports.insert(tunnel, Ok(status));
+    Overview::gather(&endpoints, reports).await
+}
+
+#[tokio::test]
+async fn member_that_only_this_command_cannot_reach_is_not_called_down() {
+    let overview = through_tunnel(&[2, 3], |status| status.disk_full = true).await;
+    let text = overview.render(PIPED);
+    for part in [
+        "1     voter  leader",
+        "2     voter  connected",
+        "NOT CHECKED: node 3: this command cannot reach it, but it is connected to node 1. To check",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
+    for part in ["Start", "replace", "remove", "recover", "about to stop"] {
+        assert!(!text.contains(part), "{text}");
+    }
+    assert_eq!(overview.json()["nodes"][1]["connected_to"], json!([1]));
+    assert!(!through_tunnel(&[2, 3], |_| ()).await.is_healthy());
+    let single = through_tunnel(&[], |status| status.members.truncate(1)).await;
+    assert!(single.is_healthy());
+}
+
+#[tokio::test]
+async fn every_problem_is_printed_with_its_remedy() {
+    type Case = (&'static [u64], fn(&mut Status), &'static str);
+    let cases: [Case; 5] = [
+        (
+            &[2],
+            |_| (),
+            "DEGRADED: node 3: it is unreachable, also from node 1. Start it",
+        ),
+        (
+            &[2],
+            |status| status.members[1].last_error = Some("other flags".into()),
+            "node 2: other flags. Check its log",
+        ),
+        (
+            &[3],
+            |status| status.members[2].url = member(2).url,
+            "`raftwerk member remove 2`",
+        ),
+        (&[2], |status| status.leader = None, "has no leader. Check"),
+        (
+            &[],
+            |status| status.leader = None,
+            "No majority here: node 1 cannot reach nodes 2 and 3. If they are down",
+        ),
+    ];
+    for (connected, change, expected) in cases {
+        let overview = through_tunnel(connected, change).await;
+        let text = overview.render(PIPED);
+        assert!(text.contains(expected), "{text}");
+        for problem in overview.problems() {
+            let is_printed = text.contains(&problem.to_string());
+            assert!(
+                is_printed && !problem.remedy.is_empty(),
+                "{problem}: {text}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn starting_member_is_not_told_to_start() {
+    let mut overview = through_tunnel(&[2], |_| ()).await;
+    overview.rows[2].report = Err(NoStatus::Failed("it is starting".into()));
+    let text = overview.render(PIPED);
+    let line = "node 3: it responds with an error: it is starting. Check its log";
+    assert!(text.contains(line) && !text.contains("replace"), "{text}");
 }
