@@ -187,7 +187,7 @@ impl Dialer<'_> {
             knew_member: self.admission.disk_of(peer).is_some()
                 && self.peers.get(&peer).is_some_and(|known| known == url)
                 && !self.admission.has_lost_data()
-                && !self.locations.has_released(peer, url),
+                && self.locations.may_claim(peer, url),
             member_since: self.locations.arrival(peer, url),
             location: self
                 .locations

@@ -23,7 +23,7 @@ use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How often each member dials a removed member's address. This is below the default election
 /// timeout, so that a wiped first node stops before it acknowledges a write.
@@ -128,6 +128,9 @@ pub struct Locations {
     /// Where this directory ran before a move that no peer has accepted yet.
     unconfirmed_move_from: Option<String>,
     pub(super) peers: BTreeMap<NodeId, Location>,
+    /// The peers that have not connected since this directory moved. They may be moving too.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    unseen_since_move: BTreeSet<NodeId>,
     pub(super) former: Vec<FormerMember>,
     pub(super) predecessor: Option<Predecessor>,
 }
@@ -208,6 +211,7 @@ impl Locations {
         let unix_seconds = unix_millis / 1_000;
         if let Some(from) = self.moved_from(&ours.url).map(str::to_string) {
             self.unconfirmed_move_from.get_or_insert(from);
+            self.unseen_since_move = self.peers.keys().copied().collect();
         }
         let previous = self.own.take();
         for member in earlier {
@@ -255,6 +259,7 @@ impl Locations {
     /// Records the introduction of a peer whose connection was accepted.
     pub fn on_accepted(&mut self, theirs: &Introduction, unix_seconds: u64) {
         self.unconfirmed_move_from = None;
+        self.unseen_since_move.remove(&theirs.node);
         if let Some(location) = &theirs.location
             && PeerUrl::parse(&location.url).is_ok()
         {
@@ -289,7 +294,7 @@ impl Locations {
         unix_seconds: u64,
     ) {
         if let Some(disk) = admission.disk_of(node)
-            && !self.has_released(node, &url)
+            && self.may_claim(node, &url)
         {
             self.remember(FormerMember {
                 node,
@@ -324,6 +329,11 @@ impl Locations {
             last.has_moved
                 && (last.arrived_at > arrival || (last.node, last.arrived_at) == (peer, arrival))
         })
+    }
+
+    /// Whether this node can still vouch that `url` belongs to `peer`.
+    pub(super) fn may_claim(&self, peer: NodeId, url: &str) -> bool {
+        !self.has_released(peer, url) && !self.unseen_since_move.contains(&peer)
     }
 
     /// The newest node whose directory was created at the address of `peer`, and still runs there.

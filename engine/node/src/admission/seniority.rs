@@ -3,7 +3,9 @@
 //! `--bootstrap` on a new disk creates a second cluster. The first one keeps dialing its current and
 //! removed members, and each attempt *claims* that address. A cluster is accidental if its first
 //! node still runs where it was created, and an older cluster has held that address since before.
-//! A member that moves releases its address.
+//! A member that moves releases its address, and claims no other until it has met that peer again.
+//!
+//! These rules are frozen. A case that they miss gets a warning or a line in the manual, not a rule.
 
 use super::{Introduction, StartFlags, Tenure};
 use raftwerk_core::ClusterId;

@@ -219,6 +219,39 @@ fn dial(node: u64, from: &Locations, to: &mut Locations) -> Result<(), Rejection
 }
 
 #[test]
+fn moved_node_claims_only_the_addresses_of_peers_that_it_has_met_since() {
+    let admission = Admission::new([(NodeId(1), "1".to_string())].into(), Vec::new(), false);
+    // Whether node 2 claims port 1 while node 1 is a member, and after its removal.
+    let claims = |locations: &Locations| {
+        let dialer = Dialer {
+            hello: &hello(2, 12),
+            admission: &admission,
+            locations,
+            settings: &Settings::default(),
+            peers: &[(NodeId(1), url(1))].into(),
+            leads: true,
+            has_seen_leader: true,
+        };
+        let mut after_removal = locations.clone();
+        after_removal.on_peer_dropped(&admission, NodeId(1), url(1), 0);
+        (
+            dialer.introduce(NodeId(1), &url(1)).knew_member,
+            after_removal.former_at(&url(1)).is_some(),
+        )
+    };
+    let first = started(&Locations::default(), 1, 1);
+    let mut second = started(&Locations::default(), 2, 2);
+    dial(1, &first, &mut second).unwrap();
+    assert_eq!(claims(&started(&second, 2, 2)), (true, true));
+    let moved = started(&second, 2, 12);
+    assert_eq!(claims(&moved), (false, false));
+    let mut restarted = started(&moved, 2, 12);
+    assert_eq!(claims(&restarted), (false, false));
+    dial(1, &first, &mut restarted).unwrap();
+    assert_eq!(claims(&restarted), (true, true));
+}
+
+#[test]
 fn only_one_copy_of_a_directory_continues() {
     let stopped = started(&Locations::default(), 1, 1);
     let original = started(&stopped, 1, 1);

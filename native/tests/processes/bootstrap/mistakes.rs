@@ -223,3 +223,21 @@ async fn original_rejoins_under_a_new_id_after_its_backup_was_tried() {
     cluster.expect_cli("get city --endpoint @3", "Basel");
     assert!(cluster.directory().join("n3/before-removal/log").exists());
 }
+
+#[tokio::test]
+async fn moving_a_cluster_stops_no_other_at_its_old_addresses() {
+    let cluster = Cluster::reserve_addresses(6);
+    drop(three_voters(&cluster, "").await);
+    let _other = cluster.launch(1, "node --data other --listen @1 --bootstrap");
+    cluster.expect_cli("put city Bern --endpoint @1", SUCCESS);
+    let moved = |n: u64| {
+        let line = format!("node --data n{n} --listen @{} --join @4,@5,@6", n + 3);
+        cluster.launch(n + 3, &line)
+    };
+    // The first node comes last, so the other two elect a leader that dials its old address.
+    let _majority = [2, 3].map(moved);
+    cluster.expect_cli("put city Chur --endpoint @5", SUCCESS);
+    let _first = moved(1);
+    cluster.expect_cli("status --check --endpoint @4", SUCCESS);
+    cluster.expect_cli("get city --endpoint @1", "Bern");
+}
