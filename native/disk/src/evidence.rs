@@ -203,9 +203,9 @@ impl Evidence {
             "Put back any files that were moved. Otherwise, if `raftwerk status` shows that the \
              other nodes have a leader for all keys, move {path} aside and replace this node with \
              one that has a new ID. Start that with --join and without --bootstrap, which would \
-             create a second cluster. If they have no leader, keep every data directory and see \
-             `raftwerk recover --help`, or `raftwerk range recover --help` if only a range has no \
-             leader"
+             create a second cluster, and with a copy of any `tls` subdirectory. If they have no \
+             leader, keep every data directory and see `raftwerk recover --help`, or \
+             `raftwerk range recover --help` if only a range has no leader"
         )
     }
 }

@@ -18,6 +18,7 @@
 //! | `members.json`   | The newest committed membership, in case log and snapshot are lost |
 //! | `joining.json`   | How a node without `--id` obtained its ID                        |
 //! | `port.json`      | The port of the last run, for the command that `recover` prints  |
+//! | `.tls-flags.json` | Its TLS flags, if it had any                                    |
 //! | `locations.json` | Where this directory, its peers and former members have run      |
 //! | `applied`        | Each group's last applied entry (see `applied`)                  |
 //! | `log/`           | The WAL of all groups (see `wal`)                                |
@@ -70,6 +71,9 @@ pub const JOINING_FILE: &str = "joining.json";
 
 /// The file that records the port on which the node last listened.
 pub const PORT_FILE: &str = "port.json";
+/// The TLS flags of the last run, as words of a command line. It is hidden, so that it never makes
+/// a directory look used.
+pub const TLS_FLAGS_FILE: &str = ".tls-flags.json";
 
 /// The file that tells a moved directory from a copy, and lists the addresses of former members.
 pub const LOCATIONS_FILE: &str = "locations.json";

@@ -106,6 +106,8 @@ pub struct Sources {
     pub data_dir: PathBuf,
     /// The host names and addresses for a generated certificate.
     pub hosts: Vec<String>,
+    /// Further hosts that it must cover. Unlike those, one that is no longer listed may stay in it.
+    pub shared_hosts: Vec<String>,
     /// The host at which other nodes reach this one, if nodes use TLS among themselves.
     pub node_host: Option<String>,
 }

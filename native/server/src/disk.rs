@@ -19,7 +19,9 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_core::Condition;
 use raftwerk_disk::boot::OtherNodes;
 use raftwerk_disk::evidence::{Evidence, LOG_DELETED};
-use raftwerk_disk::identity::{self, DataDir, Identity, PORT_FILE, read_json, snapshot_dir_name};
+use raftwerk_disk::identity::{
+    self, DataDir, Identity, PORT_FILE, TLS_FLAGS_FILE, read_json, snapshot_dir_name,
+};
 use raftwerk_disk::older_versions;
 use raftwerk_disk::recover::switch;
 use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, TornTail, Wal, WalError, free_reserve};
@@ -28,6 +30,8 @@ use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::record::{FORMAT, FileIdentity};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
@@ -128,7 +132,8 @@ impl Disk {
         if start.is_new && dir.data_loss_reports()?.is_empty() {
             configure_bootstrap(options, &identity, &mut start)?;
         }
-        record_port(&dir, options.listen.port());
+        record_hint(&dir, PORT_FILE, &options.listen.port());
+        record_hint(&dir, TLS_FLAGS_FILE, &options.tls_flags());
         Ok(Disk {
             removed: dir.removed()?,
             start,
@@ -215,10 +220,15 @@ fn configure_bootstrap(
     Ok(())
 }
 
-/// The port is only a hint for `raftwerk recover`, so a full disk must not prevent startup.
-fn record_port(dir: &DataDir, port: u16) {
-    if read_json(&dir.path().join(PORT_FILE)).ok() != Some(Some(port))
-        && let Err(err) = dir.write(PORT_FILE, &port)
+/// Records a hint for `raftwerk recover`. A full disk must not prevent startup, and a missing file
+/// stands for the default value.
+fn record_hint<T>(dir: &DataDir, name: &str, value: &T)
+where
+    T: Default + PartialEq + Serialize + DeserializeOwned,
+{
+    let stored = read_json::<T>(&dir.path().join(name)).map(Option::unwrap_or_default);
+    if stored.ok().as_ref() != Some(value)
+        && let Err(err) = dir.write(name, value)
     {
         warn!("{err}");
     }

@@ -79,8 +79,9 @@ pub struct NodeOptions {
     /// --bootstrap, --expect and ranges [default: 30000].
     #[arg(long, value_name = "MS", value_parser = units::millis)]
     pub autopilot_dead_ms: Option<u64>,
-    /// Additional host names that browsers may use for this node. IP addresses, localhost and
-    /// member host names are always allowed.
+    /// Additional names or IP addresses by which clients reach this node, such as a load
+    /// balancer's. They are added to a generated certificate, and browsers may use them. Browsers can
+    /// always use IP addresses, localhost and member host names.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub allowed_hosts: Vec<String>,
     /// Leader heartbeat interval [default: 50].

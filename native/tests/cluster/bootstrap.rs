@@ -167,7 +167,7 @@ async fn wiped_sole_initial_member_does_not_bootstrap_again() {
     // Nodes 2 and 3 know node 1 by the ID of its old data directory. When they report that, node 1
     // stops serving requests, and records the data loss in `forgot.json`.
     wait_until_reads_are_rejected(&cluster, 1, "met it with other data").await;
-    assert_rejects_all_requests(&cluster, 1, "empty_disk", "forgot.json").await;
+    assert_rejects_all_requests(&cluster, 1, "empty_disk", "remove this node").await;
     let members = cluster.client(1).get("/v1/cluster/members");
     assert_eq!(members.await.status, 503);
     cluster.leader_of(&[2, 3]).await;
@@ -199,7 +199,7 @@ async fn second_cluster_stops_when_the_original_returns() {
         cluster.start_with(rejoining);
     }
     wait_until_reads_are_rejected(&cluster, 1, "met it with other data").await;
-    assert_rejects_all_requests(&cluster, 1, "empty_disk", "forgot.json").await;
+    assert_rejects_all_requests(&cluster, 1, "empty_disk", "remove this node").await;
     let members = cluster.client(1).get("/v1/cluster/members");
     assert_eq!(members.await.status, 503);
     assert_eq!(cluster.status(1).await.leader, None);

@@ -162,6 +162,7 @@ fn nodes_join_with_tls_and_authentication() {
     cluster.expect_cli(put, SUCCESS);
     std::fs::remove_dir_all(cluster.directory().join("n1")).unwrap();
     let _wiped = secure(1, "--bootstrap");
+    cluster.expect_log(1, "copy any `tls` subdirectory");
     cluster.expect_log(1, "instead of --bootstrap");
 }
 

@@ -8,7 +8,7 @@ use std::fmt;
 /// What to do with a node that was removed.
 pub const REMOVED: &str = "this node was removed from the cluster; stop it. To reuse this host, \
                            start a new node with an empty --data and --join, and without \
-                           this node's --id";
+                           this node's --id. Keep any `tls` subdirectory";
 
 /// How to point a node at its cluster. One without `--join` may have `--bootstrap`, and the two
 /// flags exclude each other.
@@ -31,11 +31,16 @@ pub enum Exclusion {
     EmptyDisk {
         /// The peers that know it with a different disk ID.
         reporters: Vec<NodeId>,
+    },
+    /// It has stopped in favor of another cluster.
+    Yielded {
+        /// That cluster.
+        rival: Rival,
+        /// The flags with which the node runs.
+        flags: StartFlags,
         /// The marker file that keeps it excluded.
         marker_file: String,
     },
-    /// It has stopped in favor of another cluster, and runs with these flags.
-    Yielded(Rival, StartFlags),
     /// The same, but the other cluster is unknown. Releases up to 0.7.0 did not record it.
     YieldedEarlier {
         /// The marker file that keeps it excluded.
@@ -52,7 +57,7 @@ impl Exclusion {
         match self {
             Exclusion::Removed | Exclusion::Rejoining => ErrorKind::Removed,
             Exclusion::EmptyDisk { .. }
-            | Exclusion::Yielded(..)
+            | Exclusion::Yielded { .. }
             | Exclusion::YieldedEarlier { .. } => ErrorKind::EmptyDisk,
             Exclusion::Waiting(_) => ErrorKind::WaitingForMembers,
         }
@@ -72,20 +77,20 @@ impl fmt::Display for Exclusion {
             Exclusion::Rejoining => f.write_str(
                 "this node was removed from the cluster, and will rejoin under a new id",
             ),
-            Exclusion::EmptyDisk {
-                reporters,
-                marker_file,
-            } => write!(
+            Exclusion::EmptyDisk { reporters } => write!(
                 f,
                 "this node cannot rejoin the cluster: its data directory was empty when it \
                  started, but {} met it with other data. If --data was wrong, restart with \
                  the correct directory. If the data is lost, remove this node from the cluster, \
                  and start a new one with an empty --data and --join, and without this --id. \
-                 Only if that cluster is no longer needed: stop its nodes, delete {marker_file} \
-                 and restart this node",
+                 Keep any `tls` subdirectory",
                 nodes(reporters)
             ),
-            Exclusion::Yielded(rival, flags) => {
+            Exclusion::Yielded {
+                rival,
+                flags,
+                marker_file,
+            } => {
                 let Rival { cluster, url, .. } = rival;
                 let cause = if rival.is_successor {
                     "`raftwerk recover` has replaced its cluster with"
@@ -99,13 +104,21 @@ impl fmt::Display for Exclusion {
                      stop this node, {}",
                     flags.replacement_advice(url)
                 )?;
-                if !rival.has_leader && !rival.is_successor {
+                // Beside its successor, an old member would serve outdated data to the same clients.
+                if rival.is_successor {
+                    return Ok(());
+                }
+                if !rival.has_leader {
                     f.write_str(
                         ". If that cluster has permanently lost its quorum, it needs `raftwerk \
                          recover` first",
                     )?;
                 }
-                Ok(())
+                write!(
+                    f,
+                    ". If you meant to create a separate cluster, keep its store instead: delete \
+                     {marker_file} and restart this node, and do the same on its peers"
+                )
             }
             Exclusion::YieldedEarlier { marker_file } => write!(
                 f,
@@ -120,7 +133,7 @@ impl fmt::Display for Exclusion {
                  different data. It waits for {}: start any members that are down; `raftwerk \
                  status` shows which are unreachable. If a member is permanently lost and the \
                  cluster is running, remove this node too, and start a new one with an empty \
-                 --data and --join, and without this --id",
+                 --data and --join, and without this --id. Keep any `tls` subdirectory",
                 nodes(pending)
             ),
         }

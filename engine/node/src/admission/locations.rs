@@ -168,6 +168,13 @@ impl Locations {
         }
     }
 
+    /// Whether the cluster from which this directory was recovered used TLS.
+    #[must_use]
+    pub fn predecessor_used_tls(&self) -> bool {
+        let url = self.predecessor.as_ref().and_then(|old| old.urls.first());
+        url.is_some_and(|url| url.starts_with("https://"))
+    }
+
     /// Forgets the predecessor's other addresses, where no host has `--bootstrap`.
     pub fn release_old_peers(&mut self) {
         if let Some(old) = &mut self.predecessor {

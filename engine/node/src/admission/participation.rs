@@ -274,17 +274,18 @@ impl Admission {
         } else if self.removed {
             Some(Exclusion::Removed)
         } else if let Some(rival) = &self.verdicts().yielded_to {
-            Some(Exclusion::Yielded(rival.clone(), self.origin.flags))
+            Some(Exclusion::Yielded {
+                rival: rival.clone(),
+                flags: self.origin.flags,
+                marker_file: marker_path(),
+            })
         } else if self.has_yielded() {
             Some(Exclusion::YieldedEarlier {
                 marker_file: marker_path(),
             })
         } else if self.has_lost_data() {
             let reporters = self.data_loss_reporters();
-            Some(Exclusion::EmptyDisk {
-                reporters,
-                marker_file: marker_path(),
-            })
+            Some(Exclusion::EmptyDisk { reporters })
         } else {
             Some(Exclusion::Waiting(
                 self.awaited_peers.iter().copied().collect(),

@@ -88,7 +88,12 @@ impl StartFlags {
         let given = obsolete.iter().filter(|(is_given, _)| *is_given);
         let flags = Vec::from_iter(given.map(|(_, flag)| *flag)).join(" and ");
         let instead = if flags.is_empty() { "" } else { " instead of " };
-        format!("move its data directory aside, and start it with --join {url}{instead}{flags}")
+        // Otherwise the node would generate a CA that no peer trusts.
+        let ca = match url.starts_with("https://") {
+            true => "copy any `tls` subdirectory into a new one, ",
+            false => "",
+        };
+        format!("move its data directory aside, {ca}and start it with --join {url}{instead}{flags}")
     }
 
     /// Decides how to start, from the directory's identity and join state.

@@ -249,7 +249,8 @@ impl Meeting {
         }
         let other = format!("cluster {} at {}", self.theirs.cluster, self.theirs.url);
         let remedy = "Stop all nodes of the one that you do not need, after a backup. To reuse \
-                      them, move their data directories aside, and start them with --join.";
+                      them, move their data directories aside, keep any `tls` subdirectory, and start \
+                      them with --join.";
         let problem = if self.is_split() {
             let relation = match self.side {
                 Side::Dialer => format!("{other} was recovered from its cluster"),

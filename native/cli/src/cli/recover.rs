@@ -6,8 +6,9 @@ use super::output::{Failure, Output, print_stderr, warn};
 use anyhow::{Result, anyhow};
 use clap::Args;
 use raftwerk_core::ClusterId;
-use raftwerk_disk::identity::{PORT_FILE, generate_id, read_json};
+use raftwerk_disk::identity::{LOCATIONS_FILE, PORT_FILE, TLS_FLAGS_FILE, generate_id, read_json};
 use raftwerk_disk::recover::{RecoverError, Survivor, switch};
+use raftwerk_node::admission::Locations;
 use raftwerk_server::options::DEFAULT_LISTEN;
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::metrics::pluralize;
@@ -111,11 +112,11 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
     let stores = survivor.replicas.values().chain([&survivor.main]);
     let keys = stores.map(|state| state.store.keys()).sum();
     let node = survivor.identity.node;
-    let port = last_port(&flags.dir);
+    let last_run = LastRun::read(&flags.dir);
     let revision = survivor.create_cluster(cluster).map_err(not_recovered)?;
     Ok(success_output(
         &flags.dir,
-        port,
+        &last_run,
         node,
         cluster,
         Some((keys, revision)),
@@ -129,7 +130,7 @@ fn resume_interrupted(dir: &Path) -> Result<Option<Output>> {
         return Ok(None);
     }
     let locked = raftwerk_disk::identity::DataDir::lock(dir)?;
-    let port = last_port(dir);
+    let last_run = LastRun::read(dir);
     switch::finish(dir).map_err(|error| failed(&error))?;
     let identity = locked.identity()?;
     let identity = identity.ok_or_else(|| failed(&"identity.json is missing"))?;
@@ -137,37 +138,83 @@ fn resume_interrupted(dir: &Path) -> Result<Option<Output>> {
     let cluster = cluster_id(&identity.cluster).map_err(anyhow::Error::new)?;
     Ok(Some(success_output(
         dir,
-        port,
+        &last_run,
         identity.node,
         cluster,
         None,
     )))
 }
 
-/// The port of the node's last run. Versions up to 0.6.0 did not record it.
-fn last_port(dir: &Path) -> Option<u16> {
-    read_json(&dir.join(PORT_FILE)).ok().flatten()
+/// How the node last ran. A recovery moves these records away.
+struct LastRun {
+    /// Versions up to 0.6.0 did not record it.
+    port: Option<u16>,
+    /// Versions up to 0.8.0 did not record them.
+    tls_flags: Vec<String>,
+}
+
+impl LastRun {
+    fn read(dir: &Path) -> LastRun {
+        let tls_flags = read_json(&dir.join(TLS_FLAGS_FILE)).ok().flatten();
+        LastRun {
+            port: read_json(&dir.join(PORT_FILE)).ok().flatten(),
+            tls_flags: tls_flags.unwrap_or_default(),
+        }
+    }
+
+    /// The command that starts the recovered node, quoted for a shell.
+    fn start_command(&self, dir: &Path) -> String {
+        let mut address = DEFAULT_LISTEN;
+        address.set_port(self.port.unwrap_or(address.port()));
+        let locations: Option<Locations> = read_json(&dir.join(LOCATIONS_FILE)).ok().flatten();
+        let has_tls = !self.tls_flags.is_empty()
+            || locations.is_some_and(|locations| locations.predecessor_used_tls());
+        let scheme = if has_tls { "https://" } else { "" };
+        let mut command = format!(
+            "raftwerk node --data {} --listen {scheme}{address}",
+            quoted(dir)
+        );
+        for word in &self.tls_flags {
+            command.push(' ');
+            command += &shell_quote(word.as_bytes()).unwrap_or_else(|| "FILE".to_string());
+        }
+        command
+    }
+
+    /// The files may be on another host. Without its --tls-dir, the node would generate a new CA.
+    fn warn_about_missing_files(&self) {
+        let words = self.tls_flags.iter().map(Path::new);
+        for path in words.filter(|path| path.is_absolute() && !path.exists()) {
+            warn(&format!(
+                "the node needs {}, which is missing. Put it back before you start the node. If it \
+                 was in the data directory, it is with the old files",
+                quoted(path)
+            ));
+        }
+    }
 }
 
 fn success_output(
     dir: &Path,
-    port: Option<u16>,
+    last_run: &LastRun,
     node: NodeId,
     cluster: ClusterId,
     contents: Option<(usize, u64)>,
 ) -> Output {
     warn_about_owner(dir);
-    let start = start_command(dir, port);
-    let port_note = match port {
+    last_run.warn_about_missing_files();
+    let start = last_run.start_command(dir);
+    let port_note = match last_run.port {
         Some(_) => "",
         None => "That is the default port; change it if the node used another. ",
     };
     let (keys, revision) = contents.unzip();
     let text = format!(
         "Node {node} is the only member of the new cluster {cluster}. Start it with\n\n    \
-         {start}\n\n{port_note}For remote access, replace 127.0.0.1 with the host's address. If the \
-         cluster used TLS, add https:// and keep the certificate flags. Then add nodes with empty \
-         directories and --join with this node's address, also on a host that had --bootstrap. \
+         {start}\n\n{port_note}For remote access, replace 127.0.0.1 with the host's address. Add \
+         any other flags that the node had, such as certificates or --etcd-listen, except those that \
+         create or join a cluster. Then add nodes with empty directories and --join with this node's \
+         address, also on a host that had --bootstrap. Keep any `tls` subdirectory. \
          The old files are in {} (or its highest-numbered sibling). Delete \
          them once the new cluster is healthy.\n",
         dir.join("before-recovery").display()
@@ -196,14 +243,6 @@ fn warn_about_owner(dir: &Path) {
 
 fn quoted(dir: &Path) -> String {
     shell_quote(dir.as_os_str().as_bytes()).unwrap_or_else(|| "DIR".to_string())
-}
-
-/// The command that starts the node, quoted for a shell. Its directory knows the other flags.
-fn start_command(dir: &Path, port: Option<u16>) -> String {
-    let mut listen = DEFAULT_LISTEN;
-    listen.set_port(port.unwrap_or(listen.port()));
-    let dir = quoted(dir);
-    format!("raftwerk node --data {dir} --listen {listen}")
 }
 
 /// Describes the directory's contents and what may be missing.

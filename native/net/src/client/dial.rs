@@ -156,7 +156,9 @@ impl Client {
 
     /// Describes a handshake failure, with advice where the cause is a common mistake.
     fn explain(&self, error: &rustls::Error) -> String {
-        use CertificateError::{BadSignature, ExpiredContext, UnknownIssuer};
+        use CertificateError::{
+            BadSignature, ExpiredContext, NotValidForNameContext, UnknownIssuer,
+        };
         match error {
             rustls::Error::InvalidCertificate(BadSignature | UnknownIssuer) => {
                 let advice = match self.trust {
@@ -165,6 +167,9 @@ impl Client {
                 };
                 format!("its certificate is signed by an unknown CA: {advice}")
             }
+            rustls::Error::InvalidCertificate(NotValidForNameContext { .. }) => format!(
+                "{error}. If the node generates its certificate, add this name to its --allowed-hosts"
+            ),
             // The rustls message includes the current time, which would defeat log deduplication.
             rustls::Error::InvalidCertificate(ExpiredContext { .. }) => {
                 "its certificate has expired".to_string()

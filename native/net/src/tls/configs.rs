@@ -1,10 +1,11 @@
 //! Builds rustls configurations from the certificate files.
 
 use super::files::{Files, check_start, file_error};
-use super::self_signed::{BothVerifiers, SelfSignedVerifier, is_trusted_ca};
+use super::self_signed::{BothVerifiers, PeerVerifier, SelfSignedVerifier, is_trusted_ca};
 use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, TlsError, TlsOptions, authority, provider};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tokio_rustls::rustls::client::danger::ServerCertVerifier;
 use tokio_rustls::rustls::client::{
     WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor, verify_server_name,
 };
@@ -130,7 +131,7 @@ impl Configs {
         let crls = crls.transpose()?.unwrap_or_default();
         let identity = match (&options.tls_cert, &options.tls_key) {
             (Some(cert), Some(key)) => files.identity(cert, key)?,
-            _ => node_identity(sources, &mut files)?,
+            _ => node_identity(sources, &mut files, authority::server_identity)?,
         };
         let verifier = match &options.client_ca {
             None => WebPkiClientVerifier::no_client_auth(),
@@ -198,6 +199,7 @@ impl TlsOptions {
                 ca_dir: PathBuf::new(),
                 data_dir: PathBuf::new(),
                 hosts: Vec::new(),
+                shared_hosts: Vec::new(),
                 node_host: nodes_use_tls.then(String::new),
             };
             return Configs::read(&sources).map(drop);
@@ -227,14 +229,19 @@ pub fn client_config(options: &ClientTlsOptions) -> Result<Option<Arc<ClientConf
         (Some(cert), Some(key)) => Some(files.identity(cert, key)?),
         _ => None,
     };
-    Ok(Some(Arc::new(dial_config(identity, ca, &mut files)?)))
+    let verifier = server_verifier(ca, &mut files)?;
+    Ok(Some(Arc::new(dial_config(identity, verifier))))
 }
 
 /// The peer certificate from the flags, or else one from the built-in CA.
-fn node_identity(sources: &Sources, files: &mut Files) -> Result<Arc<CertifiedKey>, TlsError> {
+fn node_identity(
+    sources: &Sources,
+    files: &mut Files,
+    generate: fn(&mut Files, &Sources) -> Result<Arc<CertifiedKey>, TlsError>,
+) -> Result<Arc<CertifiedKey>, TlsError> {
     match (&sources.options.peer_cert, &sources.options.peer_key) {
         (Some(cert), Some(key)) => files.identity(cert, key),
-        _ => authority::node_identity(files, sources),
+        _ => generate(files, sources),
     }
 }
 
@@ -247,7 +254,7 @@ fn node_configs(
 ) -> Result<NodeConfigs, TlsError> {
     let built_in_ca = sources.ca_dir.join(authority::CERTIFICATE);
     let ca = sources.options.peer_ca.as_ref().unwrap_or(&built_in_ca);
-    let identity = node_identity(sources, files)?;
+    let identity = node_identity(sources, files, authority::peer_identity)?;
     let roots = files.authorities(ca)?;
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
     // `SelfSignedVerifier` also accepts a node that presents one of the `trusted` certificates from
@@ -282,7 +289,15 @@ fn node_configs(
         .with_crls(crls.to_vec())
         .allow_unknown_revocation_status();
     let verifier = allow_self_signed(verifier.build().map_err(|err| file_error(ca, err))?);
-    let mut dial = dial_config(Some(Arc::clone(&identity)), ca, files)?;
+    let mut acceptor_verifier = server_verifier(ca, files)?;
+    if sources.options.peer_ca.is_none() {
+        // The built-in CA also signs the stored certificate for clients, which must not pass as a node's.
+        acceptor_verifier = Arc::new(PeerVerifier {
+            inner: acceptor_verifier,
+            as_client: without_crls,
+        });
+    }
+    let mut dial = dial_config(Some(Arc::clone(&identity)), acceptor_verifier);
     dial.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
     let mut configs = NodeConfigs {
         accept: server_config(
@@ -320,23 +335,25 @@ fn server_config(
     Ok(Arc::new(config))
 }
 
-fn dial_config(
-    identity: Option<Arc<CertifiedKey>>,
-    ca: &Path,
-    files: &mut Files,
-) -> Result<ClientConfig, TlsError> {
+fn server_verifier(ca: &Path, files: &mut Files) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
     let inner = WebPkiServerVerifier::builder_with_provider(files.authorities(ca)?, provider());
-    let verifier = SelfSignedVerifier {
+    Ok(Arc::new(SelfSignedVerifier {
         inner: inner.build().map_err(|err| file_error(ca, err))?,
         trusted: files.certificates(ca)?,
-    };
+    }))
+}
+
+fn dial_config(
+    identity: Option<Arc<CertifiedKey>>,
+    verifier: Arc<dyn ServerCertVerifier>,
+) -> ClientConfig {
     let config = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .expect("ring has ciphers for TLS 1.2 and 1.3")
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier));
-    Ok(match identity.map(SingleCertAndKey::from) {
+        .with_custom_certificate_verifier(verifier);
+    match identity.map(SingleCertAndKey::from) {
         Some(identity) => config.with_client_cert_resolver(Arc::new(identity)),
         None => config.with_no_client_auth(),
-    })
+    }
 }

@@ -11,7 +11,7 @@ pub struct TlsOptions {
     /// first start; every node needs a copy of the same CA [default: DATA/tls].
     #[arg(long, value_name = "DIR")]
     pub tls_dir: Option<PathBuf>,
-    /// PEM certificate presented to clients on https:// addresses [default: the peer certificate].
+    /// PEM certificate presented to clients on https:// addresses [default: --peer-cert, or a generated one].
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
     /// Private key for --tls-cert.

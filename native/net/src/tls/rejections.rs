@@ -65,7 +65,10 @@ pub fn explain(error: &Error) -> String {
             other => return format!("its certificate is not valid: {other}"),
         },
         Error::AlertReceived(alert) => {
-            return format!("it sent {alert:?}; it may not trust this node's certificate");
+            return format!(
+                "it sent {alert:?}; it may not trust this node's certificate, or use a name that is \
+                 not in it. --allowed-hosts adds names to a generated certificate"
+            );
         }
         other => return other.to_string(),
     };

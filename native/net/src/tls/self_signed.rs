@@ -90,6 +90,32 @@ impl<V: ServerCertVerifier> ServerCertVerifier for SelfSignedVerifier<V> {
     delegate_signatures!();
 }
 
+/// Accepts a server only if its certificate is also valid for client authentication, as a node's is.
+#[derive(Debug)]
+pub struct PeerVerifier {
+    pub inner: Arc<dyn ServerCertVerifier>,
+    pub as_client: Arc<dyn ClientCertVerifier>,
+}
+
+impl ServerCertVerifier for PeerVerifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer,
+        chain: &[CertificateDer],
+        name: &ServerName,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let verified = self
+            .inner
+            .verify_server_cert(certificate, chain, name, ocsp, now)?;
+        self.as_client.verify_client_cert(certificate, chain, now)?;
+        Ok(verified)
+    }
+
+    delegate_signatures!();
+}
+
 impl ClientCertVerifier for SelfSignedVerifier<dyn ClientCertVerifier> {
     fn verify_client_cert(
         &self,

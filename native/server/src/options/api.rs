@@ -33,7 +33,8 @@ impl NodeOptions {
         let names = checked.urls.values().map(|url| url.host().to_string());
         let exposed = self.all_urls().find(|url| !url.address.ip().is_loopback());
         let address = exposed.map_or(self.listen, |url| url.address);
-        Guard::new(address.ip(), names.chain(self.own_hosts(checked)))
+        let names = names.chain(self.own_hosts(checked));
+        Guard::new(address.ip(), names.chain(self.shared_hosts(&self.seeds())))
     }
 
     /// The client URLs for etcd's member list. Clients replace their endpoints with these, so a

@@ -65,13 +65,17 @@ impl NodeOptions {
     pub(crate) fn own_hosts(&self, checked: &ValidOptions) -> Vec<String> {
         let initial = self.initial_cluster.iter().filter(|(id, _)| *id == self.id);
         let urls = initial.map(|(_, url)| url).chain(&self.etcd_advertise);
-        // Nodes without `--id` may all be started with the same flags, so a `--join` name may
-        // resolve to this node too.
-        let join_urls = self.seeds();
-        let urls = urls.chain(join_urls.iter().filter(|_| self.names.cluster_assigns_id));
         let urls = urls.filter_map(|url| PeerUrl::parse(url).ok());
         let urls = urls.chain(checked.urls.get(&self.id).cloned());
         let hosts = urls.map(|url| url.host().to_string());
         hosts.chain(self.allowed_hosts.iter().cloned()).collect()
+    }
+
+    /// The hosts in `seeds` that may lead to this node too. Nodes without `--id` may all be started
+    /// with the same flags.
+    pub(crate) fn shared_hosts(&self, seeds: &[String]) -> Vec<String> {
+        let urls = seeds.iter().filter(|_| self.names.cluster_assigns_id);
+        let urls = urls.filter_map(|url| PeerUrl::parse(url).ok());
+        urls.map(|url| url.host().to_string()).collect()
     }
 }

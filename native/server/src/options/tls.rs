@@ -7,6 +7,7 @@ use raftwerk_net::tls::{Sources, Tls, TlsOptions};
 use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::warn;
@@ -78,6 +79,42 @@ impl NodeOptions {
         }
     }
 
+    /// The flags that a restart needs for `--listen https://` to work as it does now, as words of a
+    /// command line. Paths are absolute.
+    pub(crate) fn tls_flags(&self) -> Vec<String> {
+        if !self.listen_tls {
+            return Vec::new();
+        }
+        let tls = &self.tls;
+        let path = |path: &Option<PathBuf>| {
+            let absolute = std::path::absolute(path.as_ref()?).ok()?;
+            Some(absolute.display().to_string())
+        };
+        let list = |items: &[String]| (!items.is_empty()).then(|| items.join(","));
+        let values = [
+            ("--tls-dir", path(&tls.tls_dir)),
+            ("--tls-cert", path(&tls.tls_cert)),
+            ("--tls-key", path(&tls.tls_key)),
+            ("--client-ca", path(&tls.client_ca)),
+            ("--client-crl", path(&tls.client_crl)),
+            ("--peer-cert", path(&tls.peer_cert)),
+            ("--peer-key", path(&tls.peer_key)),
+            ("--peer-ca", path(&tls.peer_ca)),
+            ("--allowed-hosts", list(&self.allowed_hosts)),
+            ("--cipher-suites", list(&tls.protocols.cipher_suites)),
+            ("--tls-min-version", tls.protocols.tls_min_version.clone()),
+            ("--tls-max-version", tls.protocols.tls_max_version.clone()),
+        ];
+        let values = values.into_iter();
+        let values = values.filter_map(|(flag, value)| Some([flag.to_string(), value?]));
+        let switches = [
+            tls.require_client_cert.then_some("--require-client-cert"),
+            tls.require_peer_cert.then_some("--require-peer-cert"),
+        ];
+        let switches = switches.into_iter().flatten().map(String::from);
+        values.flatten().chain(switches).collect()
+    }
+
     fn uses_tls(&self) -> bool {
         self.tls.tls_migration || self.all_urls().any(|url| url.tls)
     }
@@ -108,14 +145,16 @@ impl NodeOptions {
         // The names that a generated certificate must cover. IPv6 addresses have no brackets there.
         let mut hosts = BTreeSet::from(["localhost", "127.0.0.1", "::1"].map(String::from));
         hosts.extend(self.all_urls().map(|url| url.address.ip().to_string()));
-        let own_hosts = self.own_hosts(checked);
-        hosts.extend(own_hosts.iter().map(|host| host.replace(['[', ']'], "")));
+        let bare = |host: &String| host.replace(['[', ']'], "");
+        hosts.extend(self.own_hosts(checked).iter().map(bare));
+        let shared_hosts = self.shared_hosts(&self.names.join_flag);
         let peer_url = self.accepts_peer_tls().then(|| &checked.urls[&self.id]);
         let loaded = Tls::load(Sources {
             options: self.tls.clone(),
             ca_dir: self.tls.tls_dir.clone().unwrap_or(self.data.join("tls")),
             data_dir: self.data.clone(),
             hosts: hosts.into_iter().collect(),
+            shared_hosts: shared_hosts.iter().map(bare).collect(),
             node_host: peer_url.map(|url| url.host().replace(['[', ']'], "")),
         });
         loaded

@@ -1,6 +1,7 @@
 //! Tests TLS setups with real nodes, the CLI and curl.
 
 pub mod authority;
+mod generated;
 mod renewal;
 
 use crate::common::{Cluster, TIMEOUT};

@@ -82,7 +82,7 @@ fn accidental_cluster_stops_until_the_operator_overrules_it() {
     let advice = case.admission.exclusion(String::new).unwrap().to_string();
     assert!(advice.contains(&case.meeting.theirs.cluster), "{advice}");
     assert!(
-        advice.ends_with("--join http://host:2 instead of --bootstrap"),
+        advice.contains("--join http://host:2 instead of --bootstrap"),
         "{advice}"
     );
 
@@ -96,6 +96,28 @@ fn accidental_cluster_stops_until_the_operator_overrules_it() {
 
     case.restart();
     assert!(!case.stops_after(0));
+}
+
+#[test]
+fn only_an_accidental_cluster_is_told_how_to_keep_its_store() {
+    let advice = |admission: &Admission| {
+        let exclusion = admission.exclusion(|| "MARKER".to_string());
+        exclusion.unwrap().to_string()
+    };
+    let mut accidental = Case::accidental();
+    assert!(accidental.stops_after(0));
+    assert!(advice(&accidental.admission).contains("delete MARKER"));
+
+    let mut old_member = Case::accidental();
+    old_member.recover(&old_member.meeting.ours.cluster.clone(), 0);
+    old_member.tenure.has_leader = false;
+    old_member.meeting.side = Side::Dialer;
+    old_member.meeting.ours.knew_member = true;
+    assert!(old_member.stops_after(0));
+    let wiped = Admission::new(PeerDiskIds::new(), vec![NodeId(2)], false);
+    for admission in [&old_member.admission, &wiped] {
+        assert!(!advice(admission).contains("MARKER"));
+    }
 }
 
 #[test]

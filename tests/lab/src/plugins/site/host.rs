@@ -225,7 +225,7 @@ impl Host {
             Process::Discovering(_) if self.message.is_some() => return Some(Advice::Join),
             _ => return None,
         };
-        if let Some(Exclusion::Yielded(rival, _)) = server.exclusion() {
+        if let Some(Exclusion::Yielded { rival, .. }) = server.exclusion() {
             return Some(Advice::Replace(rival.url));
         }
         let problem = server
