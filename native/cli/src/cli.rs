@@ -211,6 +211,7 @@ enum CliCommand {
     Transfer {
         /// Node ID of the new leader. With --range, this pins the leader
         /// [default: the most up-to-date voter].
+        #[arg(value_parser = hints::node_id)]
         to: Option<NodeId>,
         #[command(flatten)]
         client_flags: ClientFlags,
@@ -601,7 +602,14 @@ fn execute<T>(
     let endpoints = client_flags.connect()?;
     let mut result = None;
     block_on(pin!(async { result = Some(work(&endpoints).await) }))?;
-    result.expect("the future has completed")
+    let result = result.expect("the future has completed");
+    if let (Err(failure), Some(credentials)) = (&result, &endpoints.credentials)
+        && failure.kind == "unauthenticated"
+        && let Some(slip) = credentials.slip()
+    {
+        output::warn(slip);
+    }
+    result
 }
 
 /// Not generic, so that the scheduler is compiled once instead of for every subcommand.

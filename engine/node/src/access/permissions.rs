@@ -148,10 +148,21 @@ impl Permissions<'_> {
             Keys::Between(first, end) => denied[..] > first[..] && denied[..] >= end[..],
             Keys::From(_) => false,
         };
-        self.require(
-            is_covered,
-            format_args!("{} permission on {keys}", right.name()),
-        )
+        let right = right.name();
+        match keys {
+            // An open interval ends with two dots, which read as an ellipsis.
+            Keys::From(first) if matches!(first[..], [] | [0]) => {
+                self.require(is_covered, format_args!("{right} permission on all keys"))
+            }
+            Keys::From(first) => {
+                let first = Keys::One(first.clone());
+                self.require(
+                    is_covered,
+                    format_args!("{right} permission on all keys from {first}"),
+                )
+            }
+            _ => self.require(is_covered, format_args!("{right} permission on {keys}")),
+        }
     }
 
     /// The first key at or after `from` that the caller may not access.

@@ -6,7 +6,10 @@ use std::time::Duration;
 /// Why a flag's value is not a valid duration or size.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnitError {
-    /// The text is not a whole number of the named unit.
+    /// The text is a duration, but not a whole number of the named unit.
+    #[error("it must be a whole number of {0}")]
+    Fraction(&'static str),
+    /// The text is neither a duration nor a whole number of the named unit.
     #[error("expected a whole number of {0}, or a duration such as 30s or 1h30m")]
     InvalidDuration(&'static str),
     /// The text is not a size.
@@ -61,17 +64,15 @@ pub fn within<T: TryFrom<u64>>(
 
 /// Parses a duration as a whole number of `unit`. A bare number is already in that unit.
 fn count(text: &str, unit: Duration, name: &'static str) -> Result<u64, UnitError> {
-    let with_unit = || {
-        let nanos = humantime::parse_duration(text).ok()?.as_nanos();
-        let unit_nanos = unit.as_nanos();
-        u64::try_from(nanos / unit_nanos)
-            .ok()
-            .filter(|_| nanos % unit_nanos == 0)
-    };
-    text.parse()
-        .ok()
-        .or_else(with_unit)
-        .ok_or(UnitError::InvalidDuration(name))
+    if let Ok(count) = text.parse() {
+        return Ok(count);
+    }
+    let duration = humantime::parse_duration(text).map_err(|_| UnitError::InvalidDuration(name))?;
+    if duration.as_nanos() % unit.as_nanos() != 0 {
+        return Err(UnitError::Fraction(name));
+    }
+    u64::try_from(duration.as_nanos() / unit.as_nanos())
+        .map_err(|_| UnitError::InvalidDuration(name))
 }
 
 #[cfg(test)]

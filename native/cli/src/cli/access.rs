@@ -5,11 +5,13 @@ pub(super) mod init;
 use super::ClientFlags;
 use super::encoding::escape_bytes;
 use super::endpoints::{Endpoints, parse_json};
+use super::hints;
 use super::output::{Failure, Output, print_stderr, warn};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::{HeaderValue, Method};
+use raftwerk_kv::Keys;
 use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission};
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
@@ -101,6 +103,15 @@ impl Credentials {
             .clone()
     }
 
+    /// A likely reason why the server has rejected these credentials.
+    pub fn slip(&self) -> Option<&'static str> {
+        let (_, password) = self.user.split_once(':')?;
+        is_file_name(password).then_some(
+            "the password is the name of a file. To use that file's content, pass --user NAME \
+             --password-file FILE",
+        )
+    }
+
     /// Reads the password file again. If it is unusable, the previous password stays.
     pub fn reload(&self) {
         // A pipe would block, or consume input that is meant for a job.
@@ -111,6 +122,11 @@ impl Credentials {
             *self.header.lock().unwrap_or_else(PoisonError::into_inner) = header;
         }
     }
+}
+
+/// Also true for a pipe, as in `<(command)`.
+fn is_file_name(password: &str) -> bool {
+    std::fs::metadata(password).is_ok_and(|found| !found.is_dir())
 }
 
 fn basic_auth(login: &str) -> HeaderValue {
@@ -189,15 +205,17 @@ pub async fn access(
         AccessChange::Enable { .. } => &endpoints.with_extra_time(ENABLE_WAIT),
         _ => endpoints,
     };
-    let note = matches!(change, AccessChange::AddUser { password: None, .. }).then(|| {
-        "this user has no password, and can log in only with a client certificate. To set one, \
-         run `raftwerk access set-password NAME -`"
-            .to_string()
-    });
+    let note = note(change);
+    let lacks_password = matches!(change, AccessChange::AddUser { password: None, .. });
     let mut change = json!(change);
     // The password `-` is read from standard input.
     if change["password"] == "-" {
         change["password"] = read_password()?.into();
+    } else if change["password"].as_str().is_some_and(is_file_name) {
+        warn(
+            "the password is the name of a file, and that name itself is used, not the file's \
+             content. To use the content, run `raftwerk access set-password NAME - < FILE`",
+        );
     }
     let result = endpoints
         .request(Method::POST, PATH, change.to_string().into())
@@ -211,12 +229,41 @@ pub async fn access(
                 failure.detail += &format!(" ({})", names.join(", "));
             }
         }
+        let login = endpoints.credentials.as_ref();
+        if lacks_password
+            && failure.server_error == Some(ErrorKind::Unauthenticated)
+            && login.is_some_and(|login| login.file.is_some())
+        {
+            failure.detail += "\n--password-file has the password of --user. To give the new user \
+                               one, run `raftwerk access add-user NAME - < FILE`";
+        }
         failure
     })?;
     Ok(Output {
         note,
         ..Output::line(json!({}), "done".to_string())
     })
+}
+
+/// Points out a change that probably does less than intended.
+fn note(change: &AccessChange) -> Option<String> {
+    let note = match change {
+        AccessChange::AddUser { password: None, .. } => {
+            "this user has no password, and can log in only with a client certificate. To set one, \
+             run `raftwerk access set-password NAME -`"
+        }
+        AccessChange::Permit { key, .. } if hints::is_pattern(key.as_bytes()) => {
+            "the key is taken literally, because there are no wildcards. To permit all keys that \
+             start with a text, pass only that text, and --prefix"
+        }
+        AccessChange::Permit {
+            key, prefix: false, ..
+        } if key.ends_with('/') => {
+            "this permits only one key. To permit all keys that start with it, add --prefix"
+        }
+        _ => return None,
+    };
+    Some(note.to_string())
 }
 
 fn read_password() -> Result<String, Failure> {
@@ -264,9 +311,20 @@ pub async fn is_enabled(endpoints: &Endpoints) -> Result<bool, Failure> {
 async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
     let list: AccessList =
         parse_json(&endpoints.request(Method::GET, PATH, Bytes::new()).await?.1)?;
+    let text = render(&list, std::io::stdout().is_terminal());
+    Ok(Output::line(json!(list), text))
+}
+
+/// Scripts depend on the piped wording, so only a terminal gets the clearer one.
+fn render(list: &AccessList, is_terminal: bool) -> String {
     let text = |name: &str| escape_bytes(name.as_bytes());
     let state = if list.enabled { "enabled" } else { "disabled" };
-    let mut lines = vec![format!("users are {state}")];
+    let subject = if is_terminal {
+        "authentication is"
+    } else {
+        "users are"
+    };
+    let mut lines = vec![format!("{subject} {state}")];
     for (name, roles) in &list.users {
         lines.push(format!("user {}: {}", text(name), text(&roles.join(", "))));
     }
@@ -274,7 +332,14 @@ async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
         lines.push(format!("role {}", text(name)));
         for KeyPermission { right, key, end } in permissions {
             // As in etcd, an empty end means a single key, and a NUL byte means no upper bound.
+            let is_prefix = matches!(
+                Keys::prefix(key.as_bytes()),
+                Keys::Between(_, prefix_end) if prefix_end[..] == *end.as_bytes()
+            );
             let keys = match end.as_str() {
+                "" if is_terminal => format!("only the key {}", text(key)),
+                "\0" if is_terminal && matches!(key.as_str(), "" | "\0") => "all keys".to_string(),
+                _ if is_terminal && is_prefix => format!("all keys with the prefix {}", text(key)),
                 "" => text(key),
                 "\0" => format!("from {}", text(key)),
                 end => format!("from {} below {}", text(key), text(end)),
@@ -282,12 +347,32 @@ async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
             lines.push(format!("  {} {keys}", right.name()));
         }
     }
-    Ok(Output::line(json!(list), lines.join("\n")))
+    lines.join("\n")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn terminal_tells_a_key_from_a_prefix() {
+        let permissions = [("pub/", ""), ("shop/", "shop0"), ("a", "c"), ("\0", "\0")];
+        let permissions = permissions.map(|(key, end)| KeyPermission {
+            right: raftwerk_wire::access::PermissionType::Read,
+            key: key.into(),
+            end: end.into(),
+        });
+        let list = AccessList {
+            enabled: false,
+            users: [].into(),
+            roles: [("r".to_string(), permissions.into())].into(),
+        };
+        assert_eq!(
+            render(&list, /* is_terminal */ true),
+            "authentication is disabled\nrole r\n  read only the key pub/\n  read all keys with the \
+             prefix shop/\n  read from a below c\n  read all keys"
+        );
+    }
 
     #[test]
     fn password_file_allows_bom_and_any_line_ending() {

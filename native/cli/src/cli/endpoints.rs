@@ -263,11 +263,10 @@ impl Endpoints {
                     Attempt::Retry(failure) => failure,
                 };
                 let is_last = Instant::now() + RETRY_DELAY >= last_attempt_start;
-                if !has_reported_delay
-                    && !is_last
-                    && start.elapsed() > REPORT_DELAY
-                    && std::io::stderr().is_terminal()
-                {
+                // A lack of space rarely ends without an operator, who should not wait to learn of it.
+                let should_report = failure.server_error == Some(ErrorKind::NoSpace)
+                    || (start.elapsed() > REPORT_DELAY && std::io::stderr().is_terminal());
+                if should_report && !has_reported_delay && !is_last {
                     print_stderr(&format!("still trying: {}", failure.detail));
                     has_reported_delay = true;
                 }

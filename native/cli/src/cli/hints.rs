@@ -1,14 +1,16 @@
 //! Points users of etcdctl, consul and kubectl to the equivalent subcommand or flag.
 
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
-use std::ffi::OsString;
+use raftwerk_wire::ids::NodeId;
+use std::ffi::{OsStr, OsString};
 
 /// In [`HINTS`]: the rejected word is in the place of the subcommand.
 const TOP_LEVEL: &str = "raftwerk";
 
-/// The subcommands that run a program, and how to name it.
+/// What a subcommand's user probably meant by one word too many.
 #[rustfmt::skip]
-const WRAPPERS: [(&str, &str); 4] = [
+const EXTRA_WORD_HINTS: [(&str, &str); 5] = [
+    ("put", "`raftwerk put KEY - < FILE` to store a file, or quotes around a value with spaces"),
     ("lock", "`--` before the command: `raftwerk lock NAME -- COMMAND`"),
     ("elect", "`--` before the command: `raftwerk elect NAME VALUE -- COMMAND`"),
     ("register", "`--` before the command: `raftwerk register NAME --port PORT -- COMMAND`"),
@@ -69,10 +71,10 @@ pub fn add(mut error: Error, words: &[OsString]) -> Error {
             .then_some(*instead)
     });
     let is_extra_word = error.kind() == ErrorKind::UnknownArgument && !rejected.starts_with('-');
-    let separator = WRAPPERS.iter().find_map(|(command, instead)| {
+    let for_extra_word = EXTRA_WORD_HINTS.iter().find_map(|(command, instead)| {
         (is_extra_word && *command == subcommand).then_some(*instead)
     });
-    if let Some(instead) = separator.or(hint) {
+    if let Some(instead) = for_extra_word.or(hint) {
         error.remove(ContextKind::SuggestedSubcommand);
         error.remove(ContextKind::SuggestedArg);
         let tips = vec![format!("use {instead}").into()];
@@ -84,8 +86,37 @@ pub fn add(mut error: Error, words: &[OsString]) -> Error {
 /// The note for a prefix that matched no key, if it looks like a pattern.
 pub fn wildcard(prefix: &[u8]) -> Option<String> {
     let note = "no keys match: the argument is a literal prefix, and there are no wildcards";
-    prefix
-        .iter()
-        .any(|byte| b"*?".contains(byte))
-        .then(|| note.to_string())
+    is_pattern(prefix).then(|| note.to_string())
+}
+
+/// Whether a key looks like a shell pattern.
+pub fn is_pattern(key: &[u8]) -> bool {
+    key.iter().any(|byte| b"*?".contains(byte))
+}
+
+/// Warns if the value of `put` looks like a mistyped option, unless `--` shows that it is meant.
+pub fn warn_if_option(value: &OsStr) {
+    let text = value.to_string_lossy();
+    let flag = text.split('=').next().unwrap_or_default();
+    let name = flag.strip_prefix("--").or(flag.strip_prefix('-'));
+    let is_option = name.is_some_and(|name| {
+        name.starts_with(|letter: char| letter.is_ascii_alphabetic())
+            && name
+                .chars()
+                .all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter))
+    });
+    if is_option && std::env::args_os().all(|word| word != "--") {
+        super::output::warn(
+            "the value looks like an option, but `put` has no such option, and stores it as text. \
+             To store a file, use `raftwerk put KEY - < FILE`. If the value is right, put `--` \
+             before it",
+        );
+    }
+}
+
+/// Parses a node ID.
+pub fn node_id(text: &str) -> anyhow::Result<NodeId> {
+    let invalid =
+        "expected a node's number from `raftwerk member list`, such as 3 for the web UI's S3";
+    text.parse().map_err(|_| anyhow::anyhow!(invalid))
 }

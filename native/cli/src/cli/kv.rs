@@ -137,6 +137,7 @@ impl Condition {
 
 /// `put KEY VALUE`.
 pub async fn put(endpoints: &Endpoints, flags: &PutFlags) -> Result<Output, Failure> {
+    super::hints::warn_if_option(&flags.value);
     let key = bytes(&flags.key, flags.base64)?;
     let value = if flags.value == "-" {
         read_input()?

@@ -165,13 +165,14 @@ async fn acquire<'a>(
         contended.notified().await;
         let seconds = flags.wait?;
         sleep(Duration::from_secs(seconds.into())).await;
+        let message = match seconds {
+            0 => "the lock is held by another contender, and --wait is 0".to_string(),
+            _ => format!("timed out after {seconds} s waiting for another contender"),
+        };
         Some(Failure {
             // No server sent this error. The kind selects exit status 3.
             server_error: Some(ErrorKind::PreconditionFailed),
-            ..Failure::new(
-                "locked",
-                format!("timed out after {seconds} s waiting for another contender"),
-            )
+            ..Failure::new("locked", message)
         })
     };
     let own_key = tokio::select! {

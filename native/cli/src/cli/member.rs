@@ -1,6 +1,7 @@
 //! `member` and `transfer`: membership changes and leadership transfer.
 
 use super::endpoints::{Endpoints, parse_json};
+use super::hints::node_id;
 use super::output::{Failure, Output, table};
 use super::{ClientFlags, older_versions};
 use clap::{Args, Subcommand};
@@ -25,6 +26,7 @@ pub enum MemberCommand {
     /// Add a node as a learner. `raftwerk node --join` does this automatically.
     Add {
         /// ID for the new node. IDs cannot be reused.
+        #[arg(value_parser = node_id)]
         id: NodeId,
         /// Address of the new node, as host:port or a URL.
         #[arg(value_parser = url)]
@@ -37,6 +39,7 @@ pub enum MemberCommand {
     /// Promote a learner to voter once it has caught up.
     Promote {
         /// ID of the learner.
+        #[arg(value_parser = node_id)]
         id: NodeId,
         #[command(flatten)]
         flags: ChangeFlags,
@@ -46,6 +49,7 @@ pub enum MemberCommand {
     /// Demote a voter to learner.
     Demote {
         /// ID of the voter.
+        #[arg(value_parser = node_id)]
         id: NodeId,
         #[command(flatten)]
         flags: ChangeFlags,
@@ -56,6 +60,7 @@ pub enum MemberCommand {
     /// with --join, rejoins under a new ID.
     Remove {
         /// ID of the member.
+        #[arg(value_parser = node_id)]
         id: NodeId,
         #[command(flatten)]
         flags: ChangeFlags,
@@ -65,10 +70,10 @@ pub enum MemberCommand {
     /// Promote a learner and remove a voter in one change.
     Replace {
         /// ID of the voter to remove.
-        #[arg(value_name = "OLD")]
+        #[arg(value_name = "OLD", value_parser = node_id)]
         id: NodeId,
         /// ID of the learner to promote.
-        #[arg(value_name = "NEW")]
+        #[arg(value_name = "NEW", value_parser = node_id)]
         by: NodeId,
         #[command(flatten)]
         flags: ChangeFlags,

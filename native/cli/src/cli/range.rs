@@ -9,6 +9,7 @@ mod rows;
 pub use migration::{remove, wait_for_migration};
 
 use super::endpoints::{Endpoints, RETRY_DELAY, invalid_response, parse_json};
+use super::hints::node_id;
 use super::output::{CommandKind, Failure, Output};
 use super::{ClientFlags, examples};
 use axum::http::Method;
@@ -90,8 +91,10 @@ pub enum RangeCommand {
         /// Range name.
         name: String,
         /// Source node ID.
+        #[arg(value_parser = node_id)]
         from: NodeId,
         /// Destination node ID.
+        #[arg(value_parser = node_id)]
         to: NodeId,
         #[command(flatten)]
         client_flags: ClientFlags,
@@ -105,6 +108,7 @@ pub enum RangeCommand {
 #[derive(Debug, Args)]
 pub struct DrainFlags {
     /// Node ID.
+    #[arg(value_parser = node_id)]
     node: NodeId,
     /// Allow the node to host replicas again.
     #[arg(long)]

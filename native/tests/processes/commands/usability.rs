@@ -25,6 +25,10 @@ fn commands_from_other_tools_get_the_equivalent() {
         ("put a b --ttl 10", "lease grant"),
         ("del --recurse k/", "PREFIX --prefix"),
         ("export --prefix k/", "export PREFIX"),
+        ("put a --file app.yaml", "put KEY - < FILE"),
+        ("member remove S3", "3 for the web UI's S3"),
+        ("drain S3", "3 for the web UI's S3"),
+        ("get a --timeout 500ms", "must be a whole number of seconds"),
         ("lock x echo hi", "`--` before"),
         ("check my_raft.py", "`--` before"),
         ("snapshot save f", "raftwerk backup"),
@@ -120,6 +124,7 @@ fn lock_needs_only_its_prefix_and_denials_name_the_permission() {
     for (line, missing) in [
         ("put city 1", "write permission on city"),
         ("get joy", "read permission on joy"),
+        ("list --range main", "read permission on all keys"),
         ("compact", "the root role"),
         (
             &format!("lease revoke {lease}"),
@@ -147,6 +152,77 @@ fn invisible_whitespace_in_a_password_file_gets_a_warning() {
         let text = String::from_utf8(output.stderr).unwrap();
         assert_eq!(text.contains("whitespace"), warns, "{text}");
     }
+}
+
+#[test]
+fn password_that_names_a_file_gets_a_warning_without_the_password() {
+    let cluster = started(1);
+    let file = cluster.scratch_file().display().to_string();
+    std::fs::write(&file, "pw").unwrap();
+    let expect_warning = |line: &str| {
+        let text = stderr(&cluster, line);
+        assert!(
+            text.contains("name of a file") && !text.contains(&file),
+            "{text}"
+        );
+    };
+    expect_warning(&format!("access add-user ada {file}"));
+    expect_warning(&format!("access set-password ada {file}"));
+    assert_eq!(stderr(&cluster, "access add-user bob /tmp"), "");
+    output_of(&cluster, &format!("access init {file}"));
+    expect_warning(&format!("get a --user root:{file}"));
+    let text = stderr(
+        &cluster,
+        &format!("access add-user eve --user ada --password-file {file}"),
+    );
+    assert!(text.contains("add-user NAME - < FILE"), "{text}");
+}
+
+#[test]
+fn argument_that_is_probably_a_slip_gets_a_warning() {
+    let cluster = started(1);
+    output_of(&cluster, "access add-role r");
+    for (line, warning) in [
+        ("put a --file=app.yaml", "looks like an option"),
+        ("put a -f", "looks like an option"),
+        ("put a -- --verbose", ""),
+        ("put a -5", ""),
+        ("put a ---", ""),
+        ("access permit r read pub/", "add --prefix"),
+        ("access permit r read pub/* --prefix", "no wildcards"),
+        ("access permit r read pub/ --prefix", ""),
+    ] {
+        let output = run(&cluster, &Vec::from_iter(line.split(' ')));
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{line}: {text}");
+        assert!(
+            text.contains(warning) && text.is_empty() == warning.is_empty(),
+            "{line}: {text}"
+        );
+    }
+}
+
+#[test]
+fn rejection_names_its_cause_first() {
+    let cluster = Cluster::start(1, &["--quota-bytes", "2000"]);
+    stdout_of(&cluster, &["put", "a", "1", "--timeout", "60"]);
+    let nested = format!("lock x -- {PROGRAM} lock x --wait 0 -- true");
+    assert!(stderr(&cluster, &nested).contains("the lock is held"));
+    let yaml = cluster.directory().join("etcd.yaml");
+    std::fs::write(&yaml, "name: a # the first").unwrap();
+    let text = stderr(&cluster, &format!("config --config {}", yaml.display()));
+    assert!(
+        text.lines().next().unwrap().contains("--config-file"),
+        "{text}"
+    );
+    let text = stderr(
+        &cluster,
+        &format!("put a {} --timeout 4", "x".repeat(3_000)),
+    );
+    assert!(
+        text.starts_with("still trying") && text.contains("tried for"),
+        "{text}"
+    );
 }
 
 #[test]

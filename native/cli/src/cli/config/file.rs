@@ -16,11 +16,14 @@ pub fn read(path: &Path, settings: &mut Settings) -> Result<()> {
     let text = piped::TOML.read(path)?;
     let entries: BTreeMap<Spanned<String>, Value> = toml::from_str(&text).map_err(|err| {
         let is_yaml = |line: &str| line.contains(": ") && !line.contains(['=', '#']);
-        let advice = match text.lines().any(is_yaml) {
-            true => "\nThis looks like YAML. For an etcd configuration file, use --config-file",
+        let is_named_yaml = path
+            .extension()
+            .is_some_and(|name| name == "yaml" || name == "yml");
+        let advice = match is_named_yaml || text.lines().any(is_yaml) {
+            true => "this looks like YAML. For an etcd configuration file, use --config-file\n",
             false => "",
         };
-        anyhow!("{}{advice}", err.to_string().trim_end())
+        anyhow!("{advice}{}", err.to_string().trim_end())
     })?;
     let mut seen = BTreeSet::new();
     for (key, value) in &entries {
