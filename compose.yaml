@@ -24,13 +24,13 @@ x-node: &node
   # Use the local build, not an unrelated registry image with the same name.
   pull_policy: never
   command: [node]
-  extends: { file: deploy/compose/sizes.yaml, service: "size-${NODES:-unset}" }
+  extends: { file: deploy/compose/sizes-3-or-5.yaml, service: "size-${NODES:-unset}" }
   restart: unless-stopped
   stop_grace_period: 90s
 
 x-extra-node: &extra-node
   <<: *node
-  extends: { file: deploy/compose/sizes.yaml, service: "extra-${NODES:-unset}" }
+  extends: { file: deploy/compose/sizes-3-or-5.yaml, service: "extra-${NODES:-unset}" }
 
 # Ports are published on loopback only. The cluster keeps preemptible nodes a minority of every
 # Raft group, so nodes 4 and 5 can be removed at any time.

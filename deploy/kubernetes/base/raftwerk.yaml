@@ -10,6 +10,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: raftwerk-nodes
+  labels: { app.kubernetes.io/name: raftwerk, app.kubernetes.io/component: nodes }
 spec:
   clusterIP: None
   # This Service has only the primary IP family, so that it lists each pod once.
@@ -23,6 +24,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: raftwerk
+  labels: { app.kubernetes.io/name: raftwerk, app.kubernetes.io/component: clients }
 spec:
   ipFamilyPolicy: PreferDualStack
   selector: { app.kubernetes.io/name: raftwerk }
@@ -61,10 +63,11 @@ metadata:
 spec:
   serviceName: raftwerk-nodes
   # `replicas` is omitted, because `kubectl apply` would reset it. Set it with `kubectl scale`.
-  # The first pod is not ready until the others run.
+  # The first pod is not ready until the others run. With this policy, a rolling update does not wait
+  # for a pod with a lower number that is down, so follow the manual for every rollout.
   podManagementPolicy: Parallel
   # Let a rejoined node become a voter before a rolling update stops the next pod. A pod that has lost
-  # its volume is not even ready until it has replaced its old voter.
+  # its volume is not even ready until it has replaced its old voter. The pause needs Kubernetes 1.34.
   minReadySeconds: 20
   selector:
     matchLabels: { app.kubernetes.io/name: raftwerk }
@@ -99,7 +102,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             # Use a subdirectory, because the node cannot restrict permissions on the root-owned volume.
             - { name: RAFTWERK_DATA, value: /data/node }
-            # Accepts both IPv4 and IPv6.
+            # Accepts IPv4, and IPv6 if the host has it.
             - { name: RAFTWERK_LISTEN, value: "[::]:7878" }
             # Only the first three pods, so that no preemptible pod becomes an initial member.
             - name: RAFTWERK_JOIN

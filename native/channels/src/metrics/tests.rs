@@ -20,6 +20,7 @@ fn render(metrics: &Metrics) -> String {
             ("backup_age_seconds", "Age", 0),
             ("alarms", "Alarms", 0),
             ("memory_full", "Full", 0),
+            ("memory_limit_bytes", "Limit", 0),
             ("problems_critical", "Problems", 0),
             ("problems_degraded", "Problems", 0),
             ("problems_warning", "Problems", 0),
@@ -207,6 +208,29 @@ fn alerts_and_dashboard_use_existing_metrics() {
         assert!(names.clone().count() > 10);
         for name in names {
             assert!(known.contains(&name), "there is no metric {name}");
+        }
+    }
+}
+
+#[test]
+fn dashboard_panels_cover_ranges_unless_they_name_main() {
+    let text = render(&Metrics::default());
+    let dashboard = include_str!("../../../../docs/monitoring/grafana.json");
+    let dashboard: serde_json::Value = serde_json::from_str(dashboard).unwrap();
+    let counterparts = text.lines().filter_map(|line| {
+        let (name, _) = line.strip_prefix("raftwerk_range_")?.split_once('{')?;
+        Some(name)
+    });
+    assert!(counterparts.clone().count() > 10);
+    for panel in dashboard["panels"].as_array().unwrap() {
+        let title = panel["title"].as_str().unwrap();
+        let queries = panel["targets"].to_string();
+        for name in counterparts.clone().filter(|_| !title.contains("main")) {
+            assert_eq!(
+                queries.contains(&format!("raftwerk_{name}{{")),
+                queries.contains(&format!("raftwerk_range_{name}{{")),
+                "{title}: {name}"
+            );
         }
     }
 }

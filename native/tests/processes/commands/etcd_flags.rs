@@ -79,7 +79,9 @@ fn probe_port_responds_during_bootstrap() {
                 --listen-metrics-urls http://@3";
     let _node = cluster.spawn(1, line);
     cluster.expect_curl("http://@3/livez", "200 OK");
+    cluster.expect_curl("http://@3/livez/serializable_read", "200 OK");
     cluster.expect_curl("http://@3/readyz", "503 Service");
+    cluster.expect_curl("http://@3/readyz/linearizable_read", "503 Service");
 }
 
 const NO_VARIABLES: &[(&str, &str)] = &[];
@@ -134,13 +136,15 @@ fn etcd_config_file_precedence() {
     // As in etcd, `--config-file` disables etcd's other flags and its variables, so `etcd-listen`
     // keeps its default. Raftwerk's own flags, such as `--quota-bytes`, override the file.
     let variables = [("ETCD_LISTEN_CLIENT_URLS", "http://0.0.0.0:2379")];
-    let file = "data-dir: d\nsnapshot-count: 30\nquota-backend-bytes: 3\nlog-level: debug";
+    let file = "data-dir: d\nsnapshot-count: 30\nquota-backend-bytes: 3\nlog-level: debug\n\
+                experimental-snapshot-catch-up-entries: 7";
     let line = "--config-file etcd.yml --snapshot-count 10 --quota-bytes 1GB";
     let (effective, warnings) = config(line, &variables, file);
     let effective = effective.expect(&warnings);
     for needle in [
         " data=d",
         " snapshot-entries=30",
+        " snapshot-keep=7",
         " quota-bytes=1GB",
         " etcd-listen=localhost:2379",
     ] {

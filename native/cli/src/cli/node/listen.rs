@@ -3,7 +3,8 @@
 use anyhow::{anyhow, bail};
 use raftwerk_server::options::ListenUrl;
 use std::fmt::{self, Display, Formatter};
-use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, ToSocketAddrs};
 use std::str::FromStr;
 
 const SYNTAX_HINT: &str = "expected the form 127.0.0.1:7001, localhost:7001 or :7001";
@@ -70,9 +71,19 @@ impl Listen {
         let first = addresses.iter().find(is_local).or(addresses.first());
         let address = *first.ok_or_else(|| invalid(&"it has no address"))?;
         Ok(ListenUrl {
-            address,
+            address: supported(address, || TcpListener::bind((address.ip(), 0)).map(drop)),
             tls: self.tls,
         })
+    }
+}
+
+/// `[::]` means all addresses. On a host that was booted without IPv6, those are `0.0.0.0`.
+fn supported(address: SocketAddr, try_bind: impl FnOnce() -> io::Result<()>) -> SocketAddr {
+    let is_unsupported = |err: io::Error| err.raw_os_error() == Some(libc::EAFNOSUPPORT);
+    if address.ip().is_unspecified() && try_bind().is_err_and(is_unsupported) {
+        (Ipv4Addr::UNSPECIFIED, address.port()).into()
+    } else {
+        address
     }
 }
 
@@ -82,6 +93,18 @@ mod tests {
 
     fn listen(text: &str) -> anyhow::Result<SocketAddr> {
         Ok(text.parse::<Listen>()?.resolve("--listen")?.address)
+    }
+
+    #[test]
+    fn only_the_wildcard_falls_back_to_ipv4_and_only_without_ipv6() {
+        for (text, error, expected) in [
+            ("[::]:5", libc::EAFNOSUPPORT, "0.0.0.0:5"),
+            ("[::]:5", libc::EMFILE, "[::]:5"),
+            ("[::1]:5", libc::EAFNOSUPPORT, "[::1]:5"),
+        ] {
+            let bind = || Err(io::Error::from_raw_os_error(error));
+            assert_eq!(supported(text.parse().unwrap(), bind).to_string(), expected);
+        }
     }
 
     #[test]

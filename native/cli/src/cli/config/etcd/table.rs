@@ -1,4 +1,4 @@
-//! How each flag of etcd 3.4 to 3.6 is handled. A test keeps docs/reference/etcd-flags.md in sync.
+//! How each flag of etcd 3.4 to 3.7 is handled. A test keeps docs/reference/etcd-flags.md in sync.
 
 use Handling::{Flag, Ignored, Rejected, Translated};
 use std::fmt::{self, Display, Formatter};
@@ -37,7 +37,7 @@ const TABLE: &[(&str, Handling)] = &[
     ("heartbeat-interval", Flag("heartbeat-ms")),
     ("election-timeout", Flag("election-ms-min")),
     ("snapshot-count", Flag("snapshot-entries")),
-    ("snapshot-catchup-entries", Flag("snapshot-keep")),
+    ("snapshot-catchup-entries snapshot-catch-up-entries", Flag("snapshot-keep")),
     ("quota-backend-bytes", Flag("quota-bytes")),
     ("max-concurrent-streams", Flag("max-concurrent-streams")),
     ("max-txn-ops", Flag("max-txn-ops")),

@@ -1,4 +1,5 @@
 # The settings that depend on NODES. compose.yaml selects the entries.
+# For any other size, the error of Compose shows this file's name.
 services:
   # A new cluster waits for every listed node.
   size-3:
