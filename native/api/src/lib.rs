@@ -211,6 +211,8 @@ fn undocumented() -> Vec<(&'static str, MethodRouter<RouterState>)> {
         ("/version", get(etcd::probes::version)),
         ("/health", get(etcd::probes::health)),
         ("/livez", get(status::healthz)),
+        ("/livez/serializable_read", get(status::healthz)),
+        ("/readyz/{check}", get(etcd::probes::checks::ready)),
     ]
 }
 

@@ -1,5 +1,7 @@
 //! The etcd-compatible `/version` and `/health` routes, and gRPC's health service.
 
+pub mod checks;
+
 use super::maintenance::alarm_type;
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};

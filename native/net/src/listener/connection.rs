@@ -68,6 +68,11 @@ const PROBE_PATHS: [&str; 6] = [
     "/health", "/healthz", "/livez", "/metrics", "/readyz", "/version",
 ];
 
+/// etcd also has a path for each check of `/livez` and `/readyz`.
+fn is_probe(path: &str) -> bool {
+    PROBE_PATHS.contains(&path) || path.starts_with("/livez/") || path.starts_with("/readyz/")
+}
+
 /// Whether a connection beyond the client limit may send this request: it is from another node, a
 /// probe or an operator.
 pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
@@ -346,7 +351,7 @@ impl Context {
             || self.permits.acquire_client_permit(&self.state).await;
         let mut response = if !is_admitted {
             reject_overloaded(request).await
-        } else if self.probes_only && !PROBE_PATHS.contains(&request.uri().path()) {
+        } else if self.probes_only && !is_probe(request.uri().path()) {
             let message = format!("this port serves only {}", PROBE_PATHS.join(", "));
             ApiError::new(ErrorKind::NoSuchPath, message).into_response()
         } else if !self.remote.may_use_node_routes && is_for_nodes(&request) {

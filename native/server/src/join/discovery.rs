@@ -91,6 +91,7 @@ pub async fn serve<T>(
     let alive = get(|| async { "ok\n" });
     let routes = Router::new()
         .route("/healthz", alive.clone())
+        .route("/livez/serializable_read", alive.clone())
         .route("/livez", alive)
         .fallback(respond);
     let policy = ListenerPolicy {

@@ -88,6 +88,8 @@ pub const ROUTES: &[(&str, &str, &[&str], Needs)] = &[
     ("GET /healthz", NO_SAMPLE, NO_READ_MODES, Nothing),
     ("GET /readyz", NO_SAMPLE, NO_READ_MODES, Nothing),
     ("GET /livez", NO_SAMPLE, NO_READ_MODES, Nothing),
+    ("GET /livez/serializable_read", NO_SAMPLE, NO_READ_MODES, Nothing),
+    ("GET /readyz/{check}", NO_SAMPLE, NO_READ_MODES, Nothing),
     ("GET /health", NO_SAMPLE, NO_READ_MODES, Nothing),
     ("GET /version", NO_SAMPLE, NO_READ_MODES, Nothing),
     ("GET /ranges/{range}/version", NO_SAMPLE, NO_READ_MODES, Nothing),

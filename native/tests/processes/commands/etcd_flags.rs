@@ -84,6 +84,29 @@ fn probe_port_responds_during_bootstrap() {
     cluster.expect_curl("http://@3/readyz/linearizable_read", "503 Service");
 }
 
+#[test]
+fn each_check_of_etcd_has_its_own_path() {
+    let cluster = Cluster::reserve_addresses(3);
+    let first = cluster.launch(1, "node --data n1 --listen @1 --bootstrap");
+    let _learner = cluster.launch(
+        2,
+        "node --data n2 --listen @2 --join @1 --listen-metrics-urls @3",
+    );
+    for (url, status) in [
+        ("@1/readyz/non_learner", "200 OK"),
+        ("@3/readyz/linearizable_read", "200 OK"),
+        ("@3/readyz/data_corruption", "200 OK"),
+        ("@3/readyz/non_learner", "503 Service"),
+        ("@3/readyz/other", "404 Not"),
+    ] {
+        cluster.expect_curl(url, status);
+    }
+    drop(first);
+    cluster.expect_curl("@3/readyz/linearizable_read", "503 Service");
+    cluster.expect_curl("@3/readyz/serializable_read", "200 OK");
+    cluster.expect_curl("@3/livez/serializable_read", "200 OK");
+}
+
 const NO_VARIABLES: &[(&str, &str)] = &[];
 const NO_FILE: &str = "";
 
