@@ -24,20 +24,27 @@ pub fn restrict_umask() {
     umask(Mode::RWXG | Mode::RWXO);
 }
 
+/// Durably creates the directory and its missing parents, for this user only. An existing directory
+/// is left as it is.
+pub fn create_private_dir(path: &Path) -> io::Result<()> {
+    let missing: Vec<&Path> = path
+        .ancestors()
+        .take_while(|ancestor| !ancestor.exists())
+        .collect();
+    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    // A new directory survives a power failure only if its parent is synced.
+    for parent in missing.iter().filter_map(|created| created.parent()) {
+        let is_cwd = parent.as_os_str().is_empty();
+        File::open(if is_cwd { Path::new(".") } else { parent })?.sync_all()?;
+    }
+    Ok(())
+}
+
 /// Creates the directory if necessary, and restricts it to this user. Returns a message for the
 /// operator if an existing directory was accessible to others.
 pub fn ensure_private_dir(path: &Path) -> io::Result<Option<String>> {
     if !path.exists() {
-        let missing: Vec<&Path> = path
-            .ancestors()
-            .take_while(|ancestor| !ancestor.exists())
-            .collect();
-        DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-        // A new directory survives a power failure only if its parent is synced.
-        for parent in missing.iter().filter_map(|created| created.parent()) {
-            let is_cwd = parent.as_os_str().is_empty();
-            File::open(if is_cwd { Path::new(".") } else { parent })?.sync_all()?;
-        }
+        create_private_dir(path)?;
         return Ok(None);
     }
     let metadata = path.metadata()?;

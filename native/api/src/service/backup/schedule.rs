@@ -12,13 +12,13 @@ use crate::options::ApiOptions;
 use crate::service::divergence::local_problem;
 use crate::service::groups::GroupRouter;
 use raftwerk_disk::backup::{LOST_REVISIONS, PartialBackup};
+use raftwerk_disk::identity::private::create_private_dir;
 use raftwerk_kv::Store;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::ids::NodeId;
 use std::cmp::Ordering;
-use std::fs::{DirBuilder, File};
+use std::fs::File;
 use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -168,8 +168,7 @@ impl Backups {
             dir: dir.clone(),
             err,
         };
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-        created.map_err(failed)?;
+        create_private_dir(dir).map_err(failed)?;
         // A store starts at revision 1, so nothing has been written yet.
         if revision <= 1 {
             return Ok(None);
