@@ -12,7 +12,8 @@ use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Condition, Config, Entry};
 use raftwerk_disk::boot::OtherNodes;
-use raftwerk_disk::identity::{generate_id, group_cluster_id, snapshot_dir_name};
+use raftwerk_disk::identity::{RANGES, generate_id, group_cluster_id, snapshot_dir_name};
+use raftwerk_disk::wal::{DirFiles, Files};
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_peers::Peers;
 use raftwerk_wire::client::Status;
@@ -58,6 +59,13 @@ impl Replicas {
             ReplicaStep::Create(id) => {
                 // An earlier replica of this group may have left snapshots here.
                 remove_snapshots(data, group)?;
+                // If a power failure brought them back, they would be ahead of the new log, and the
+                // node would refuse to start. This also covers a removal by an earlier step or run.
+                let ranges = data.join(RANGES);
+                let synced = DirFiles::new(&ranges).and_then(|dir| dir.sync_dir());
+                synced.map_err(|err| {
+                    NodeError::Data(format!("cannot sync {}: {err}", ranges.display()))
+                })?;
                 let destroyed = false;
                 self.set_replica(group, Replica { id, destroyed }, range.initial_entries(id))
             }
@@ -155,7 +163,8 @@ impl Replicas {
     }
 }
 
-/// Removes the snapshots of a group whose replica is gone.
+/// Removes the snapshots of a group whose replica is gone. This is not durable, so startup repeats
+/// it for as long as the WAL has the replica's tombstone.
 pub fn remove_snapshots(data: &Path, group: GroupId) -> Result<(), NodeError> {
     let dir = data.join(snapshot_dir_name(group));
     if !dir.exists() {
