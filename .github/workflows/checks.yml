@@ -69,6 +69,9 @@ jobs:
           path: |
             target/checks
             target/browser
+            target/power
+          # A crash state includes hidden files.
+          include-hidden-files: true
 
   # Runs directly on the runner, which has Docker with the Compose plugin. Debian 12 lacks that plugin.
   compose:

@@ -11,6 +11,7 @@ mod etcd;
 mod examples;
 mod guides;
 mod mutants;
+mod power;
 mod proto;
 mod python;
 mod rust;
@@ -192,6 +193,8 @@ pub const STEPS: &[Step] = &[
         |workspace| passed(NETWORK.run(workspace, &[]))).running(&[NETWORK]).timing_sensitive(),
     step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[]))
         .needing(&[etcd::NEEDS]).building(build_server).timing_sensitive(),
+    step("power", When::Default, "real nodes restart after modeled power cuts, and a missing fsync is noticed", |workspace| power::run(workspace, &[]))
+        .needing(&[power::NEEDS]).building(build_server).timing_sensitive(),
     step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs",
         |workspace| passed(CHECKER.run(workspace, &[]))).running(&[CHECKER]).timing_sensitive(),
     step("sweeps", When::Default, "property tests of the core and the store, the lab's tests, and the simulator tests that run many seeds",
@@ -205,6 +208,8 @@ pub const STEPS: &[Step] = &[
     step("tools", When::Fast, "the tests of xtask and the test harnesses, and the decoders' samples", rust::tools),
     step("chaos", When::All, "real nodes under random faults and load",
         |workspace| passed(CHAOS.run(workspace, &[]))).running(&[CHAOS]).timing_sensitive(),
+    step("power-all", When::All, "a larger sample of power cuts", |workspace| power::run(workspace, &["--cuts=60"]))
+        .needing(&[power::NEEDS]).building(build_server).timing_sensitive(),
     step("checker-all", When::All, "`raftwerk check` with every starter, and 1,000 runs of each legal Raft variant",
         |workspace| run_all([STARTERS.run(workspace, &[]), CHECKER.run(workspace, &["--ignored"])]),
     ).running(&[STARTERS, CHECKER]),

@@ -354,6 +354,8 @@ fn run_writer(path: &Path, mailbox: &Mailbox, initial: &Applied) {
         if is_closed {
             return;
         }
+        // A restart never depends on this fsync. It limits how old the record is after a power
+        // failure, and so how much a stale read or the check for a truncated WAL can miss.
         if is_sync_due {
             let _ = file.as_ref().map(File::sync_data);
             last_sync = Instant::now();
