@@ -9,7 +9,9 @@
 //!    together. A pre-vote needs no disk, so it keeps the configured timeout. One that gets no
 //!    result undoes a doubling, because a missing majority is no sign of slowness.
 //! 2. **A leader resigns for a slow disk only if the others are faster.** The proof is a commit of
-//!    an entry that the leader has not stored yet. Without it, a successor would be no better.
+//!    an entry that the leader has not stored yet. Without it, a successor would usually be no
+//!    better. But a leader that reaches too few voters gets no proof, so the longest election
+//!    timeout also ends its wait.
 //!
 //! For example, if every fsync takes 1.2 s, a vote takes 2.4 s: one fsync on the candidate, and then
 //! one on the voter. Terms with timeouts of 0.5 to 1 s and of 1 to 2 s fail, and the third (2 to 4 s)
@@ -54,7 +56,7 @@ pub(crate) struct Adaptive {
 struct UnsyncedBatch {
     last: Index,
     appended_at: Time,
-    /// [`Time::NEVER`] until the other voters have committed the batch.
+    /// The longest election timeout after the append, or sooner if the other voters commit it.
     resign_at: Time,
 }
 
@@ -110,7 +112,7 @@ impl Raft {
     /// - While there is no leader, each term after the first doubles the election timeout, up to 32
     ///   times the configured one. Failed pre-votes do not.
     /// - A leader whose write is older than `election_max` resigns only if the other voters have
-    ///   committed it at least four times as fast.
+    ///   committed it at least four times as fast, or after 32 times `election_max`.
     /// - A learner may become a voter after a slow catch-up round, if it has every committed entry.
     /// - [`peer_transmitting`](Raft::peer_transmitting) and [`resumed`](Raft::resumed) take effect.
     ///
@@ -207,10 +209,11 @@ impl Raft {
         let last = self.log.last().index;
         let newest = self.adaptive.unsynced.back();
         if last > newest.map_or(self.durability.index, |batch| batch.last) {
+            let limit = self.adaptive.longest(self.config.timing.election_max);
             self.adaptive.unsynced.push_back(UnsyncedBatch {
                 last,
                 appended_at: self.now,
-                resign_at: Time::NEVER,
+                resign_at: self.now + limit,
             });
         }
     }
@@ -224,14 +227,14 @@ impl Raft {
         for batch in batches.take_while(|batch| batch.last <= self.commit_index) {
             let others_took = self.now.since(batch.appended_at);
             let limit = Span(others_took.0.saturating_mul(SLOW_DISK_RATIO));
-            batch.resign_at = batch.appended_at + limit.max(self.config.timing.election_max);
+            let outpaced_at = batch.appended_at + limit.max(self.config.timing.election_max);
+            batch.resign_at = batch.resign_at.min(outpaced_at);
         }
     }
 
-    /// From when this leader's disk has proved much slower than those of the other voters, if they
-    /// have committed its oldest unsynced entry.
+    /// From when this leader's disk counts as much slower than those of the other voters, unless it
+    /// has stored every entry.
     pub(crate) fn outpaced_at(&self) -> Option<Time> {
-        let oldest = self.adaptive.unsynced.front()?;
-        Some(oldest.resign_at).filter(|at| *at != Time::NEVER)
+        Some(self.adaptive.unsynced.front()?.resign_at)
     }
 }

@@ -173,6 +173,16 @@ fn d8_hung_leader_disk_hands_over_to_slow_followers() {
     assert!(took >= Some(Span::millis(800)), "{took:?}");
 }
 
+/// S1 needs its own disk for a commit, so S2 and S3 cannot prove that they are faster.
+#[test]
+fn d8_hung_leader_that_reaches_a_bare_majority_is_replaced() {
+    let mut disks = TimedDisks::new(led_by_s1(), [HUNG, FAST, FAST]);
+    disks.cluster.partition(&[S1], &[S3]);
+    disks.cluster.propose(S1, Ticket(1), "x").unwrap();
+    let took = disks.run_until(Span::millis(11_000), |cluster| cluster.leaders() == [S2]);
+    assert!(took >= Some(Span::millis(32 * 300)), "{took:?}");
+}
+
 /// Delivers no message for a second, in which `hint` is called every 50 ms.
 fn transmit_for_a_second(cluster: &mut Cluster, hint: impl Fn(&mut Cluster)) {
     for _ in 0..20 {
