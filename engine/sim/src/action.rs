@@ -240,6 +240,8 @@ pub enum Action {
     /// `Propose`, this is for replaying one Raft group of a sharded cluster.
     #[serde(rename = "Confirm")]
     ConfirmMap(u64),
+    /// Restart all running nodes with [adaptive timeouts](crate::Setup::adaptive_timeouts).
+    AdaptTimeouts,
 }
 
 impl Op {

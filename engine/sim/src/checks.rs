@@ -7,6 +7,7 @@
 //! rechecks the full logs. A crashed node's disk still counts toward quorums (pitfall X2), and an
 //! operation without a response may have taken effect.
 
+mod adaptive;
 mod durability;
 mod elections;
 mod global_log;
@@ -29,6 +30,8 @@ mod transfer;
 
 use crate::node_events::NodeEvents;
 use crate::setup::Setup;
+use adaptive::AdaptiveState;
+pub(crate) use adaptive::longest_timeout;
 use global_log::GlobalLog;
 use leader::LeaderState;
 use list::ALL;
@@ -99,6 +102,8 @@ pub(crate) struct Checks {
     pending_writes: Vec<PendingWrites>,
     /// By node: when it last heard from each peer as leader, and how its learners are catching up.
     leader_states: Vec<LeaderState>,
+    /// With adaptive timeouts: what entitles each node to a longer timeout.
+    adaptive_states: BTreeMap<NodeId, AdaptiveState>,
     /// The hash of each checked snapshot's bytes, by its last entry.
     checked_snapshots: BTreeMap<LogId, u64>,
     installed_snapshots: u64,

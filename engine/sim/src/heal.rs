@@ -3,7 +3,8 @@
 //! Every node must catch up without new writes, and removed nodes must learn of their removal
 //! (`removed`). Then a new write must be applied everywhere, every node must serve every key, and
 //! all nodes restart at once (`final_checks`). Each step may take [`HEALING_TIME`], plus the time
-//! to send the slowest node its missing entries one by one. No accepted request may stay pending.
+//! to send the slowest node its missing entries one by one. Adaptive timeouts add the longest
+//! election timeout. No accepted request may stay pending.
 //!
 //! A copy of the world must also make progress with only a majority healed (`majority`).
 
@@ -13,6 +14,7 @@ mod majority;
 mod removed;
 
 use crate::action::{Action, Op};
+use crate::checks::longest_timeout;
 use crate::node::ApplyLimiter;
 use crate::world::World;
 use raftwerk_core::NodeId;
@@ -212,7 +214,13 @@ fn step_timeout(world: &World) -> u64 {
     if setup.as_server && ApplyLimiter::of(setup).is_some() {
         time_per_entry += setup.host.apply_max;
     }
-    HEALING_TIME + world.main().max_apply_lag() * time_per_entry
+    // The faults may have left every election timer at the end of its back-off.
+    let back_off = if setup.adaptive_timeouts {
+        longest_timeout(&setup.timing).0
+    } else {
+        0
+    };
+    HEALING_TIME + back_off + world.main().max_apply_lag() * time_per_entry
 }
 
 fn report_timeout(world: &mut World, problem: &str) {

@@ -108,6 +108,8 @@ pub(crate) struct Node {
     pub inbox: VecDeque<Envelope>,
     /// The end of the busy period, during which the host processes no input.
     pub busy_until: Option<u64>,
+    /// With adaptive timeouts, the local time at which a frozen node was paused.
+    pub frozen_at: Option<Time>,
     /// Snapshots being written, sent or received.
     pub snapshots: Snapshots,
     /// A received snapshot that the state machine must load next.
@@ -124,6 +126,8 @@ pub(crate) struct Node {
     pub apply_cause: TraceEventId,
     /// When the running sync ends, unless the disk is stalled.
     sync_at: u64,
+    /// The minimum and maximum fsync latency, if they differ from the setup's.
+    pub sync_latency: Option<(u64, u64)>,
     /// The disk completes no writes.
     pub stalled: bool,
     /// An injected fault makes the next fsync fail.
@@ -169,6 +173,7 @@ impl Node {
             last_ticket: 0,
             inbox: VecDeque::new(),
             busy_until: None,
+            frozen_at: None,
             snapshots: Snapshots::new(stream(Purpose::Snapshot)),
             loading: None,
             summary: NodeSummary::default(),
@@ -177,6 +182,7 @@ impl Node {
             last_event: 0,
             apply_cause: NO_CAUSE,
             sync_at: NEVER,
+            sync_latency: None,
             stalled: false,
             fails_next_write: false,
             has_failed_write: false,
@@ -204,6 +210,7 @@ impl Node {
         self.disk.crash(model, &mut self.crash_rng);
         self.inbox.clear();
         self.busy_until = None;
+        self.frozen_at = None;
         self.loading = None;
         self.sync_at = NEVER;
         self.has_failed_write = false;
@@ -317,7 +324,9 @@ impl Node {
     pub fn start_sync(&mut self, now: u64, model: &DiskModel) {
         if self.disk.wants_sync() {
             self.disk.start_sync();
-            self.sync_at = now + self.sync_rng.within(model.sync_min, model.sync_max);
+            let usual = (model.sync_min, model.sync_max);
+            let (min, max) = self.sync_latency.unwrap_or(usual);
+            self.sync_at = now + self.sync_rng.within(min, max);
         }
     }
 
@@ -372,6 +381,7 @@ impl NodeMut<'_> {
             raft.set_initial_members(&setup.initial_members());
             raft.set_uncapped_leader_commit(true);
         }
+        raft.set_adaptive_timeouts(setup.adaptive_timeouts);
         let mut options = self.options(setup, now);
         // Some tests back the disk with the real WAL, which records the last applied entry. The
         // core can then restore (`recall`) its commit index from that entry.
@@ -494,6 +504,9 @@ impl NodeRef<'_> {
             .for_each(|envelope| (envelope.id, &envelope.content).hash(hasher));
         (&self.boot_rng, &self.sync_rng, &self.crash_rng).hash(hasher);
         (&self.apply_rng, &self.busy_rng).hash(hasher);
+        // These add nothing while unset, because the hashes of earlier releases lack them.
+        self.frozen_at.inspect(|at| at.hash(hasher));
+        self.sync_latency.inspect(|range| range.hash(hasher));
     }
 }
 

@@ -87,6 +87,10 @@ pub struct Setup {
     /// It has no effect with `paper_log`.
     #[serde(default)]
     pub initial_sessions: bool,
+    /// The nodes run with [adaptive timeouts](raftwerk_core::Raft::set_adaptive_timeouts), as
+    /// servers do. A frozen node then reports its pause when it resumes.
+    #[serde(default)]
+    pub adaptive_timeouts: bool,
     /// Whether the nodes use the real server's options, and report their events to external
     /// checkers ([`GroupMut::take_node_events`](crate::GroupMut::take_node_events)).
     #[serde(default)]
@@ -343,6 +347,7 @@ impl Setup {
             paper_log: false,
             atomic_steps: false,
             initial_sessions: false,
+            adaptive_timeouts: false,
             as_server: false,
             zones: None,
             group: GroupId(0),

@@ -227,7 +227,7 @@ impl World {
     }
 
     /// Processes all events up to `time`, then advances the clock to it.
-    pub(crate) fn run_to(&mut self, time: u64) {
+    pub fn run_to(&mut self, time: u64) {
         while self.step_until(time) {}
         self.now = time;
         self.create_groups_for_new_maps();

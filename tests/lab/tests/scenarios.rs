@@ -197,6 +197,7 @@ fn every_action_has_a_command() {
             ends: Some((1, 2)),
             quality: Some(quality),
         },
+        Action::AdaptTimeouts,
         Action::Timeouts(None),
         Action::Timeouts(Some(timeouts)),
     ];

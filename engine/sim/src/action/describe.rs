@@ -114,6 +114,7 @@ impl fmt::Display for Action {
             }
             Action::Timeouts(Some(timeouts)) => f.write_str(&t!("action.timeouts", timeouts)),
             Action::Timeouts(None) => f.write_str(t!("action.timeouts_reset")),
+            Action::AdaptTimeouts => f.write_str(t!("action.timeouts_adaptive")),
             Action::SetClockRate { node, rate } => {
                 let rate = format!("{}.{:06}", rate / 1_000_000, rate % 1_000_000);
                 f.write_str(&t!("action.clock_rate", node, rate))
@@ -154,7 +155,7 @@ impl Action {
             Action::Clog { .. } => Some(t!("action.about_clog")),
             Action::Unclog { .. } => Some(t!("action.about_unclog")),
             Action::Heal => Some(t!("action.about_heal")),
-            Action::Timeouts(_) => Some(t!("action.about_timeouts")),
+            Action::Timeouts(_) | Action::AdaptTimeouts => Some(t!("action.about_timeouts")),
             Action::Join(_) => Some(t!("action.about_join")),
             _ => None,
         }

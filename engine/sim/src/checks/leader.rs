@@ -41,6 +41,8 @@ struct TimedRound {
     started_at: Time,
     /// `None` until the round is complete.
     duration: Option<Span>,
+    /// With adaptive timeouts: whether the peer had every committed entry when the round ended.
+    kept_pace: bool,
 }
 
 /// The leader's view of a peer at the time the peer's AppendEntries rejection arrives.
@@ -85,9 +87,20 @@ impl Checks {
         &mut self.leader_states[node_index]
     }
 
-    /// Records that a node received a message in its current term.
-    pub(super) fn on_peer_contact(&mut self, leader: NodeId, from: NodeId, now: Time) {
+    /// Records that a node received a message in its current term or, with adaptive timeouts, a
+    /// hint that one is in transit.
+    pub fn on_peer_contact(&mut self, leader: NodeId, from: NodeId, now: Time) {
         self.leader_state(leader).last_contact.insert(from, now);
+    }
+
+    /// With adaptive timeouts, a node's own pause counts against neither its peers nor its disk.
+    pub fn on_resumed(&mut self, node: NodeId, pause: Span) {
+        let leader_state = self.leader_state(node);
+        let contacts = leader_state.last_contact.values_mut();
+        for since in contacts.chain([&mut leader_state.timeout_start]) {
+            *since = *since + pause;
+        }
+        self.postpone_resignation(node, pause);
     }
 
     /// Checks that a leader steps down when it loses contact with its quorum: it must have heard
@@ -138,7 +151,8 @@ impl Checks {
 
     /// Whether a leader whose log ended at `last_index` promoted `node` too early. A new voter must
     /// have the whole log, or have finished its last catch-up round (thesis 4.2.1) in less than an
-    /// election timeout (pitfall M8).
+    /// election timeout (pitfall M8). With adaptive timeouts, a slower round is enough if it left
+    /// the voter with every committed entry.
     pub(super) fn is_promoted_too_early(
         &self,
         view: View,
@@ -158,9 +172,9 @@ impl Checks {
             return false;
         };
         // The duration is `None` while the round is unfinished.
-        let duration = round.update(matched, now).duration;
-        matched < last_index
-            && duration.is_none_or(|duration| duration >= view.config().timing.election_min)
+        let round = round.update(view, matched, now);
+        let is_slow = |duration| duration >= view.config().timing.election_min;
+        matched < last_index && !round.kept_pace && round.duration.is_none_or(is_slow)
     }
 
     /// A leader has accepted a command: its uncommitted log must stay within the size limit, unless
@@ -254,23 +268,27 @@ impl LeaderState {
                 target_index,
                 started_at: now,
                 duration: None,
+                kept_pace: false,
             };
             let round = self.catch_up_rounds.entry(node).or_insert(new_round);
             if (round.ticket, round.number, round.target_index) != (ticket, number, target_index) {
                 *round = new_round;
             }
             let matched = peer(view, node).map_or(Index(0), |peer| peer.matched);
-            *round = round.update(matched, now);
+            *round = round.update(view, matched, now);
         }
     }
 }
 
 impl TimedRound {
     /// Returns this round, with its duration set if the peer's matchIndex has reached the target.
-    fn update(self, matched: Index, now: Time) -> TimedRound {
-        let duration = (matched >= self.target_index).then(|| now.since(self.started_at));
+    fn update(self, view: View, matched: Index, now: Time) -> TimedRound {
+        if self.duration.is_some() || matched < self.target_index {
+            return self;
+        }
         TimedRound {
-            duration: self.duration.or(duration),
+            duration: Some(now.since(self.started_at)),
+            kept_pace: view.has_adaptive_timeouts() && matched >= view.commit(),
             ..self
         }
     }

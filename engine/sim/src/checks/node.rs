@@ -107,6 +107,7 @@ impl Checks {
                 self.fail(Check::Node, broken.to_string());
             }
             self.check_open_tickets(&node, raft);
+            self.track_unsynced(raft, node.time(self.now));
             self.check_stalled_leader(raft, node.time(self.now));
             self.check_quorum_contact(raft, node.time(self.now));
             if node.has_entries_to_apply() {
@@ -133,6 +134,7 @@ impl Checks {
         };
         let before = node.summary;
         let after = NodeSummary::of(raft);
+        self.check_back_off(raft, after.term > before.term);
         if before == after {
             return after;
         }

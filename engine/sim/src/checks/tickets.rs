@@ -80,6 +80,7 @@ impl Checks {
     pub fn on_crash(&mut self, node: u64) {
         self.tickets.for_node(node).clear();
         self.clear_pending_writes(node);
+        self.clear_adaptive_state(node);
     }
 
     /// Checks an output that may resolve a *ticket*, the ID of an accepted request. The ticket must

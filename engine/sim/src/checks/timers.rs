@@ -108,6 +108,7 @@ impl Checks {
             // A learner may campaign only to break an election deadlock. Now that there is a
             // leader, that permission ends.
             self.blocking_learners.remove(&view.id());
+            self.end_back_off(view.id());
         }
         if let MessageKind::Vote(candidate_last) | MessageKind::PreVote(candidate_last) =
             arrival.kind
@@ -127,6 +128,12 @@ impl Checks {
             );
             return self.fail(Check::ElectionTimer, detail);
         }
+        // With adaptive timeouts, a new term may extend the running timer, but not restart it.
+        let (old_term, _) = arrival.old_term_and_vote;
+        let was_timer_extended = view.has_adaptive_timeouts()
+            && view.term().0 > old_term
+            && new_timer.set == old_timer.set
+            && new_timer.due > old_timer.due;
         // If the message is a RequestVote, and this node's vote in the current term went to its
         // sender, take the sender's last log entry.
         let chosen_candidate_last = match arrival.kind {
@@ -140,7 +147,7 @@ impl Checks {
         // A vote must not go to a candidate whose log is behind. votedFor does not show that this
         // request was granted, because an earlier request from the same candidate may have set it.
         // A reset of the election timer does show it.
-        let was_timer_reset = old_timer != new_timer;
+        let was_timer_reset = old_timer != new_timer && !was_timer_extended;
         if let Some(candidate_last) = chosen_candidate_last
             && was_timer_reset
             && candidate_last < view.last()
@@ -210,7 +217,8 @@ impl Checks {
     }
 
     /// A leader whose oldest pending write has waited for a whole election timeout cannot make
-    /// progress, so it must have started to transfer its leadership (pitfall D8).
+    /// progress, so it must have started to transfer its leadership (pitfall D8). With adaptive
+    /// timeouts, it may wait until the other voters have proved faster.
     pub(super) fn check_stalled_leader(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
         // If one of the leader's timers is due, the leader has not had the chance to react yet.
@@ -225,6 +233,9 @@ impl Checks {
         let Some(since) = oldest.filter(|since| now.since(*since) >= limit) else {
             return;
         };
+        if view.has_adaptive_timeouts() && !self.is_outpaced(view.id(), now) {
+            return;
+        }
         let members = view.membership().map(|membership| &membership.members);
         let mut voters = members
             .into_iter()

@@ -19,6 +19,7 @@
 //! | `clog 1->2`, `unclog 1->2` | holds or releases all messages on a link |
 //! | `link 1-2 100000 120000 50000 0` | sets minimum and maximum delay, and loss and duplication in ppm |
 //! | `timeouts 150000 300000 50000` | restarts running nodes with this election timeout range and heartbeat |
+//! | `timeouts adaptive` | restarts running nodes with adaptive timeouts |
 //! | `join 6` | starts a node with an empty disk |
 //! | `transfer 1 to 2`, `members 1: 1 2 3 learners 4` | transfers leadership or changes membership |
 //! | `ask 1 at 2: put x=1` | sends a client request; also `if =0`, `if absent`, `delete x`, `get x stale` |
@@ -111,6 +112,7 @@ pub const COMMANDS: &[&str] = &[
     "link all",
     "timeouts 150000 300000 50000",
     "timeouts",
+    "timeouts adaptive",
     "join 6",
     "heal",
     "cut-off 1 2",
@@ -434,6 +436,9 @@ fn parse_link_quality(text: &str) -> Result<Action, ScenarioError> {
 }
 
 fn parse_timeouts(text: &str) -> Result<Action, ScenarioError> {
+    if text.trim() == "adaptive" {
+        return Ok(Action::AdaptTimeouts);
+    }
     match numbers(text.split_whitespace())?.as_slice() {
         [] => Ok(Action::Timeouts(None)),
         [min, max, heartbeat] => Ok(Action::Timeouts(Some(Timeouts {

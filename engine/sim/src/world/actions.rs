@@ -54,13 +54,26 @@ impl GroupMut<'_> {
         self.hint(node, ReplicaInput::Link(ReplicaId(peer), is_up));
     }
 
+    /// Like [`hint_stopped`](Self::hint_stopped), but reports that data from or to the peer is
+    /// still in transit.
+    pub fn hint_transmitting(&mut self, node: u64, peer: u64) {
+        self.hint(node, ReplicaInput::PeerTransmitting(ReplicaId(peer)));
+    }
+
     fn hint(&mut self, node: u64, hint: ReplicaInput) {
         let node_index = node as usize - 1;
-        if self.nodes[node_index].condition == Up {
-            self.begin_event_at(self.world.now);
-            self.feed(node_index, NO_CAUSE, hint);
-            self.end_event();
+        if self.nodes[node_index].condition != Up {
+            return;
         }
+        self.begin_event_at(self.world.now);
+        if let ReplicaInput::PeerTransmitting(peer) = hint
+            && self.setup.adaptive_timeouts
+        {
+            let now = self.nodes[node_index].time(self.world.now);
+            self.checks.on_peer_contact(ReplicaId(node), peer, now);
+        }
+        self.feed(node_index, NO_CAUSE, hint);
+        self.end_event();
     }
 
     /// Starts an external event at time `at`, clamped between now and the next event.
@@ -98,8 +111,9 @@ impl GroupMut<'_> {
             .unclog_all(&mut self.world.queue, self.world.now);
         for node in 1..=self.setup.nodes {
             let replica = &mut self.nodes[node as usize - 1];
-            // Cancel the disk faults that have not taken effect yet, and lift the space limit.
+            // Cancel the disk faults that have not taken effect yet, and restore speed and space.
             replica.fails_next_write = false;
+            replica.sync_latency = None;
             replica.disk.free_bytes = None;
             replica.disk.corruption.next_append_fault = None;
             self.set_disk_stalled(node, false);
@@ -195,6 +209,7 @@ impl GroupMut<'_> {
             Action::Join(node) => self.join(*node),
             Action::Link { ends, quality } => self.world.network.overrides.set(*ends, *quality),
             Action::Timeouts(timeouts) => self.set_timeouts(timeouts.as_ref()),
+            Action::AdaptTimeouts => self.adapt_timeouts(),
             Action::JumpClock { node, by } => self.jump_clock(*node, *by),
             // In a sharded cluster, nodes propose new routing tables on their own. A Raft group
             // that is replayed without its cluster gets each proposal from this action instead. The
@@ -246,7 +261,9 @@ impl GroupMut<'_> {
     /// Pauses a node, and with it the machine's replicas of other Raft groups.
     pub(super) fn freeze(&mut self, node: u64) {
         let node_index = node as usize - 1;
+        let now = self.nodes[node_index].time(self.world.now);
         self.nodes[node_index].condition = Frozen;
+        self.nodes[node_index].frozen_at = self.setup.adaptive_timeouts.then_some(now);
         self.mirror_to_ranges(node, Action::Freeze);
         self.schedule_node(node_index);
     }
@@ -256,6 +273,11 @@ impl GroupMut<'_> {
         let node_index = node as usize - 1;
         self.nodes[node_index].condition = Up;
         self.mirror_to_ranges(node, Action::Thaw);
+        if let Some(frozen_at) = self.nodes[node_index].frozen_at.take() {
+            let pause = self.nodes[node_index].time(self.world.now).since(frozen_at);
+            self.checks.on_resumed(ReplicaId(node), pause);
+            self.feed(node_index, NO_CAUSE, ReplicaInput::Resumed(pause));
+        }
         for envelope in std::mem::take(&mut self.nodes[node_index].inbox) {
             self.world
                 .network

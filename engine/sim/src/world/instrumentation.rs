@@ -54,6 +54,15 @@ impl GroupMut<'_> {
         *disk = std::mem::take(disk).with_volatile_cache(syncs);
     }
 
+    /// Gives a node's disk its own fsync latency, from `min` to `max` microseconds, until the faults
+    /// stop. It is not recorded for replay.
+    ///
+    /// # Panics
+    /// If there is no such node.
+    pub fn set_sync_latency(&mut self, node: u64, min: u64, max: u64) {
+        self.nodes[node as usize - 1].sync_latency = Some((min, max));
+    }
+
     /// Mutes the built-in checks, so that only external checkers report violations.
     pub fn mute_checks(&mut self) {
         self.checks.muted = true;

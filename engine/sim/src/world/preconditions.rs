@@ -47,6 +47,10 @@ impl GroupMut<'_> {
                 ensure(is_leader, ActionError::NoHeartbeatTimer(id))
             }
             Action::Timeouts(timeouts) => self.validate_timeouts(timeouts.as_ref()),
+            Action::AdaptTimeouts => ensure(
+                !self.setup.adaptive_timeouts,
+                ActionError::TimeoutsUnchanged,
+            ),
             Action::SetClockRate { node, rate } => {
                 self.require_node(node)?;
                 ensure(

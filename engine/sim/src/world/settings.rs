@@ -94,6 +94,16 @@ impl GroupMut<'_> {
     /// Sets the timeouts. Nodes read them only at startup, so all running nodes restart.
     pub(super) fn set_timeouts(&mut self, timeouts: Option<&Timeouts>) {
         Arc::make_mut(&mut self.setup).timing = self.timing_with(timeouts);
+        self.restart_running_nodes();
+    }
+
+    /// Turns on adaptive timeouts. Like the timeouts themselves, they need a restart.
+    pub(super) fn adapt_timeouts(&mut self) {
+        Arc::make_mut(&mut self.setup).adaptive_timeouts = true;
+        self.restart_running_nodes();
+    }
+
+    fn restart_running_nodes(&mut self) {
         for node_index in 0..self.nodes.len() {
             if self.nodes[node_index].condition != Crashed {
                 self.crash(self.nodes[node_index].id);

@@ -345,6 +345,7 @@ pub fn node_ids_mut(action: &mut SimAction) -> Vec<&mut u64> {
         | A::StopFaults
         | A::StopTransientFaults
         | A::Timeouts(_)
+        | A::AdaptTimeouts
         | A::Link { ends: None, .. }
         | A::Drop(_)
         | A::Deliver(_)

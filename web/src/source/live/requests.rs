@@ -121,6 +121,7 @@ pub fn executor_description(action: &SimAction) -> String {
         | SimAction::Propose { .. }
         | SimAction::ConfirmMap(_)
         | SimAction::Link { .. }
+        | SimAction::AdaptTimeouts
         | SimAction::Timeouts(_) => t!("effect.playground_only").into(),
     }
 }

@@ -75,6 +75,7 @@ impl fmt::Display for CommandText<'_> {
                     write!(f, " {min} {max} {lost} {duplicated}")
                 })
             }
+            Action::AdaptTimeouts => f.write_str("timeouts adaptive"),
             Action::Timeouts(None) => f.write_str("timeouts"),
             Action::Timeouts(Some(timeouts)) => {
                 let min = timeouts.election_min;

@@ -1,0 +1,119 @@
+//! The bounds that apply with adaptive timeouts: how far an election timer may back off, and how
+//! long a leader may wait for its disk.
+//!
+//! Both are derived from a node's terms and log, independently of its own counters.
+
+use super::{Check, Checks};
+use raftwerk_core::trace::Role;
+use raftwerk_core::{Index, NodeId, Raft, Span, Time, Timing};
+use std::collections::VecDeque;
+
+/// How often the election timeout may double.
+const MAX_DOUBLINGS: u32 = 5;
+/// A leader may wait this many times as long for its disk as the other voters took to commit.
+const SLOW_DISK_RATIO: u64 = 4;
+
+/// The checker's state for one running node.
+#[derive(Clone, Debug, Default)]
+pub(super) struct AdaptiveState {
+    /// The terms that the node has entered since it started, led or heard from a leader.
+    leaderless_terms: u32,
+    /// On a leader, its appends that are not on its own disk yet, oldest first.
+    unsynced: VecDeque<Append>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Append {
+    last: Index,
+    at: Time,
+    is_committed: bool,
+    /// When the leader must give up waiting for its disk.
+    deadline: Time,
+}
+
+/// The election timeout at the end of the back-off.
+pub(crate) fn longest_timeout(timing: &Timing) -> Span {
+    Span(timing.election_max.0 << MAX_DOUBLINGS)
+}
+
+impl Checks {
+    /// The election timeout may double only with each leaderless term after the first. Call this
+    /// after every input.
+    pub(super) fn check_back_off(&mut self, raft: &Raft, has_entered_term: bool) {
+        let view = raft.view();
+        if !view.has_adaptive_timeouts() {
+            return;
+        }
+        let id = view.id();
+        let Some(timer) = view.election() else {
+            return self.end_back_off(id);
+        };
+        let state = self.adaptive_states.entry(id).or_default();
+        state.leaderless_terms += u32::from(has_entered_term);
+        let terms = state.leaderless_terms;
+        let doublings = terms.saturating_sub(1).min(MAX_DOUBLINGS);
+        let timeout = timer.due.since(timer.set).0;
+        if timeout > view.config().timing.election_max.0 << doublings {
+            let detail =
+                format!("{id} has a timeout of {timeout} us after {terms} terms without a leader");
+            self.fail(Check::ElectionTimer, detail);
+        }
+    }
+
+    /// The node leads, or has heard from its leader.
+    pub(super) fn end_back_off(&mut self, node: NodeId) {
+        if let Some(state) = self.adaptive_states.get_mut(&node) {
+            state.leaderless_terms = 0;
+        }
+    }
+
+    /// Times a leader's appends until they are on its disk. Call this after handling all of the
+    /// node's outputs.
+    pub(super) fn track_unsynced(&mut self, raft: &Raft, now: Time) {
+        let view = raft.view();
+        if !view.has_adaptive_timeouts() {
+            return;
+        }
+        let unsynced = &mut self.adaptive_states.entry(view.id()).or_default().unsynced;
+        if view.role() != Role::Leader {
+            return unsynced.clear();
+        }
+        let timing = view.config().timing;
+        let last = view.last().index;
+        if unsynced.back().is_none_or(|newest| newest.last < last) {
+            unsynced.push_back(Append {
+                last,
+                at: now,
+                is_committed: false,
+                deadline: now + longest_timeout(&timing),
+            });
+        }
+        unsynced.retain(|append| append.last > view.durable());
+        for append in unsynced {
+            if append.last <= view.commit() && !append.is_committed {
+                append.is_committed = true;
+                let limit = Span(SLOW_DISK_RATIO * now.since(append.at).0);
+                let outpaced_at = append.at + limit.max(timing.election_max);
+                append.deadline = append.deadline.min(outpaced_at);
+            }
+        }
+    }
+
+    /// Whether a leader has waited too long for its oldest append.
+    pub(super) fn is_outpaced(&self, leader: NodeId, now: Time) -> bool {
+        let state = self.adaptive_states.get(&leader);
+        let oldest = state.and_then(|state| state.unsynced.front());
+        oldest.is_some_and(|oldest| now >= oldest.deadline)
+    }
+
+    pub(super) fn postpone_resignation(&mut self, node: NodeId, pause: Span) {
+        for append in &mut self.adaptive_states.entry(node).or_default().unsynced {
+            append.deadline = append.deadline + pause;
+        }
+    }
+
+    /// Forgets a crashed node's back-off and appends.
+    pub(super) fn clear_adaptive_state(&mut self, node: u64) {
+        self.adaptive_states.remove(&NodeId(node));
+    }
+}
