@@ -29,7 +29,7 @@ use std::{fs, io};
 
 /// The core's diff files. Their order determines the `Rule` discriminants, which are stored in the
 /// simulator's shared links, so add new mutants at the end.
-const FILES: [&str; 8] = [
+const FILES: [&str; 9] = [
     "build",
     "elections",
     "replication",
@@ -38,6 +38,7 @@ const FILES: [&str; 8] = [
     "members",
     "disks",
     "availability",
+    "adaptive",
 ];
 
 /// The attribute in `lib.rs` that disables the original of a patched module. The core and the other

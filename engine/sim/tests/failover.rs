@@ -9,16 +9,25 @@ fn run_millis(world: &mut World, millis: u64) {
     assert_eq!(world.main().violation(), None);
 }
 
-/// A cluster with the server's timeouts in one data center, and its leader.
-fn cluster(seed: u64, lease_reads: bool) -> (World, u64) {
-    // Three or five nodes.
+/// Three or five nodes with the server's timeouts in one data center.
+fn server_setup(seed: u64) -> Setup {
     let mut setup = Setup::playground(3 + seed % 2 * 2, seed);
     setup.timing.election_min = Span::millis(500);
     setup.timing.election_max = Span::millis(1_000);
     setup.network.delay_min = 100;
     setup.network.delay_max = 2_000;
+    setup
+}
+
+/// A running cluster of [`server_setup`], and its leader.
+fn cluster(seed: u64, lease_reads: bool) -> (World, u64) {
+    let mut setup = server_setup(seed);
     setup.switches.lease_reads = lease_reads;
-    let mut world = World::new(&setup);
+    start(&setup)
+}
+
+fn start(setup: &Setup) -> (World, u64) {
+    let mut world = World::new(setup);
     run_millis(&mut world, 4_000);
     let leader = world.main().newest_leader().expect("a leader was elected");
     (world, leader)
@@ -76,4 +85,61 @@ fn one_broken_link_does_not_depose_the_leader() {
         assert_eq!(world.main().newest_leader(), Some(leader), "seed {seed}");
         assert_eq!(term(&world, follower), before, "seed {seed}");
     }
+}
+
+/// Injects a fault into 200 clusters, with fixed and with adaptive timeouts, and times the first
+/// commit after it. The median and the 95th percentile may differ by at most 5%.
+fn assert_adaptive_timeouts_are_as_quick(fault: fn(&mut World, u64)) {
+    let [fixed, adaptive] = [false, true].map(|adaptive_timeouts| {
+        let mut millis = Vec::from_iter((0..200).map(|seed| {
+            let mut setup = server_setup(seed);
+            setup.adaptive_timeouts = adaptive_timeouts;
+            // Split votes, which start the back-off, are more frequent between data centers.
+            if seed % 4 >= 2 {
+                setup.network.delay_max = 30_000;
+            }
+            let (mut world, leader) = start(&setup);
+            fault(&mut world, leader);
+            let since = world.now();
+            let committed = world.main().committed();
+            while world.main().committed() == committed {
+                assert!(world.step() && world.now() < since + 60_000_000);
+            }
+            assert_eq!(world.main().violation(), None, "seed {seed}");
+            (world.now() - since) / 1_000
+        }));
+        millis.sort_unstable();
+        [50, 95].map(|percentile| millis[millis.len() * percentile / 100])
+    });
+    println!("median and 95th percentile in ms: fixed {fixed:?}, adaptive {adaptive:?}");
+    for (fixed, adaptive) in fixed.into_iter().zip(adaptive) {
+        assert!(adaptive * 100 <= fixed * 105, "{adaptive} > {fixed} ms");
+    }
+}
+
+#[test]
+fn adaptive_timeouts_replace_a_silent_leader_as_quickly() {
+    assert_adaptive_timeouts_are_as_quick(|world, leader| {
+        world.main_mut().act(&Action::Crash(leader)).unwrap();
+    });
+}
+
+#[test]
+fn adaptive_timeouts_replace_a_stopped_leader_as_quickly() {
+    assert_adaptive_timeouts_are_as_quick(|world, leader| {
+        world.main_mut().act(&Action::Crash(leader)).unwrap();
+        (1..=world.main().setup().nodes)
+            .for_each(|node| world.main_mut().hint_stopped(node, leader));
+    });
+}
+
+#[test]
+fn adaptive_timeouts_elect_as_quickly_when_a_majority_returns() {
+    assert_adaptive_timeouts_are_as_quick(|world, _| {
+        let alone = (1..=world.main().setup().nodes).map(|node| vec![node]);
+        let partition = Action::Partition(alone.collect());
+        world.main_mut().act(&partition).unwrap();
+        run_millis(world, 20_000);
+        world.main_mut().act(&Action::Heal).unwrap();
+    });
 }

@@ -64,39 +64,7 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
         about: "Each seed selects its own combination of workloads and faults.",
         setup: clusters::mixed,
         driver: Driver::Ticks(clusters::FIRST_MIGRATION),
-        plugins: &[
-            LINEARIZABILITY,
-            TRACE,
-            WAL.in_percent(60),
-            DISK_FAULTS.in_percent(40),
-            RECOVERIES.in_percent(75),
-            LEDGER,
-            WATCHES,
-            LEASE_FAILOVERS.in_percent(50),
-            USERS.in_percent(25),
-            READS.in_percent(75),
-            LISTS.in_percent(40),
-            FORWARDING.in_percent(30),
-            TRANSACTIONS.in_percent(20),
-            LEASES.in_percent(75),
-            LOCKS.in_percent(60),
-            STRAY_WRITES.in_percent(25),
-            plugin("regrants", |streams| Box::new(Regrants::new(streams))).in_percent(50),
-            plugin("rejected-revocations", |_| {
-                Box::<RejectedRevocations>::default()
-            })
-            .in_percent(20),
-            plugin("revisions", |_| Box::<Revisions>::default()),
-            BACKUPS.in_percent(75),
-            MIGRATIONS.in_percent(90),
-            PLACEMENT.in_percent(60),
-            HINTS.in_percent(40),
-            TRANSFERS.in_percent(25),
-            CLOCK_DRIFT.in_percent(50),
-            GRAY_FAILURES.in_percent(40),
-            OUTAGES.in_percent(90),
-            QUORUM_LOSS.in_percent(60),
-        ],
+        plugins: MIXED,
     },
     Profile {
         name: "ranges",
@@ -218,6 +186,50 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
         driver: Driver::Ticks(&[]),
         plugins: &[plugin("site", |streams| Box::new(SiteOperator::new(streams))).required()],
     },
+    Profile {
+        name: "adaptive-mixed",
+        about: "Like `mixed`, with adaptive timeouts.",
+        setup: |seed| Setup {
+            adaptive_timeouts: true,
+            ..clusters::mixed(seed)
+        },
+        driver: Driver::Ticks(clusters::FIRST_MIGRATION),
+        plugins: MIXED,
+    },
+];
+
+const MIXED: &[PluginEntry] = &[
+    LINEARIZABILITY,
+    TRACE,
+    WAL.in_percent(60),
+    DISK_FAULTS.in_percent(40),
+    RECOVERIES.in_percent(75),
+    LEDGER,
+    WATCHES,
+    LEASE_FAILOVERS.in_percent(50),
+    USERS.in_percent(25),
+    READS.in_percent(75),
+    LISTS.in_percent(40),
+    FORWARDING.in_percent(30),
+    TRANSACTIONS.in_percent(20),
+    LEASES.in_percent(75),
+    LOCKS.in_percent(60),
+    STRAY_WRITES.in_percent(25),
+    plugin("regrants", |streams| Box::new(Regrants::new(streams))).in_percent(50),
+    plugin("rejected-revocations", |_| {
+        Box::<RejectedRevocations>::default()
+    })
+    .in_percent(20),
+    plugin("revisions", |_| Box::<Revisions>::default()),
+    BACKUPS.in_percent(75),
+    MIGRATIONS.in_percent(90),
+    PLACEMENT.in_percent(60),
+    HINTS.in_percent(40),
+    TRANSFERS.in_percent(25),
+    CLOCK_DRIFT.in_percent(50),
+    GRAY_FAILURES.in_percent(40),
+    OUTAGES.in_percent(90),
+    QUORUM_LOSS.in_percent(60),
 ];
 
 /// Comes first in each list. The final checks run in reverse order, so this checker runs last, and

@@ -9,6 +9,8 @@ use raftwerk_wire::ids::NodeId;
 
 /// Sends failover hints, which tell a follower that its leader has stopped. Some hints are false.
 /// Without this plug-in, followers detect a crash only by their election timeout.
+///
+/// With adaptive timeouts, it also sends transmission hints between random replicas.
 pub struct Hints {
     rng: Stream,
 }
@@ -27,6 +29,12 @@ impl Plugin for Hints {
             return Ok(());
         }
         for group in cx.cluster.groups() {
+            let setup = cx.cluster.group(group).setup();
+            if setup.adaptive_timeouts && self.rng.below(4) == 0 {
+                let [replica, peer] = [(); 2].map(|()| self.rng.within(1, setup.nodes));
+                cx.cluster.group_mut(group).hint_transmitting(replica, peer);
+                cx.count("hints.transmitting", 1);
+            }
             let sends_false_hints = self.rng.below(64) == 0;
             for replica in 1..=cx.cluster.group(group).setup().nodes {
                 let view = cx.cluster.group(group);

@@ -2,12 +2,14 @@
 //!
 //! `classic` injects random faults. The others cover situations that it reaches rarely or never.
 
+mod adaptive;
 mod availability;
 mod bad_messages;
 mod commit_notice;
 mod hints;
 mod promotions;
 mod rare_cases;
+mod slow;
 mod staleness;
 
 use super::{Driver, LINEARIZABILITY, PluginEntry, Profile, TRACE};
@@ -188,6 +190,57 @@ pub static GROUP_PROFILES: &[Profile] = &[
             setup
         },
         driver: Driver::Events,
+        plugins: CHECKERS,
+    },
+    Profile {
+        name: "adaptive",
+        about: "Like `classic`, with adaptive timeouts.",
+        setup: |seed| adaptive::enabled(Setup::random(seed)),
+        driver: Driver::Events,
+        plugins: CHECKERS,
+    },
+    Profile {
+        name: "adaptive-leases",
+        about: "Like `leases`, with adaptive timeouts and false transmission hints.",
+        setup: |seed| adaptive::enabled(leases(seed)),
+        driver: Driver::Scenario(adaptive::false_hints),
+        plugins: CHECKERS,
+    },
+    Profile {
+        name: "slow",
+        about: "Disks and links stay slow and uneven while a minority fails. Writes must commit \
+                within a bound.",
+        setup: slow::setup,
+        driver: Driver::Scenario(slow::progress),
+        plugins: CHECKERS,
+    },
+    Profile {
+        name: "slow-disks",
+        about: "Equally slow disks must not depose the leader, and its own hung disk must.",
+        setup: adaptive::setup,
+        driver: Driver::Scenario(adaptive::slow_then_hung_disk),
+        plugins: CHECKERS,
+    },
+    Profile {
+        name: "slow-promotion",
+        about: "All disks are slow. A learner that keeps pace must be promoted.",
+        setup: adaptive::with_learner,
+        driver: Driver::Scenario(adaptive::slow_promotion),
+        plugins: CHECKERS,
+    },
+    Profile {
+        name: "long-transmission",
+        about: "A large message delays the leader's heartbeats. The leader must not change \
+                while it is in transit.",
+        setup: adaptive::setup,
+        driver: Driver::Scenario(adaptive::long_transmission),
+        plugins: CHECKERS,
+    },
+    Profile {
+        name: "paused-nodes",
+        about: "All nodes pause for several election timeouts. The leader must not change.",
+        setup: adaptive::setup,
+        driver: Driver::Scenario(adaptive::pause_all),
         plugins: CHECKERS,
     },
 ];
