@@ -35,6 +35,8 @@ pub fn default_clients(setup: &Setup) -> u64 {
 pub fn for_new_run(mut setup: Setup) -> Setup {
     setup.atomic_steps = setup.paper_log;
     setup.initial_sessions = !setup.paper_log;
+    // Without pre-vote, an isolated node would back off, which hides the terms that it inflates.
+    setup.adaptive_timeouts = !setup.paper_log && setup.switches.pre_vote;
     setup.limits.append_bytes = if setup.paper_log {
         // One entry per message. In Figure 8, an old entry must travel without the leader's no-op.
         1
@@ -93,6 +95,15 @@ mod tests {
             with_switches(production(), default_setup().switches),
             default_setup()
         );
+    }
+
+    #[test]
+    fn only_the_production_preset_has_adaptive_timeouts() {
+        for (setup, expected) in [(default_setup(), false), (production(), true)] {
+            let history = History::new(setup);
+            let raft = history.world().main().raft(1).unwrap();
+            assert_eq!(raft.view().has_adaptive_timeouts(), expected);
+        }
     }
 
     #[test]
