@@ -88,7 +88,12 @@ impl Stage {
     ) -> Option<Html> {
         let id = slot.id;
         let card = props.view.nodes.iter().find(|card| card.id == id)?;
-        let mut model = NodeModel::of(card, props.caps.is_live(), &props.display);
+        let mut model = NodeModel::of(
+            card,
+            &props.view.nodes,
+            props.caps.is_live(),
+            &props.display,
+        );
         model.is_non_member = non_members.contains(&id);
         // A new learner has not received the configuration that adds it yet, so take its role from
         // the cluster's configuration instead of its own.

@@ -1,5 +1,5 @@
-//! Positions on the stage, as a pure function of its size and contents. An island is one side of a
-//! network partition.
+//! Positions on the stage, as a pure function of its size, its contents and the layout before. An
+//! island is one side of a network partition.
 //!
 //! ```text
 //! +--island--+ > +------island------+
@@ -24,6 +24,7 @@ mod shapes;
 pub use shapes::{Point, Rect, Segment, polygon_contains};
 
 use super::layout::Layout;
+use rings::Ring;
 
 /// The distance between a node or label and the edge of its area.
 const PADDING: f64 = 6.0;
@@ -177,12 +178,26 @@ pub struct Geometry {
     /// From left to right, each with its index in [`Contents::islands`].
     pub islands: Vec<(usize, Rect)>,
     pub clients: Vec<(u64, Rect)>,
+    /// The nodes that each island has places for, from left to right. Some may have left it.
+    seats: Vec<Vec<u64>>,
 }
 
 impl Geometry {
-    /// Lays out the stage. Nodes that the user has moved keep their position unless there is a partition.
     #[must_use]
-    pub fn new((width, height): (f64, f64), contents: &Contents, layout: &Layout) -> Geometry {
+    #[cfg(test)]
+    pub fn new(size: (f64, f64), contents: &Contents, layout: &Layout) -> Geometry {
+        Geometry::default().next(size, contents, layout)
+    }
+
+    /// Lays out the stage, with as few changes to the islands of this layout as possible. Nodes that
+    /// the user has moved keep their position unless there is a partition.
+    #[must_use]
+    pub fn next(
+        &self,
+        (width, height): (f64, f64),
+        contents: &Contents,
+        layout: &Layout,
+    ) -> Geometry {
         let mut geometry = Geometry {
             width,
             height,
@@ -202,11 +217,18 @@ impl Geometry {
             ..Rect::default()
         };
         // Start with one ring even in a partition, because islands are ordered by ring position.
-        geometry.place_nodes(&[(node_area, &contents.nodes[..])]);
+        geometry.place_nodes(&[Ring {
+            area: node_area,
+            seats: &contents.nodes,
+            nodes: &contents.nodes,
+        }]);
         if contents.islands.is_empty() {
             geometry.apply_moved_nodes(layout);
         } else {
-            geometry.split_into_islands(node_area, &contents.islands);
+            if !self.islands.is_empty() {
+                geometry.slots.clone_from(&self.slots);
+            }
+            geometry.split_into_islands(node_area, &contents.islands, self);
         }
         geometry.place_clients(&contents.clients);
         geometry
@@ -233,8 +255,9 @@ impl Geometry {
         if self.is_compact() { 22.0 } else { 34.0 }
     }
 
-    /// Moves the nodes from their ring into islands, each on the side where its nodes were.
-    fn split_into_islands(&mut self, node_area: Rect, islands: &[Vec<u64>]) {
+    /// Moves the nodes into islands, each on the side where its nodes were. An island that keeps its
+    /// area and gains no new node also keeps its places.
+    fn split_into_islands(&mut self, node_area: Rect, islands: &[Vec<u64>], old: &Geometry) {
         let mean_x = |nodes: &[u64]| {
             let sum: f64 = nodes
                 .iter()
@@ -272,8 +295,29 @@ impl Geometry {
                 height: node_area.height - self.heading_height() - 2.0,
                 ..island
             };
+            let nodes = &islands[index];
+            let kept = old
+                .islands
+                .iter()
+                .zip(&old.seats)
+                .find(|((_, rect), seats)| {
+                    (rect.x, rect.width) == (x, width)
+                        && nodes.iter().all(|node| seats.contains(node))
+                });
+            if kept.is_some() {
+                // A returning node takes its own place, however far that is.
+                let is_inside = |slot: &Slot| (x..x + width).contains(&slot.at.x);
+                self.slots
+                    .retain(|slot| is_inside(slot) || !nodes.contains(&slot.id));
+            }
+            let seats = kept.map_or(nodes, |(_, seats)| seats);
             self.islands.push((index, island));
-            areas.push((inner, &islands[index][..]));
+            self.seats.push(seats.clone());
+            areas.push(Ring {
+                area: inner,
+                seats,
+                nodes,
+            });
             x += width + gap;
         }
         self.place_nodes(&areas);
@@ -524,6 +568,42 @@ mod tests {
             geometry.path_to_divider(1, 5).unwrap()
         );
         assert_eq!(geometry.path_to_divider(1, 2), None);
+    }
+
+    #[test]
+    fn a_drop_moves_no_node_of_the_island_that_it_leaves() {
+        for size in [(820.0, 560.0), (773.0, 398.0), (358.0, 220.0)] {
+            for dropped in 1..=4 {
+                let next = |old: &Geometry, islands| {
+                    old.next(
+                        size,
+                        &Contents {
+                            islands,
+                            ..contents(5, 0)
+                        },
+                        &Layout::default(),
+                    )
+                };
+                let rest = Vec::from_iter((1..=4).filter(|node| *node != dropped));
+                let before = next(&Geometry::default(), vec![vec![1, 2, 3, 4], vec![5]]);
+                let after = next(&before, vec![rest.clone(), vec![dropped, 5]]);
+                let back = next(&after, vec![vec![1, 2, 3, 4], vec![5]]);
+                for (geometry, node) in [&after, &back]
+                    .into_iter()
+                    .flat_map(|geometry| rest.iter().map(move |node| (geometry, *node)))
+                {
+                    let moved = before
+                        .node_center(node)
+                        .unwrap()
+                        .distance(geometry.node_center(node).unwrap());
+                    // All nodes shrink a little if the other island needs the room.
+                    assert!(
+                        moved < before.radius / 2.0,
+                        "{size:?}, S{dropped}: S{node} moves by {moved}"
+                    );
+                }
+            }
+        }
     }
 
     #[test]

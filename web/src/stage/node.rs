@@ -68,10 +68,15 @@ pub struct NodeModel {
 }
 
 impl NodeModel {
-    /// Builds the model from a node's state. `is_live` is true for a real node, and false for a
+    /// Builds the model of one of `all` nodes. `is_live` is true for a real node, and false for a
     /// simulated one.
     #[must_use]
-    pub fn of(card: &NodeCard, is_live: bool, display: &DisplayOptions) -> NodeModel {
+    pub fn of(
+        card: &NodeCard,
+        all: &[NodeCard],
+        is_live: bool,
+        display: &DisplayOptions,
+    ) -> NodeModel {
         let is_own = display.own_node == Some(card.id);
         let mut model = NodeModel {
             is_own,
@@ -105,8 +110,17 @@ impl NodeModel {
         let awaits_winner = view.role == Role::Follower
             && view.leader.is_none()
             && card.condition == NodeCondition::Up;
+        let still_campaigns = |id: &u64| {
+            let running = all
+                .iter()
+                .filter(|other| other.id == *id && other.condition == NodeCondition::Up);
+            running
+                .flat_map(|other| &other.view)
+                .any(|other| (other.role, other.term) == (Role::Candidate, view.term))
+        };
         let open_vote = view
             .vote
+            .filter(still_campaigns)
             .filter(|_| awaits_winner && display.terms && !display.is_lesson && !is_live);
         let granted = view.votes.iter().filter(|vote| vote.granted == Some(true));
         NodeModel {

@@ -1,6 +1,6 @@
 //! Keeps the layout up to date, and slides the nodes into and out of islands.
 
-use super::geometry::{Contents, Geometry, LabelSize, Point};
+use super::geometry::{Contents, LabelSize, Point};
 use super::{Msg, Stage, clients, islands};
 use crate::base::browser::real_now;
 use gloo_render::request_animation_frame;
@@ -55,7 +55,7 @@ impl Stage {
         if !force && !props.reduced_motion && contents.islands != self.contents.islands {
             self.start_slide(ctx);
         }
-        self.final_geometry = Geometry::new(
+        self.final_geometry = self.final_geometry.next(
             (width / self.scale, height / self.scale),
             &contents,
             &props.layout,

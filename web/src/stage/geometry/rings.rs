@@ -18,6 +18,14 @@ const SIDE_LABEL_MIN_RADIUS: u32 = 25;
 /// The width over height that an island's ring may always take, so that its links are long.
 const ISLAND_ASPECT: f64 = 2.0;
 
+/// A group of nodes in its area.
+pub(super) struct Ring<'a> {
+    pub area: Rect,
+    /// One place for each of these nodes. The places of those that are not in `nodes` stay empty.
+    pub seats: &'a [u64],
+    pub nodes: &'a [u64],
+}
+
 /// The size and shape that all rings of a stage share.
 #[derive(Clone, Copy)]
 struct Style {
@@ -136,10 +144,11 @@ impl Style {
 
 impl Geometry {
     /// Puts each group on a ring in its area, with one node size and label size for all.
-    pub(super) fn place_nodes(&mut self, areas: &[(Rect, &[u64])]) {
-        let style = Style::choose(areas, self.max_labels);
-        let rings = areas.iter().map(|(area, nodes)| ring(*area, nodes, style));
-        let mut slots = Vec::from_iter(rings.flat_map(|ring| self.rotated(ring)));
+    pub(super) fn place_nodes(&mut self, rings: &[Ring]) {
+        let areas = Vec::from_iter(rings.iter().map(|group| (group.area, group.seats)));
+        let style = Style::choose(&areas, self.max_labels);
+        let place = |group: &Ring| self.rotated(ring(group.area, group.seats, style), group.nodes);
+        let mut slots = Vec::from_iter(rings.iter().flat_map(place));
         slots.sort_by_key(|slot| slot.id);
         self.labels = style.labels;
         self.radius = style.radius;
@@ -147,10 +156,11 @@ impl Geometry {
     }
 
     /// Rotates the nodes around their ring so that they travel least from where they are now.
-    fn rotated(&self, ring: Vec<Slot>) -> Vec<Slot> {
+    fn rotated(&self, ring: Vec<Slot>, nodes: &[u64]) -> Vec<Slot> {
         let rotate = |by: usize| {
             let ids = ring.iter().cycle().skip(by).map(|slot| slot.id);
-            Vec::from_iter(ring.iter().zip(ids).map(|(slot, id)| Slot { id, ..*slot }))
+            let slots = ring.iter().zip(ids).map(|(slot, id)| Slot { id, ..*slot });
+            Vec::from_iter(slots.filter(|slot| nodes.contains(&slot.id)))
         };
         let travel = |slots: &Vec<Slot>| {
             let distance = |slot: &Slot| Some(self.node_center(slot.id)?.distance(slot.at).powi(2));
