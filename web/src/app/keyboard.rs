@@ -123,9 +123,11 @@ impl App {
                 let (count, ..) = self.stage.nudge;
                 self.stage.nudge = (count + 1, right, down);
             }
-            // Presentations and embeds have no request form, so W and R press the stage's buttons.
+            // W and R press the stage's buttons. The request form hides the feed, so they open it only
+            // where the stage has none.
+            KeyCommand::FocusRequestForm(_) if self.stage.partition_side.is_some() => {}
             KeyCommand::FocusRequestForm(op)
-                if self.current_view() == View::Presentation
+                if (self.current_view() == View::Presentation || !self.router.shows_ranges)
                     && let Some(button) = request_button(op) =>
             {
                 // The click updates the stage, which Yew defers until this update has ended.
@@ -154,6 +156,9 @@ impl App {
                     op,
                     field_selector: "#kv-key",
                 });
+            }
+            KeyCommand::FocusReadMode if self.current_view() == View::Console => {
+                browser::focus("#kv-read");
             }
             KeyCommand::FocusReadMode => {
                 self.open_tab(Tab::Clients);

@@ -172,10 +172,8 @@ async fn shortcuts_are_ignored_while_typing() -> Result<()> {
     let (mut browser, _server, leader) = open_paused().await?;
     browser.press(&leader.to_string()).await?;
     wait_for_selection(&browser, leader).await?;
-    browser.press("w").await?;
-    let typing = "return document.activeElement.id === 'kv-key' \
-                  && document.getElementById('kv-op').value === 'put'";
-    browser.wait_for(typing).await?;
+    open_tab(&browser, "clients").await?;
+    browser.click("#kv-key").await?;
     // X and H would crash the leader and heal the network, but the field takes them as text.
     browser.press("x").await?;
     browser.press("h").await?;
@@ -192,18 +190,13 @@ async fn shortcuts_are_ignored_while_typing() -> Result<()> {
     browser
         .script("let now = Date.now(); Date.now = () => now += 20")
         .await?;
-    // Shift+R focuses the read mode, and R prepares a read.
+    // Shift+R focuses the read mode, and R reads.
     browser.press("Shift+r").await?;
     browser
         .wait_for("return document.activeElement.id === 'kv-read'")
         .await?;
     browser.script("document.activeElement.blur()").await?;
     browser.press("r").await?;
-    browser
-        .wait_for("return document.activeElement.id === 'kv-key'")
-        .await?;
-    browser.press("Enter").await?;
-    browser.script("document.activeElement.blur()").await?;
     // K resumes playback, so that the read can complete.
     browser.press("k").await?;
     wait_for_outcome(&browser, "get", "ok").await?;

@@ -138,9 +138,9 @@ async fn panel_layout_persists() -> Result<()> {
         "the panel should stay closed after a reload"
     );
     // A shortcut that focuses a field reopens its panel.
-    browser.press("w").await?;
+    browser.press("Shift+r").await?;
     browser
-        .wait_for("return document.activeElement.id === 'kv-key'")
+        .wait_for("return document.activeElement.id === 'kv-read'")
         .await?;
     until_true("as wide as before", is_wider).await?;
     ensure!(
