@@ -36,7 +36,7 @@ mod views;
 
 use crate::model::action::{Action, FaultSupport};
 use crate::model::cluster::{Capabilities, Cluster, Undo};
-use crate::model::page::Page;
+use crate::model::page::{DisplayMode, Page};
 use crate::model::setup;
 use crate::panels::spacetime::Diagram;
 use crate::source::host::{self, Host};
@@ -281,6 +281,7 @@ impl App {
         self.refresh_ranges();
         self.refresh_console();
         self.shared.borrow().sync_layer_clock();
+        self.feed.is_figure = self.router.display_mode != DisplayMode::Normal;
         self.feed.refresh(&mut self.shared.borrow_mut());
     }
 }

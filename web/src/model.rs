@@ -3,6 +3,7 @@
 //! This layer uses neither Yew nor the DOM, so native tests can check it against simulated runs.
 
 pub mod action;
+pub mod announcement;
 pub mod answers;
 pub mod broken_rules;
 pub mod challenges;

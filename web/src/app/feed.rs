@@ -4,6 +4,7 @@
 use crate::app::debug_api;
 use crate::app::frame_loop::Shared;
 use crate::base::browser::real_now;
+use crate::model::announcement::{Announcer, News};
 use crate::model::cluster::{Cluster, EventPosition};
 use crate::model::display::Mention;
 use crate::model::foresight::Foresight;
@@ -33,7 +34,6 @@ const FAST_SNAPSHOT_INTERVAL: f64 = 40.0;
 /// replaces every cell of the Logs panel.
 const LIVE_SNAPSHOT_INTERVAL: f64 = 340.0;
 const TIMELINE_INTERVAL: f64 = 500.0;
-const ANNOUNCE_INTERVAL: f64 = 1_000.0;
 /// The panels list at most this many faults, and as many client requests.
 const MAX_LISTED_ACTIONS: usize = 60;
 /// The timeline marks at most this many client requests.
@@ -85,12 +85,12 @@ pub struct Feed {
     pub position: EventPosition,
     /// That position, if a simulation is paused there.
     pub paused_at: Option<u64>,
-    /// The sentence that screen readers read out.
-    pub announcement: AttrValue,
+    pub announcer: Announcer,
+    /// Whether this is a presentation or an embed, which shows no hints and never waits for a reader.
+    pub is_figure: bool,
     /// When each part was last updated, in milliseconds since page load.
     snapshot_at: f64,
     timeline_at: f64,
-    announced_at: f64,
 }
 
 impl Feed {
@@ -146,6 +146,24 @@ impl Feed {
         } else {
             f64::INFINITY
         };
+        // A live cluster's next report causes a refresh soon enough.
+        if let Some(due) = self.announce(shared, now).filter(|_| !is_live) {
+            shared.refresh_at = shared.refresh_at.min(due);
+        }
+    }
+
+    /// Tells screen readers what is new. Returns when to try again, if it is too early.
+    fn announce(&mut self, shared: &Shared, now: f64) -> Option<f64> {
+        let is_free_play = shared.live.is_none()
+            && !shared.shows_ranges
+            && shared.driver.lesson().is_none()
+            && !shared.driver.has_decision();
+        let headline = self.headline.as_deref().filter(|_| is_free_play);
+        let advice = headline.and_then(|headline| headline.advice.as_ref());
+        let line = narration::current_line(&self.lines, self.paused_at);
+        let sentence = line.map(|line| line.text.as_str());
+        let news = News::new(sentence, headline, advice.filter(|_| !self.is_figure));
+        self.announcer.update(news, now)
     }
 
     /// Highlights the newest step of a simulation, and gives the user time to read what is new.
@@ -168,15 +186,17 @@ impl Feed {
                 .unwrap_or_default(),
         );
         let screen = if shared.shows_ranges {
-            let (title, subtitle) = ranges::situation(&shared.sharded().scene(), true);
-            Screen::new(title, subtitle, &self.lines)
+            Screen::of_text(
+                ranges::situation(&shared.sharded().scene(), true).into(),
+                &self.lines,
+            )
         } else {
             Screen::of(self.headline.as_deref(), &self.lines)
         };
-        let reader = shared.playback_mut().reader();
-        reader.show(screen);
-        if follows_user {
-            reader.skip();
+        let playback = shared.playback_mut();
+        playback.show(screen);
+        if follows_user || self.is_figure {
+            playback.end_wait();
         }
     }
 
@@ -251,7 +271,7 @@ impl Feed {
         }
     }
 
-    /// Takes a complete snapshot, and updates the narration and the screen reader's announcement.
+    /// Takes a complete snapshot, and updates the headline and the narration.
     fn take_snapshot(&mut self, shared: &Shared, now: f64) {
         let cluster = shared.cluster();
         let replicas = &self.replicas;
@@ -327,20 +347,8 @@ impl Feed {
             lines = live.feed(lines, &self.journal, replicas, self.view.now);
         }
         let lines = shared.with_range_lines(lines);
-        if lines.is_empty() {
-            // The last announcement described another cluster.
-            self.announcement = AttrValue::default();
-        }
         self.paused_at =
             (shared.live.is_none() && !cluster.is_running()).then_some(self.position.current);
-        // Announce the newest sentence to screen readers, at a limited rate.
-        if let Some(newest) = narration::current_line(&lines, self.paused_at)
-            .filter(|line| line.text != self.announcement.as_str())
-            && now - self.announced_at >= ANNOUNCE_INTERVAL
-        {
-            self.announcement = newest.text.clone().into();
-            self.announced_at = now;
-        }
         if lines != *self.lines {
             self.lines = Rc::new(lines);
         }

@@ -253,8 +253,8 @@ impl Shared {
 
     /// Replaces the simulation of the sharded cluster, keeping the playback speed.
     pub fn set_sharded(&mut self, mut driver: Driver<Sharded>) {
-        if let Some(old) = self.sharded.get() {
-            driver.set_speed(old.speed());
+        if let Some(old) = self.sharded.get_mut() {
+            driver.take_over_from(old);
         }
         self.sharded = driver.into();
     }

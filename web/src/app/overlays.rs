@@ -74,7 +74,7 @@ impl App {
             if self.overlays.blank { <div id="dark" class="dark" onclick={ctx.link().callback(|_| Msg::Blank(false))} /> }
             // A lesson with a large caption announces it to screen readers itself.
             if !(self.has_large_caption() && self.has_lesson() || self.hides_cluster()) {
-                <p class="visually-hidden" role="status" aria-live="polite">{ &self.feed.announcement }</p>
+                <p class="visually-hidden" role="status" aria-live="polite">{ self.feed.announcer.text() }</p>
             }
         </> }
     }

@@ -116,21 +116,32 @@ impl App {
         if !self.caps().is_simulated() {
             return self.live_footer();
         }
-        let status = shared.playback().status();
         let animated = &shared.animated;
         let position = self.feed.position;
         html! { <>
             { playback_controls::buttons(dispatch, self.playing(), &Labels::new(self.playing())) }
             <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now} at_end={position.current == position.last}
                 group={self.router.shows_ranges.then(|| shared.sharded().focused_name().to_string())} has_decision={shared.driver.has_decision()} playhead={&animated.playhead} {lang} {dispatch} />
-            <SpeedMenu speed={status.speed} skips_idle={(!self.router.shows_ranges).then_some(status.skips_idle)} {position}
-                hash={&self.feed.hash} branches={self.feed.branches.clone()} branch={status.branch}
-                clock={&animated.clock} skip={&animated.skip} character_keys={self.prefs.character_keys} {lang} {dispatch} />
+            { self.speed_menu() }
             // Otherwise the button is beside the headline.
             if self.current_view() == View::Playground && (self.prefs.narrow || self.has_lesson()) { { self.new_run_button() } }
             if self.current_view() == View::Lesson {
                 <button id="workbench" onclick={dispatch.reform(|_| Action::OpenPage(Page::Workspace))}>{ t!("bar.workbench") }</button>
             }
         </> }
+    }
+
+    /// The clock and the speed of a simulation.
+    pub(super) fn speed_menu(&self) -> Html {
+        let shared = self.shared.borrow();
+        let status = shared.playback().status();
+        let animated = &shared.animated;
+        html! {
+            <SpeedMenu speed={status.speed} skips_idle={(!self.router.shows_ranges).then_some(status.skips_idle)}
+                is_waiting_for_reader={status.is_waiting_for_reader} position={self.feed.position}
+                hash={&self.feed.hash} branches={self.feed.branches.clone()} branch={status.branch}
+                clock={&animated.clock} skip={&animated.skip} character_keys={self.prefs.character_keys}
+                lang={text::language()} dispatch={&self.callbacks.dispatch} />
+        }
     }
 }

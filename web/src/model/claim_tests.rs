@@ -3,7 +3,8 @@
 //! A run is played twice. The first pass collects the claims of the headline, the feed and the log
 //! marks, each under the position that it is about. The second pass replays the run on a bare
 //! `World`, and checks facts against the nodes, and predictions and advice by continuing a clone.
-//! `omissions` checks the converse: that the feed explains every surprise.
+//! `omissions` checks the converse: that the feed explains every surprise. `order` checks that its
+//! rows stand where their facts happened.
 
 mod causes;
 mod feed;
@@ -11,6 +12,7 @@ mod future;
 mod headline;
 mod marks;
 mod omissions;
+mod order;
 mod random;
 mod truth;
 
@@ -120,6 +122,7 @@ impl Run {
     }
 
     fn read_feed(&mut self) {
+        order::assert_rows_in_order(self);
         let feed = self.with_sources(statements);
         // Each claim is checked at its own position, so this proves the order of the feed.
         assert!(feed.is_sorted_by(|newer, older| newer.position >= older.position));
@@ -368,8 +371,9 @@ fn random_runs_are_narrated_truthfully() {
             "Feed Lost",
             "Feed Overwritten",
             "Feed Redirected",
-            "Headline AwaitingAcks",
             "Headline CannotCommit",
+            "Headline Disrupted",
+            "Headline MessageLoss",
             "Headline OnlyOneCommits",
             "Headline RequestLost",
             "Headline SplitVote",

@@ -82,6 +82,11 @@ impl Rows<'_> {
             expanded.set(others.chain((!is_expanded).then(|| id.clone())).collect());
         };
         let replay = row.replay;
+        // A step that repeats its row is hidden, so the row explains it.
+        let last = row.steps.last().map(|step| step.position);
+        let mut latest = row.steps.iter().filter(|step| Some(step.position) == last);
+        let stands_for_step =
+            is_current && !is_expanded && latest.any(|step| row.is_repeated_by(step));
         html! {
             <li class={classes!((index == 0).then_some("newest"), row.is_fault.then_some("fault"))}>
                 <button class="sentence" data-step={row.position.to_string()} title={t!("why.go_moment")}
@@ -94,6 +99,7 @@ impl Rows<'_> {
                         <button class="replay-election" onclick={panel.on_click(Action::Replay(replay))}>{ t!("replay.play") }</button>
                     }
                     if !row.steps.is_empty() {
+                        if stands_for_step { { self.why_button(row) } }
                         <button class="show-steps" aria-expanded={is_expanded.to_string()} {onclick}>
                             if is_expanded { { t!("episode.hide_steps") } } else { { t!("episode.steps", count = row.steps.len()) } }
                         </button>
@@ -104,29 +110,32 @@ impl Rows<'_> {
                 if let Some(url) = &row.link {
                     <a href={url.clone()}>{ url.split('/').nth(2).unwrap_or(url) }</a>
                 }
-                if row.steps.is_empty() {
+                if row.steps.is_empty() || stands_for_step {
                     { self.reason(row) }
-                } else if is_expanded || is_current {
+                }
+                if !row.steps.is_empty() && (is_expanded || is_current) {
                     <ol class={classes!("episode", (!is_expanded).then_some("following"))}>
-                        { for row.steps.iter().map(|step| self.step(step, row)) }
+                        { for row.steps.iter().map(|step| self.step(step, !is_expanded && row.is_repeated_by(step))) }
                     </ol>
                 }
             </li>
         }
     }
 
-    fn step(&self, step: &Line, row: &Line) -> Html {
+    fn step(&self, step: &Line, is_hidden: bool) -> Html {
         let is_latest = self
             .newest
             .is_some_and(|(_, newest)| std::ptr::eq(newest, step));
         html! {
-            <li class={classes!(is_latest.then_some("latest"), (step.text == row.text).then_some("repeated"))}>
+            <li class={classes!(is_latest.then_some("latest"), is_hidden.then_some("repeated"))}>
                 <button class="sentence" data-step={step.position.to_string()} title={t!("why.go_moment")}
                     onclick={self.props.panel.on_click(Action::Seek(step.position))}>
                     <span>{ emphasize_nodes(&step.text) }</span>
                 </button>
-                { self.why_button(step) }
-                { self.reason(step) }
+                if !is_hidden {
+                    { self.why_button(step) }
+                    { self.reason(step) }
+                }
             </li>
         }
     }

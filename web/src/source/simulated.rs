@@ -43,8 +43,11 @@ pub trait Model: Sized {
     /// How far the keys that step back and forward in time move the playhead.
     const TIME_STEP: f64;
 
-    /// Whether playback waits for the reader: at the default speed or below, unless a script sets the pace.
-    fn waits_for_reader(driver: &Driver<Self>) -> bool;
+    /// The position of the speed slider in a new page.
+    const DEFAULT_SPEED: i32;
+
+    /// Whether a script sets the pace, so that playback does not wait for the reader.
+    fn is_scripted(driver: &Driver<Self>) -> bool;
 
     /// Runs the next event if it is due by `until`.
     fn advance(driver: &mut Driver<Self>, until: u64) -> Advance;
@@ -104,7 +107,7 @@ pub struct Driver<M: Model = Group> {
     is_skipping_idle: bool,
     /// Whether the lesson is fast-forwarding to its next caption.
     is_skipping_to_caption: bool,
-    /// Reduced motion: playback jumps between narrated events instead of animating.
+    /// Reduced motion: playback shows a series of still pictures instead of animating.
     reduced_motion: bool,
     /// Real milliseconds since the last reduced-motion step.
     step_wait_ms: f64,
@@ -124,7 +127,7 @@ impl<M: Model> Driver<M> {
             playhead: 0.0,
             playing: true,
             is_paused_by_user: false,
-            speed: 0,
+            speed: M::DEFAULT_SPEED,
             skips_idle: true,
             is_skipping_idle: false,
             is_skipping_to_caption: false,
@@ -198,6 +201,15 @@ impl<M: Model> Driver<M> {
     /// Sets the speed, clamped to the slider's range.
     pub fn set_speed(&mut self, speed: i32) {
         self.speed = speed.clamp(SLOWEST, FASTEST);
+    }
+
+    /// Keeps the speed of the run that this one replaces, and what the user has read in it.
+    pub fn take_over_from(&mut self, old: &mut Self) {
+        self.speed = old.speed;
+        self.reader = old.reader.take();
+        if let Some(reader) = &mut self.reader {
+            reader.look_away();
+        }
     }
 
     /// Whether idle periods are fast-forwarded.

@@ -88,6 +88,7 @@ pub struct SpeedMenuProps {
     pub speed: i32,
     /// Whether idle time runs faster. `None` if the simulation has no idle time.
     pub skips_idle: Option<bool>,
+    pub is_waiting_for_reader: bool,
     pub position: EventPosition,
     /// The state hash as of the last snapshot.
     pub hash: AttrValue,
@@ -104,7 +105,8 @@ pub struct SpeedMenuProps {
     pub dispatch: Callback<Action>,
 }
 
-/// The clock, and a speed button that opens the remaining playback controls.
+/// The clock, and a speed button that opens the remaining playback controls. While playback waits
+/// for the reader, a button says so and ends the wait.
 #[function_component]
 pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
     let dispatch = &props.dispatch;
@@ -130,7 +132,7 @@ pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
     let shortcuts = shortcuts
         .map(|(text, key)| shortcuts::tooltip(text, key))
         .join(", ");
-    html! { <>
+    html! { <div class="pace">
         <span class="skip" ref={&props.skip} title={t!("time.quiet")}>{ "\u{00bb}" }</span>
         <output class="clock" title={t!("time.clock")} ref={&props.clock} aria-live="off" />
         <details id="speed-menu">
@@ -153,7 +155,10 @@ pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
                 <span id="hash" class="mono soft" data-hash={&props.hash} title={t!("time.hash")}>{ &props.hash }</span>
             </section>
         </details>
-    </> }
+        if props.is_waiting_for_reader {
+            <button id="continue" onclick={dispatch.reform(|_| Action::Play(true))}><small>{ t!("time.waiting") }</small>{ " " }{ t!("time.continue") }</button>
+        }
+    </div> }
 }
 
 /// A dropdown of the run's branches. An action in the past starts a new branch.

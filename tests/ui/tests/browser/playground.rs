@@ -17,6 +17,7 @@ mod keys;
 mod lessons;
 mod link;
 mod overlap;
+mod pace;
 mod present;
 mod ranges;
 mod released;

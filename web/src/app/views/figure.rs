@@ -91,10 +91,17 @@ impl App {
         let shared = self.shared.borrow();
         let playing = shared.cluster().is_running();
         let labels = Labels::new(playing);
+        let presents_simulation =
+            self.router.display_mode == DisplayMode::Presentation && self.caps().is_simulated();
         html! {
             <footer class="controls" aria-label={t!("time.name")}>
                 { playback_controls::buttons(dispatch, playing, &labels) }
-                { playback_controls::seek_buttons(dispatch, &labels) }
+                if presents_simulation {
+                    { self.speed_menu() }
+                    if !self.has_lesson() && !self.router.shows_ranges { { self.new_run_button() } }
+                } else {
+                    { playback_controls::seek_buttons(dispatch, &labels) }
+                }
                 { self.exit_control() }
             </footer>
         }
@@ -128,6 +135,7 @@ impl App {
         };
         self.overlays.blank = false;
         self.overlays.close_popovers();
+        self.shared.borrow_mut().playback_mut().end_wait();
         if self.router.display_mode == DisplayMode::Presentation {
             let keys = match self.current_view() {
                 View::Decision => t!("be.presenting"),

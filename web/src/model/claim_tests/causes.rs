@@ -1,8 +1,11 @@
-//! Checks the causes that the feed gives for setbacks, losses and failed elections.
+//! Checks the causes that the feed gives for setbacks, losses and failed elections, and the
+//! nodes that the headline blames.
 
-use super::truth::{Truth, has, running};
+use super::truth::{Timeout, Truth, has, running};
+use crate::model::headline::TimeoutReason;
 use crate::model::narration::{Removed, Setback};
 use raftwerk_core::NodeId;
+use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::{Action, Defeat, FailedElection, Obstacle, World};
 use raftwerk_wire::view::NodeCondition;
 
@@ -42,6 +45,46 @@ impl Truth {
             known.extend(met);
             known.dedup();
         }
+    }
+
+    pub fn remember_timeouts(&mut self) {
+        for view in self.world.last_step_events() {
+            let node = view.event.node.0;
+            let Some((_, term, _)) = self.group().node_status(node) else {
+                continue;
+            };
+            match view.event.kind {
+                Kind::ElectionTimedOut { .. } => {
+                    let unheard = self
+                        .nodes()
+                        .filter(|other| !self.group().reaches(*other, node));
+                    self.timeouts.push(Timeout {
+                        node,
+                        term,
+                        is_forced: self.action == Some(Action::TimeOut(node)),
+                        has_quorum: self.has_quorum(node),
+                        unheard: unheard.collect(),
+                    });
+                }
+                Kind::BecameFollower {
+                    was: Role::Leader, ..
+                } => _ = self.deposed.insert((node, term)),
+                _ => {}
+            }
+        }
+    }
+
+    /// Whether `by` timed out for this reason, and thereby began a term that deposed `old`.
+    pub fn blame_holds(&self, old: u64, by: u64, reason: TimeoutReason) -> bool {
+        self.timeouts.iter().any(|timeout| {
+            let reason_holds = match reason {
+                TimeoutReason::Forced => timeout.is_forced,
+                TimeoutReason::CutOff => !timeout.has_quorum,
+                TimeoutReason::LinkCut => !timeout.is_forced && timeout.unheard.contains(&old),
+                TimeoutReason::NoHeartbeat => !timeout.is_forced,
+            };
+            timeout.node == by && reason_holds && self.deposed.contains(&(old, timeout.term))
+        })
     }
 
     /// Whether a client's operation has met this obstacle.

@@ -158,6 +158,16 @@ impl Truth {
                             .all(|b| cuts.contains(&(a, b)) == (side_of(a) != side_of(b)))
                     })
             }
+            Claim::Link {
+                ends: (a, b),
+                is_cut,
+            } => {
+                let cuts = group.stage(0, None).cuts;
+                self.action.is_some()
+                    && [(*a, *b), (*b, *a)]
+                        .iter()
+                        .all(|link| cuts.contains(link) == *is_cut)
+            }
             Claim::Healed => self.action.is_some() && group.stage(0, None).cuts.is_empty(),
             Claim::Fault(marker) => self.action.is_some() && marker.action == self.action,
             Claim::Lost {

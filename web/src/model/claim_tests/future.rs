@@ -117,9 +117,6 @@ impl Truth {
                 self.nodes()
                     .any(|node| term_led(world, node) == Some(*term))
             }),
-            Claim::AwaitingAcks { node, entry, .. } => {
-                self.commits(*node, entry.index, EVENTUALLY) != Some(false)
-            }
             Claim::CannotCommit { node, entry } => {
                 self.commits(*node, entry.index, FOR_A_WHILE) != Some(true)
             }

@@ -73,8 +73,13 @@ impl Truth {
             Claim::Frozen { nodes } => nodes
                 .iter()
                 .all(|node| self.condition(*node) == NodeCondition::Frozen),
-            Claim::CutOff { leader, nodes } => {
-                nodes.iter().all(|node| directions(*leader, *node) == 0)
+            Claim::CutOff { leader, nodes } | Claim::LinkCut { leader, nodes } => {
+                nodes.iter().all(|node| {
+                    let has_detour = running()
+                        .any(|other| self.is_open(*leader, other) && self.is_open(other, *node));
+                    directions(*leader, *node) == 0
+                        && has_detour == matches!(claim, Claim::LinkCut { .. })
+                })
             }
             Claim::OneWay { leader, nodes } => {
                 nodes.iter().all(|node| directions(*leader, *node) == 1)
@@ -99,15 +104,28 @@ impl Truth {
                     && self.has_quorum(*old)
                     && self.led.iter().any(|(id, led)| id == old && led < term)
             }
-            Claim::Disrupted { old, by } => {
-                !group.setup().switches.pre_vote
-                    && self
-                        .led
-                        .iter()
-                        .any(|(id, led)| id == old && *led < self.highest[by].1)
+            Claim::Disrupted { old, by, reason } => {
+                !group.setup().switches.pre_vote && self.blame_holds(*old, *by, *reason)
+            }
+            Claim::MessageLoss {
+                per_million,
+                is_everywhere,
+            } => {
+                let settings = group.settings();
+                let links = running().flat_map(|a| reached(a).map(move |b| (a, b)));
+                let losses =
+                    Vec::from_iter(links.map(|(a, b)| settings.link(a, b).loss_per_million));
+                losses.iter().max() == Some(per_million)
+                    && (losses.iter().min() == Some(per_million)) == *is_everywhere
+            }
+            Claim::Redirected { node, to } => {
+                node != to && self.led.iter().any(|(leader, _)| leader == to)
             }
             Claim::TookOver { old, node } => {
-                leaders == [*node] && self.running(*old).is_none() && self.has_stepped_down(*old)
+                leaders == [*node]
+                    && self.running(*old).is_none()
+                    && self.has_stepped_down(*old)
+                    && self.timeouts.iter().any(|timeout| timeout.node == *node)
             }
             Claim::RequestLost { node, label } => (1..=group.setup().clients).any(|client| {
                 group
@@ -118,27 +136,22 @@ impl Truth {
             Claim::Committed { node, term, entry } => {
                 leads(node, term) && self.has(*node, entry) && is_committed(entry)
             }
-            Claim::Unaware { nodes, index } => nodes.iter().all(|node| {
-                self.running(*node)
-                    .is_some_and(|view| view.commit().0 < *index)
-            }),
             Claim::Replicating { node, term, entry } => {
                 leads(node, term) && self.has(*node, entry) && !is_committed(entry)
             }
             Claim::EarlierTerm { entry, term } => {
                 self.keeps_rules() && entry.term < *term && !is_committed(entry)
             }
-            Claim::Copies {
-                node,
-                entry,
-                copies,
-            } => self.copies_hold(*node, entry, *copies),
-            Claim::AwaitingAcks {
+            Claim::UncommittedMajority {
                 node,
                 entry,
                 count,
                 all,
-            } => self.copies(*node, entry) == (*count, *all),
+            } => {
+                self.copies(*node, entry) == (*count, *all)
+                    && 2 * count > *all
+                    && !is_committed(entry)
+            }
             Claim::Reaches { node, others } => reached(*node).count() == *others,
             Claim::Unanswered { node, others } => {
                 let responding = reached(*node).filter(|other| group.reaches(*other, *node));

@@ -7,6 +7,17 @@ use raftwerk_sim::{Action, GroupView, History, Obstacle, Setup, World};
 use raftwerk_wire::view::{EntryView, NodeCondition};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// An expired election timer, and the node's circumstances at that time.
+pub struct Timeout {
+    pub node: u64,
+    /// The node's term afterward.
+    pub term: u64,
+    pub is_forced: bool,
+    pub has_quorum: bool,
+    /// The nodes whose messages could not reach it.
+    pub unheard: Vec<u64>,
+}
+
 pub struct Truth {
     pub world: World,
     /// The world before the last event.
@@ -21,6 +32,9 @@ pub struct Truth {
     pub votes: BTreeSet<(u64, u64, u64)>,
     /// Every leader so far, as (node, term).
     pub led: BTreeSet<(u64, u64)>,
+    pub timeouts: Vec<Timeout>,
+    /// Every leader that has become a follower, with its term afterward.
+    pub deposed: BTreeSet<(u64, u64)>,
     /// The highest commitIndex and currentTerm that each node has had.
     pub highest: BTreeMap<u64, (u64, u64)>,
     /// Every entry that a leader's commitIndex has passed, as (index, term).
@@ -40,6 +54,8 @@ impl Truth {
             appended: BTreeMap::new(),
             votes: BTreeSet::new(),
             led: BTreeSet::new(),
+            timeouts: Vec::new(),
+            deposed: BTreeSet::new(),
             highest: BTreeMap::new(),
             committed: BTreeSet::new(),
             obstacles: BTreeMap::new(),
@@ -60,6 +76,7 @@ impl Truth {
             self.actions += u64::from(self.action.is_some());
             self.remember();
             self.remember_obstacles();
+            self.remember_timeouts();
         }
     }
 

@@ -1,6 +1,7 @@
 //! The next step to suggest.
 
-use super::{Situation, Suggestion, Tried};
+use super::situation::{Situation, is_quorum};
+use super::{Suggestion, Tried};
 use crate::base::text::t;
 use crate::model::foresight::Foresight;
 use crate::model::{entry, membership};
@@ -79,8 +80,7 @@ impl<'a> Situation<'a> {
                 && (!non_members.contains(&node.id) || Some(log_end(node)) == newest)
         };
         let mut members = self.running().filter(is_member).peekable();
-        members.peek().is_none()
-            || members.any(|node| !super::is_quorum(node, |id| self.may_run(id)))
+        members.peek().is_none() || members.any(|node| !is_quorum(node, |id| self.may_run(id)))
     }
 
     /// Whether a configuration may yet take effect that needs a node that is down. It may be in a log,
@@ -158,7 +158,7 @@ impl<'a> Situation<'a> {
         let is_write = |op: &OperationView| op.mode.is_none();
         let has_written = clients().flat_map(|client| &client.done).any(is_write)
             || self.writes(leader).next().is_some() && !is_waiting;
-        let can_spare_leader = super::is_quorum(leader, |id| id != leader.id && self.may_run(id));
+        let can_spare_leader = is_quorum(leader, |id| id != leader.id && self.may_run(id));
         if !has_written {
             let is_writing = clients().flat_map(|client| &client.current).any(is_write);
             (!is_writing && self.has_idle_client()).then_some(Advice::Write)

@@ -1,9 +1,23 @@
 //! What a headline can claim, and its wording.
 
 use crate::base::text::t;
-use crate::model::entry::{Copies, label};
+use crate::model::entry::label;
 use crate::model::narration::node_list;
+use crate::model::reading::SentenceKind;
 use raftwerk_wire::view::EntryView;
+
+/// Why a node timed out although its leader was healthy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimeoutReason {
+    /// The user fired its timer.
+    Forced,
+    /// It reached no majority at the time.
+    CutOff,
+    /// The link from the leader was cut.
+    LinkCut,
+    /// Nothing more is known.
+    NoHeartbeat,
+}
 
 /// A statement about the cluster now. A prediction assumes that the user changes nothing.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,8 +53,13 @@ pub enum Claim {
     Frozen {
         nodes: Vec<u64>,
     },
-    /// No message passes between the leader and these nodes.
+    /// These nodes reach neither the leader nor any node that it reaches.
     CutOff {
+        leader: u64,
+        nodes: Vec<u64>,
+    },
+    /// No message passes between the leader and these nodes, but they reach one of its followers.
+    LinkCut {
         leader: u64,
         nodes: Vec<u64>,
     },
@@ -71,9 +90,21 @@ pub enum Claim {
         node: u64,
         term: u64,
     },
+    /// `by` timed out, and the term that it began deposed `old`.
     Disrupted {
         old: u64,
         by: u64,
+        reason: TimeoutReason,
+    },
+    /// The loss rate of the worst link, and whether all links have it.
+    MessageLoss {
+        per_million: u32,
+        is_everywhere: bool,
+    },
+    /// `node` has sent a client to `to`.
+    Redirected {
+        node: u64,
+        to: u64,
     },
     /// `node` was elected after `old` had stopped.
     TookOver {
@@ -90,11 +121,6 @@ pub enum Claim {
         term: u64,
         entry: EntryView,
     },
-    /// The commitIndex of these nodes is below `index`.
-    Unaware {
-        nodes: Vec<u64>,
-        index: u64,
-    },
     Replicating {
         node: u64,
         term: u64,
@@ -104,13 +130,8 @@ pub enum Claim {
         entry: EntryView,
         term: u64,
     },
-    Copies {
-        node: u64,
-        entry: EntryView,
-        copies: Copies,
-    },
-    /// Predicts that the leader commits the entry, unless it is deposed first.
-    AwaitingAcks {
+    /// `count` of the `all` voters of leader `node` store the entry.
+    UncommittedMajority {
         node: u64,
         entry: EntryView,
         count: usize,
@@ -201,6 +222,28 @@ pub enum Claim {
 }
 
 impl Claim {
+    #[must_use]
+    pub fn kind(&self) -> SentenceKind {
+        use Claim::*;
+        let is_surprise = matches!(
+            self,
+            SplitVote { .. }
+                | SlowNetwork { .. }
+                | Unseated { .. }
+                | Disrupted { .. }
+                | RequestLost { .. }
+                | UncommittedMajority { .. }
+                | CannotCommit { .. }
+                | SameTerm { .. }
+                | Leaders { .. }
+                | OnlyOneCommits { .. }
+                | NoneCommits { .. }
+                | WillOverwrite { .. }
+                | Replaced { .. }
+        );
+        SentenceKind::of_variant(self).surprising_if(is_surprise)
+    }
+
     /// The claim in the reader's language.
     #[must_use]
     pub fn text(&self) -> String {
@@ -244,6 +287,12 @@ impl Claim {
                 nodes = node_list(nodes),
                 count = nodes.len()
             ),
+            Claim::LinkCut { leader, nodes } => t!(
+                "headline.link_cut",
+                leader,
+                nodes = node_list(nodes),
+                count = nodes.len()
+            ),
             Claim::OneWay { nodes, .. } => t!(
                 "headline.one_way",
                 nodes = node_list(nodes),
@@ -262,27 +311,42 @@ impl Claim {
             ),
             Claim::Unseated { old, node, .. } if old == node => t!("headline.reelected", node),
             Claim::Unseated { node, .. } => t!("headline.unseated", node),
-            Claim::Disrupted { old, by } => t!("headline.disrupted", old, by),
+            Claim::Disrupted { old, by, reason } => {
+                let cause = match reason {
+                    TimeoutReason::Forced => t!("headline.disrupted_forced", old, by),
+                    TimeoutReason::CutOff => t!("headline.disrupted_cut_off", old, by),
+                    TimeoutReason::LinkCut => t!("headline.disrupted_link", old, by),
+                    TimeoutReason::NoHeartbeat => t!("headline.disrupted", old, by),
+                };
+                format!("{cause} {}", t!("headline.pre_vote_helps"))
+            }
+            Claim::MessageLoss {
+                per_million,
+                is_everywhere: true,
+            } => t!("headline.message_loss", percent = per_million / 10_000),
+            Claim::MessageLoss { per_million, .. } => {
+                t!("headline.link_loss", percent = per_million / 10_000)
+            }
+            Claim::Redirected { node, to } => t!("headline.redirected", node, to),
             Claim::TookOver { node, .. } => t!("headline.took_over", node),
             Claim::RequestLost { node, label } => t!("headline.request_lost", node, label),
             Claim::Committed { node, term, entry } => {
                 t!("headline.committed", node, term, entry = label(entry))
             }
-            Claim::Unaware { nodes, .. } => t!(
-                "headline.behind",
-                nodes = node_list(nodes),
-                count = nodes.len()
-            ),
             Claim::Replicating { node, term, entry } => {
                 t!("headline.replicating", node, term, entry = label(entry))
             }
             Claim::EarlierTerm { entry, term } => {
                 t!("headline.earlier_term", entry = label(entry), term)
             }
-            Claim::Copies { copies, .. } => copies.text(),
-            Claim::AwaitingAcks {
-                node, count, all, ..
-            } => t!("headline.awaiting_acks", count, all, node),
+            Claim::UncommittedMajority {
+                entry, count, all, ..
+            } => t!(
+                "headline.uncommitted_majority",
+                entry = label(entry),
+                count,
+                all
+            ),
             Claim::Reaches { node, others: 0 } => t!("headline.alone", node),
             Claim::Reaches { node, others } => t!("headline.reaches", node, others),
             Claim::Unanswered { node, others: 0 } => t!("headline.unanswered", node),
@@ -314,13 +378,9 @@ impl Claim {
             Claim::LogsDiffer {
                 node, term, index, ..
             } => t!("headline.conflict", node, term, index),
-            Claim::Replaced { nodes, entry, node } => t!(
-                "headline.overwritten",
-                nodes = node_list(nodes),
-                count = nodes.len(),
-                entry = label(entry),
-                node
-            ),
+            Claim::Replaced { entry, node, .. } => {
+                t!("headline.overwritten", entry = label(entry), node)
+            }
             Claim::NeverCommitted { entry } => t!("headline.never_committed", entry = label(entry)),
             Claim::Deposed { old, node, term } => t!("headline.deposed", old, node, term),
         }

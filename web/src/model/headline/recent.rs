@@ -1,9 +1,21 @@
 //! What has just happened. The cluster's state alone does not show why it is as it is.
 
+use super::claim::TimeoutReason;
 use crate::model::narration::Sources;
+use crate::model::nodes::is_cut;
 use raftwerk_core::trace::{ElectionReason, FollowerReason, Kind, Role};
-use raftwerk_sim::{Action, Observed, Obstacle, SplitVote};
+use raftwerk_core::{NodeId, Term};
+use raftwerk_sim::{Action, Observation, Observed, Obstacle, SplitVote};
 use raftwerk_wire::view::{EventView, OperationView};
+use std::collections::BTreeSet;
+
+/// A needless election: `by` timed out, and its term deposed the leader `old`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Disruption {
+    pub old: u64,
+    pub by: u64,
+    pub reason: TimeoutReason,
+}
 
 /// An event stays recent until the user's next action.
 #[derive(Debug, Default)]
@@ -12,13 +24,14 @@ pub(super) struct Recent {
     pub deposed: Option<u64>,
     /// The events since the last election in which nodes deleted conflicting entries.
     pub truncations: Vec<EventView>,
-    /// A leader that had no successor yet, and the node whose higher term deposed it.
-    pub disruption: Option<(u64, u64)>,
-    /// The leader whose silence led to an election that has been won.
+    pub disruption: Option<Disruption>,
+    /// The leader whose silence made the winner of the last election time out.
     pub predecessor: Option<u64>,
     pub split_vote: Option<SplitVote>,
     /// A pending write that was lost in a crash, and that its client must not repeat.
     pub lost_request: Option<OperationView>,
+    /// The node that last redirected a client, and the leader that it named.
+    pub redirect: Option<(u64, u64)>,
 }
 
 impl Recent {
@@ -35,17 +48,17 @@ impl Recent {
                 .as_ref()
                 .and_then(|run| run.split_vote.clone()),
             lost_request: lost_request(sources),
+            redirect: observations(sources)
+                .rev()
+                .take_while(|seen| seen.position >= since)
+                .find_map(|seen| match seen.kind {
+                    Observed::Redirected { to, .. } => Some((seen.node, to)),
+                    _ => None,
+                }),
             ..Recent::default()
         };
-        // An earlier election may have had a good reason, which the user's action has removed.
-        let is_needless = |start: &EventView| {
-            let mut observations = sources.simulation.iter().flat_map(|run| &run.observations);
-            start.step >= since
-                || observations.any(|seen| {
-                    seen.position == start.step && matches!(seen.kind, Observed::FutileElection(_))
-                })
-        };
         let mut silent = None;
+        let mut timed_out = BTreeSet::new();
         let events = sources.events.iter().enumerate();
         for (index, view) in events.filter(|(_, view)| view.step >= since) {
             let node = view.event.node.0;
@@ -57,20 +70,19 @@ impl Recent {
                     recent.deposed = None;
                     recent.truncations.clear();
                     if matches!(view.event.kind, Kind::BecameLeader { .. }) {
-                        recent.predecessor = silent.take();
+                        recent.predecessor = silent.take().filter(|_| timed_out.contains(&node));
+                        timed_out.clear();
                     }
                 }
-                Kind::ElectionTimedOut {
-                    leader: Some(leader),
-                    ..
-                } => silent = Some(leader.0),
+                Kind::ElectionTimedOut { leader, .. } => {
+                    silent = leader.map(|id| id.0).or(silent);
+                    timed_out.insert(node);
+                }
                 Kind::BecameFollower {
-                    was: Role::Leader,
-                    reason,
+                    was: Role::Leader, ..
                 } => {
                     recent.deposed = Some(node);
-                    recent.disruption = disruptor(reason, &sources.events[..index], is_needless)
-                        .map(|by| (node, by));
+                    recent.disruption = disruption(sources, index, since);
                 }
                 Kind::CutLog { .. } => recent.truncations.push(view.clone()),
                 _ => {}
@@ -80,33 +92,69 @@ impl Recent {
     }
 }
 
-/// The node that deposed a leader with a term that began without a pre-vote, and that nobody has won.
-fn disruptor(
-    reason: &FollowerReason,
-    earlier: &[EventView],
-    is_needless: impl Fn(&EventView) -> bool,
-) -> Option<u64> {
-    let FollowerReason::HigherTerm { from, mine, theirs } = reason else {
+fn observations<'a>(sources: &'a Sources) -> std::slice::Iter<'a, Observation> {
+    let run = sources.simulation.as_ref();
+    run.map_or(&[][..], |run| &run.observations).iter()
+}
+
+/// Explains the step-down at `event_index`, if a needless timeout caused it. The user last acted at
+/// position `since`.
+fn disruption(sources: &Sources, event_index: usize, since: u64) -> Option<Disruption> {
+    let step_down = &sources.events[event_index].event;
+    let Kind::BecameFollower {
+        reason: FollowerReason::HigherTerm { from, mine, theirs },
+        ..
+    } = step_down.kind
+    else {
         return None;
     };
-    let newer = || earlier.iter().filter(|view| view.event.term > *mine);
-    let start = newer().find(|view| {
-        view.event.term == *theirs
+    let earlier = &sources.events[..event_index];
+    let start = timeout_behind(from, theirs, earlier)?;
+    let old = step_down.node.0;
+    let by = start.event.node.0;
+    let is_forced = sources
+        .actions
+        .iter()
+        .any(|marker| marker.position == start.step && marker.action == Some(Action::TimeOut(by)));
+    let was_futile = observations(sources).any(|seen| {
+        seen.position == start.step && matches!(seen.kind, Observed::FutileElection(_))
+    });
+    let reason = match start.step >= since {
+        true if is_forced => TimeoutReason::Forced,
+        _ if was_futile => TimeoutReason::CutOff,
+        true if is_cut(sources.view, old, by) => TimeoutReason::LinkCut,
+        true => TimeoutReason::NoHeartbeat,
+        // The election may have had a good reason, which the user's action has removed.
+        false => return None,
+    };
+    let has_successor = earlier.iter().any(|view| {
+        view.event.term > mine
             && matches!(
                 view.event.kind,
-                Kind::StartedElection {
-                    reason: ElectionReason::Timeout,
-                    ..
-                }
+                Kind::BecameLeader { .. } | Kind::AcceptedAppend { .. }
             )
-    })?;
-    let has_successor = newer().any(|view| {
-        matches!(
-            view.event.kind,
-            Kind::BecameLeader { .. } | Kind::AcceptedAppend { .. }
-        )
     });
-    (is_needless(start) && !has_successor).then_some(from.0)
+    // Behind a cut link, the candidate can win before the old leader learns of its term.
+    (reason == TimeoutReason::LinkCut || !has_successor).then_some(Disruption { old, by, reason })
+}
+
+/// The election from which `node` has `term`, if a timeout started it without a pre-vote. Any
+/// response carries a term, so it may have passed through several nodes.
+fn timeout_behind(mut node: NodeId, term: Term, events: &[EventView]) -> Option<&EventView> {
+    for view in events.iter().rev().filter(|view| view.event.term == term) {
+        match view.event.kind {
+            _ if view.event.node != node => {}
+            Kind::BecameFollower {
+                reason: FollowerReason::HigherTerm { from, .. },
+                ..
+            } => node = from,
+            Kind::StartedElection { reason, .. } => {
+                return (reason == ElectionReason::Timeout).then_some(view);
+            }
+            _ => {}
+        }
+    }
+    None
 }
 
 fn lost_request(sources: &Sources) -> Option<OperationView> {

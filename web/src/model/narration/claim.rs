@@ -8,7 +8,8 @@ use super::{
 use crate::base::text::{sentence, t};
 use crate::model::display::{Mention, truncate};
 use crate::model::entry::{self, Copies};
-use raftwerk_core::trace::Event;
+use crate::model::reading::SentenceKind;
+use raftwerk_core::trace::{Event, FollowerReason, Kind, Role};
 use raftwerk_sim::{Action, FailedElection, LossCause, MessageKind, Op, SplitVote, TimelineMarker};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::{CommandView, EntryView, OperationView};
@@ -111,6 +112,11 @@ pub enum Claim {
         sides: Vec<Vec<u64>>,
     },
     Healed,
+    /// Both directions of a link are cut or restored.
+    Link {
+        ends: (u64, u64),
+        is_cut: bool,
+    },
     Restarted {
         node: u64,
     },
@@ -248,6 +254,7 @@ impl Claim {
             self,
             Claim::Partition { .. }
                 | Claim::Healed
+                | Claim::Link { .. }
                 | Claim::Restarted { .. }
                 | Claim::Message { .. }
                 | Claim::Fault(_)
@@ -256,6 +263,31 @@ impl Claim {
                 | Claim::Forgot { .. }
                 | Claim::Deviation(_)
         )
+    }
+
+    #[must_use]
+    pub fn kind(&self) -> SentenceKind {
+        use Claim::*;
+        let kind = SentenceKind::of_variant(self);
+        match self {
+            Traced(event) => SentenceKind::of_variant(&event.kind).surprising_if(matches!(
+                event.kind,
+                Kind::BecameFollower {
+                    was: Role::Leader,
+                    ..
+                }
+            )),
+            Result { op, cause, .. } => kind.with(op.mode.is_some()).surprising_if(cause.is_some()),
+            Waiting { .. }
+            | Deposed { .. }
+            | Overwritten { .. }
+            | Truncated { .. }
+            | Lost { .. }
+            | Restored { .. }
+            | Forgot { .. }
+            | Deviation(_) => kind.surprising_if(true),
+            _ => kind,
+        }
     }
 
     /// The nodes and log cells that the sentence is about.
@@ -291,7 +323,7 @@ impl Claim {
             | Confirmed { node }
             | ReadIndex { node, .. } => (vec![*node], None),
             Result { client, .. } => return vec![Mention::Client(*client)],
-            Partition { .. } | Healed | Message { .. } | Fault(_) | Deviation(_) => {
+            Partition { .. } | Healed | Link { .. } | Message { .. } | Fault(_) | Deviation(_) => {
                 return Vec::new();
             }
         };
@@ -371,6 +403,14 @@ impl Claim {
                 _ => t!("narration.shatter", count = sides.len()),
             },
             Claim::Healed => t!("narration.heal").to_string(),
+            Claim::Link {
+                ends: (first, second),
+                is_cut: true,
+            } => t!("narration.link_cut", first, second),
+            Claim::Link {
+                ends: (first, second),
+                ..
+            } => t!("narration.link_restored", first, second),
             Claim::Restarted { node } => t!("narration.restarted", node),
             Claim::Message {
                 action,
@@ -527,7 +567,13 @@ impl Claim {
                 t!("narration.read_index", node, index, reads)
             }
             Claim::Deviation(deviation) => t!("narration.deviation", what = deviation.text()),
-            Claim::Traced(event) => explain(event).what,
+            Claim::Traced(event) => match event.kind {
+                Kind::BecameFollower {
+                    reason: FollowerReason::VoteLost,
+                    ..
+                } => t!("narration.rejected", node = event.node.0),
+                _ => explain(event).what,
+            },
         }
     }
 }

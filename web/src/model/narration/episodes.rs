@@ -4,6 +4,9 @@
 //! Episodes overlap, so each sentence joins the latest episode on its [`Topic`]. A finished episode
 //! still takes late steps, such as the last follower's copy, but only until the next fault. After
 //! that, the same step is news: a node is catching up.
+//!
+//! A row stands at the time of its key step, and reports only what has happened since the fault
+//! before that step. Otherwise, a node would seem to act after its crash.
 
 use super::{Claim, Entries, NamedEntry, Removed, Sources, Statement, statements};
 use crate::model::entry::{is_write, label};
@@ -41,6 +44,10 @@ pub struct Episode {
     pub(super) steps: Vec<Statement>,
     /// The step that says most about the outcome.
     pub(super) key_step: usize,
+    /// The step that commits the write of a request.
+    pub(super) commit_step: Option<usize>,
+    /// The position of the last fault before the key step.
+    pub(super) last_fault: u64,
     pub(super) is_running: bool,
     /// The key step's number among all sentences, which orders the rows.
     order: usize,
@@ -55,6 +62,7 @@ pub fn episodes(sources: &Sources) -> Vec<Episode> {
         sources,
         episodes: Vec::new(),
         faults: 0,
+        last_fault: 0,
         futile: Vec::new(),
     };
     let mut remaining = statements(sources);
@@ -83,7 +91,7 @@ impl Episode {
     }
 
     pub(super) fn request(&self) -> Option<(u64, &Op)> {
-        match &self.steps[0].claim {
+        match &self.steps.first()?.claim {
             Claim::Request { client, op, .. } => Some((*client, op)),
             _ => None,
         }
@@ -95,12 +103,14 @@ impl Episode {
         match (&self.topic, claim) {
             (Topic::Futile, _) => matches!(claim, Claim::FutileElection { .. }),
             (Topic::Fault(_) | Topic::Lease, _) | (_, Claim::Learned { .. }) => false,
-            // A commit is news only if the client has had trouble.
             (Topic::Request(_), Claim::Committed { .. }) => {
-                matches!(
-                    key,
-                    Claim::Waiting { .. } | Claim::Result { cause: Some(_), .. }
-                )
+                self.commit_step == Some(self.steps.len())
+            }
+            // The acknowledgment adds nothing to the commit, and may arrive after the next fault.
+            (Topic::Request(_), Claim::Result { op, .. })
+                if op.outcome.as_deref() == Some("ok") =>
+            {
+                self.commit_step != Some(self.key_step)
             }
             (Topic::Request(_), _) => client_of(claim).is_some(),
             (Topic::Membership, Claim::Accepted { .. } | Claim::Committed { .. }) => false,
@@ -205,6 +215,8 @@ struct Grouping<'a> {
     episodes: Vec<Episode>,
     /// The number of faults so far.
     faults: usize,
+    /// The position of the latest one.
+    last_fault: u64,
     /// The nodes whose latest campaign is futile, each with the position of its start.
     futile: Vec<(u64, u64)>,
 }
@@ -230,6 +242,9 @@ impl Grouping<'_> {
             Topic::Election(_) => {
                 significance(claim) == 0 && campaign(claim).is_none() && !claim.is_fault()
             }
+            Topic::StepDown(node) => {
+                matches!(claim, Claim::StaleTerm { from, .. } if *from != node)
+            }
             _ => matches!(claim, Claim::Learned { .. }),
         };
         let found = self.episodes.iter().rposition(|episode| {
@@ -238,26 +253,47 @@ impl Grouping<'_> {
                 && (starts_no_episode || self.is_open(episode))
         });
         let index = found.unwrap_or_else(|| {
-            self.faults += usize::from(matches!(topic, Topic::Fault(_)));
+            if let Topic::Fault(position) = topic {
+                self.faults += 1;
+                self.last_fault = position;
+            }
             self.episodes.push(Episode {
                 topic,
                 steps: Vec::new(),
                 key_step: 0,
+                commit_step: None,
+                last_fault: self.last_fault,
                 is_running: false,
                 order,
                 finished_at: None,
             });
             self.episodes.len() - 1
         });
+        let commits_request = self.commits_request(claim, &self.episodes[index]);
         let episode = &mut self.episodes[index];
+        if commits_request {
+            episode.commit_step.get_or_insert(episode.steps.len());
+        }
         if found.is_some() && episode.is_superseded_by(claim) {
             episode.key_step = episode.steps.len();
             episode.order = order;
+            episode.last_fault = self.last_fault;
         }
         if episode.is_finished_by(claim) {
             episode.finished_at.get_or_insert(self.faults);
         }
         episode.steps.push(statement);
+    }
+
+    /// Whether a claim commits the write that an episode's client has sent.
+    fn commits_request(&self, claim: &Claim, episode: &Episode) -> bool {
+        let (Claim::Committed { node, entries, .. }, Some((_, op))) = (claim, episode.request())
+        else {
+            return false;
+        };
+        let committed = self.all_committed(*node, entries);
+        let mut contents = committed.iter().flat_map(|named| &named.contents);
+        contents.any(|entry| is_write(entry) && label(entry) == op.label())
     }
 
     /// `later` holds the following sentences, newest first.
@@ -288,7 +324,10 @@ impl Grouping<'_> {
             }),
             Claim::Deposed { node, .. } => Topic::StepDown(*node),
             Claim::StaleTerm {
-                from, stale, term, ..
+                nodes,
+                from,
+                stale,
+                term,
             } => {
                 let leads = running_nodes(self.sources)
                     .any(|node| (node.id, node.term, node.role) == (*from, *stale, Role::Leader));
@@ -304,7 +343,15 @@ impl Grouping<'_> {
                 {
                     topic
                 } else {
-                    Topic::Election(*term)
+                    // A late message changes nothing, so it joins the episode that outdated it.
+                    let step_downs = nodes.iter().map(|node| Topic::StepDown(*node));
+                    let mut causes = [Topic::Election(*term)]
+                        .into_iter()
+                        .chain(step_downs)
+                        .chain([Topic::Futile]);
+                    causes
+                        .find(|topic| self.latest(topic).is_some())
+                        .unwrap_or(Topic::Election(*term))
                 }
             }
             Claim::Appended { entry, .. } => self.owner(entry),

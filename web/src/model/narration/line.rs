@@ -3,6 +3,7 @@
 use crate::model::action::ReplayAction;
 use crate::model::display::Mention;
 use crate::model::fired_rules::RuleHighlight;
+use crate::model::reading::SentenceKind;
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
 
@@ -29,6 +30,9 @@ pub struct Line {
     /// The nodes and log cells that it is about.
     pub focus: Vec<Mention>,
     pub is_fault: bool,
+    pub kind: SentenceKind,
+    /// Whether this step says what its row says, in other words.
+    pub restates_row: bool,
 }
 
 impl Line {
@@ -50,6 +54,12 @@ impl Line {
             event: Some(view),
             ..line
         }
+    }
+
+    /// Whether one of its steps adds nothing to this row.
+    #[must_use]
+    pub fn is_repeated_by(&self, step: &Line) -> bool {
+        step.restates_row || step.text == self.text
     }
 
     /// Its steps, or itself if it has none.

@@ -6,7 +6,7 @@ use crate::base::text::t;
 use crate::model::display::truncate;
 use raftwerk_core::trace::Kind;
 use raftwerk_sim::Obstacle;
-use raftwerk_wire::view::CommandView;
+use raftwerk_wire::view::EventView;
 use std::collections::BTreeSet;
 
 const MAX_LABEL_CHARS: usize = 40;
@@ -16,8 +16,24 @@ impl Episode {
     pub fn row(&self, sources: &Sources) -> Line {
         let mut steps = Vec::from_iter(self.steps.iter().map(|step| step_line(step, sources)));
         let mut row = steps[self.key_step].clone();
+        row.kind = row.kind.with(std::mem::discriminant(&self.topic));
         if let Some(text) = self.outcome(sources) {
             row.text = text;
+            // The step of a split vote gives the reason that its row leaves out.
+            let is_tie = matches!(self.steps[self.key_step].claim, Claim::SplitVote(_));
+            steps[self.key_step].restates_row = !is_tie;
+        }
+        if let Some(node) = self.redirecting_node() {
+            row.text = format!("{} {}", row.text, t!("episode.redirected", node));
+            steps[self.key_step].restates_row = true;
+        }
+        // Figure 2 has no no-op, and the following steps name it.
+        let win = steps
+            .iter()
+            .enumerate()
+            .find_map(|(at, step)| Some((at, no_op_step(step, sources)?)));
+        if let Some((at, no_op)) = win.filter(|_| sources.simulation.is_some()) {
+            steps.insert(at + 1, no_op);
         }
         if matches!(self.topic, Topic::Fault(_))
             || steps.len() == 1 && !self.is_running
@@ -41,9 +57,28 @@ impl Episode {
         }
     }
 
-    /// The nodes that the steps name, as a list and its length.
+    /// The node that last redirected a request that has since succeeded.
+    fn redirecting_node(&self) -> Option<u64> {
+        let has_succeeded =
+            self.commit_step == Some(self.key_step) || is_success(&self.steps[self.key_step].claim);
+        let mut earlier = self.steps[..self.key_step]
+            .iter()
+            .rev()
+            .filter(|_| has_succeeded);
+        earlier.find_map(|step| match step.claim {
+            Claim::Redirected { node, .. } => Some(node),
+            _ => None,
+        })
+    }
+
+    /// The nodes that the steps since the last fault name, as a list and its length.
     fn nodes<I: IntoIterator<Item = u64>>(&self, named: impl Fn(&Claim) -> I) -> (String, usize) {
-        let nodes = Vec::from_iter(BTreeSet::from_iter(self.claims().flat_map(named)));
+        let steps = self.steps[..=self.key_step]
+            .iter()
+            .filter(|step| step.position >= self.last_fault);
+        let nodes = Vec::from_iter(BTreeSet::from_iter(
+            steps.flat_map(|step| named(&step.claim)),
+        ));
         (node_list(&nodes), nodes.len())
     }
 
@@ -97,10 +132,7 @@ impl Episode {
         let entry = truncate(&request.label(), MAX_LABEL_CHARS);
         let keeps_rules = sources.simulation.as_ref()?.setup.mutant_name().is_none();
         match claim {
-            Claim::Result { op, .. } if keeps_rules && op.outcome.as_deref() == Some("ok") => {
-                if op.mode.is_none() {
-                    return Some(t!("episode.written", entry));
-                }
+            Claim::Result { op, .. } if keeps_rules && is_success(claim) => {
                 let result = truncate(op.read.as_ref()?, MAX_LABEL_CHARS);
                 self.claims().find_map(|claim| match claim {
                     Claim::Confirmed { node } if *node == op.node => {
@@ -109,11 +141,21 @@ impl Episode {
                     _ => None,
                 })
             }
-            Claim::Committed { node, entries, .. } => {
-                let mut committed = entries.named.iter().flat_map(|named| &named.contents);
-                committed
-                    .any(|other| other.command != Some(CommandView::Session))
-                    .then(|| t!("episode.unacknowledged", entry, node))
+            Claim::Committed { node, .. } => {
+                let has_trouble = |claim: &Claim| {
+                    matches!(
+                        claim,
+                        Claim::Waiting { .. } | Claim::Result { cause: Some(_), .. }
+                    )
+                };
+                let earlier = &self.steps[..self.key_step];
+                if earlier.iter().any(|step| has_trouble(&step.claim))
+                    && !self.claims().any(is_success)
+                {
+                    Some(t!("episode.unacknowledged", entry, node))
+                } else {
+                    keeps_rules.then(|| t!("episode.written", entry))
+                }
             }
             Claim::Waiting {
                 request,
@@ -136,16 +178,27 @@ impl Episode {
     }
 }
 
+fn is_success(claim: &Claim) -> bool {
+    matches!(claim, Claim::Result { op, .. } if op.outcome.as_deref() == Some("ok"))
+}
+
+/// The step that follows `step` if that is the win of an election.
+fn no_op_step(step: &Line, sources: &Sources) -> Option<Line> {
+    let is_win = |view: &&EventView| matches!(view.event.kind, Kind::BecameLeader { .. });
+    let win = step.event.as_ref().filter(is_win)?;
+    let mut siblings = sources.events.iter().filter(|view| view.step == win.step);
+    let append = siblings.find(|view| matches!(view.event.kind, Kind::AppendedNoop { .. }))?;
+    let text = t!("narration.appends_no_op", node = win.event.node.0);
+    Some(Line {
+        event: Some(append.clone()),
+        kind: step.kind.with("no-op"),
+        focus: step.focus.clone(),
+        ..Line::new(step.position, step.time, text)
+    })
+}
+
 fn step_line(step: &Statement, sources: &Sources) -> Line {
     let mut line = step.line(sources);
-    let is_win = line
-        .event
-        .as_ref()
-        .is_some_and(|view| matches!(view.event.kind, Kind::BecameLeader { .. }));
-    // Figure 2 has no no-op, and the following steps name it.
-    if is_win && sources.simulation.is_some() {
-        line.text = format!("{} {}", line.text, t!("narration.appends_no_op"));
-    }
     let is_unanswered_write = match &step.claim {
         Claim::Waiting { request, .. } => !request.is_read,
         Claim::Result { op, .. } => op.mode.is_none() && op.outcome.as_deref() == Some("unknown"),

@@ -3,7 +3,7 @@
 use super::*;
 use crate::model::headline::Headline;
 use crate::model::setup::default_setup;
-use raftwerk_sim::{History, Op, Setup};
+use raftwerk_sim::{Action as SimAction, History, Op, Setup};
 
 /// A simulated run whose narration the tests read.
 struct Run(History);
@@ -146,6 +146,16 @@ fn a_redirect_is_narrated() {
     run.play_until(&format!(
         "redirected: S{follower} is not the leader, and points to S{leader}."
     ));
+    run.play_until("x=2 is written");
+    let row = &run.rows()[0].text;
+    assert!(
+        row.contains("x=2 is committed") && row.contains(&format!("S{follower} had redirected")),
+        "{row}"
+    );
+    assert_eq!(
+        Headline::of_run(&run.0).detail(),
+        format!("S{follower} was not the leader, so it redirected the client to S{leader}.")
+    );
 }
 
 #[test]
@@ -325,10 +335,10 @@ fn cause_of_a_disruption_outlasts_the_election() {
         headline.title.text().contains("was healthy"),
         "{headline:?}"
     );
+    let detail = headline.detail();
     assert!(
-        headline
-            .detail()
-            .contains("S3's higher term made S5 step down")
+        detail.starts_with("S3 ") && detail.contains("its higher term deposed S5"),
+        "{detail}"
     );
     assert!(
         run.rows()[..3]
@@ -425,4 +435,90 @@ fn a_leader_does_not_call_itself_its_leader() {
     let leader = run.leader();
     run.act(SimAction::TimeOut(leader % 5 + 1));
     run.play_until(&format!("S{leader} denies it: it is still the leader"));
+}
+
+#[test]
+fn a_commit_stays_below_the_crash_that_follows_it() {
+    let mut run = Run::of(default_setup());
+    run.write("2");
+    run.play_until("commits x=2");
+    run.act(SimAction::Crash(5));
+    run.play_until("x=2 is written");
+    let rows = run.rows();
+    assert!(
+        rows[0].is_fault && rows[1].text.starts_with("x=2 is committed, because"),
+        "{rows:#?}"
+    );
+}
+
+#[test]
+fn a_cut_link_is_one_row_and_cuts_no_node_off() {
+    let mut run = Run::of(default_setup());
+    run.wait(200);
+    for (from, to) in [(5, 1), (1, 5)] {
+        run.act(SimAction::Cut { from, to });
+    }
+    let rows = run.rows();
+    assert!(rows[0].text == "The link between S1 and S5 is cut." && !rows[1].is_fault);
+    assert_eq!(
+        Headline::of_run(&run.0).detail(),
+        "The link from S5 to S1 is cut."
+    );
+    for (old, by) in [(5, 1), (1, 5)] {
+        run.play_until(&format!("S{old} steps down"));
+        let detail = Headline::of_run(&run.0).detail();
+        assert!(
+            detail.starts_with(&format!("S{by} could not hear S{old}, timed out")),
+            "{detail}"
+        );
+    }
+}
+
+#[test]
+fn message_loss_is_blamed_instead_of_a_node() {
+    for (loss, is_blamed) in [(500_000, true), (1_000, false)] {
+        let mut run = Run::of(default_setup());
+        let mut quality = run.0.world().main().settings().links;
+        quality.loss_per_million = loss;
+        run.act(SimAction::Link {
+            ends: None,
+            quality: Some(quality),
+        });
+        run.act(SimAction::Crash(5));
+        run.play_until("election for term 2");
+        assert_eq!(
+            Headline::of_run(&run.0)
+                .detail()
+                .contains("of all messages"),
+            is_blamed
+        );
+    }
+}
+
+#[test]
+fn a_late_message_to_a_deposed_leader_gets_no_row() {
+    for wait in (300..900).step_by(35) {
+        let mut run = Run::of(default_setup());
+        run.act(SimAction::Isolate(3));
+        run.wait(wait);
+        run.act(SimAction::Heal);
+        run.wait(150);
+        let rows = run.rows();
+        assert!(
+            rows.iter()
+                .all(|row| !row.text.contains("S5 rejects a message")),
+            "{rows:#?}"
+        );
+    }
+}
+
+#[test]
+fn a_step_that_repeats_its_row_is_marked() {
+    let row = Run::of(default_setup()).rows().pop().unwrap();
+    let repeats = row.steps.iter().filter(|step| row.is_repeated_by(step));
+    let repeats = Vec::from_iter(repeats.map(|step| &step.text));
+    assert!(
+        matches!(repeats[..], [text] if text.starts_with("S5 wins term 1 with")),
+        "{row:#?}"
+    );
 }

@@ -8,6 +8,7 @@ use crate::base::text::t;
 use crate::model::display::truncate;
 use crate::model::fired_rules::RuleHighlight;
 use crate::model::narration::{Line, node_list};
+use crate::model::reading::SentenceKind;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::ids::{GroupId, NodeId};
 use raftwerk_wire::ranges::RangeMap;
@@ -110,6 +111,12 @@ impl Fact {
                     | Fact::MajorityLost(_)
                     | Fact::Surprise(_, Surprise::Deleted { .. } | Surprise::Forgot { .. })
             ),
+            kind: match self {
+                Fact::Surprise(_, surprise) => {
+                    SentenceKind::of_variant(surprise).surprising_if(true)
+                }
+                _ => SentenceKind::of_variant(self),
+            },
             ..Line::new(position, time, self.text())
         }
     }

@@ -4,8 +4,9 @@ use crate::base::text::t;
 use crate::model::action::{Action, FaultSupport};
 use crate::model::cluster::{Capabilities, Cluster, EventPosition, SeekOutcome, Undo};
 use crate::model::narration::Simulation;
-use crate::model::reading::Reader;
+use crate::model::reading::Screen;
 use crate::model::replicas::Replicas;
+use crate::model::speed::rate;
 use crate::source::simulated::{Driver, Model};
 use raftwerk_sim::{Action as SimAction, BranchInfo, Timeline, TimelineMarker};
 use raftwerk_wire::view::{ClusterView, EventView};
@@ -16,10 +17,11 @@ const MAX_LISTED_EVENTS: usize = 400;
 /// The simulator's playback interface. It hides whether the [`Driver`] runs one Raft group or a
 /// sharded cluster.
 pub trait Playback: Cluster {
-    /// Plays one animation frame of `real_ms` milliseconds. Returns whether an event ran.
+    /// Plays one animation frame of `real_ms` milliseconds. Returns whether to render.
     fn frame(&mut self, real_ms: f64) -> bool;
-    /// Playback waits for whatever this reader is shown.
-    fn reader(&mut self) -> &mut Reader;
+    /// Makes playback wait if the screen has news for the user.
+    fn show(&mut self, screen: Screen);
+    fn end_wait(&mut self);
     fn undo(&mut self, undo: Undo);
     fn status(&self) -> Status;
     /// The state hash at the current position.
@@ -40,6 +42,7 @@ pub struct Status {
     pub skips_idle: bool,
     /// Whether idle time is being fast-forwarded right now.
     pub is_skipping_idle: bool,
+    pub is_waiting_for_reader: bool,
     pub branch: usize,
     pub position: EventPosition,
 }
@@ -49,8 +52,17 @@ impl<M: Model> Playback for Driver<M> {
         self.frame(real_ms)
     }
 
-    fn reader(&mut self) -> &mut Reader {
-        self.reader.get_or_insert_default()
+    fn show(&mut self, screen: Screen) {
+        if !M::is_scripted(self) {
+            let pace = rate(self.speed) / rate(M::DEFAULT_SPEED);
+            self.reader.get_or_insert_default().show(screen, pace);
+        }
+    }
+
+    fn end_wait(&mut self) {
+        if let Some(reader) = &mut self.reader {
+            reader.skip();
+        }
     }
 
     fn undo(&mut self, undo: Undo) {
@@ -63,6 +75,7 @@ impl<M: Model> Playback for Driver<M> {
             speed: self.speed(),
             skips_idle: self.skips_idle(),
             is_skipping_idle: self.is_skipping_idle(),
+            is_waiting_for_reader: self.is_waiting_for_reader(),
             branch: history.branch(),
             position: EventPosition {
                 current: history.position(),
@@ -176,6 +189,9 @@ impl<M: Model> Cluster for Driver<M> {
     fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String> {
         // The user acts on nodes, but a range's Raft group identifies its members by replica ID.
         let action = self.replicas().translate_action(action)?;
+        if let Some(reader) = &mut self.reader {
+            reader.expect_surprises();
+        }
         Ok(M::intervene(self, action)?)
     }
 

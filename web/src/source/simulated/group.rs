@@ -34,14 +34,11 @@ impl Model for Group {
 
     const TIME_STEP: f64 = 10_000.0;
 
-    fn waits_for_reader(driver: &Driver) -> bool {
-        let is_scripted = driver.has_decision()
-            || driver
-                .model
-                .lesson
-                .as_ref()
-                .is_some_and(|lesson| !lesson.is_challenge());
-        driver.speed <= 0 && !is_scripted
+    const DEFAULT_SPEED: i32 = 0;
+
+    fn is_scripted(driver: &Driver) -> bool {
+        let lesson = driver.model.lesson.as_ref();
+        driver.has_decision() || lesson.is_some_and(|lesson| !lesson.is_challenge())
     }
 
     fn advance(driver: &mut Driver, until: u64) -> Advance {
@@ -117,12 +114,13 @@ impl Driver {
 
     /// Starts a new run, keeping the playback settings.
     pub fn restart(&mut self, setup: Setup) {
-        *self = Driver {
-            speed: self.speed,
+        let mut next = Driver {
             skips_idle: self.skips_idle,
             reduced_motion: self.reduced_motion,
             ..Driver::new(setup)
         };
+        next.take_over_from(self);
+        *self = next;
     }
 
     /// Explains why playback cannot continue, once the run has reached its maximum length.
@@ -174,7 +172,7 @@ impl Driver {
         }
     }
 
-    /// With reduced motion, playback jumps from one narrated event to the next.
+    /// With reduced motion, playback advances in jumps, at the same speed.
     pub fn set_reduced_motion(&mut self, reduced_motion: bool) {
         self.reduced_motion = reduced_motion;
     }

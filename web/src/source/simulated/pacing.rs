@@ -1,16 +1,13 @@
-//! Playback pacing for a single Raft group: lessons, reduced motion, idle periods and violations.
+//! Playback pacing for a single Raft group: lessons, idle periods and violations.
 
-use super::play::FRAME_BUDGET_MS;
 use super::{Driver, Group, Model};
-use crate::base::browser::real_now;
 use crate::model::{message, nodes};
-use raftwerk_sim::scenario::Advance;
 use raftwerk_wire::view::NodeCondition;
 
 /// Idle periods play this much faster.
 const IDLE_SPEEDUP: f64 = 20.0;
 /// The last microseconds of a race between election timers play at normal speed.
-const VISIBLE_RACE: f64 = 150_000.0;
+const VISIBLE_RACE: f64 = 75_000.0;
 
 impl Driver {
     /// Plays a frame that lasts `remaining` simulated microseconds at normal speed.
@@ -21,9 +18,6 @@ impl Driver {
         }
         if let Some(target) = self.lesson_target(remaining) {
             return self.run_to(target);
-        }
-        if self.reduced_motion {
-            return self.reduced_motion_step();
         }
         // Spend part of the frame crossing the idle period quickly, and the rest at normal speed.
         if self.skips_idle
@@ -36,34 +30,6 @@ impl Driver {
             self.is_skipping_idle = true;
         }
         self.run_to(self.playhead + remaining.max(0.0))
-    }
-
-    /// One reduced-motion step: runs to the next narrated event, or for two heartbeat intervals.
-    fn reduced_motion_step(&mut self) -> bool {
-        let until = self.history.now() + 2 * self.history.setup().timing.heartbeat.0;
-        let started_at = real_now();
-        let start_position = self.history.position();
-        let mut played = false;
-        let mut result = self.run_next_event(until);
-        while result == Advance::Played {
-            played = true;
-            if self.is_at_narrated_event() || real_now() - started_at > FRAME_BUDGET_MS {
-                break;
-            }
-            result = self.run_next_event(until);
-        }
-        if !played && result != Advance::Stop {
-            // No event within two heartbeat intervals, so run the next one however late it is.
-            result = self.run_next_event(u64::MAX);
-            played = result == Advance::Played;
-        }
-        if result == Advance::Stop {
-            self.playing = false;
-        }
-        self.stop_at_annotation(start_position);
-        self.stop_at_violation();
-        self.sync_playhead();
-        played || result == Advance::Stop
     }
 
     /// Pauses at the first event that violates a check. Lessons choose their own pauses.
@@ -116,7 +82,7 @@ impl Driver {
         // sees the timer expire.
         let margin = self.history.setup().timing.election_min.0 as f64 / 50.0;
         let shows_race =
-            self.reader.is_some() && Group::waits_for_reader(self) && self.has_timer_race();
+            self.reader.is_some() && !Group::is_scripted(self) && self.has_timer_race();
         let margin = if shows_race { VISIBLE_RACE } else { margin };
         let mut until = self.history.next_time()? as f64;
         for card in self

@@ -2,6 +2,7 @@
 
 use super::{Driver, Model};
 use crate::base::browser::real_now;
+use crate::model::reading::Reader;
 use crate::model::speed::rate;
 use raftwerk_sim::scenario::Advance;
 
@@ -11,50 +12,51 @@ pub(super) const FRAME_BUDGET_MS: f64 = 4.0;
 const BATCH_EVENTS: u64 = 16;
 /// A longer gap between frames, as in a hidden tab, is capped at this many milliseconds.
 const MAX_FRAME_MS: f64 = 100.0;
-/// The interval between reduced-motion steps, in milliseconds.
-const REDUCED_MOTION_STEP_MS: f64 = 1_200.0;
+/// The interval between the pictures of reduced motion, in milliseconds. At the default speed, a
+/// message takes about as long.
+const REDUCED_MOTION_STEP_MS: f64 = 600.0;
 
 impl<M: Model> Driver<M> {
-    /// Plays one animation frame. Returns whether an event ran.
+    /// Plays one animation frame. Returns whether an event ran, or a wait for the reader ended.
     pub fn frame(&mut self, real_ms: f64) -> bool {
         if !self.playing {
             return false;
         }
-        if self.wait_for_reader(real_ms.max(0.0)) {
+        if self.is_waiting_for_reader()
+            && let Some(reader) = &mut self.reader
+        {
+            reader.read_for(real_ms.max(0.0));
+            self.is_skipping_idle = false;
+            return !reader.is_reading();
+        }
+        let real_ms = real_ms.clamp(0.0, MAX_FRAME_MS);
+        if !self.reduced_motion {
+            return self.play_for(real_ms);
+        }
+        if self.is_skipping_to_caption {
+            return self.play_for(REDUCED_MOTION_STEP_MS);
+        }
+        self.step_wait_ms += real_ms;
+        if self.step_wait_ms < REDUCED_MOTION_STEP_MS {
             return false;
         }
-        let mut real_ms = real_ms.clamp(0.0, MAX_FRAME_MS);
-        if self.reduced_motion {
-            self.step_wait_ms += real_ms;
-            if self.step_wait_ms < REDUCED_MOTION_STEP_MS && !self.is_skipping_to_caption {
-                return false;
-            }
-            self.step_wait_ms = 0.0;
-            real_ms = REDUCED_MOTION_STEP_MS;
+        // Pacing changes from frame to frame, so play the frames that were not shown.
+        let mut has_played = false;
+        while self.playing && self.step_wait_ms > 0.0 {
+            let frame_ms = self.step_wait_ms.min(MAX_FRAME_MS);
+            self.step_wait_ms -= frame_ms;
+            has_played |= self.play_for(frame_ms);
         }
-        let span = real_ms * 1_000.0 * rate(self.speed);
-        M::play(self, span)
+        has_played
     }
 
-    /// Stretches the time until the next event over the rest of the wait, so that messages and timers
-    /// keep moving. Returns false once the reader has caught up.
-    fn wait_for_reader(&mut self, real_ms: f64) -> bool {
-        let waits = M::waits_for_reader(self);
-        let Some(reader) = &mut self.reader else {
-            return false;
-        };
-        if !waits {
-            reader.skip();
-        }
-        let Some(share) = reader.read_for(real_ms) else {
-            return false;
-        };
-        self.is_skipping_idle = false;
-        if let Some(next) = self.history.next_time().filter(|_| !self.reduced_motion) {
-            let at_full_speed = real_ms * 1_000.0 * rate(self.speed);
-            self.playhead += (share * (next as f64 - self.playhead)).clamp(0.0, at_full_speed);
-        }
-        true
+    fn play_for(&mut self, real_ms: f64) -> bool {
+        M::play(self, real_ms * 1_000.0 * rate(self.speed))
+    }
+
+    /// Whether time stands still until the user has read what is new.
+    pub(super) fn is_waiting_for_reader(&self) -> bool {
+        self.playing && self.reader.as_ref().is_some_and(Reader::is_reading)
     }
 
     /// Runs events up to `target`, within the frame's budget. Returns whether a redraw is needed.

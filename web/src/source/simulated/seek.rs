@@ -76,7 +76,9 @@ impl<M: Model> Driver<M> {
     /// allows.
     pub fn seek_time(&mut self, time: u64) {
         // What a seek reveals is no reason to wait.
-        self.reader = None;
+        if let Some(reader) = &mut self.reader {
+            reader.look_away();
+        }
         let position = self.history.position_of_time(time);
         self.history.seek(position);
         self.playhead = time as f64;

@@ -16,9 +16,6 @@ use raftwerk_wire::ids::NodeId;
 use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::ClusterView;
 
-/// The initial speed, 1:5, which is slow enough to follow a replica move.
-const DEFAULT_SPEED: i32 = 9;
-
 /// The longest key or value in characters, so that every run fits in a link.
 const MAX_TEXT_CHARS: usize = 32;
 
@@ -41,8 +38,11 @@ impl Model for Sharded {
 
     const TIME_STEP: f64 = 10.0 * TICK as f64;
 
-    fn waits_for_reader(driver: &Driver<Self>) -> bool {
-        driver.speed <= DEFAULT_SPEED && !driver.model.in_lesson
+    /// 1:5, which is slow enough to follow a replica move.
+    const DEFAULT_SPEED: i32 = 9;
+
+    fn is_scripted(driver: &Driver<Self>) -> bool {
+        driver.model.in_lesson
     }
 
     fn advance(driver: &mut Driver<Self>, until: u64) -> Advance {
@@ -140,7 +140,6 @@ impl Driver<Sharded> {
         };
         Driver {
             playing: link.run.is_none() && !link.in_lesson,
-            speed: DEFAULT_SPEED,
             ..Driver::with(history, model)
         }
     }

@@ -11,7 +11,7 @@ const SEARCHED_EVENTS: usize = 400;
 
 impl Driver {
     /// Whether the last event played is narrated.
-    pub(super) fn is_at_narrated_event(&self) -> bool {
+    fn is_at_narrated_event(&self) -> bool {
         let history = &self.history;
         let position = self.history.position();
         // One simulation step can produce several trace events. `position` is the last step's

@@ -76,7 +76,7 @@ async fn slow_network_prevents_elections() -> Result<()> {
     browser.click("#timeouts-back").await?;
     browser.click("#knobs-network summary").await?;
     browser.click("#links-back").await?;
-    // The reload restored the default speed, at which narrating this election can take a minute.
+    // The reload restored the default speed.
     speed_up(&browser).await?;
     browser.click("#play").await?;
     leader(&browser).await?;

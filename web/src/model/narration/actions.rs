@@ -1,0 +1,62 @@
+//! The claims for the user's actions: requests, faults and repairs.
+
+use super::{Claim, Narrator};
+use raftwerk_sim::{Action, TimelineMarker};
+
+/// The claim for two actions that together cut or restore one link.
+pub(super) fn both_directions(first: &TimelineMarker, second: &TimelineMarker) -> Option<Claim> {
+    let direction = |marker: &TimelineMarker| match marker.action {
+        Some(Action::Cut { from, to }) => Some((from, to, true)),
+        Some(Action::Restore { from, to }) => Some((from, to, false)),
+        _ => None,
+    };
+    let (from, to, is_cut) = direction(first)?;
+    let is_reverse = direction(second)? == (to, from, is_cut) && first.time == second.time;
+    is_reverse.then_some(Claim::Link {
+        ends: (from.min(to), from.max(to)),
+        is_cut,
+    })
+}
+
+impl Narrator<'_> {
+    /// The claim for a client request or an injected fault.
+    pub(super) fn action(&self, action: &TimelineMarker) -> Claim {
+        match &action.action {
+            Some(Action::Request { client, node, op }) => Claim::Request {
+                client: *client,
+                node: *node,
+                op: op.clone(),
+            },
+            Some(Action::Partition(groups)) => {
+                // Nodes that no group lists form one more side, unless they joined afterward.
+                let mut listed = groups.concat();
+                let later = self
+                    .sources
+                    .actions
+                    .iter()
+                    .filter(|other| other.position > action.position);
+                listed.extend(later.filter_map(|other| match other.action {
+                    Some(Action::Join(node)) => Some(node),
+                    _ => None,
+                }));
+                let all = self.sources.view.nodes.iter().map(|card| card.id);
+                let mut sides = groups.clone();
+                sides.push(all.filter(|id| !listed.contains(id)).collect());
+                sides.retain(|side| !side.is_empty());
+                // With a single side, the action only removes the earlier cuts.
+                if sides.len() > 1 {
+                    Claim::Partition { sides }
+                } else {
+                    Claim::Healed
+                }
+            }
+            Some(Action::Heal) => Claim::Healed,
+            Some(Action::Restart(node)) if self.sources.simulation.is_some() => {
+                Claim::Restarted { node: *node }
+            }
+            _ => self
+                .message_fault(action)
+                .unwrap_or_else(|| Claim::Fault(action.clone())),
+        }
+    }
+}
