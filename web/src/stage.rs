@@ -47,6 +47,7 @@ use gloo_timers::callback::Timeout;
 use layer::Layer;
 use layout::Layout;
 use menus::Target;
+use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::PartitionView;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -160,6 +161,7 @@ pub enum Msg {
     Key(String),
     /// The user edited the value field.
     Value(String),
+    ReadMode(ReadMode),
     /// Writes through this node.
     Write(u64),
     /// Reads through this node.
@@ -312,6 +314,7 @@ impl Component for Stage {
             Msg::KeyDown(event) => return self.on_key_down(ctx, &event),
             Msg::Key(key) => self.draft.borrow_mut().key = Some(key),
             Msg::Value(value) => self.draft.borrow_mut().value = Some(value),
+            Msg::ReadMode(mode) => self.draft.borrow_mut().read_mode = mode,
             Msg::Write(node) => {
                 let view = props.target_view();
                 let write = self.draft.borrow_mut().write(view, props.caps, node);

@@ -73,7 +73,7 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
         browser.wait_for_text("#identity", "Healthy").await?;
         let survivor = nodes.url(id % 3 + 1);
         nodes.kill(id);
-        wait_for_condition(&browser, id, "crashed").await?;
+        wait_for_outage(&browser, id).await?;
         browser.wait_for_text("#live-status", "2 of 3").await?;
         browser
             .find(&format!(
@@ -99,7 +99,7 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
     // The page chooses among the survivors, so leave it only one of the other proxies at a time.
     for (id, survivor) in [(2, 3), (3, 2)] {
         nodes.kill(id);
-        wait_for_condition(&browser, id, "crashed").await?;
+        wait_for_outage(&browser, id).await?;
         wait_for_condition(&browser, survivor, "up").await?;
         nodes.restart(id);
         wait_for_condition(&browser, id, "up").await?;
@@ -107,7 +107,13 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
     Ok(())
 }
 
-/// A node is `crashed` only once the page has reached another node that confirms it.
+/// A node is down or unreachable only once the page has reached another node that confirms it.
+async fn wait_for_outage(browser: &Browser, id: u64) -> Result<()> {
+    let label = format!("document.querySelector(\"[data-label='{id}']\").textContent");
+    let script = format!("return /down|unreachable/.test({label})");
+    browser.wait_for(&script).await.map(drop)
+}
+
 async fn wait_for_condition(browser: &Browser, id: u64, condition: &str) -> Result<()> {
     let node = format!("[data-node='{id}'][data-condition={condition}]");
     browser.find(&node).await.map(drop)

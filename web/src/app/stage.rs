@@ -10,7 +10,6 @@ use crate::model::display::DisplayOptions;
 use crate::model::foresight::Foresight;
 use crate::model::page::{DisplayMode, Page};
 use crate::model::request::Draft;
-use crate::source::live::replay::Replay;
 use crate::stage::Stage;
 use crate::stage::layout::Layout;
 use crate::widgets::view_prop::ViewProp;
@@ -44,12 +43,9 @@ impl App {
             .is_some_and(|lesson| lesson.challenge.is_some())
     }
 
-    /// The current replay, if the screen is as narrow as a phone. To make room for its messages,
-    /// the stage then hides the action buttons, and also the client unless a request is replayed.
-    fn phone_replay(&self) -> Option<Rc<Replay>> {
-        let shared = self.shared.borrow();
-        let player = shared.replay.as_ref().filter(|_| self.prefs.narrow)?;
-        Some(Rc::clone(player.replay()))
+    /// Whether a phone shows a replay. To make room for its messages, the stage hides the action buttons.
+    fn is_phone_replay(&self) -> bool {
+        self.prefs.narrow && self.shared.borrow().replay.is_some()
     }
 
     /// The default key of Write and Read on a live cluster's stage, if one is shown.
@@ -92,7 +88,7 @@ impl App {
                 layout={self.stage.layout.clone()} nudge={self.stage.nudge}
                 layer={self.shared.borrow().layer.clone()} large={view == View::Check || self.router.display_mode != DisplayMode::Normal}
                 range_key={self.feed.replicas.demo_key(self.caps().demo_key)} key_suffix={self.demo_key_suffix()}
-                actions={(is_free_play || presents_free_play) && !self.shows_recording() && self.phone_replay().is_none()} present={self.feed.present.clone().map(ViewProp)}
+                actions={(is_free_play || presents_free_play) && !self.shows_recording() && !self.is_phone_replay()} present={self.feed.present.clone().map(ViewProp)}
                 faults={self.faults()} picked={self.stage.partition_side.clone()} draft={self.stage.draft.clone()} dispatch={&self.callbacks.dispatch} />
         }
     }
@@ -126,9 +122,10 @@ impl App {
             },
             View::Console => DisplayOptions {
                 members: self.cached_metrics().health_log.names.clone(),
-
+                // The feed has the results of requests, so only their replays need a client.
                 clients: !self.shows_recording()
-                    && self.phone_replay().is_none_or(|replay| replay.is_request()),
+                    && (self.shared.borrow().replay.as_ref())
+                        .is_some_and(|player| player.replay().is_request()),
                 ..basic
             },
             _ => self.lesson_view().as_ref().map_or(

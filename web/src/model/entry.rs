@@ -32,9 +32,41 @@ pub fn label(entry: &EntryView) -> &str {
     }
 }
 
-/// What a configuration entry changes, such as `S3 joins` or `3 voters`. `log` contains the entry.
+/// A real node's entry in a cell, where that differs from its [`label`]. `log` contains the entry.
 #[must_use]
-pub fn membership_label(entry: &EntryView, log: &[EntryView]) -> Option<String> {
+pub fn live_label(entry: &EntryView, log: &[EntryView]) -> Option<String> {
+    match entry.command {
+        None => Some(command_label(label(entry)).to_string()),
+        Some(_) => membership_label(entry, log).or_else(|| full_label(entry)),
+    }
+}
+
+/// A word for a command that a node describes only in a phrase, which the cell's tooltip shows.
+fn command_label(text: &str) -> &str {
+    if let Some(size) = text.strip_prefix("a command of ") {
+        return size;
+    }
+    match text.split_once(' ').map_or(text, |(verb, _)| verb) {
+        _ if text.contains(" comparison") || text.contains(", ") => "txn",
+        "grant" | "lease" | "update" => "lease",
+        "permission" => "auth",
+        verb @ ("revoke" | "compact" | "restore" | "recover" | "delete" | "get") => verb,
+        _ => text,
+    }
+}
+
+/// A write's label with its whole key. The reported label has only the last segment of a long key.
+fn full_label(entry: &EntryView) -> Option<String> {
+    let Some(CommandView::Write(label)) = &entry.command else {
+        return None;
+    };
+    let (segment, value) = label.split_once('=')?;
+    let (key, _) = entry.text.strip_prefix("put ")?.split_once('=')?;
+    key.ends_with(segment).then(|| format!("{key}={value}"))
+}
+
+/// What a configuration entry changes, such as `S3 joins` or `3 voters`. `log` contains the entry.
+fn membership_label(entry: &EntryView, log: &[EntryView]) -> Option<String> {
     let Some(CommandView::Configuration(new)) = &entry.command else {
         return None;
     };
@@ -298,6 +330,24 @@ pub mod tests {
         let nodes = [running(upgraded)];
         assert_eq!(label(labeled_copy(&command(1, None), &nodes)), "x=1");
         assert_eq!(label(labeled_copy(&command(2, None), &nodes)), "put x=1");
+    }
+
+    #[test]
+    fn commands_have_labels_that_fit_a_cell() {
+        for (text, expected) in [
+            ("revoke lease 7587", "revoke"),
+            ("grant a lease of 10 s", "lease"),
+            ("a command of 195 KiB", "195 KiB"),
+            ("put a=1, delete b if 1 comparison holds", "txn"),
+        ] {
+            assert_eq!(command_label(text), expected);
+        }
+        let write = EntryView {
+            text: "put /app/orders/17/status=paid".to_string(),
+            command: Some(CommandView::Write("status=paid".to_string())),
+            ..EntryView::default()
+        };
+        assert_eq!(full_label(&write).unwrap(), "/app/orders/17/status=paid");
     }
 
     #[test]

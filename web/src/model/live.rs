@@ -8,6 +8,7 @@
 //! ```
 
 pub mod episodes;
+pub mod headline;
 pub mod text;
 
 use crate::model::periods::{Period, Phase};
@@ -22,8 +23,10 @@ const MAX_REORDERING: u64 = 1_000_000;
 pub enum Condition {
     /// It reports to the page.
     Up,
-    /// Its process has ended, or it responds neither to the page nor to its peers.
+    /// Its process is known to have ended.
     Down,
+    /// It responds neither to the page nor to the node in use. It may be down, or beyond a network fault.
+    Unreachable,
     /// A supervisor has suspended its process.
     Frozen,
     /// It does not report to the page, but may be working.
@@ -34,6 +37,8 @@ pub enum Condition {
 pub struct Member {
     pub id: u64,
     pub condition: Condition,
+    /// It was already down or unreachable when the evidence begins.
+    pub is_undated: bool,
     /// The term and the leader that it last reported. The term is 0 without a report.
     pub term: u64,
     pub leader: Option<u64>,
@@ -49,6 +54,8 @@ pub enum Status {
     /// A majority is up, and knows no working leader.
     NoLeader,
     NoMajority,
+    /// The nodes that report reach no majority, but the unreachable ones may have one.
+    NoMajorityHere,
     /// It depends on nodes that do not report.
     Unknown,
     /// No node reports.
@@ -61,7 +68,7 @@ pub struct State {
     pub members: Vec<Member>,
     /// The voters, and during joint consensus also the outgoing voters. Empty if unknown.
     pub voter_sets: Vec<Vec<u64>>,
-    /// The directions that fault injection has cut.
+    /// The directions that are known to be cut.
     pub cuts: Vec<(u64, u64)>,
 }
 
@@ -85,14 +92,15 @@ impl State {
         self.condition(id) == Some(Condition::Up)
     }
 
+    /// Whether a node may be working with those that report.
     fn may_run(&self, id: u64) -> bool {
         !matches!(
             self.condition(id),
-            Some(Condition::Down | Condition::Frozen)
+            Some(Condition::Down | Condition::Frozen | Condition::Unreachable)
         )
     }
 
-    /// Whether a node is known to have failed, or a link to be cut.
+    /// Whether a node has failed or is unreachable, or a link is cut.
     #[must_use]
     pub fn has_fault(&self) -> bool {
         !self.cuts.is_empty() || self.members.iter().any(|member| !self.may_run(member.id))
@@ -114,6 +122,15 @@ impl State {
         self.may_run(node) && self.margin(|id| self.may_run(id) && self.is_linked(node, id)) >= 0
     }
 
+    /// Whether a majority could exist if the unreachable nodes were running.
+    fn may_have_majority_elsewhere(&self) -> bool {
+        let may_live = |id| self.may_run(id) || self.condition(id) == Some(Condition::Unreachable);
+        let mut ids = self.members.iter().map(|member| member.id);
+        ids.any(|node| {
+            may_live(node) && self.margin(|id| may_live(id) && self.is_linked(node, id)) >= 0
+        })
+    }
+
     /// The nodes that cut links separate from a majority.
     #[must_use]
     pub fn cut_off(&self) -> Vec<u64> {
@@ -129,11 +146,15 @@ impl State {
                 .iter()
                 .filter(|member| self.may_have_majority(member.id)),
         );
-        if able.is_empty() && self.has_fault() {
+        let lacks_majority = able.is_empty() && self.has_fault();
+        if lacks_majority && !self.may_have_majority_elsewhere() {
             return Status::NoMajority;
         }
         if self.nodes(Condition::Up).is_empty() {
             return Status::NoContact;
+        }
+        if lacks_majority {
+            return Status::NoMajorityHere;
         }
         // Reports arrive at different times, so only those of the newest term count.
         let witnesses = Vec::from_iter(
@@ -177,7 +198,7 @@ impl State {
                 Some(Condition::Up) => NodeCondition::Up,
                 Some(Condition::Down) => NodeCondition::Crashed,
                 Some(Condition::Frozen) => NodeCondition::Frozen,
-                Some(Condition::NoContact) => NodeCondition::Unknown,
+                Some(Condition::Unreachable | Condition::NoContact) => NodeCondition::Unknown,
                 None => card.condition,
             };
         }
@@ -203,8 +224,13 @@ impl Journal {
         self.until(moment).last().cloned().unwrap_or_default()
     }
 
-    /// For how long a node had been down or frozen at `moment`. `None` if the journal does not show
-    /// when that began.
+    /// When the first state began. It shows no change, only what was already so.
+    fn start(&self) -> Option<u64> {
+        self.0.first().map(|(at, _)| *at)
+    }
+
+    /// For how long a node had been down, unreachable or frozen at `moment`. `None` if the journal
+    /// does not show when that began.
     fn downtime(&self, id: u64, moment: u64) -> Option<u64> {
         let states = self.until(moment);
         let start = match states.iter().rposition(|(_, state)| state.is_up(id)) {
@@ -213,7 +239,12 @@ impl Journal {
             None => states
                 .iter()
                 .position(|(_, state)| !state.may_run(id))
-                .filter(|first| *first > 0)?,
+                .filter(|first| {
+                    let (at, state) = &states[*first];
+                    let mut members = state.members.iter();
+                    Some(*at) > self.start()
+                        && !members.any(|member| member.id == id && member.is_undated)
+                })?,
         };
         Some(moment - states.get(start)?.0)
     }
@@ -227,6 +258,7 @@ impl Journal {
                 Status::Led { leader, term } => Phase::Led { term, leader },
                 Status::NoLeader => Phase::NoLeader,
                 Status::NoMajority => Phase::NoMajority,
+                Status::NoMajorityHere => Phase::NoMajorityHere,
                 Status::Unknown | Status::NoContact => Phase::Unknown,
             },
         };

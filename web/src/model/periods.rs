@@ -15,6 +15,8 @@ pub enum Phase {
     Unknown,
     NoLeader,
     NoMajority,
+    /// The real nodes that reported reached no majority.
+    NoMajorityHere,
     Election,
     Led {
         term: u64,

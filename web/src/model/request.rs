@@ -41,8 +41,9 @@ pub fn validate(op: &Op) -> Result<(), String> {
 pub struct Draft {
     /// `None` until the user edits the field.
     pub key: Option<String>,
-    /// `None` while the value increments automatically.
+    /// `None` while the value increments automatically, or a real cluster's key still needs one.
     pub value: Option<String>,
+    pub read_mode: ReadMode,
     /// The default key of the cluster for which the fields were filled in.
     demo_key: &'static str,
     /// Replaces the cluster's default key, for example with a key of the selected range.
@@ -75,39 +76,43 @@ impl Draft {
         }
     }
 
-    /// The user's value, or else a number that has not been written yet.
-    #[must_use]
-    pub fn value(&self, view: &ClusterView, caps: Capabilities) -> String {
-        let stores = view
-            .nodes
-            .iter()
-            .filter_map(|card| Some(&card.view.as_ref()?.store));
-        let highest_written = if caps.is_live() {
-            // The stage's view of a real cluster has no keys, so use the number of writes instead.
-            // An empty store has revision 1.
-            stores.map(|store| store.revision.saturating_sub(1)).max()
-        } else {
-            let key = self.key(caps);
-            let items = stores
-                .flat_map(|store| &store.items)
-                .filter(|item| item.key == key);
-            items.filter_map(|item| item.value.parse().ok()).max()
-        };
-        let next = highest_written
-            .unwrap_or(0)
-            .max(self.last_number)
-            .saturating_add(1);
-        self.value.clone().unwrap_or_else(|| next.to_string())
+    /// Whether the value may be a generated number. A key that the user typed may hold real data.
+    fn counts_up(&self, caps: Capabilities) -> bool {
+        !caps.is_live() || self.key.is_none()
     }
 
-    /// Writes through `node`. A numeric value then counts up.
+    /// The user's value, or else the next number, if that is safe to write.
+    #[must_use]
+    pub fn value(&self, view: &ClusterView, caps: Capabilities) -> String {
+        match &self.value {
+            Some(value) => value.clone(),
+            None if self.counts_up(caps) => self.next_number(view, caps).to_string(),
+            None => String::new(),
+        }
+    }
+
+    /// In a simulation, any client's write counts. On a real cluster, only the user's do.
+    fn next_number(&self, view: &ClusterView, caps: Capabilities) -> u64 {
+        let key = self.key(caps);
+        let nodes = view.nodes.iter().filter_map(|card| card.view.as_ref());
+        let written = nodes
+            .flat_map(|node| &node.store.items)
+            .filter(|item| item.key == key && !caps.is_live())
+            .filter_map(|item| item.value.parse().ok());
+        written.fold(self.last_number, u64::max).saturating_add(1)
+    }
+
+    /// Writes through `node`. A numeric value may then count up.
     pub fn write(&mut self, view: &ClusterView, caps: Capabilities, node: u64) -> Action {
         let key = self.key(caps);
         let value = self.value(view, caps);
-        let number = value.parse();
+        if caps.is_live() && value.is_empty() {
+            return Action::Toast(t!("own.needs_value").to_string());
+        }
+        let number = value.parse().ok().filter(|_| self.counts_up(caps));
         let action = send(view, node, Op::Put { key, value });
         // `send` returns a toast instead of `Intervene` if it rejects the request.
-        if let (Action::Intervene(_), Ok(number)) = (&action, number) {
+        if let (Action::Intervene(_), Some(number)) = (&action, number) {
             self.value = None;
             self.last_number = number;
         }
@@ -118,7 +123,7 @@ impl Draft {
     #[must_use]
     pub fn read(&self, view: &ClusterView, caps: Capabilities, node: u64) -> Action {
         let key = self.key(caps);
-        let mode = ReadMode::default();
+        let mode = self.read_mode;
         send(view, node, Op::Get { key, mode })
     }
 }
@@ -136,6 +141,40 @@ fn send(view: &ClusterView, node: u64, op: Op) -> Action {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Selects Write on a real cluster that others write to, and returns what is sent.
+    fn write(draft: &mut Draft) -> Option<String> {
+        let mut node = crate::model::entry::tests::node(1, 0, &[]);
+        node.view.as_mut().unwrap().store.revision = 4_088;
+        let client = raftwerk_wire::view::ClientView {
+            id: 1,
+            leader: None,
+            current: None,
+            done: Vec::new(),
+        };
+        let view = ClusterView {
+            nodes: vec![node],
+            clients: vec![client],
+            ..ClusterView::default()
+        };
+        match draft.write(&view, Capabilities::LIVE, ANY_NODE) {
+            Action::Intervene(SimAction::Request { op, .. }) => Some(op.to_string()),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn a_typed_key_of_a_real_cluster_gets_only_a_typed_value() {
+        let mut draft = Draft::default();
+        assert_eq!(write(&mut draft).unwrap(), "put demo/x=1");
+        assert_eq!(write(&mut draft).unwrap(), "put demo/x=2");
+        draft.key = Some("port".to_string());
+        assert_eq!(write(&mut draft), None);
+        draft.value = Some("80".to_string());
+        for _ in 0..2 {
+            assert_eq!(write(&mut draft).unwrap(), "put port=80");
+        }
+    }
 
     #[test]
     fn a_long_value_is_rejected_with_its_limit() {

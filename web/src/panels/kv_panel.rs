@@ -1,7 +1,7 @@
 //! The Clients panel: a form for key-value requests, and their results.
 //!
-//! In the playground a request is a recorded action. In Live mode it is an HTTP request to the
-//! chosen node. A write that gets no response is shown as having an unknown outcome.
+//! A request is a recorded action of the playground. A write that gets no response is shown as having
+//! an unknown outcome.
 
 mod results;
 
@@ -10,8 +10,6 @@ pub use results::operations;
 use crate::base::handle::Handle;
 use crate::base::text::{UserError, t};
 use crate::model::action::{Action, Selection};
-use crate::model::cluster::Capabilities;
-use crate::model::nodes::likely_leader;
 use crate::panels::panel::PanelProps;
 use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_sim::{Action as SimAction, Op};
@@ -193,10 +191,9 @@ fn submit(
     let dispatch = props.dispatch.clone();
     let view = props.view.clone();
     let client = selected.client(&view);
-    let caps = props.caps;
     Callback::from(move |event: SubmitEvent| {
         event.prevent_default();
-        match parse_form(&form, &op, client, &view, caps) {
+        match parse_form(&form, &op, client, &view) {
             Ok(action) => {
                 error.set(None);
                 dispatch.emit(Action::Intervene(action));
@@ -318,7 +315,6 @@ fn parse_form(
     op: &str,
     client: u64,
     view: &ClusterView,
-    caps: Capabilities,
 ) -> Result<SimAction, UserError> {
     let choice = |field: &NodeRef| {
         field
@@ -339,22 +335,19 @@ fn parse_form(
     };
     crate::model::request::validate(&op).map_err(UserError::new)?;
     let node = choice(&form.node).parse().ok();
-    let node = node.or_else(|| default_node(view, client, caps));
+    let node = node.or_else(|| default_node(view, client));
     let node = node.ok_or_else(|| UserError::new(t!("kv.no-node")))?;
     Ok(SimAction::Request { client, node, op })
 }
 
-/// The node that a client contacts by default: its last known leader. Otherwise, simulated clients
-/// are spread over the nodes, and live clients use the likely leader.
-fn default_node(view: &ClusterView, client: u64, caps: Capabilities) -> Option<u64> {
+/// The node that a client contacts by default: its last known leader. Otherwise, clients are spread
+/// over the nodes.
+fn default_node(view: &ClusterView, client: u64) -> Option<u64> {
     let known_leader = view.clients.iter().find(|other| other.id == client);
     let known_leader = known_leader.and_then(|client| client.leader);
-    let fallback = || match (caps.is_live(), u64::try_from(view.nodes.len())) {
-        (false, Ok(count)) if count > 0 => {
-            let index = usize::try_from((client - 1) % count).ok()?;
-            view.nodes.get(index).map(|card| card.id)
-        }
-        _ => likely_leader(view),
+    let fallback = || {
+        let index = (client - 1).checked_rem(view.nodes.len() as u64)?;
+        view.nodes.get(index as usize).map(|card| card.id)
     };
     known_leader.or_else(fallback)
 }

@@ -15,7 +15,9 @@
 //! | `peer_streams` | Streams from the other nodes, when a single node serves the UI |
 //! | `aggregator` | Builds the view of any time from reports, with `node`, `shared_view` and `flights` |
 //! | `history` | The reports of the last few minutes |
-//! | `outages`, `journal`, `feed` | Which nodes are down, the resulting `model::live` states, and their rows |
+//! | `logs` | Makes the logs in that view show one moment |
+//! | `outages`, `absences` | Which nodes are unreachable, and what became known of that later |
+//! | `journal`, `feed` | The resulting `model::live` states, and their rows |
 //! | `changes`, `crashes` | Membership changes and transfers in that history, and the user's crashes |
 //! | `demo_key` | Checks that the suggested key holds none of the user's data |
 //! | `backfill` | The history that the nodes recorded before the UI connected |
@@ -25,6 +27,7 @@
 //! | `replay` | An election, a write or a fault in slow motion |
 //! | `actions`, `clients`, `requests` | Client operations and faults that the UI sends |
 
+mod absences;
 mod actions;
 mod aggregator;
 mod backfill;
@@ -44,6 +47,7 @@ pub mod health_log;
 mod history;
 pub mod http;
 mod journal;
+mod logs;
 mod node;
 mod obstacle;
 mod outages;
@@ -241,10 +245,19 @@ impl Live {
     fn build_view(&self, with_logs_and_keys: bool) -> ClusterView {
         let now = self.now();
         let clients = self.0.clients.borrow();
+        let aggregator = self.0.aggregator.borrow();
+        let nodes = if self.check_step().is_some() {
+            // These nodes are suspected of breaking Raft's rules, so nothing follows from those.
+            aggregator.view(now, with_logs_and_keys)
+        } else if with_logs_and_keys && self.is_following() && self.0.recorded.is_none() {
+            logs::paced_view(&aggregator, now)
+        } else {
+            logs::aligned_view(&aggregator, now, with_logs_and_keys)
+        };
         let mut view = ClusterView {
             clients: clients.view(now),
             client_flights: clients.flights(now),
-            ..self.0.aggregator.borrow().view(now, with_logs_and_keys)
+            ..nodes
         };
         if self.0.recorded.is_none() {
             flights::hide_background_reads(&mut view);

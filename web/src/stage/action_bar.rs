@@ -6,10 +6,12 @@ use crate::model::action::{Action, FaultSupport, Selection};
 use crate::model::headline::Suggestion;
 use crate::model::request::ANY_NODE;
 use crate::model::{nodes, partition};
+use crate::widgets::shortcuts::{self, Shortcut};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
+use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::NodeCondition;
-use web_sys::HtmlInputElement;
+use web_sys::{HtmlInputElement, HtmlSelectElement};
 use yew::prelude::*;
 
 /// The widest that a field grows, in characters.
@@ -32,7 +34,7 @@ impl Stage {
                     if props.present.is_some() { <small id="acts-on-present">{ t!("replay.acts_on_present") }</small> }
                     if props.faults == FaultSupport::None {
                         { transfer_button(ctx, self.size.0) }
-                        if !props.caps.is_range { { disabled_fault_buttons(ctx) } }
+                        if !props.caps.is_range && self.size.0 >= NARROW { { disabled_fault_buttons(ctx) } }
                     } else {
                         { fault_buttons(ctx, suggestion) }
                     }
@@ -49,6 +51,11 @@ impl Stage {
             return html! {};
         };
         let node = if props.caps.is_live() { ANY_NODE } else { node };
+        let hinted = match suggestion {
+            Some(Suggestion::WriteTo(node)) if !props.caps.is_live() => Some(node),
+            _ => None,
+        };
+        let writer = hinted.unwrap_or(node);
         let max_width = if props.caps.is_live() {
             MAX_WIDE_FIELD_WIDTH
         } else {
@@ -57,25 +64,32 @@ impl Stage {
         let field = |name: &'static str,
                      label: &'static str,
                      value: String,
-                     edit: fn(String) -> Msg| {
-            let width = value.chars().count().clamp(1, max_width);
+                     edit: fn(String) -> Msg,
+                     enter: fn(u64) -> Msg| {
+            let placeholder = (props.caps.is_live() && value.is_empty()).then_some(label);
+            let width = placeholder
+                .unwrap_or(&value)
+                .chars()
+                .count()
+                .clamp(1, max_width);
+            let onkeydown = link.batch_callback(move |event: KeyboardEvent| {
+                (event.key() == "Enter").then(|| enter(writer))
+            });
             let oninput = link.callback(move |event: InputEvent| {
                 edit(event.target_unchecked_into::<HtmlInputElement>().value())
             });
             html! {
-                <input {name} aria-label={label} title={label} {value} {oninput} style={format!("--chars:{width}")}
+                <input {name} aria-label={label} title={label} {value} {placeholder} {oninput} {onkeydown} style={format!("--chars:{width}")}
                     spellcheck="false" autocapitalize="off" autocorrect="off" autocomplete="off" />
             }
         };
-        let hinted = match suggestion {
-            Some(Suggestion::WriteTo(node)) if !props.caps.is_live() => Some(node),
-            _ => None,
-        };
-        let writer = hinted.unwrap_or(node);
         let suggests_write = matches!(suggestion, Some(Suggestion::Write | Suggestion::WriteTo(_)));
-        let onkeydown = link.batch_callback(move |event: KeyboardEvent| {
-            (event.key() == "Enter").then_some(Msg::Write(writer))
-        });
+        // On a real cluster, typing a key and pressing Enter must not change it.
+        let on_key_enter = if props.caps.is_live() {
+            Msg::Read
+        } else {
+            Msg::Write
+        };
         // With one leader, the buttons need not name their target.
         let target = (nodes::leaders(props.target_view()).len() > 1 && node != ANY_NODE)
             .then(|| html! { <span class="target">{ format!(" \u{2192} S{node}") }</span> });
@@ -87,14 +101,32 @@ impl Stage {
                 onclick={link.callback(move |_| Msg::Write(writer))}>
                 if let Some(node) = hinted { { t!("advice.write_to", node) } } else { { t!("stage.write") }{ target.clone() } }
             </button>
-            <div class="pair" {onkeydown}>
-                { field("key", t!("kv.key"), draft.key(props.caps), Msg::Key) }
+            <div class="pair">
+                { field("key", t!("kv.key"), draft.key(props.caps), Msg::Key, on_key_enter) }
                 <span aria-hidden="true">{ "=" }</span>
-                { field("value", t!("kv.value"), draft.value(props.target_view(), props.caps), Msg::Value) }
+                { field("value", t!("kv.value"), draft.value(props.target_view(), props.caps), Msg::Value, Msg::Write) }
             </div>
             <button data-action="read" class={(suggestion == Some(Suggestion::Read)).then_some("primary")} title={names_node.then(|| t!("stage.read_from", node))}
                 onclick={link.callback(move |_| Msg::Read(node))}>{ t!("stage.read") }{ target }</button>
+            if props.caps.is_live() { { read_mode_menu(ctx, draft.read_mode) } }
         </> }
+    }
+}
+
+/// Chooses how Read reads. The default mode shows only an arrow.
+fn read_mode_menu(ctx: &Context<Stage>, current: ReadMode) -> Html {
+    let onchange = ctx.link().batch_callback(|event: Event| {
+        let name = event.target_unchecked_into::<HtmlSelectElement>().value();
+        ReadMode::parse(&name).map(Msg::ReadMode)
+    });
+    let option = |mode: ReadMode| html! { <option value={mode.name()} selected={mode == current}>{ mode.name() }</option> };
+    html! {
+        <span class="read-mode">
+            if current != ReadMode::default() { <span aria-hidden="true">{ current.name() }</span> }
+            <select id="kv-read" aria-label={t!("kv.read-mode")} title={shortcuts::tooltip(t!("kv.read-mode"), Shortcut::ReadMode)} {onchange}>
+                { for ReadMode::ALL.map(option) }
+            </select>
+        </span>
     }
 }
 

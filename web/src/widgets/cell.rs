@@ -11,6 +11,8 @@ use yew::prelude::*;
 const SHORT_LABEL_CHARS: usize = 5;
 /// Nodes shorten the keys in their log entries from the same length.
 const MAX_PATH_BYTES: usize = 12;
+/// A shortened key keeps as many segments as fit in this length, and at least one.
+const MAX_TAIL_BYTES: usize = 10;
 
 /// The classes of an entry's cell.
 #[must_use]
@@ -36,10 +38,11 @@ pub fn text(label: &str) -> Html {
 
 /// Cuts a long path at a slash, which reads better than a cut within a word.
 fn short_key(key: &str) -> String {
-    match key.rsplit_once('/') {
-        Some((_, last)) if key.len() > MAX_PATH_BYTES && !last.is_empty() => {
-            format!("\u{2026}/{last}")
-        }
+    let tails = key.match_indices('/').map(|(at, _)| &key[at + 1..]);
+    let mut tails = tails.filter(|tail| !tail.is_empty());
+    let last = tails.clone().next_back();
+    match tails.find(|tail| tail.len() <= MAX_TAIL_BYTES).or(last) {
+        Some(tail) if key.len() > MAX_PATH_BYTES => format!("\u{2026}/{tail}"),
         _ => key.to_string(),
     }
 }

@@ -324,6 +324,7 @@ fn labels(phase: Phase) -> (u64, Vec<String>) {
     match phase {
         Phase::Unknown => (0, vec![t!("node.no_contact").to_string()]),
         Phase::NoMajority => (0, vec![t!("timeline.no_majority").to_string()]),
+        Phase::NoMajorityHere => (0, vec![t!("timeline.no_majority_here").to_string()]),
         Phase::Measured(measured) => (0, measurement_labels(measured)),
         Phase::NoLeader => (0, vec![t!("timeline.no_leader").to_string()]),
         Phase::Election => (0, vec![t!("timeline.election").to_string()]),

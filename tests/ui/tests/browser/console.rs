@@ -308,11 +308,12 @@ async fn the_lock_guards_client_writes_and_the_load() -> Result<()> {
     })
     .await?;
     let browser = open(&url, Viewport::DESKTOP).await?;
-    // While changes are locked, a write (W, then Enter) needs confirmation. The second Enter
-    // dismisses the dialog, so nothing is sent.
+    // While changes are locked, a write needs confirmation. The second Enter dismisses the dialog,
+    // so nothing is sent.
     browser.click("#tab-cluster").await?;
-    browser.press("w").await?;
-    browser.find("#kv-key:focus").await?;
+    browser.find(".pair").await?;
+    crate::own_nodes::fill(&browser, ".pair [name=key]", "x").await?;
+    crate::own_nodes::fill(&browser, ".pair [name=value]", "1").await?;
     browser.press("Enter").await?;
     browser.wait_for_text(".confirmation", "put x=1").await?;
     browser.press("Enter").await?;

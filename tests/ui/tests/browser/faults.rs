@@ -68,21 +68,29 @@ async fn check(fault: Fault, victim: Victim) -> Result<()> {
     }
     let (began, ended) = match fault {
         Fault::CutOff => ("was cut off", "The network healed".to_string()),
-        Fault::Kill | Fault::Freeze => ("went down", format!("S{node} came back")),
+        Fault::Kill => ("went down", format!("S{node} came back")),
+        Fault::Freeze => ("was unreachable", format!("S{node} came back")),
     };
     let outcome = match victim {
         Victim::Leader => ", and S. took over in .*",
         Victim::Follower => ".",
     };
-    let mut expected = vec![format!("S{node} {began}{outcome}")];
-    wait_for_feed(&browser, &expected).await?;
+    // Only its restart shows that a follower had stopped.
+    let at_first = match (fault, victim) {
+        (Fault::Kill, Victim::Follower) => "was unreachable",
+        _ => began,
+    };
+    wait_for_feed(&browser, &[format!("S{node} {at_first}{outcome}")]).await?;
 
     match fault {
         Fault::Kill => nodes.restart(node),
         Fault::Freeze => nodes.signal(node, Signal::CONT),
         Fault::CutOff => chaos(&browser, json!({"fault": "heal"})).await?,
     }
-    expected.push(format!("{ended} after .* s."));
+    let expected = [
+        format!("S{node} {began}{outcome}"),
+        format!("{ended} after .* s."),
+    ];
     browser.wait_for_text("#identity", "Healthy").await?;
     wait_for_feed(&browser, &expected).await?;
 
@@ -188,14 +196,17 @@ async fn a_lost_majority_and_a_full_restart_have_one_account() -> Result<()> {
     nodes.kill(3);
     nodes.kill(1);
     browser
-        .wait_for_text(".situation h2", "No majority: S1 and S3 are down")
+        .wait_for_text(
+            ".situation h2",
+            "No majority here: S2 cannot reach S1 and S3",
+        )
         .await?;
     browser.wait_for_text("#identity", "No majority").await?;
     browser
-        .wait_for_text("[data-label='1']", "down for")
+        .wait_for_text("[data-label='3']", "unreachable for")
         .await?;
-    browser.wait_for_text(".feed", "lost its majority").await?;
-    browser.find("#timeline [title='no majority']").await?;
+    browser.wait_for_text(".feed", "no majority here").await?;
+    browser.find("#timeline [title='no majority here']").await?;
     let survivor = nodes.url(2);
     browser
         .find(&format!(".feed a[href^='{survivor}']"))
@@ -220,6 +231,8 @@ async fn a_lost_majority_and_a_full_restart_have_one_account() -> Result<()> {
             .wait_for_text(".feed", &format!("S{id} came back after"))
             .await?;
     }
+    // The restarts have shown that the nodes were down.
+    browser.wait_for_text(".feed", "lost its majority").await?;
     browser.wait_for_text("#identity", "Healthy").await
 }
 

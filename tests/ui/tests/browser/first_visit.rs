@@ -57,9 +57,11 @@ impl Visitor {
         self.browser.wait_for_text(".stage", text).await
     }
 
-    /// The steps that follow the write. `value` is how the stage shows the result of the read.
+    /// The steps that follow the write. `value` is how the page shows the result of the read.
     async fn inject_faults_and_read(&mut self, value: &str) -> Result<()> {
-        self.wait_for_stage_text("Client wrote").await?;
+        // The playground has a client on the stage, and Live has only the feed.
+        let results = ".playground .stage, .is-live .feed";
+        self.browser.wait_for_text(results, " wrote ").await?;
         self.press("Crash").await?;
         self.browser.find(".node.crashed").await?;
         // In Live, the sentence soon continues with who took over.
@@ -76,7 +78,7 @@ impl Visitor {
             .find(".is-live #identity[data-health=Degraded], [data-action=read].primary")
             .await?;
         self.press("Read").await?;
-        self.wait_for_stage_text(value).await?;
+        self.browser.wait_for_text(results, value).await?;
         self.browser.find(".stage:not(.sliding)").await?;
         self.tap(".node.crashed .restart").await?;
         self.browser
@@ -176,16 +178,9 @@ async fn live(viewport: Viewport) -> Result<()> {
     // `demo/x` is the key that the Write and Read buttons use in a live cluster.
     visitor.inject_faults_and_read("read demo/x: 1").await?;
     ensure!(cli(&url, &["get", "demo/x"])? == "1");
-    // The next visitor writes a different value, or reading it back would prove nothing.
-    visitor.browser.goto(&format!("{url}/?mode=live")).await?;
-    visitor
-        .browser
-        .wait_for_text("#identity", "Healthy")
-        .await?;
-    crate::own_nodes::wait_for_key(&visitor.browser, "demo/x").await?;
+    // The next write has a different value, or reading it back would prove nothing.
     visitor.press("Write").await?;
-    visitor.press("Unlock and continue").await?;
-    visitor.wait_for_stage_text("demo/x=2").await
+    visitor.browser.wait_for_text(".feed", "demo/x=2").await
 }
 
 #[tokio::test]

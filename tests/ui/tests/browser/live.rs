@@ -1,6 +1,7 @@
 //! Live mode: a real browser observes a cluster of five processes and injects faults into it.
 
 use crate::history::without_replays;
+use crate::own_nodes::fill;
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until, until_true};
 use std::process::Command;
@@ -145,11 +146,19 @@ async fn frozen_or_isolated_leader_is_replaced() -> Result<()> {
     wait_for_condition(&browser, first, "up").await?;
     let second = leader(&browser).await?;
 
-    // The Clients tab can put and get through a follower.
+    // A follower's menu writes and reads through that follower.
     let follower = (1..=5).find(|id| *id != second).context("no follower")?;
-    send_operation(&browser, follower, "put", "river", "Rhine").await?;
-    send_operation(&browser, follower, "get", "river", "").await?;
-    browser.wait_for_text("#kv-answers", "Rhine").await?;
+    fill(&browser, ".pair [name=key]", "river").await?;
+    fill(&browser, ".pair [name=value]", "Rhine").await?;
+    for (button, result) in [
+        ("Write here", "You wrote river=Rhine"),
+        ("Read here", "You read river: Rhine"),
+    ] {
+        select(&browser, follower).await?;
+        press_button(&browser, button).await?;
+        browser.click("#tab-feed").await?;
+        browser.wait_for_text(".feed", result).await?;
+    }
     live.wait_for_value("river", "Rhine").await?;
 
     // Isolating the leader elects another. After healing, the isolated node follows it.
@@ -245,9 +254,6 @@ async fn timeline_seeks_into_history_and_survives_reconnects() -> Result<()> {
     // Without a connection, the last known state stays visible. Afterward the timeline shows the
     // gap.
     live.cluster.process().kill()?;
-    browser
-        .wait_for_text("#live-notice", "Connection lost")
-        .await?;
     browser
         .wait_for_text(".stale .situation", "No contact with any node")
         .await?;
@@ -374,37 +380,6 @@ async fn select(browser: &Browser, node: u64) -> Result<()> {
 async fn wait_for_condition(browser: &Browser, node: u64, name: &str) -> Result<()> {
     let selector = format!("[data-role][data-node='{node}'][data-condition='{name}']");
     browser.find(&selector).await.map(drop)
-}
-
-/// Sends an operation from the Clients tab and waits until it succeeds.
-async fn send_operation(
-    browser: &Browser,
-    node: u64,
-    op: &str,
-    key: &str,
-    value: &str,
-) -> Result<()> {
-    browser.click("#tab-more").await?;
-    let node = node.to_string();
-    let mut fields = vec![("kv-op", op), ("kv-node", node.as_str()), ("kv-key", key)];
-    if op == "put" {
-        fields.push(("kv-value", value));
-    }
-    for (id, value) in fields {
-        let script = format!(
-            "const e = document.getElementById('{id}'); e.value = '{value}'; \
-             for (const kind of ['input', 'change']) \
-             e.dispatchEvent(new Event(kind, {{bubbles: true}})); return true"
-        );
-        browser.wait_for(&script).await?;
-    }
-    let text = format!("{op} {key}");
-    browser.click("#kv-send").await?;
-    let done = format!(
-        "return [...document.querySelectorAll('#kv-answers [data-outcome=ok]')] \
-         .some(e => e.textContent.includes('{text}'))"
-    );
-    browser.wait_for(&done).await.map(drop)
 }
 
 /// Clicks the button with this name for the selected node.

@@ -18,7 +18,7 @@ const SPY: &str = "window.spy = {asked: 0, batches: 0, drawn: 0, lost: false, so
         send(text) { spy.asked++; super.send(text); } \
     }; \
     new MutationObserver(() => { \
-        spy.lost ||= !!document.getElementById('live-notice')?.textContent.includes('lost'); \
+        spy.lost ||= !!document.querySelector('.is-live.stale'); \
         spy.drawn = Math.max(spy.drawn, document.querySelectorAll('[data-kind^=Append][data-flight]').length); \
     }).observe(document, {subtree: true, childList: true, characterData: true});";
 

@@ -69,7 +69,6 @@ async fn writes_and_a_failover_are_replayed_after_the_serving_leader_dies() -> R
         .await?;
     browser.click("[data-action=write]").await?;
     browser.click("#confirm").await?;
-    browser.find(".client[data-outcome=ok]").await?;
     click_in_row(&browser, ".replay-election", "You wrote demo/x").await?;
     expect_replay(&browser, "The write committed").await?;
 
@@ -103,7 +102,6 @@ async fn a_slow_request_does_not_cancel_a_replay() -> Result<()> {
     browser.script("const send = fetch; window.fetch = (path, init) => \
         new Promise(done => setTimeout(done, path.includes('v1/past') ? 2500 : 0)).then(() => send(path, init))").await?;
     browser.click("[data-action=read]").await?;
-    browser.find(".client[data-outcome=ok]").await?;
     click_in_row(&browser, ".replay-election", "You read demo/x").await?;
     expect_replay(&browser, "read").await
 }
@@ -123,7 +121,9 @@ async fn a_ranges_stage_writes_its_own_keys_and_transfers_its_leadership() -> Re
     browser
         .find(".cell.committed[title*='users/demo/x']")
         .await?;
-    browser.find(".client[data-outcome=ok]").await?;
+    browser
+        .wait_for_text(".feed", "You wrote users/demo/x")
+        .await?;
     let first = browser.script(&format!("return {leader}")).await?;
     browser.click("[data-action=transfer]").await?;
     browser
@@ -186,7 +186,7 @@ async fn the_buttons_protect_a_production_cluster() -> Result<()> {
     wait_for_key(&browser, "demo/x3").await?;
     browser.click("[data-action=write]").await?;
     browser.click("#confirm").await?;
-    browser.find(".client[data-outcome=ok]").await?;
+    browser.wait_for_text(".feed", "You wrote demo/x3").await?;
     ensure!(cli(&url, &["get", "demo/x"])? == "mine");
     ensure!(cli(&url, &["get", "demo/x2"])? == "2");
 
@@ -195,4 +195,37 @@ async fn the_buttons_protect_a_production_cluster() -> Result<()> {
     wait_for_key(&browser, "demo/x3").await?;
     browser.goto(&url.replace("127.0.0.1", "localhost")).await?;
     wait_for_key(&browser, "demo/x4").await
+}
+
+#[tokio::test]
+async fn enter_reads_a_typed_key_and_write_needs_a_typed_value() -> Result<()> {
+    let (_nodes, url, browser) = open().await?;
+    cli(&url, &["put", "db/host", "db1"])?;
+    browser.click("#arm").await?;
+    fill(&browser, ".pair [name=key]", "db/host").await?;
+    browser.press("Enter").await?;
+    browser
+        .wait_for_text(".feed", "You read db/host: db1")
+        .await?;
+    browser.click("[data-action=write]").await?;
+    browser.wait_for_text(".toast", "Type a value").await?;
+    ensure!(cli(&url, &["get", "db/host"])? == "db1");
+
+    fill(&browser, ".pair [name=value]", "2").await?;
+    browser.press("Enter").await?;
+    browser
+        .wait_for_text(".feed", "You wrote db/host=2")
+        .await?;
+    fill(&browser, "#kv-read", "stale").await?;
+    browser.click("[data-action=read]").await?;
+    browser.wait_for_text(".feed", "ms old").await
+}
+
+/// Focuses a field, and enters a value.
+pub async fn fill(browser: &Browser, field: &str, value: &str) -> Result<()> {
+    let script = format!(
+        "const field = document.querySelector('{field}'); field.focus(); field.value = '{value}'; \
+         for (const kind of ['input', 'change']) field.dispatchEvent(new Event(kind, {{bubbles: true}}))"
+    );
+    browser.script(&script).await.map(drop)
 }

@@ -57,7 +57,10 @@ async fn documented_nginx_block_works_and_each_obstacle_is_named() -> Result<()>
     // The other members run, but do not accept the proxy's origin.
     nodes.kill(1);
     browser
-        .wait_for_text("#live-notice", "S1 or any other member")
+        .wait_for_text(
+            ".situation:has(#other-consoles)",
+            "No contact with any node",
+        )
         .await?;
     nodes.restart(1);
     browser
@@ -65,5 +68,5 @@ async fn documented_nginx_block_works_and_each_obstacle_is_named() -> Result<()>
         .await?;
     browser.click("[data-action=write]").await?;
     browser.click("#confirm").await?;
-    browser.find(".client[data-outcome=ok]").await.map(drop)
+    browser.wait_for_text(".feed", "You wrote demo/x").await
 }

@@ -105,7 +105,7 @@ async fn a_write_and_a_read_are_replayed_and_the_present_returns() -> Result<()>
         .wait_for_text("#replay-title", "confirmed a read")
         .await?;
     // `demo/x` is the key that the Write and Read buttons use in a live cluster.
-    browser.wait_for_text(".stage", "read demo/x: 1").await?;
+    browser.wait_for_text(".feed", "You read demo/x: 1").await?;
     browser.find("#live-moment[data-live='true']").await?;
     browser.ensure_no_console_errors().await
 }

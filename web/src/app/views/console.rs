@@ -34,14 +34,9 @@ pub struct ConsoleState {
 }
 
 impl App {
-    /// The tabs of the side card. A recording has no clients.
+    /// The tabs of the side card.
     pub fn console_tabs(&self) -> &'static [Tab] {
-        use Tab::{Clients, Events, Feed, Figure2, Inspect};
-        if self.shows_recording() {
-            &[Feed, Figure2, Inspect, Events]
-        } else {
-            &[Feed, Figure2, Inspect, Clients, Events]
-        }
+        &[Tab::Feed, Tab::Figure2, Tab::Inspect, Tab::Events]
     }
 
     pub(in crate::app) fn live_page(&self) -> LivePage {

@@ -7,15 +7,18 @@ use crate::app::lock::load_console;
 use crate::base::text::{self, t};
 use crate::base::units::format_duration;
 use crate::model::action::{Action, LivePage, Mode};
-use crate::model::live::text::{Headline, NodeLabel};
-use crate::model::live::{Condition, State};
+use crate::model::live::headline::{Circumstances, Headline};
+use crate::model::live::text::NodeLabel;
+use crate::model::live::{Condition, State, Status};
 use crate::pages::console::identity::{Identity, Summary};
 use crate::pages::console::other_nodes::other_consoles;
+use crate::source::live::health::headline_metrics;
 use crate::source::live::stats::Access;
 use crate::source::live::{Live, endpoint};
 use crate::widgets::playback_controls::{self, Labels};
 use crate::widgets::shortcuts::{self, Shortcut};
 use crate::widgets::timeline::TimelineBar;
+use raftwerk_wire::client::health::Severity;
 use raftwerk_wire::ranges::MAIN;
 use std::collections::BTreeMap;
 use yew::prelude::*;
@@ -88,6 +91,10 @@ impl App {
                 t!("console.unnamed_server_lost").into()
             }
             (Access::KeysOnly, None) => t!("console.keys_only").into(),
+            // The headline says so.
+            _ if (lost_node.is_some() || self.has_lost_contact()) && self.has_live_headline() => {
+                return html! {};
+            }
             (_, Some(node)) => html! { <>
                 { t!("connection.lost", node = metrics.health_log.names.label(node)) }
                 { other_consoles(&metrics, node) }
@@ -109,6 +116,15 @@ impl App {
         html! { <p id="live-notice" class={classes!("notice", is_alone.then_some("alone"))} role="status">{ content }</p> }
     }
 
+    /// Whether a stage is on screen, with a headline about the present.
+    fn has_live_headline(&self) -> bool {
+        matches!(self.live_page(), LivePage::Cluster | LivePage::Ranges)
+            && !self.is_past()
+            && self
+                .live_state()
+                .is_some_and(|state| !state.members.is_empty())
+    }
+
     /// The state that the stage shows, unless it shows a simulation, a replay or a failed check.
     pub(in crate::app) fn live_state(&self) -> Option<State> {
         let is_shown = self.live().is_some()
@@ -122,29 +138,65 @@ impl App {
         let Some((live, state)) = self.live().zip(self.live_state()) else {
             return self.replay_caption();
         };
-        // Ranges has a headline for all groups.
-        if self.router.shows_ranges && !self.has_lost_contact() {
+        let unreachable = state.nodes(Condition::Unreachable);
+        let lacks_contact = self.has_lost_contact()
+            || state.status() == Status::NoContact && !state.members.is_empty();
+        let cached = self.cached_metrics();
+        let (since, _) = self.feed.journal.at(self.feed.view.now);
+        let circumstances = Circumstances {
+            takeover: self.feed.takeover,
+            has_supervisor: live.status().supervisor,
+            metrics: headline_metrics(&state, since, &cached, live.range().as_deref())
+                .filter(|_| cached.current().is_some() && !self.is_past()),
+        };
+        let metrics = circumstances.metrics.as_ref();
+        let is_critical = metrics
+            .and_then(|metrics| metrics.problem.as_ref())
+            .is_some_and(|problem| problem.severity == Severity::Critical);
+        // Ranges has a headline for all groups. It knows only which of them are available, and cannot
+        // tell an unreachable node from a dead one.
+        let mut ranges = cached.stats.iter().flat_map(|stats| &stats.ranges);
+        let has_other_problem = is_critical && !ranges.any(|range| range.stopped);
+        if self.router.shows_ranges
+            && !lacks_contact
+            && !has_other_problem
+            && unreachable.is_empty()
+        {
             return None;
         }
-        let takeover = self.feed.takeover;
         let Headline {
             title,
             detail,
             mut remedy,
-        } = state.headline(takeover, live.status().supervisor);
+        } = state.headline(&circumstances);
         let down = state.nodes(Condition::Down);
         let restarts = |id: &u64| live.restarts_in(*id, self.feed.view.now).is_some();
         if self.is_past() {
             remedy.clear();
-        } else if !down.is_empty() && state.cuts.is_empty() && down.iter().all(restarts) {
+        } else if !down.is_empty()
+            && !is_critical
+            && unreachable.is_empty()
+            && state.cuts.is_empty()
+            && down.iter().all(restarts)
+        {
             remedy = t!("remedy.wait").to_string();
+        } else if self.prefs.narrow && !circumstances.has_supervisor {
+            // A phone has one line for each node's label, which the fault takes.
+            let labels = self.live_labels();
+            for node in down.iter().chain(&unreachable) {
+                if let Some(address) = labels.get(node).and_then(|label| label.address.as_ref()) {
+                    remedy += &format!(" {}", t!("remedy.address", node, address));
+                }
+            }
         }
+        let lost_node = endpoint::lost_node().filter(|_| lacks_contact && !self.is_past());
         Some(html! { <>
             <h2 data-leader={state.leader().map(|id| id.to_string())} title={title.clone()}>{ title }</h2>
             if self.stage.partition_side.is_some() {
                 <p>{ t!("stage.hint_pick") }</p>
             } else {
-                <p><span class="detail">{ detail }</span>if !remedy.is_empty() { { " " }<span class="advice">{ remedy }</span> }</p>
+                <p><span class="detail">{ detail }</span>if !remedy.is_empty() { { " " }<span class="advice">{ remedy }</span> }
+                    { lost_node.and_then(|node| other_consoles(&cached, node)) }</p>
             }
         </> })
     }

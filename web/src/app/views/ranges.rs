@@ -101,23 +101,13 @@ impl App {
         let leader = scene
             .group(scene.selected)
             .and_then(|group| scene.leader(group));
-        let revision = self
-            .feed
-            .logs
-            .nodes
-            .iter()
-            .filter_map(|card| Some(card.view.as_ref()?.store.revision))
-            .max();
         for card in &mut view.nodes {
             let leads = leader.is_some_and(|leader| leader.node.0 == card.id);
-            let mut state = NodeView {
+            card.view = Some(NodeView {
                 id: card.id,
                 role: if leads { Role::Leader } else { Role::Follower },
                 ..NodeView::default()
-            };
-            // The value that a live write suggests follows from the revision.
-            state.store.revision = revision.unwrap_or(0);
-            card.view = Some(state);
+            });
         }
         view
     }

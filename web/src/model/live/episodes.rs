@@ -12,6 +12,7 @@ const MAX_DELAY: u64 = 5_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     Down,
+    Unreachable,
     Frozen,
     Back,
     Cut,
@@ -36,6 +37,7 @@ pub enum Outcome {
         term: u64,
     },
     LostMajority,
+    LostMajorityHere,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +69,7 @@ impl Episode {
     pub fn is_fault(&self) -> bool {
         matches!(
             self.change,
-            Change::Down | Change::Frozen | Change::Cut | Change::LostContact
+            Change::Down | Change::Unreachable | Change::Frozen | Change::Cut | Change::LostContact
         )
     }
 
@@ -76,7 +78,7 @@ impl Episode {
     pub fn term(&self) -> Option<u64> {
         match self.outcome? {
             Outcome::TookOver { term, .. } | Outcome::Leads { term, .. } => Some(term),
-            Outcome::LostMajority => None,
+            Outcome::LostMajority | Outcome::LostMajorityHere => None,
         }
     }
 
@@ -114,7 +116,8 @@ struct Builder {
     episodes: Vec<Episode>,
     conditions: BTreeMap<u64, Condition>,
     cuts: Vec<(u64, u64)>,
-    cut_at: u64,
+    /// `None` if links were already cut at the start of the journal.
+    cut_at: Option<u64>,
     lost_contact_at: Option<u64>,
     /// The newest term that had a leader, and that leader.
     term: u64,
@@ -135,7 +138,7 @@ impl Journal {
             builder.on_contact(*at, status);
             builder.on_members(*at, state, self);
             if status != Status::NoContact {
-                builder.on_links(*at, state);
+                builder.on_links(*at, state, self);
             }
             builder.on_status(*at, status);
         }
@@ -198,12 +201,17 @@ impl Builder {
             let change = match member.condition {
                 Condition::Up => Change::Back,
                 Condition::Down => Change::Down,
+                Condition::Unreachable => Change::Unreachable,
                 Condition::Frozen => Change::Frozen,
                 Condition::NoContact => continue,
             };
             let before = self.conditions.insert(member.id, member.condition);
-            // The first state shows no change, only what was already so.
-            if before.unwrap_or(Condition::Up) != member.condition && at > journal.0[0].0 {
+            let is_change = match (before.unwrap_or(Condition::Up), member.condition) {
+                // The same outage, with less evidence.
+                (Condition::Down, Condition::Unreachable) => false,
+                (old, new) => old != new && !member.is_undated,
+            };
+            if is_change && Some(at) > journal.start() {
                 let episode = self.episode(at, change);
                 episode.nodes.push(member.id);
                 episode.nodes.sort_unstable();
@@ -214,16 +222,19 @@ impl Builder {
         }
     }
 
-    fn on_links(&mut self, at: u64, state: &State) {
+    fn on_links(&mut self, at: u64, state: &State, journal: &Journal) {
         let before = std::mem::replace(&mut self.cuts, state.cuts.clone());
+        if Some(at) <= journal.start() {
+            return;
+        }
         if before.is_empty() {
-            self.cut_at = at;
+            self.cut_at = Some(at);
         }
         if state.cuts.iter().any(|cut| !before.contains(cut)) {
             let nodes = Some(state.cut_off()).filter(|nodes| nodes.len() < state.members.len());
             self.episode(at, Change::Cut).nodes = nodes.unwrap_or_default();
         } else if state.cuts.is_empty() && !before.is_empty() {
-            self.episode(at, Change::Healed).length = Some(at - self.cut_at);
+            self.episode(at, Change::Healed).length = self.cut_at.map(|cut_at| at - cut_at);
         } else if before
             .iter()
             .any(|&(from, to)| state.is_up(from) && state.is_linked(from, to))
@@ -235,13 +246,18 @@ impl Builder {
     fn on_status(&mut self, at: u64, status: Status) {
         let Status::Led { leader, term } = status else {
             self.leaderless_at.get_or_insert(at);
-            if status == Status::NoMajority
+            let outcome = match status {
+                Status::NoMajority => Some(Outcome::LostMajority),
+                Status::NoMajorityHere => Some(Outcome::LostMajorityHere),
+                _ => None,
+            };
+            if outcome.is_some()
                 && !std::mem::replace(&mut self.is_interrupted, true)
                 && let Some(last) = self.episodes.last_mut()
                 && last.is_fault()
                 && last.until == at
             {
-                last.outcome = Some(Outcome::LostMajority);
+                last.outcome = outcome;
             }
             return;
         };

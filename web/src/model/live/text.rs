@@ -1,7 +1,7 @@
 //! The wording of states and episodes. Each [`Condition`] has one name.
 
 use super::episodes::{Change, Episode, Outcome};
-use super::{Condition, Journal, Member, State, Status};
+use super::{Condition, Journal, Member, State};
 use crate::base::text::t;
 use crate::base::units::{format_coarse, format_duration};
 use crate::model::names::MemberNames;
@@ -14,17 +14,8 @@ use std::collections::BTreeMap;
 pub struct Takeover {
     pub old_leader: u64,
     pub micros: u64,
-    /// Whether the measurement began only when a node noticed the failure.
-    pub is_lower_bound: bool,
     /// The election's position on the timeline.
     pub position: u64,
-}
-
-pub struct Headline {
-    pub title: String,
-    pub detail: String,
-    /// What to do about a fault. Empty if there is none.
-    pub remedy: String,
 }
 
 /// What the stage shows of a real node, besides its own report.
@@ -51,6 +42,9 @@ impl State {
             clause(self.nodes(Condition::Down), |nodes, count| {
                 t!("state.down", nodes, count)
             }),
+            clause(self.nodes(Condition::Unreachable), |nodes, count| {
+                t!("state.unreachable", nodes, count)
+            }),
             clause(self.nodes(Condition::Frozen), |nodes, count| {
                 t!("state.frozen", nodes, count)
             }),
@@ -61,94 +55,6 @@ impl State {
             }),
         ];
         clauses.into_iter().flatten().collect()
-    }
-
-    fn remedy(&self, has_supervisor: bool) -> String {
-        let count = self.nodes(Condition::Down).len();
-        match count {
-            _ if !self.cuts.is_empty() && self.margin(|id| self.may_run(id)) >= 0 => {
-                t!("remedy.heal").to_string()
-            }
-            _ if !self.nodes(Condition::Frozen).is_empty() => t!("remedy.thaw").to_string(),
-            0 => String::new(),
-            _ if has_supervisor => t!("remedy.restart").to_string(),
-            _ => t!(
-                "remedy.start",
-                nodes = node_list(&self.nodes(Condition::Down)),
-                count
-            ),
-        }
-    }
-
-    #[must_use]
-    pub fn headline(&self, takeover: Option<Takeover>, has_supervisor: bool) -> Headline {
-        let faults = self.faults();
-        let mut details = Vec::from_iter(faults.iter().map(|fault| format!("{fault}.")));
-        let mut remedy = self.remedy(has_supervisor);
-        let unreported = node_list(&self.nodes(Condition::NoContact));
-        let no_contact = t!("state.no_contact_with", nodes = unreported);
-        let status = self.status();
-        let title = match status {
-            Status::NoContact if self.members.is_empty() => t!("health.connecting").to_string(),
-            Status::NoContact => {
-                details.clear();
-                remedy = t!("remedy.no_contact").to_string();
-                t!("state.no_contact").to_string()
-            }
-            Status::Unknown => no_contact.clone(),
-            Status::NoLeader => {
-                details.push(t!("state.awaits_election").to_string());
-                t!("health.no_leader").to_string()
-            }
-            Status::NoMajority => {
-                let count = -self.margin(|id| self.may_run(id));
-                details = vec![if self.cuts.is_empty() {
-                    t!("state.needs_voters", count)
-                } else {
-                    t!("state.writes_fail").to_string()
-                }];
-                t!("state.no_majority", faults = faults.join(", "))
-            }
-            Status::Led { leader, term } if !self.is_up(leader) => {
-                details.push(t!("state.last_leader", leader, term));
-                no_contact.clone()
-            }
-            Status::Led { leader, term } => {
-                let spare = self.margin(|id| self.is_up(id) && self.is_linked(leader, id));
-                let tolerance = match spare {
-                    _ if !unreported.is_empty() => None,
-                    ..=0 => Some(t!("state.no_spare").to_string()),
-                    count => Some(t!("state.spare", count)),
-                };
-                details.extend(tolerance);
-                match (
-                    takeover.filter(|takeover| !self.may_run(takeover.old_leader)),
-                    &faults[..],
-                ) {
-                    (Some(takeover), [cause]) => {
-                        details.remove(0);
-                        if takeover.is_lower_bound {
-                            details.insert(0, t!("takeover.since_detection").to_string());
-                        }
-                        t!(
-                            "account.took_over_in",
-                            cause,
-                            leader,
-                            time = format_duration(takeover.micros)
-                        )
-                    }
-                    _ => t!("bar.leader", id = leader, term),
-                }
-            }
-        };
-        if !unreported.is_empty() && status != Status::NoContact && title != no_contact {
-            details.push(format!("{no_contact}."));
-        }
-        Headline {
-            title,
-            detail: details.join(" "),
-            remedy,
-        }
     }
 }
 
@@ -168,6 +74,7 @@ impl Journal {
             let leads = leader == Some(id);
             let status = match member.condition {
                 Condition::Down => timed(t!("console.down")),
+                Condition::Unreachable => timed(t!("state.label_unreachable")),
                 Condition::Frozen => timed(t!("node.frozen")),
                 Condition::NoContact => plain(t!("node.no_contact")),
                 _ if state.cut_off().contains(&id) => plain(t!("state.label_cut_off")),
@@ -196,6 +103,7 @@ impl Episode {
     pub fn caption(&self) -> String {
         let name = match self.change {
             Change::Down => t!("console.down"),
+            Change::Unreachable => t!("state.label_unreachable"),
             Change::Frozen => t!("node.frozen"),
             Change::Back => t!("account.back_short"),
             Change::Cut if self.nodes.is_empty() => t!("account.cut_short"),
@@ -222,6 +130,7 @@ impl Episode {
         let mut cause = match (self.change, self.is_own(requested)) {
             (Change::Down, true) => t!("account.you_crashed", nodes),
             (Change::Down, false) => t!("account.down", nodes, count),
+            (Change::Unreachable, _) => t!("account.unreachable", nodes, count),
             (Change::Frozen, true) => t!("account.you_froze", nodes),
             (Change::Frozen, false) => t!("account.frozen", nodes, count),
             (Change::Back, true) => t!("account.you_brought_back", nodes),
@@ -250,6 +159,7 @@ impl Episode {
             }
             (Some(Outcome::Leads { leader, term }), _) => t!("account.leads", cause, leader, term),
             (Some(Outcome::LostMajority), _) => t!("account.lost_majority", cause),
+            (Some(Outcome::LostMajorityHere), _) => t!("account.lost_majority_here", cause),
             (None, _) => cause,
         };
         text + "."

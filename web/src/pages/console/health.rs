@@ -3,8 +3,10 @@
 use crate::base::text::t;
 use crate::model::action::Action;
 use crate::model::live::State;
+use crate::model::live::headline::Circumstances;
 use crate::source::live::health::Health;
 use crate::source::live::health_log::sentence;
+use crate::source::live::requests::without_markup;
 use crate::source::live::stats::CachedStats;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
@@ -25,13 +27,16 @@ pub fn summary(
     let worst =
         worst.filter(|problem| !present.has_fault() || problem.severity != Severity::Warning);
     let metrics = cached.current();
-    let headline = present.headline(None, false);
+    let headline = present.headline(&Circumstances::default());
     let (state, title) = match (worst, health) {
         (Some(worst), Health::Critical) => ("grave", sentence(worst)),
         (Some(worst), _) => ("warning", sentence(worst)),
         (None, Health::Healthy) => ("well", t!("health.all_well").to_string()),
         (None, Health::NoMajority | Health::NoLeader) => ("grave", headline.title + "."),
-        (None, Health::Degraded) => ("warning", present.faults().join(". ") + "."),
+        (None, Health::Degraded) if present.has_fault() => {
+            ("warning", present.faults().join(". ") + ".")
+        }
+        (None, Health::Degraded) => ("warning", headline.title + "."),
         (None, _) => ("unknown", t!("health.unknown", reason = health.name())),
     };
     let cause = metrics
@@ -39,7 +44,7 @@ pub fn summary(
         .filter(|_| health != Health::Healthy);
     let remedy = worst.or(cause).map(|worst| {
         let cause = undoable.and_then(|view| undo(worst, view)?.cause);
-        cause.map_or_else(|| worst.remedy.replace('`', ""), str::to_string)
+        cause.map_or_else(|| without_markup(&worst.remedy), str::to_string)
     });
     let details = [remedy, metrics.and_then(tolerance)];
     let details = Vec::from_iter(details.into_iter().flatten()).join(" ");

@@ -43,7 +43,7 @@ pub fn other_consoles(cached: &CachedStats, lost_node: u64) -> Option<Html> {
     };
     (!nodes.is_empty()).then(|| {
         html! { <>
-            { " " }{ t!("connection.others_may_run") }
+            if nodes.iter().any(|node| node.url.starts_with("https:")) { { " " }{ t!("connection.accept_certificate") } }
             <span id="other-consoles">{ for nodes.iter().map(link) }</span>
         </> }
     })

@@ -72,7 +72,7 @@ impl Grid {
         let width = (width - 4.0).max(NARROW_PITCH);
         let is_long = |entry: &EntryView| match &entry.command {
             Some(CommandView::Write(label)) => label.chars().count() > SHORT_LABEL_CHARS,
-            Some(CommandView::Configuration(_)) => caps.is_live() && entry.term > 0,
+            Some(CommandView::Configuration(_)) => caps.is_live(),
             _ => false,
         };
         let is_wide = !display.is_lesson && nodes().flat_map(|node| &node.log.entries).any(is_long);

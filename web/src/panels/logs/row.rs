@@ -15,6 +15,7 @@ use crate::source::live::STALE_AFTER;
 use crate::stage::node::{CROWN, condition_attribute};
 use crate::widgets::cell;
 use raftwerk_core::trace::Role;
+use raftwerk_kv::labels;
 use raftwerk_wire::view::{CommandView, EntryView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
@@ -86,6 +87,7 @@ impl Rows<'_> {
     pub fn state(&self, card: &NodeCard) -> Html {
         let text = match card.condition {
             NodeCondition::Crashed => t!("logs.down").to_string(),
+            NodeCondition::Unknown => "?".to_string(),
             _ => self
                 .props
                 .display
@@ -190,16 +192,17 @@ impl Rows<'_> {
         };
         let text = match entry.command {
             Some(CommandView::Session) => entry::label(entry),
+            _ if entry.text == labels::CHANGE_SETTINGS => t!("entry.settings_hint"),
             _ => &entry.text,
         };
         // Lessons refer to these entries by the paper's terms.
-        let change =
-            entry::membership_label(entry, &node.log.entries).filter(|_| props.caps.is_live());
+        let live_label =
+            entry::live_label(entry, &node.log.entries).filter(|_| props.caps.is_live());
         let place = t!("logs.index_term", index, term);
         let (label, title) = if entry.kind == "noop" && !props.display.no_ops {
             ("", format!("{place}: {state}"))
         } else {
-            let label = change.as_deref().unwrap_or(entry::label(entry));
+            let label = live_label.as_deref().unwrap_or(entry::label(entry));
             (label, format!("{place}: {text}, {state}"))
         };
         html! {

@@ -490,11 +490,11 @@ impl Aggregator {
         self.history.witnessed.moved_at = Some(now);
     }
 
-    /// Handles the list of members to which the node in use has no connection.
-    pub fn on_disconnected_peers(&mut self, now: u64, disconnected: &[u64]) {
+    /// Handles the list of members to which `witness`, the node in use, has no connection.
+    pub fn on_disconnected_peers(&mut self, now: u64, witness: u64, disconnected: &[u64]) {
         for id in self.members_at(now) {
             self.history
-                .on_peer_state(now, id, !disconnected.contains(&id));
+                .on_peer_state(now, witness, id, !disconnected.contains(&id));
         }
     }
 

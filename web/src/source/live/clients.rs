@@ -14,9 +14,9 @@ use std::collections::VecDeque;
 const CLIENT_COUNT: u64 = 3;
 /// The number of completed operations kept per client.
 const MAX_COMPLETED: usize = 20;
-/// The longest key or result in the feed. A write's value is shown only if it fits beside its key.
+/// The longest key in the feed. A write's value is shown only if it fits beside its key.
 const MAX_FEED_CHARS: usize = 40;
-const MAX_REASON_CHARS: usize = 240;
+const MAX_RESPONSE_CHARS: usize = 240;
 
 impl Live {
     /// One row for each of the user's requests up to `moment`.
@@ -200,8 +200,8 @@ impl Operation {
     fn sentence(&self, view: &OperationView, cluster: &State) -> String {
         let key = truncate(self.op.key(), MAX_FEED_CHARS);
         let response = view.answer.as_deref().unwrap_or_default();
-        let result = truncate(response, MAX_FEED_CHARS);
-        let reason = truncate(response.trim_end_matches('.'), MAX_REASON_CHARS);
+        let result = truncate(response, MAX_RESPONSE_CHARS);
+        let reason = truncate(response.trim_end_matches('.'), MAX_RESPONSE_CHARS);
         // With no node up, the request was not even sent.
         let lacks_majority =
             cluster.status() == Status::NoMajority && !cluster.nodes(Condition::Up).is_empty();

@@ -62,11 +62,16 @@ fn tick(weak: &Weak<Inner>) {
             peer_streams::follow(&inner);
         }
         // A range's reports name replicas instead of nodes.
-        if is_streaming && inner.range.is_none() && !Live(inner.clone()).is_silent() {
-            inner
-                .aggregator
-                .borrow_mut()
-                .on_disconnected_peers(now, &endpoint::disconnected());
+        if is_streaming
+            && inner.range.is_none()
+            && !Live(inner.clone()).is_silent()
+            && let Some(witness) = endpoint::node()
+        {
+            inner.aggregator.borrow_mut().on_disconnected_peers(
+                now,
+                witness,
+                &endpoint::disconnected(),
+            );
         }
         inner.changed.emit(());
     }

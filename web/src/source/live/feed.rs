@@ -80,10 +80,7 @@ impl Live {
             .filter(|moved| moved.at <= moment && self.0.recorded.is_none());
         // Only the last move says where the page is now.
         for endpoint::Move { at, node, url } in moves.take(1) {
-            let text = match url {
-                Some(_) => t!("account.moved_to", node),
-                None => t!("connection.moved", node) + ".",
-            };
+            let text = t!("connection.moved", node) + ".";
             match nearest(&episodes, at, Episode::is_fault) {
                 Some(index) => {
                     rows[index].text += &format!(" {text}");
@@ -100,7 +97,7 @@ impl Live {
                 .into_iter()
                 .map(|mark| Line {
                     is_fault: mark.kind == MarkKind::Fault,
-                    ..Line::new(mark.at, mark.at, mark.text + ".")
+                    ..Line::new(mark.at, mark.at, mark.sentence.unwrap_or(mark.text) + ".")
                 }),
         );
         rows.extend(self.request_lines(journal, moment));

@@ -1,10 +1,13 @@
 //! The cluster's health in one word, from its state and the problems that the server reports.
 
-use super::health_log::NODE_UNREACHABLE;
+use super::health_log::{NODE_UNREACHABLE, sentence};
+use super::requests::without_markup;
 use super::stats::{Access, CachedStats};
 use crate::base::text::t;
+use crate::model::live::headline::{Metrics, Problem};
 use crate::model::live::{Condition, State, Status};
 use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
+use raftwerk_wire::ranges::MAIN;
 
 /// The problems that a [`State`] describes too.
 const AVAILABILITY: [&str; 5] = [
@@ -71,14 +74,20 @@ impl Health {
             .members
             .iter()
             .filter(|member| member.leader == Some(member.id));
-        let is_complete = state.nodes(Condition::NoContact).is_empty()
-            && cached.stats.is_some()
-            && claimants.count() <= 1;
+        // A learner that is joining changes nothing, and a voter that has yet to report proves nothing.
+        let unreported = Vec::from_iter(state.members.iter().filter(|member| {
+            member.condition == Condition::NoContact
+                && state.voter_sets.concat().contains(&member.id)
+        }));
+        let has_lost_voter = unreported.iter().any(|member| member.term > 0);
+        let is_complete = unreported.is_empty() && cached.stats.is_some() && claimants.count() <= 1;
         let health = match (state.status(), Health::of_worst(worst)) {
             (Status::NoContact, _) => return (Health::NoContact, None),
-            (Status::NoMajority, _) => return (Health::NoMajority, None),
+            (Status::NoMajority | Status::NoMajorityHere, _) => return (Health::NoMajority, None),
             (Status::NoLeader, _) => Health::NoLeader,
-            (_, Health::Healthy | Health::Warning) if state.has_fault() => Health::Degraded,
+            (_, Health::Healthy | Health::Warning) if state.has_fault() || has_lost_voter => {
+                Health::Degraded
+            }
             (_, Health::Healthy) if !is_complete => Health::Connecting,
             (_, health) => health,
         };
@@ -111,6 +120,31 @@ impl Health {
     }
 }
 
+/// What the latest metrics add to the headline of `range`, or of `main`. `state` began at `since`.
+#[must_use]
+pub fn headline_metrics(
+    state: &State,
+    since: u64,
+    cached: &CachedStats,
+    range: Option<&str>,
+) -> Option<Metrics> {
+    let ranges = &cached.stats.as_ref()?.ranges;
+    let name = range.unwrap_or(MAIN);
+    let (_, worst) = Health::of_state(state, since, cached);
+    Some(Metrics {
+        problem: worst.map(|problem| Problem {
+            severity: problem.severity,
+            sentence: sentence(problem),
+            remedy: without_markup(&problem.remedy),
+        }),
+        group: (ranges.len() > 1).then(|| name.to_string()),
+        writes_per_second: ranges
+            .iter()
+            .find(|range| range.name == name)
+            .map_or(0, |range| range.writes),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -118,17 +152,19 @@ mod tests {
 
     #[test]
     fn the_header_follows_the_state() {
-        use Condition::{Down, NoContact, Up};
+        use Condition::{Down, NoContact, Unreachable, Up};
         for (conditions, expected) in [
             ([Up, Up, Down], Health::Degraded),
             ([Down, Up, Up], Health::NoLeader),
             ([Up, Down, Down], Health::NoMajority),
-            ([Up, Up, NoContact], Health::Connecting),
+            ([Up, Unreachable, Unreachable], Health::NoMajority),
+            ([NoContact, Up, Up], Health::Degraded),
             ([NoContact; 3], Health::NoContact),
         ] {
             let member = |(id, condition)| crate::model::live::Member {
                 id,
                 condition,
+                is_undated: false,
                 term: 1,
                 leader: Some(1),
             };

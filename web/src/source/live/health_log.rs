@@ -3,6 +3,7 @@
 //! The server dates the outages of nodes and links. Any other problem is dated by the first and the last
 //! response that lists it.
 
+use super::requests::without_markup;
 use crate::model::names::MemberNames;
 use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
 use raftwerk_wire::metrics::{ClusterMetrics, MAX_LISTED, Outage};
@@ -12,12 +13,11 @@ pub const NODE_UNREACHABLE: &str = "node_unreachable";
 /// For this long after an outage, a lagging follower is part of the recovery.
 const CATCH_UP_MS: u64 = 5_000;
 /// The problems that outages, elections, restarts and membership changes already describe.
-const COVERED: [&str; 6] = [
+const COVERED: [&str; 5] = [
     NODE_UNREACHABLE,
     PEER_UNREACHABLE,
     "no_leader",
     "not_ready",
-    "range_unavailable",
     "too_few_voters",
 ];
 
@@ -37,6 +37,8 @@ pub struct HealthLog {
 #[derive(Clone, Debug)]
 pub struct ProblemPeriod {
     pub problem: HealthProblem,
+    /// The range that it is about.
+    range: Option<String>,
     /// `None` if it began before the page was opened.
     pub start: Option<u64>,
     pub end: Option<u64>,
@@ -99,28 +101,45 @@ impl HealthLog {
             .flatten()
             .filter_map(|outage| outage.end);
         let is_catching_up = recoveries.any(|end| metrics.taken.saturating_sub(end) < CATCH_UP_MS);
-        let is_same = |a: &HealthProblem, b: &HealthProblem| a.kind == b.kind && a.node == b.node;
+        let range_of = |problem: &HealthProblem| {
+            let mut ranges = metrics.ranges.iter();
+            Some(
+                ranges
+                    .find(|range| range.problem_summary == problem.message)?
+                    .name
+                    .clone(),
+            )
+        };
+        let is_same = |new: &HealthProblem, old: &ProblemPeriod| {
+            (&new.kind, new.node, &range_of(new))
+                == (&old.problem.kind, old.problem.node, &old.range)
+        };
         let mut periods = self.problems.clone();
         for period in periods.iter_mut().filter(|period| period.end.is_none()) {
             // A node that does not respond reports no problems, but may still have them.
             let may_persist = current.iter().any(|problem| {
-                is_same(problem, &period.problem)
+                is_same(problem, period)
                     || problem.kind == NODE_UNREACHABLE && problem.node == period.problem.node
             });
             period.end = (!may_persist).then_some(now);
         }
         let is_fault = |problem: &&HealthProblem| {
-            problem.severity != Severity::Warning
-                && !COVERED.contains(&problem.kind.as_str())
-                && !(is_catching_up && problem.kind == "follower_lagging")
+            let is_covered = match problem.kind.as_str() {
+                "follower_lagging" => is_catching_up,
+                // Without a majority in `main`, every range is unavailable.
+                "range_unavailable" => metrics.spare_voters.is_none(),
+                kind => COVERED.contains(&kind),
+            };
+            problem.severity != Severity::Warning && !is_covered
         };
         for problem in current.iter().filter(is_fault).take(MAX_LISTED) {
             if !periods
                 .iter()
-                .any(|period| period.end.is_none() && is_same(problem, &period.problem))
+                .any(|period| period.end.is_none() && is_same(problem, period))
             {
                 periods.push(ProblemPeriod {
                     problem: problem.clone(),
+                    range: range_of(problem),
                     start: self.outages.is_some().then_some(now),
                     end: None,
                 });
@@ -134,8 +153,9 @@ impl HealthLog {
 /// or "its", which is replaced with the node's name.
 #[must_use]
 pub fn sentence(problem: &HealthProblem) -> String {
-    let message = problem.message.trim_end_matches('.');
+    let message = without_markup(problem.message.trim_end_matches('.'));
     match (problem.node, message.split_once(' ')) {
+        _ if let Some(rest) = message.strip_prefix("its follower on node ") => format!("S{rest}."),
         (Some(node), Some(("it", rest))) => format!("S{node} {rest}."),
         (Some(node), Some(("its", rest))) => format!("S{node}'s {rest}."),
         (Some(node), _) => format!("S{node}: {message}."),
@@ -164,6 +184,34 @@ mod tests {
             };
             let log = HealthLog::default().with_response(&metrics, 0);
             assert_eq!(log.problems.len(), count);
+        }
+    }
+
+    #[test]
+    fn each_unavailable_range_is_a_fault_unless_main_is_too() {
+        let range = |name: &str| raftwerk_wire::metrics::RangeMetrics {
+            name: name.to_string(),
+            problem_summary: format!("Range {name} has no leader."),
+            ..Default::default()
+        };
+        let ranges = ["a", "b"].map(range);
+        let problems = ranges.iter().map(|range| {
+            Severity::Critical.problem("range_unavailable", &range.problem_summary, "")
+        });
+        for (spare_voters, count) in [(Some(0), 2), (None, 0)] {
+            let metrics = ClusterMetrics {
+                problems: problems.clone().collect(),
+                ranges: ranges.to_vec(),
+                spare_voters,
+                ..ClusterMetrics::default()
+            };
+            assert_eq!(
+                HealthLog::default()
+                    .with_response(&metrics, 0)
+                    .problems
+                    .len(),
+                count
+            );
         }
     }
 

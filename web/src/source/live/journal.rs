@@ -1,14 +1,12 @@
 //! Reduces the nodes' reports and the evidence of their outages to a [`Journal`].
 
+use super::absences::{self, Absence, Verdict};
 use super::crashes::MAX_DOWNTIME;
 use super::history::{LiveHistory, RETENTION};
 use super::node::{Node, SILENCE_TIMEOUT};
-use super::outages::MAX_SILENCE;
-use super::overview::notes::{before_election, leader_losses};
 use crate::model::live::{Condition, Journal, Member, State};
 use crate::model::replicas::Replicas;
 use raftwerk_core::trace::Role;
-use raftwerk_wire::metrics::Outage;
 use raftwerk_wire::view::{NodeCondition, NodeView};
 use std::collections::BTreeSet;
 
@@ -16,22 +14,20 @@ use std::collections::BTreeSet;
 const MAX_CHANGES: usize = 1_000;
 /// Further members are left out.
 const MAX_MEMBERS: usize = 64;
-/// How far apart a node and the page may date one moment (microseconds).
-const CLOCK_ERROR: u64 = 500_000;
 
 /// The cluster's states up to `now`.
 #[must_use]
 pub fn build(history: &LiveHistory, replicas: &Replicas, now: u64) -> Journal {
-    let outages = outages(history, replicas, now);
+    let absences = absences::find(history, replicas, now);
     let start = history
         .complete_from()
         .max(now.saturating_sub(RETENTION))
         .min(now);
     let mut times = BTreeSet::from([start, now]);
     times.extend(
-        outages
+        absences
             .iter()
-            .flat_map(|outage| [outage.start, outage.end.unwrap_or(now)]),
+            .flat_map(|Absence { outage, .. }| [outage.start, outage.end.unwrap_or(now)]),
     );
     times.extend(
         history
@@ -56,7 +52,7 @@ pub fn build(history: &LiveHistory, replicas: &Replicas, now: u64) -> Journal {
     }
     let newest = times.range(start..=now).rev().take(MAX_CHANGES);
     let mut states =
-        Vec::from_iter(newest.map(|at| (*at, state_at(history, replicas, &outages, *at))));
+        Vec::from_iter(newest.map(|at| (*at, state_at(history, replicas, &absences, *at))));
     states.reverse();
     states.dedup_by(|next, first| next.1 == first.1);
     Journal(states)
@@ -84,84 +80,12 @@ fn leader_of(view: &NodeView) -> Option<u64> {
     }
 }
 
-/// The periods in which nodes were down, by replica ID. They may overlap.
-fn outages(history: &LiveHistory, replicas: &Replicas, now: u64) -> Vec<Outage> {
-    let mut all = history.witnessed.outages.clone();
-    // A new boot ID proves a restart, however short, and even if no peer saw it.
-    for (node, node_history) in history.nodes() {
-        let states = node_history
-            .states()
-            .iter()
-            .filter(|state| state.node.connected);
-        for (old, new) in states.clone().zip(states.skip(1)) {
-            if let Some(seen) = old.node.last_seen
-                && old.node.boot != new.node.boot
-                && new.node.process.is_none()
-            {
-                // If the page was asleep, the node may have run long after its last report.
-                let mut reported = history.health.outages.iter().flatten();
-                let dated = reported.find(|outage| {
-                    (outage.node, outage.peer) == (replicas.node(node), None)
-                        && (seen..new.at).contains(&outage.start)
-                });
-                all.push(Outage {
-                    node,
-                    peer: None,
-                    start: dated.map_or(seen + 1, |outage| outage.start),
-                    end: Some(new.at),
-                });
-            }
-        }
-    }
-    // The nodes also remember outages that the page did not see.
-    for outage in history
-        .health
-        .outages
-        .iter()
-        .flatten()
-        .filter(|outage| outage.peer.is_none())
-    {
-        let node = replicas.replica_on(outage.node);
-        let last_seen = history.state_at(node, now).and_then(|node| node.last_seen);
-        // Metrics are older than reports, so they may list a node that has come back.
-        let is_current = outage.end.is_some()
-            || last_seen.is_none_or(|seen| {
-                seen + MAX_SILENCE < now && seen < outage.start.saturating_add(MAX_SILENCE)
-            });
-        let outage = Outage { node, ..*outage };
-        if is_current && !is_injected(history, &outage, now) {
-            all.push(outage);
-        }
-    }
-    let losses = if all.is_empty() {
-        Vec::new()
-    } else {
-        leader_losses(history)
-    };
-    all.into_iter()
-        .map(|outage| before_election(outage, &losses))
-        .collect()
-}
-
-/// Whether a cut link or a supervisor accounts for an outage that the nodes report.
-pub fn is_injected(history: &LiveHistory, outage: &Outage, now: u64) -> bool {
-    let end = outage.end.unwrap_or(now);
-    let moments = [
-        outage.start,
-        outage.start.saturating_add(CLOCK_ERROR),
-        outage.start.midpoint(end),
-        end.saturating_sub(CLOCK_ERROR),
-    ];
-    moments.into_iter().any(|moment| {
-        let process = history
-            .state_at(outage.node, moment)
-            .and_then(|node| node.process);
-        history.has_cut(outage.node, moment)
-            || process.is_some_and(|process| process != NodeCondition::Up)
-    })
-}
-
-fn state_at(history: &LiveHistory, replicas: &Replicas, outages: &[Outage], moment: u64) -> State {
+fn state_at(
+    history: &LiveHistory,
+    replicas: &Replicas,
+    absences: &[Absence],
+    moment: u64,
+) -> State {
     let reported = |id: u64| match history
         .state_at(id, moment)
         .map(|node| node.condition(moment))
@@ -201,19 +125,19 @@ fn state_at(history: &LiveHistory, replicas: &Replicas, outages: &[Outage], mome
         });
     let mut state = State::default();
     for &id in &ids {
+        let own = || absences.iter().filter(|absence| absence.outage.node == id);
         // An outage may end unnoticed while no node reports, so it counts only once one does again.
-        let is_down = outages.iter().any(|outage| {
-            outage.node == id
-                && outage.start <= moment
-                && outage.end.map_or(is_confirmed, |end| moment < end)
-        });
-        let has_outage = |is_later: bool| {
-            outages
-                .iter()
-                .any(|outage| outage.node == id && (outage.start > moment) == is_later)
-        };
+        let current = Vec::from_iter(own().filter(|Absence { outage, .. }| {
+            outage.start <= moment && outage.end.map_or(is_confirmed, |end| moment < end)
+        }));
+        let has = |verdict| current.iter().any(|absence| absence.verdict == verdict);
+        let has_outage =
+            |is_later: bool| own().any(|absence| (absence.outage.start > moment) == is_later);
         let condition = match reported(id) {
-            Condition::Up | Condition::NoContact if is_down => Condition::Down,
+            known @ (Condition::Down | Condition::Frozen) => known,
+            _ if has(Verdict::Down) => Condition::Down,
+            _ if has(Verdict::Unreachable) => Condition::Unreachable,
+            _ if has(Verdict::Unobserved) => Condition::NoContact,
             // Its reports of that time are lost, but its peers saw it return and fail again.
             Condition::NoContact
                 if has_witness
@@ -227,6 +151,9 @@ fn state_at(history: &LiveHistory, replicas: &Replicas, outages: &[Outage], mome
         state.members.push(Member {
             id: replicas.node(id),
             condition,
+            is_undated: condition != Condition::Up
+                && !current.is_empty()
+                && current.iter().all(|absence| absence.is_undated),
             term: view(id).map_or(0, |view| view.term),
             leader: view(id)
                 .and_then(leader_of)
@@ -243,6 +170,16 @@ fn state_at(history: &LiveHistory, replicas: &Replicas, outages: &[Outage], mome
         state
             .cuts
             .extend(cuts.map(|to| (replicas.node(id), replicas.node(*to))));
+        if has(Verdict::Isolated) {
+            let node = replicas.node(id);
+            let peers = ids
+                .iter()
+                .map(|peer| replicas.node(*peer))
+                .filter(|peer| *peer != node);
+            state
+                .cuts
+                .extend(peers.flat_map(|peer| [(node, peer), (peer, node)]));
+        }
     }
     // A replica has no node until the range map has arrived.
     state.members.retain(|member| member.id > 0);

@@ -1,8 +1,9 @@
-//! Decides when a node that does not report is down. The page alone cannot tell, because only its
+//! Decides when a node that does not report is unreachable. The page alone cannot tell, because only its
 //! stream may have failed. So the node in use must have lost its connection to that node too.
 
 use super::history::LiveHistory;
 use super::node::{Node, shifted};
+use raftwerk_core::trace::Role;
 use raftwerk_wire::metrics::{MAX_LISTED, Outage};
 use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
@@ -17,22 +18,31 @@ const REPORT_DELAY: u64 = 700_000;
 /// The outages that this page has seen. They outlive the nodes that confirmed them.
 #[derive(Default)]
 pub struct Witnessed {
-    pub outages: Vec<Outage>,
-    /// For each node whose evidence contradicts `outages`, since when it does.
+    pub sightings: Vec<Sighting>,
+    /// For each node whose evidence contradicts `sightings`, since when it does.
     doubts: BTreeMap<u64, u64>,
     /// When the page last changed nodes.
     pub moved_at: Option<u64>,
 }
 
+/// An outage according to one node, which may itself be the one that is cut off.
+pub struct Sighting {
+    pub outage: Outage,
+    pub witness: u64,
+    pub noticed_at: u64,
+    /// The page had never heard from the node, so the outage may have begun at any earlier time.
+    pub is_undated: bool,
+}
+
 impl LiveHistory {
-    /// Takes note of whether the node in use has a connection to the member `id`.
-    pub fn on_peer_state(&mut self, now: u64, id: u64, is_connected: bool) {
+    /// Takes note of whether `witness`, the node in use, has a connection to the member `id`.
+    pub fn on_peer_state(&mut self, now: u64, witness: u64, id: u64, is_connected: bool) {
         let node = self.state_at(id, u64::MAX);
         let last_seen = node.and_then(|node| node.last_seen);
         let is_reporting = node.is_some_and(|node| node.connected)
             && last_seen.is_some_and(|seen| now < seen + MAX_SILENCE);
         let seems_down =
-            !is_connected && !is_reporting && !self.responds_to_leader(id, last_seen, now);
+            !is_connected && !is_reporting && !self.reaches_another_node(id, last_seen, now);
         // A node that is joining or cut off has no connection either.
         let is_certain = last_seen.is_some() && !self.has_cut(id, now);
         // A process that reports as soon as the page has changed nodes was never down. The previous node was isolated.
@@ -43,17 +53,18 @@ impl LiveHistory {
                 .is_some_and(|at| now < at + CONNECT_TIME)
         {
             let boot = |moment| self.state_at(id, moment).map(|node| node.boot);
-            let is_false = |outage: &Outage| {
+            let is_false = |Sighting { outage, .. }: &Sighting| {
                 outage.node == id && outage.end.is_none() && boot(outage.start) == boot(u64::MAX)
             };
-            if let Some(index) = self.witnessed.outages.iter().position(is_false) {
-                self.witnessed.outages.remove(index);
+            if let Some(index) = self.witnessed.sightings.iter().position(is_false) {
+                self.witnessed.sightings.remove(index);
             }
         }
         let Witnessed {
-            outages, doubts, ..
+            sightings, doubts, ..
         } = &mut self.witnessed;
-        let last = outages.iter_mut().rfind(|outage| outage.node == id);
+        let mut outages = sightings.iter_mut().map(|sighting| &mut sighting.outage);
+        let last = outages.rfind(|outage| outage.node == id);
         let previous_end = last.as_ref().and_then(|outage| outage.end);
         let open = last.filter(|outage| outage.end.is_none());
         if open.is_some() == seems_down {
@@ -67,16 +78,21 @@ impl LiveHistory {
             None if is_certain || has_lasted => {
                 let start = last_seen.filter(|seen| Some(seen + MAX_SILENCE) > previous_end);
                 let start = start.map_or(since, |seen| seen + 1);
-                outages.push(Outage {
-                    node: id,
-                    peer: None,
-                    start,
-                    end: None,
+                sightings.push(Sighting {
+                    outage: Outage {
+                        node: id,
+                        peer: None,
+                        start,
+                        end: None,
+                    },
+                    witness,
+                    noticed_at: now,
+                    is_undated: last_seen.is_none(),
                 });
-                if outages.len() > MAX_LISTED
-                    && let Some(oldest) = outages.iter().position(|outage| outage.end.is_some())
+                if sightings.len() > MAX_LISTED
+                    && let Some(oldest) = sightings.iter().position(|old| old.outage.end.is_some())
                 {
-                    outages.remove(oldest);
+                    sightings.remove(oldest);
                 }
             }
             _ => return,
@@ -84,15 +100,17 @@ impl LiveHistory {
         doubts.remove(&id);
     }
 
-    /// Whether a leader has heard from a node recently, and after the page last did.
-    fn responds_to_leader(&self, id: u64, last_seen: Option<u64>, now: u64) -> bool {
-        let contact = |leader: &Node| {
-            let peer = leader
-                .reported_state()?
-                .peers
-                .iter()
-                .find(|peer| peer.id == id)?;
-            Some(shifted(peer.last_contact?, leader.clock_offset?))
+    /// Whether a node's leader or follower has heard from it recently, and after the page last did.
+    fn reaches_another_node(&self, id: u64, last_seen: Option<u64>, now: u64) -> bool {
+        let contact = |other: &Node| {
+            let view = other.reported_state()?;
+            let at = if view.role == Role::Follower && view.leader == Some(id) {
+                // Each message from the leader restarts the election timer.
+                view.election?.set
+            } else {
+                view.peers.iter().find(|peer| peer.id == id)?.last_contact?
+            };
+            Some(shifted(at, other.clock_offset?))
         };
         let nodes = self
             .nodes()

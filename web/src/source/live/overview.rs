@@ -57,11 +57,18 @@ pub struct Mark {
     pub kind: MarkKind,
     /// A short description for the user.
     pub text: String,
+    /// Its row in the feed, if that says more.
+    pub sentence: Option<String>,
 }
 
 impl Mark {
     fn new(at: u64, kind: MarkKind, text: String) -> Mark {
-        Mark { at, kind, text }
+        Mark {
+            at,
+            kind,
+            text,
+            sentence: None,
+        }
     }
 }
 
@@ -119,7 +126,9 @@ pub fn main_changes<'a>(
 
 /// Whether a leader went down after it had handed over. That change already says so.
 pub fn is_shutdown(episode: &Episode, changes: &[Change], history: &LiveHistory) -> bool {
-    let (episodes::Change::Down, &[node]) = (episode.change, &episode.nodes[..]) else {
+    let (episodes::Change::Down | episodes::Change::Unreachable, &[node]) =
+        (episode.change, &episode.nodes[..])
+    else {
         return false;
     };
     let outage = Outage {
@@ -128,10 +137,12 @@ pub fn is_shutdown(episode: &Episode, changes: &[Change], history: &LiveHistory)
         start: episode.at,
         end: None,
     };
-    episode.outcome != Some(episodes::Outcome::LostMajority)
-        && changes
-            .iter()
-            .any(|change| change.explains(&outage, history) && change.is_shutdown(history))
+    !matches!(
+        episode.outcome,
+        Some(episodes::Outcome::LostMajority | episodes::Outcome::LostMajorityHere)
+    ) && changes
+        .iter()
+        .any(|change| change.explains(&outage, history) && change.is_shutdown(history))
 }
 
 /// The last `limit` faults and recoveries up to `moment`, newest last, in the panels' format.
@@ -149,7 +160,7 @@ pub fn last_faults(
         time: mark.at,
         position: mark.at,
         kind: TimelineMarkerKind::Fault,
-        text: mark.text,
+        text: mark.sentence.unwrap_or(mark.text),
         action: None,
     };
     faults.into_iter().skip(older).map(to_marker).collect()

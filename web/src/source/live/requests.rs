@@ -6,6 +6,7 @@ use crate::model::request::ANY_NODE;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::{Problem, ReadMode};
 use raftwerk_wire::observe::Chaos;
+use raftwerk_wire::problem::ErrorKind;
 
 /// The faults that implement an action on a real cluster, in order.
 ///
@@ -309,10 +310,18 @@ pub fn no_response_outcome(op: &Op, reason: &str) -> Outcome {
 pub fn describe_problem(reply: &Reply) -> String {
     let problem = problem(reply);
     match (problem.detail.is_empty(), problem.kind.is_empty()) {
-        (false, _) => problem.detail,
+        // A node cannot tell which, and the header has the same two names.
+        _ if problem.error_kind() == ErrorKind::NoLeader => t!("own.no_leader").to_string(),
+        (false, _) => without_markup(&problem.detail),
         (true, false) => problem.kind,
         (true, true) => t!("outcome.http_status", status = reply.status),
     }
+}
+
+/// The server marks commands with backticks, which are meant for a terminal.
+#[must_use]
+pub fn without_markup(message: &str) -> String {
+    message.replace('`', "")
 }
 
 /// Parses the problem details in a response. Returns an empty problem if the body has another
@@ -479,7 +488,9 @@ mod tests {
     #[test]
     fn error_message_falls_back_to_the_status() {
         let body = r#"{"status":503,"kind":"no_leader","detail":"No leader is known."}"#;
-        assert_eq!(describe_problem(&reply(503, body)), "No leader is known.");
+        assert!(describe_problem(&reply(503, body)).contains("no majority here"));
+        let body = r#"{"status":503,"kind":"full","detail":"Run `raftwerk compact`."}"#;
+        assert_eq!(describe_problem(&reply(503, body)), "Run raftwerk compact.");
         assert_eq!(describe_problem(&reply(500, "oops")), "HTTP status 500");
     }
 }

@@ -335,5 +335,5 @@ fn only_a_lost_leader_is_marked_and_before_the_election() {
     };
     aggregator.set_health(health.into());
     let texts = Vec::from_iter(node_marks(&aggregator).into_iter().map(|mark| mark.text));
-    assert_eq!(texts, ["S2 down", "S1 leads in term 2", "S2 back"]);
+    assert_eq!(texts, ["S2 unreachable", "S1 leads in term 2", "S2 back"]);
 }

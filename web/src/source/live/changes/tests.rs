@@ -210,7 +210,9 @@ fn a_crash_does_not_hide_a_failure_just_after_the_restart() {
     reports.aggregator.on_stream_closed(11_000_000, 2);
     reports.now = 11_000_000;
     reports.send(3, ReportKind::Cuts { to: Vec::new() });
-    reports.aggregator.on_disconnected_peers(reports.now, &[2]);
+    reports
+        .aggregator
+        .on_disconnected_peers(reports.now, 3, &[2]);
     let faults = last_faults(
         reports.aggregator.history(),
         &Replicas::default(),
@@ -221,6 +223,6 @@ fn a_crash_does_not_hide_a_failure_just_after_the_restart() {
     let texts = faults.iter().map(|fault| &fault.text);
     assert_eq!(
         Vec::from_iter(texts.filter(|text| text.starts_with("S2"))),
-        ["S2 down", "S2 back", "S2 down"]
+        ["S2 down", "S2 back", "S2 unreachable"]
     );
 }

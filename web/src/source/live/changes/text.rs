@@ -68,7 +68,7 @@ impl Change<'_> {
             .outages
             .iter()
             .flatten()
-            .chain(&history.witnessed.outages);
+            .chain(history.witnessed.sightings.iter().map(|seen| &seen.outage));
         outages.any(|outage| self.explains(outage, history))
     }
 

@@ -1,14 +1,18 @@
 //! Checks the page's account against a simulated cluster, whose reports arrive late or never.
 
+mod claims;
+
 use super::*;
 use crate::model::live::Status;
 use crate::model::live::episodes::Change;
+use crate::model::live::headline::{Circumstances, Headline};
 use crate::model::names::MemberNames;
 use crate::model::periods::Phase;
 use crate::source::live::aggregator::Aggregator;
-use crate::source::live::health::Health;
+use crate::source::live::health::{Health, headline_metrics};
+use crate::source::live::outages::MAX_SILENCE;
 use crate::source::live::stats::CachedStats;
-use raftwerk_sim::{Action, History, Purpose, Setup, Stream};
+use raftwerk_sim::{Action, History, Op, Purpose, Setup, Stream};
 use raftwerk_wire::metrics::ClusterMetrics;
 use raftwerk_wire::observe::{Chaos, Report, ReportKind};
 use raftwerk_wire::view::ClusterView;
@@ -30,6 +34,11 @@ struct Page {
     blocked: Option<u64>,
     /// When each node was last not running.
     failed_at: BTreeMap<u64, u64>,
+    /// The only node that the page can reach. Cuts are then a packet filter, which no node reports.
+    tunnel: Option<u64>,
+    writes_per_tick: u64,
+    metrics: ClusterMetrics,
+    record: claims::Record,
 }
 
 impl Page {
@@ -43,6 +52,10 @@ impl Page {
             late: Vec::new(),
             blocked: None,
             failed_at: BTreeMap::new(),
+            tunnel: None,
+            writes_per_tick: 0,
+            metrics: ClusterMetrics::default(),
+            record: claims::Record::default(),
         };
         page.run(10);
         page
@@ -64,6 +77,71 @@ impl Page {
         self.journal().at(u64::MAX).1
     }
 
+    /// These metrics predate every fault of a node or link.
+    fn cached(&self) -> CachedStats {
+        let mut cached = CachedStats::default();
+        cached.stats = Some(self.metrics.clone());
+        cached
+    }
+
+    fn headline(&self, state: &State) -> Headline {
+        state.headline(&Circumstances {
+            metrics: headline_metrics(state, self.now, &self.cached(), None),
+            ..Circumstances::default()
+        })
+    }
+
+    /// Opens the page again, if a node serves it. It then knows nothing of the past.
+    fn reload(&mut self) {
+        let mut cards = self.truth().nodes.into_iter();
+        let serving = cards.find(|card| {
+            card.condition == NodeCondition::Up && self.tunnel.is_none_or(|relay| relay == card.id)
+        });
+        let Some(view) = serving.and_then(|card| card.view) else {
+            return;
+        };
+        self.aggregator = Aggregator::new(self.now);
+        self.late.clear();
+        let report = Report {
+            node: view.id,
+            boot: self.boots.get(&view.id).copied().unwrap_or(0),
+            number: 0,
+            clock: view.clock,
+            kind: ReportKind::View(Box::new(view)),
+        };
+        self.aggregator.on_report(self.now, report);
+    }
+
+    fn write(&mut self) {
+        let truth = self.truth();
+        let idle = truth.clients.iter().find(|client| client.current.is_none());
+        if let Some((client, leader)) = idle.zip(crate::model::nodes::newest_leader(&truth)) {
+            let op = Op::Put {
+                key: "x".to_string(),
+                value: self.now.to_string(),
+            };
+            let request = Action::Request {
+                client: client.id,
+                node: leader.id,
+                op,
+            };
+            self.cluster.act(request, self.now).unwrap();
+        }
+    }
+
+    fn random_fault(&mut self) -> Action {
+        let truth = self.truth();
+        let card = &truth.nodes[self.random.below(truth.nodes.len() as u64) as usize];
+        match (card.condition, self.random.below(4)) {
+            (NodeCondition::Crashed, _) => Action::Restart(card.id),
+            (NodeCondition::Frozen, _) => Action::Thaw(card.id),
+            (_, 0) if truth.cuts.is_empty() => Action::Isolate(card.id),
+            (_, 0) => Action::Heal,
+            (_, 1) => Action::Freeze(card.id),
+            _ => Action::Crash(card.id),
+        }
+    }
+
     fn act(&mut self, action: Action, ticks: u64) {
         if let Action::Restart(id) = action {
             *self.boots.entry(id).or_default() += 1;
@@ -74,10 +152,17 @@ impl Page {
 
     fn run(&mut self, ticks: u64) {
         for _ in 0..ticks {
-            self.now += TICK;
+            let end = self.now + TICK;
+            for _ in 0..self.writes_per_tick {
+                self.write();
+                self.now += TICK / self.writes_per_tick;
+                self.cluster.run_until(self.now, u64::MAX);
+            }
+            self.now = end;
             self.cluster.run_until(self.now, u64::MAX);
             self.observe();
             self.check_agreement();
+            self.check_claims();
         }
     }
 
@@ -87,6 +172,12 @@ impl Page {
             self.aggregator.on_report(self.now, report);
         }
         let mut running = Vec::new();
+        let is_relayed = |node: u64| {
+            self.tunnel.is_none_or(|relay| {
+                crate::model::nodes::condition(&truth, relay) == NodeCondition::Up
+                    && !truth.cuts.contains(&(node, relay))
+            })
+        };
         for card in &truth.nodes {
             let node = card.id;
             if card.condition == NodeCondition::Crashed || self.blocked == Some(node) {
@@ -103,7 +194,7 @@ impl Page {
             let to = truth
                 .cuts
                 .iter()
-                .filter(|cut| cut.0 == node)
+                .filter(|cut| cut.0 == node && self.tunnel.is_none())
                 .map(|cut| cut.1)
                 .collect();
             let fate = self.random.below(6);
@@ -116,41 +207,54 @@ impl Page {
                     kind,
                 };
                 match fate {
-                    _ if self.blocked == Some(node) => {}
+                    _ if self.blocked == Some(node) || !is_relayed(node) => {}
                     0 => {}
                     1 | 2 => self.late.push(report),
                     _ => self.aggregator.on_report(self.now, report),
                 }
             }
         }
-        if let Some(&serving) = running.first() {
+        if let Some(&serving) = running
+            .iter()
+            .find(|id| self.tunnel.is_none_or(|relay| relay == **id))
+        {
             let ids = truth.nodes.iter().map(|card| card.id);
             let disconnected =
                 ids.filter(|id| !running.contains(id) || truth.cuts.contains(&(serving, *id)));
             self.aggregator.discover_members(serving);
-            self.aggregator
-                .on_disconnected_peers(self.now + 1_000, &Vec::from_iter(disconnected));
+            self.aggregator.on_disconnected_peers(
+                self.now + 1_000,
+                serving,
+                &Vec::from_iter(disconnected),
+            );
         }
     }
 
-    /// Header, headline, stage, feed and timeline agree, and blame only nodes that have failed.
+    /// Header, headline, stage, feed and timeline agree, and call only nodes down that have failed.
     fn check_agreement(&self) {
         let journal = self.journal();
         let state = self.state();
         let status = state.status();
-        let headline = state.headline(None, false);
+        let headline = self.headline(&state);
         let labels = journal.labels(self.now + TICK / 2);
         let episodes = journal.episodes(u64::MAX);
         let phase = journal.periods(0).last().unwrap().phase;
         assert_eq!(
-            headline.title.starts_with("No majority"),
+            headline.title.starts_with("No majority:"),
             phase == Phase::NoMajority
         );
-        // These metrics predate every fault.
-        let mut cached = CachedStats::default();
-        cached.stats = Some(ClusterMetrics::default());
-        let (header, _) = Health::of_state(&state, self.now, &cached);
-        assert_eq!(header == Health::NoMajority, phase == Phase::NoMajority);
+        assert_eq!(
+            headline.title.starts_with("No majority here:"),
+            phase == Phase::NoMajorityHere
+        );
+        if state.members.is_empty() {
+            return;
+        }
+        let (header, _) = Health::of_state(&state, self.now, &self.cached());
+        assert_eq!(
+            header == Health::NoMajority,
+            headline.title.starts_with("No majority")
+        );
         assert_eq!(
             header == Health::NoLeader,
             headline.title == Health::NoLeader.name()
@@ -162,33 +266,36 @@ impl Page {
                 "{labels:?}"
             );
         }
-        assert!(status != Status::NoMajority || !headline.remedy.is_empty());
+        assert!(header != Health::NoMajority || !headline.remedy.is_empty());
         for member in &state.members {
             let label = &labels[&member.id];
             assert_eq!(
-                label.leads && member.condition == Condition::Up,
-                headline.title.starts_with(&format!("S{} leads", member.id))
+                label.leads && member.condition == Condition::Up && header != Health::Critical,
+                headline.title.contains(&format!("S{} leads", member.id))
             );
             assert_eq!(
                 label.leads,
                 matches!(phase, Phase::Led { leader, .. } if leader == member.id)
             );
-            let is_down = label
-                .status
-                .as_ref()
-                .is_some_and(|status| status.0 == "down");
+            let name = label.status.as_ref().map(|status| status.0);
+            let is_out = matches!(name, Some("down" | "unreachable"));
             let last = episodes.iter().rfind(|episode| {
                 episode.change != Change::Cut && episode.nodes.contains(&member.id)
             });
-            if member.condition != Condition::NoContact {
+            // The feed has no row for an outage that began before the page was opened.
+            let has_been_up =
+                |(_, old): &(u64, State)| old.condition(member.id) == Some(Condition::Up);
+            if member.condition != Condition::NoContact && journal.0.iter().any(has_been_up) {
                 assert_eq!(
-                    is_down,
+                    is_out,
                     last.is_some_and(|episode| episode.is_fault()),
                     "{episodes:?}"
                 );
             }
-            if is_down {
+            if is_out && self.tunnel.is_none() {
                 assert!(self.failed_at[&member.id] + MAX_SILENCE > self.now);
+            }
+            if is_out {
                 assert!(
                     format!("{} {}", headline.title, headline.detail)
                         .contains(&format!("S{}", member.id))
@@ -199,6 +306,10 @@ impl Page {
         if let Status::Led {
             term: term @ 3.., ..
         } = status
+            && journal
+                .0
+                .iter()
+                .any(|(_, old)| matches!(old.status(), Status::Led { term: old, .. } if old < term))
         {
             assert!(
                 episodes.iter().any(|episode| episode.term() >= Some(term)),
@@ -219,13 +330,28 @@ impl Page {
         if up.is_empty() {
             return assert_eq!(state.status(), Status::NoContact);
         }
-        assert_eq!(state.nodes(Condition::Down), down);
+        let ids = state.members.iter().map(|member| member.id);
+        let is_out = |id: &u64| {
+            matches!(
+                state.condition(*id),
+                Some(Condition::Down | Condition::Unreachable)
+            )
+        };
+        assert_eq!(Vec::from_iter(ids.filter(is_out)), down);
         let leader = crate::model::nodes::newest_leader(&truth);
-        let expected = leader.map_or(Status::NoMajority, |node| Status::Led {
-            leader: node.id,
-            term: node.term,
-        });
-        assert_eq!(state.status(), expected);
+        match leader {
+            Some(node) => assert_eq!(
+                state.status(),
+                Status::Led {
+                    leader: node.id,
+                    term: node.term
+                }
+            ),
+            None => assert!(matches!(
+                state.status(),
+                Status::NoMajority | Status::NoMajorityHere
+            )),
+        }
     }
 
     /// The last `count` rows of the feed, without their numbers.
@@ -252,16 +378,7 @@ fn random_faults_have_one_true_account() {
         let nodes = [3, 3, 5][seed as usize % 3];
         let mut page = Page::open(nodes, seed);
         for _ in 0..12 {
-            let truth = page.truth();
-            let card = &truth.nodes[page.random.below(nodes) as usize];
-            let action = match (card.condition, page.random.below(4)) {
-                (NodeCondition::Crashed, _) => Action::Restart(card.id),
-                (NodeCondition::Frozen, _) => Action::Thaw(card.id),
-                (_, 0) if truth.cuts.is_empty() => Action::Isolate(card.id),
-                (_, 0) => Action::Heal,
-                (_, 1) => Action::Freeze(card.id),
-                _ => Action::Crash(card.id),
-            };
+            let action = page.random_fault();
             let ticks = [1, 4, SETTLED][page.random.below(3) as usize];
             page.act(action, ticks);
             if ticks == SETTLED {
@@ -329,8 +446,8 @@ fn an_isolated_witness_leaves_no_outage() {
     let mut page = Page::open(3, 1);
     page.aggregator.on_stream_closed(page.now, 2);
     page.aggregator
-        .on_disconnected_peers(page.now + 1_000, &[2]);
-    assert_eq!(page.state().nodes(Condition::Down), [2]);
+        .on_disconnected_peers(page.now + 1_000, 1, &[2]);
+    assert_eq!(page.state().nodes(Condition::Unreachable), [2]);
     page.aggregator.on_move(page.now);
     page.failed_at.insert(2, page.now);
     page.run(5);

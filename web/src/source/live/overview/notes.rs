@@ -6,16 +6,16 @@ use crate::base::text::t;
 use crate::base::units::format_coarse;
 use crate::model::live::{Condition, Journal};
 use crate::model::replicas::Replicas;
+use crate::source::live::absences::is_injected;
 use crate::source::live::health_log::{ProblemPeriod, sentence};
 use crate::source::live::history::{LiveHistory, NodeHistory};
-use crate::source::live::journal::is_injected;
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::{Cause, Kind, Role};
 use raftwerk_wire::metrics::Outage;
 use std::collections::BTreeMap;
 
 /// How far apart two sources may date the same fault (microseconds).
-const TOLERANCE: u64 = 2_000_000;
+pub const TOLERANCE: u64 = 2_000_000;
 /// A state that is reported this soon after an event may still predate it (microseconds).
 const REPORT_DELAY: u64 = 500_000;
 
@@ -24,6 +24,15 @@ pub struct LeaderLoss {
     at: u64,
     leader: u64,
     follower: u64,
+    pub term: u64,
+    /// The leader's host refused a connection, as it does once the process has ended.
+    pub is_refusal: bool,
+}
+
+impl LeaderLoss {
+    pub fn concerns(&self, outage: &Outage) -> bool {
+        self.leader == outage.node && self.at.abs_diff(outage.start) <= TOLERANCE
+    }
 }
 
 /// The start and end of each such fault up to `now`, unsorted.
@@ -76,9 +85,7 @@ pub fn marks(history: &LiveHistory, replicas: &Replicas, journal: &Journal, now:
 /// A failover takes milliseconds, which is less than the error between clocks. A leader's outage had
 /// certainly begun when a follower campaigned because of it.
 pub fn before_election(outage: Outage, losses: &[LeaderLoss]) -> Outage {
-    let caused = losses
-        .iter()
-        .filter(|loss| loss.leader == outage.node && loss.at.abs_diff(outage.start) <= TOLERANCE);
+    let caused = losses.iter().filter(|loss| loss.concerns(&outage));
     let start = caused
         .map(|loss| loss.at.saturating_sub(1))
         .fold(outage.start, u64::min);
@@ -88,12 +95,24 @@ pub fn before_election(outage: Outage, losses: &[LeaderLoss]) -> Outage {
 fn problem_marks(period: &ProblemPeriod) -> Vec<Mark> {
     let text = sentence(&period.problem);
     let problem = text.trim_end_matches('.');
+    // The timeline has no room for a sentence.
+    let name = period.problem.kind.replace('_', " ");
+    let mark = |at, kind, caption, sentence| Mark {
+        sentence: Some(sentence),
+        ..Mark::new(at, kind, caption)
+    };
     let began = period
         .start
-        .map(|at| Mark::new(at, MarkKind::Fault, problem.to_string()));
-    let ended = period
-        .end
-        .map(|at| Mark::new(at, MarkKind::Recovery, t!("account.problem_ended", problem)));
+        .map(|at| mark(at, MarkKind::Fault, name, problem.to_string()));
+    let ended = period.end.map(|at| {
+        let caption = t!("account.resolved_short").to_string();
+        mark(
+            at,
+            MarkKind::Recovery,
+            caption,
+            t!("account.problem_ended", problem),
+        )
+    });
     began.into_iter().chain(ended).collect()
 }
 
@@ -114,15 +133,17 @@ pub fn leader_losses(history: &LiveHistory) -> Vec<LeaderLoss> {
             else {
                 continue;
             };
+            let term = event.term.0;
             let loss = LeaderLoss {
                 at: record.at.min(event.at.0),
                 leader: leader.0,
                 follower,
+                term,
+                is_refusal: matches!(event.kind, Kind::StartedPreVote { .. }),
             };
-            let term = event.term.0;
             if by_term.get(&term).is_none_or(|first| loss.at < first.at)
                 && !follows_after(node, term, record.at)
-                && !had_stepped_down(history, &loss, term)
+                && !had_stepped_down(history, &loss)
             {
                 by_term.insert(term, loss);
             }
@@ -132,11 +153,11 @@ pub fn leader_losses(history: &LiveHistory) -> Vec<LeaderLoss> {
 }
 
 /// Whether the leader had already given up its term, as it does while its followers are frozen.
-fn had_stepped_down(history: &LiveHistory, loss: &LeaderLoss, term: u64) -> bool {
+fn had_stepped_down(history: &LiveHistory, loss: &LeaderLoss) -> bool {
     let state = history.state_at(loss.leader, loss.at.saturating_sub(REPORT_DELAY));
     let view = state.and_then(|node| node.reported_state());
     view.is_some_and(|view| {
-        view.term == term && matches!(view.role, Role::Follower | Role::PreCandidate)
+        view.term == loss.term && matches!(view.role, Role::Follower | Role::PreCandidate)
     })
 }
 

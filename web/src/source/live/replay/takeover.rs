@@ -86,7 +86,6 @@ impl Replay {
         (condition(view, old) != NodeCondition::Up).then(|| Takeover {
             old_leader: old,
             micros: self.phases().map(|(_, micros)| micros).sum(),
-            is_lower_bound: self.scope.is_lower_bound,
             position,
         })
     }
