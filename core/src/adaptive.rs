@@ -110,7 +110,8 @@ impl Raft {
     /// not persisted, so call this after every [`boot`](Raft::boot).
     ///
     /// - While there is no leader, each term after the first doubles the election timeout, up to 32
-    ///   times the configured one. Failed pre-votes do not.
+    ///   times the configured one. Failed pre-votes do not. After a failed term, the lower ID wins
+    ///   a tie between two pre-votes.
     /// - A leader whose write is older than `election_max` resigns only if the other voters have
     ///   committed it at least four times as fast, or after 32 times `election_max`.
     /// - A learner may become a voter after a slow catch-up round, if it has every committed entry.
@@ -197,6 +198,15 @@ impl Raft {
             *terms = terms.saturating_sub(1);
         }
         self.election.due = self.election.set + self.adaptive.base_timeout;
+    }
+
+    /// After a failed term, ends this node's own pre-vote once it has granted one to a lower ID.
+    /// Distant nodes often start their pre-votes within one message delay of each other. Both
+    /// would win them, and split the vote again.
+    pub(crate) fn avoid_another_split_vote(&mut self, candidate: NodeId) {
+        if self.adaptive.leaderless_terms > 0 && candidate < self.id() {
+            self.abandon_pre_vote(candidate);
+        }
     }
 
     /// On a leader, notes when the newest entries were appended, which is when the followers are

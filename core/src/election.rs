@@ -311,6 +311,7 @@ impl Raft {
             // If this node is about to start an early pre-vote because its leader has stopped, give
             // the candidate time to win first.
             self.delay_early_pre_vote_for(candidate, theirs);
+            self.avoid_another_split_vote(candidate);
         }
     }
 

@@ -131,6 +131,18 @@ fn failed_pre_votes_keep_the_configured_timeout_and_undo_the_back_off() {
 }
 
 #[test]
+fn simultaneous_pre_votes_split_the_vote_only_once() {
+    let mut cluster = adaptive(Cluster::new(3));
+    cluster.stop(S1);
+    for expected_leaders in [vec![], vec![S2]] {
+        cluster.fire_election_timer(S2);
+        cluster.fire_election_timer(S3);
+        cluster.deliver_all();
+        assert_eq!(cluster.leaders(), expected_leaders);
+    }
+}
+
+#[test]
 fn d8_leader_stays_unless_a_majority_is_much_faster() {
     let slow = Span::millis(900);
     let slightly_faster = Span::millis(700);
