@@ -201,6 +201,8 @@ pub const STEPS: &[Step] = &[
         |workspace| run_all([cargo(workspace, "test --no-fail-fast -p raftwerk-lab").map(drop), run_suites(workspace, &SWEEPS).map(drop)])).running(&SWEEPS),
     step("sim-smoke", When::Default, "a few simulation runs of the main profiles", |workspace| {
         simulate(workspace, "--seeds 20")?;
+        simulate(workspace, "--profile adaptive --seeds 10")?;
+        simulate(workspace, "--profile slow --seeds 200")?;
         simulate(workspace, "--profile mixed --seeds 5")
     }).needing(&[&[setup::UNIX]]),
     step("web", When::Fast, "the web UI's unit tests, and its narration against the simulator",
