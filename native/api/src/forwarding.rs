@@ -34,6 +34,7 @@ use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
+use std::time::Instant;
 use tokio::sync::{mpsc, oneshot};
 
 /// The first feature level at which a leader checks [`ForwardedRequest::settings`]. A node's
@@ -44,6 +45,16 @@ const SETTINGS_CHECK_LEVEL: u8 = LEASE_LOG_VERSION;
 /// versions do not know.
 pub(crate) const STALE_SETTINGS_ON_WIRE: ErrorKind = ErrorKind::PreconditionFailed;
 
+/// A request that waits for a new connection to a distant peer may time out, although the connection
+/// works. A connection is therefore not replaced within this many round trips of its opening.
+const SETUP_ROUND_TRIPS: u32 = 6;
+
+struct Connection {
+    url: PeerUrl,
+    queue: mpsc::UnboundedSender<Queued>,
+    opened_at: Instant,
+}
+
 /// The connections to all peers, opened on demand.
 pub struct Forwarder {
     peers: Arc<Peers>,
@@ -53,7 +64,7 @@ pub struct Forwarder {
     term: u64,
     /// A send queue for each peer and traffic class. The limits on requests in progress keep these
     /// queues bounded.
-    connections: BTreeMap<(NodeId, TrafficClass), (PeerUrl, mpsc::UnboundedSender<Queued>)>,
+    connections: BTreeMap<(NodeId, TrafficClass), Connection>,
     /// The envelope (forwarding options) for writes that the node itself issues.
     default_envelope: Arc<Envelope>,
 }
@@ -192,8 +203,10 @@ impl Forwarder {
     /// one.
     pub fn reconnect(&mut self, node: NodeId) {
         let via = self.peers.groups.relay_to(node).map(|relay| relay.via);
-        self.connections
-            .retain(|(peer, _), _| *peer != node && Some(*peer) != via);
+        self.connections.retain(|(peer, _), connection| {
+            let setup_time = SETUP_ROUND_TRIPS * self.peers.links.round_trip(*peer);
+            (*peer != node && Some(*peer) != via) || connection.opened_at.elapsed() < setup_time
+        });
     }
 
     /// Queues a request on the connection for this peer and traffic class, which is opened if
@@ -205,7 +218,7 @@ impl Forwarder {
             self.connections.clear();
         }
         let is_current = |url: &PeerUrl| !self.peers.links.may_have_left(node, url);
-        if let Some((url, queue)) = self.connections.get(&(node, traffic_class))
+        if let Some(Connection { url, queue, .. }) = self.connections.get(&(node, traffic_class))
             && is_current(url)
         {
             let Err(closed) = queue.send(queued) else {
@@ -225,9 +238,16 @@ impl Forwarder {
             traffic_class,
             receiver,
         )));
-        self.connections.retain(|_, (_, queue)| !queue.is_closed());
+        self.connections
+            .retain(|_, connection| !connection.queue.is_closed());
         if let Some(url) = url {
-            self.connections.insert((node, traffic_class), (url, queue));
+            let opened_at = Instant::now();
+            let connection = Connection {
+                url,
+                queue,
+                opened_at,
+            };
+            self.connections.insert((node, traffic_class), connection);
         }
     }
 }

@@ -108,8 +108,14 @@ impl Links {
     /// TLS and a first exchange, as measured on the link.
     #[must_use]
     pub fn connect_timeout(&self, id: NodeId) -> Duration {
+        PEER_CONNECT.max(4 * self.round_trip(id))
+    }
+
+    /// The latest round-trip time to a peer, or zero if none was measured.
+    #[must_use]
+    pub fn round_trip(&self, id: NodeId) -> Duration {
         let round_trip = self.find(id).map(|link| link.round_trip.latest());
-        PEER_CONNECT.max(4 * round_trip.unwrap_or_default())
+        round_trip.unwrap_or_default()
     }
 
     /// The longest round trip to each connected peer since the previous call.
