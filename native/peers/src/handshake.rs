@@ -232,11 +232,9 @@ mod tests {
         let (unblock, unblocked) = mpsc::channel::<()>();
         let disk = Arc::clone(&harness.peers);
         let disk = std::thread::spawn(move || {
-            disk.records.save_addresses(|| {
-                blocked_sender.send(()).unwrap();
-                let _ = unblocked.recv();
-                Addresses::new()
-            })
+            let _guard = disk.records.writing_disk_ids.lock().unwrap();
+            blocked_sender.send(()).unwrap();
+            let _ = unblocked.recv();
         });
         blocked.recv().unwrap();
         let peers = Arc::clone(&harness.peers);
@@ -261,6 +259,21 @@ mod tests {
             tokio::task::yield_now().await;
         }
         assert_eq!(handshake.await.unwrap(), Ok(()));
-        disk.join().unwrap().unwrap();
+        disk.join().unwrap();
+    }
+
+    #[tokio::test]
+    async fn disk_ids_do_not_wait_for_other_files() {
+        let harness = harness();
+        let records = &harness.peers.records;
+        let other_write = records.save_addresses(|| {
+            let (saved, result) = mpsc::channel();
+            let records = Arc::clone(records);
+            std::thread::spawn(move || saved.send(records.save_disk_ids(&Default::default())));
+            let limit = std::time::Duration::from_secs(60);
+            assert!(matches!(result.recv_timeout(limit), Ok(Ok(()))));
+            Addresses::new()
+        });
+        other_write.unwrap();
     }
 }

@@ -28,6 +28,9 @@ pub struct PeerRecords {
     dir: DataDir,
     /// Held while a file is written.
     writing: Mutex<()>,
+    /// Held instead while `peers.json` is written. A handshake waits for that file, and on a slow
+    /// disk the other files can take so long that a new member would be removed as silent.
+    pub(crate) writing_disk_ids: Mutex<()>,
     /// Held from checking a peer's disk ID until the event loop has recorded it, so that concurrent
     /// handshakes do not overwrite each other's additions.
     pub(crate) admission_lock: tokio::sync::Mutex<()>,
@@ -54,6 +57,7 @@ impl PeerRecords {
             locations: Mutex::new(dir.read(LOCATIONS_FILE)?.unwrap_or_default()),
             dir,
             writing: Mutex::default(),
+            writing_disk_ids: Mutex::default(),
             admission_lock: tokio::sync::Mutex::default(),
             is_participating: AtomicBool::new(admission.is_participating()),
             admission: Mutex::new(admission),
@@ -249,7 +253,8 @@ impl PeerRecords {
 
     /// Durably records the disk IDs of all known peers.
     pub(crate) fn save_disk_ids(&self, disk_ids: &PeerDiskIds) -> Result<(), DataError> {
-        self.write_locked(|dir| dir.write("peers.json", disk_ids))
+        let _guard = self.writing_disk_ids.lock();
+        self.dir.write("peers.json", disk_ids)
     }
 }
 
