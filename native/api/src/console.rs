@@ -12,7 +12,7 @@ pub mod subscriber;
 pub mod supervisor_gate;
 
 use crate::http::checks::proxy_headers;
-use crate::limits::{COLLECTED_BYTES, CONNECT_TIMEOUT};
+use crate::limits::COLLECTED_BYTES;
 use crate::options::ApiOptions;
 use crate::service::group::GroupHandle;
 use axum::http::{HeaderMap, Method, header};
@@ -61,7 +61,7 @@ pub(crate) fn credentials(group: &GroupHandle, caller: &Caller, request: &Header
 }
 
 /// Fetches `target` from all `nodes` concurrently, and decodes each response as soon as it arrives.
-/// A node that fails or exceeds `timeout` yields `None`.
+/// A node that fails or exceeds `timeout` yields `None`. A distant node gets the time to connect.
 pub(crate) async fn collect<T: Send + 'static>(
     main: &GroupHandle,
     credentials: &HeaderMap,
@@ -70,12 +70,13 @@ pub(crate) async fn collect<T: Send + 'static>(
     timeout: Duration,
     decode: fn(&[u8]) -> Option<T>,
 ) -> Vec<Option<T>> {
-    let limits = Limits {
-        connect: CONNECT_TIMEOUT,
-        total: timeout,
-        body: COLLECTED_BYTES,
-    };
     let fetch = |node| async move {
+        let connect = main.node.peers.links.connect_timeout(node);
+        let limits = Limits {
+            connect,
+            total: timeout.max(connect),
+            body: COLLECTED_BYTES,
+        };
         let url = main.node.url(node)? + target;
         let headers = credentials.clone();
         let client = &main.node.peers.client;

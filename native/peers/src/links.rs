@@ -111,11 +111,11 @@ impl Links {
         PEER_CONNECT.max(4 * self.round_trip(id))
     }
 
-    /// The latest round-trip time to a peer, or zero if none was measured.
+    /// The latest round-trip time to a peer, or zero if it is not connected.
     #[must_use]
     pub fn round_trip(&self, id: NodeId) -> Duration {
-        let round_trip = self.find(id).map(|link| link.round_trip.latest());
-        round_trip.unwrap_or_default()
+        let link = self.find(id).filter(|link| link.is_up());
+        link.map_or(Duration::ZERO, |link| link.round_trip.latest())
     }
 
     /// The longest round trip to each connected peer since the previous call.

@@ -24,7 +24,7 @@ impl ConnectionPool {
     }
 
     /// The channel to `node`. Opening a new one also closes those to nodes that are no longer
-    /// known. A channel is replaced if its timeout has become too short for the peer.
+    /// known. A channel is replaced if its timeout no longer suits the distance to the peer.
     pub fn channel(
         &self,
         node: NodeId,
@@ -33,7 +33,7 @@ impl ConnectionPool {
     ) -> Arc<Channel> {
         let mut channels = self.by_node.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((timeout, channel)) = channels.get(&node)
-            && connect_timeout <= *timeout * 4 / 3
+            && (*timeout / 2..=*timeout * 4 / 3).contains(&connect_timeout)
         {
             return Arc::clone(channel);
         }
