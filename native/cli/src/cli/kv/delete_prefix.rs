@@ -79,8 +79,8 @@ struct Deletion {
     undo: Undo,
     /// The revision at which each range was read for the current page.
     listed_at: BTreeMap<String, u64>,
-    /// The first release has no transactions.
-    lacks_transactions: bool,
+    /// Set once a node has rejected transactions as such, as the first release does.
+    sends_single_keys: bool,
 }
 
 impl Deletion {
@@ -137,15 +137,15 @@ impl Deletion {
         while let Some(batch) = pending.pop() {
             let bytes: usize = batch.iter().map(Vec::len).sum();
             let can_split = batch.len() > 1;
-            if !can_split || (bytes <= MAX_BATCH_BYTES && !self.lacks_transactions) {
+            if !can_split || (bytes <= MAX_BATCH_BYTES && !self.sends_single_keys) {
                 let Err(failure) = self.delete_batch(endpoints, batch).await else {
                     progress.update(self.count);
                     continue;
                 };
                 match failure.server_error {
                     _ if !can_split || failure.outcome_unknown => return Err(failure),
-                    Some(NoSuchPath | TooOld) => self.lacks_transactions = true,
-                    Some(AcrossRanges | Denied | NoSpace | TooLarge) => {}
+                    Some(NoSuchPath | TooOld | NoSpace) => self.sends_single_keys = true,
+                    Some(AcrossRanges | Denied | TooLarge) => {}
                     _ => return Err(failure),
                 }
             }
