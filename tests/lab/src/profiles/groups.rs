@@ -243,6 +243,13 @@ pub static GROUP_PROFILES: &[Profile] = &[
         driver: Driver::Scenario(adaptive::pause_all),
         plugins: CHECKERS,
     },
+    Profile {
+        name: "tied-pre-votes",
+        about: "Two followers always time out together. They may split the vote only once.",
+        setup: adaptive::equidistant,
+        driver: Driver::Scenario(adaptive::tied_pre_votes),
+        plugins: CHECKERS,
+    },
 ];
 
 /// A read-heavy workload on two keys, with faults aimed at the leader.

@@ -162,7 +162,7 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
         FollowerReason::VoteLost => is_campaigning,
         FollowerReason::Voted { to } => {
             // A pre-candidate gives up when it votes for another node, `to`. During a fast failover,
-            // it may also give up when it merely grants that node a pre-vote.
+            // or to break a tie, it may also give up when it merely grants that node a pre-vote.
             let node = state.node(id);
             // Look for a pre-vote from this node to `to`, for the current term or a later one. The set is
             // ordered by (proposed term, voter, candidate), so the range skips the earlier terms.

@@ -31,6 +31,14 @@ pub(super) fn with_learner(seed: u64) -> Setup {
     setup
 }
 
+/// Three idle nodes whose messages all take equally long.
+pub(super) fn equidistant(seed: u64) -> Setup {
+    let mut setup = enabled(availability::idle(seed));
+    setup.nodes = 3;
+    setup.network.delay_max = setup.network.delay_min;
+    setup
+}
+
 /// Runs the setup's random faults, while nodes get transmission hints regardless of what is in
 /// transit. A leader that is cut off then stays in office, but must serve no stale read.
 pub(super) fn false_hints(world: &mut World) {
@@ -180,4 +188,32 @@ pub(super) fn slow_promotion(world: &mut World) {
             "the learner is not promoted within {bound} us, although all fsyncs take {latency} us"
         ));
     }
+}
+
+/// The leader crashes, and both followers time out at the same moment, twice. The first tie splits
+/// the vote, but the second must not.
+pub(super) fn tied_pre_votes(world: &mut World) {
+    let Some((leader, node, _)) = await_leader(world) else {
+        return;
+    };
+    let setup = world.main().setup().clone();
+    put_as(world, 1, leader, "x");
+    run_for(world, 1_000_000);
+    // Keep the followers apart until both have forgotten the leader.
+    act(world, Action::Crash(leader));
+    act(world, Action::Isolate(node));
+    run_for(world, 2 * setup.timing.election_max.0);
+    act(world, Action::Heal);
+    let round_trip = 2 * (setup.network.delay_max + setup.disk.sync_max);
+    for _ in 0..2 {
+        for follower in (1..=setup.nodes).filter(|id| *id != leader) {
+            act(world, Action::TimeOut(follower));
+        }
+        run_for(world, 3 * round_trip);
+        if world.main().leaders().next().is_some() {
+            return;
+        }
+    }
+    let detail = "two tied pre-votes in a row split the vote".to_string();
+    world.main_mut().report_unavailable(detail);
 }
