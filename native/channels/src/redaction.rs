@@ -20,9 +20,6 @@ const MAX_MARKER_BYTES: usize = 24;
 /// What replaces a value.
 const HIDDEN: &str = "…";
 
-/// How the parts of a transaction's summary start, after the first.
-const OPERATIONS: [&str; 3] = [", put ", ", delete ", ", get "];
-
 /// Finds the markers in a replica's log, looking at each entry once.
 #[derive(Default)]
 pub struct MarkerSearch {
@@ -106,14 +103,11 @@ pub fn redact(report: &Report, marker: u64) -> Cow<'_, Report> {
                 .iter_mut()
                 .filter(|entry| entry.index < marker)
             {
-                if let Some(CommandView::Write(label)) = &mut entry.command {
-                    // It has a single operation, so its value cannot pass for another.
-                    entry.text = hide_value(&entry.text);
-                    if !label.starts_with("del ") || !entry.text.starts_with("delete ") {
-                        *label = hide_after_equals(label);
-                    }
-                } else {
-                    entry.text = hide_values(&entry.text);
+                entry.text = hide_value(&entry.text);
+                if let Some(CommandView::Write(label)) = &mut entry.command
+                    && (!label.starts_with("del ") || !entry.text.starts_with("delete "))
+                {
+                    *label = hide_after_equals(label);
                 }
             }
             if view.applied < marker {
@@ -146,24 +140,12 @@ pub fn redact_event(event: &mut SupervisorEvent, marker: u64) {
     }
 }
 
-/// Hides the value of each operation in an entry's summary, such as `put a=1, put b=2`.
-fn hide_values(text: &str) -> String {
-    let starts = OPERATIONS.iter().filter_map(|start| text.find(start));
-    match starts.min().filter(|_| !is_conditional_delete(text)) {
-        Some(end) => format!(
-            "{}, {}",
-            hide_value(&text[..end]),
-            hide_values(&text[end + 2..])
-        ),
-        None => hide_value(text),
-    }
-}
-
 fn is_conditional_delete(text: &str) -> bool {
     text.starts_with("delete ") && text.contains(" if =")
 }
 
-/// Hides everything from the first value on.
+/// Hides everything from the first value on. That includes a transaction's later keys, because a
+/// value such as `x, get y` looks like the next operation in a summary.
 fn hide_value(text: &str) -> String {
     if text.contains("put ") || is_conditional_delete(text) {
         hide_after_equals(text)
@@ -188,7 +170,7 @@ mod tests {
 
     #[test]
     fn keys_stay_and_earlier_values_do_not() {
-        let secret = || b"s3=cr, 3t"[..].into();
+        let secret = || b"s3=cr, get s3"[..].into();
         let key = || b"k"[..].into();
         let put = |key: &[u8]| {
             Operation::Put(Put {
@@ -203,7 +185,7 @@ mod tests {
             previous: false,
         };
         let transaction = Transaction {
-            success: vec![put(b"a"), delete, put(b"b")],
+            success: vec![delete, put(b"a"), put(b"b")],
             ..Transaction::default()
         };
         let if_secret = |value| Command::CompareAndSet {
@@ -217,10 +199,7 @@ mod tests {
             (Command::delete("a=b"), "delete a=b"),
             (if_secret(Some(secret())), "put k=…"),
             (if_secret(None), "delete k if =…"),
-            (
-                Command::Transaction(transaction),
-                "put a=…, delete k, put b=…",
-            ),
+            (Command::Transaction(transaction), "delete k, put a=…"),
         ] {
             let body = EntryBody::Command(Request::from(command).encode().into());
             let mut view = Box::<NodeView>::default();
