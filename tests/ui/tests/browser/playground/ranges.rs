@@ -219,7 +219,7 @@ async fn write_drops_onto_the_axis_and_replicates_within_its_column() -> Result<
             "return {copies} === {replicas} && {copies}.length === 5"
         ))
         .await?;
-    browser.click(".feed .newest .ask-why").await?;
+    browser.click(".feed .latest .ask-why").await?;
     browser
         .wait_for_text(".feed .reason.open", "a majority of its own voters")
         .await?;
