@@ -57,7 +57,7 @@
 //!    creates an empty cluster Y at an address that X's clients use. X's leader dials A, and says that
 //!    its member has been there since before Y was created. Y stops, keeps its data and tells any
 //!    nodes that have joined it. X never stops for Y.
-//! 7. **Other cluster** (`rivals`). X is shut down for good, and a new cluster Y with three voters
+//! 7. **Other cluster** (`rivals`). X is decommissioned, and a new cluster Y with three voters
 //!    takes over A. Later, someone starts X's node 2 by mistake. One node without a quorum cannot
 //!    stop a cluster that has grown, so Y keeps serving, and both report [`OTHER_CLUSTER`].
 //!

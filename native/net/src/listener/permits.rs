@@ -410,7 +410,7 @@ mod tests {
         };
         let opened = Arc::new(Permits::new(limits, Arc::default()));
         let mut connections = Vec::from_iter(std::iter::from_fn(|| opened.try_acquire()));
-        // Judge those connections by a limit of 10, plus what the memory allows.
+        // Hold those connections to a limit of 10, plus what the memory allows.
         let permits = Permits::new(
             SocketLimits {
                 clients: 10,
