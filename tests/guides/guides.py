@@ -23,7 +23,7 @@ HEALTHY = "eventually 'raftwerk status --check'\n"
 THREE_VOTERS = "eventually '[ $(raftwerk member list | grep -c voter) = 3 ]'\n" + HEALTHY
 QUICK_START = Guide("docs/start/quickstart.md", check=THREE_VOTERS, prints=("Basel",))
 CLUSTER = QUICK_START.script()
-SHARDED = CLUSTER + blocks("docs/operate/sharding.md")[0]
+SHARDED = CLUSTER + blocks("docs/sharding/setup.md")[0]
 # For nodes that each run in their own terminal.
 TERMINALS = {"--bootstrap": "--bootstrap &", "--join :7878": "--join :7878 &"}
 KUBEADM = "needs kubeadm's certificates; tests/conformance follows the same steps"
@@ -44,7 +44,7 @@ GUIDES = [
     Guide("docs/use/etcd.md", CLUSTER, prints=("hello\nworld",)),
     Guide("docs/use/dns.md", prints=(" 8080 ", " 5432 ", "10.0.0.6")),
     Guide(
-        "docs/use/ranges.md",
+        "docs/sharding/applications.md",
         SHARDED,
         before={"--etcd-range": "stop_node n1"},
         prints=("user/1\nAda",),
@@ -117,8 +117,13 @@ GUIDES = [
     ),
     Guide(
         "docs/operate/monitoring.md",
+        CLUSTER,
+        check="test -s incident.json",
+    ),
+    Guide(
+        "docs/reference/health.md",
         CLUSTER.replace("raftwerk node", "raftwerk node --enable-chaos"),
-        check=HEALTHY + "test -s incident.json",
+        check=HEALTHY,
     ),
     Guide(
         "docs/operate/recovery.md",
@@ -171,7 +176,7 @@ GUIDES = [
         prints=("Fingerprint=", "users are enabled"),
     ),
     Guide(
-        "docs/operate/sharding.md",
+        "docs/sharding/setup.md",
         CLUSTER,
         check="test $(raftwerk list user/ --keys | wc -l) = 8",
     ),
