@@ -117,6 +117,20 @@ jobs:
       - if: failure()
         run: docker compose logs
 
+  # Not part of `.ci/run`, because a new advisory can fail a commit that passed before.
+  # .cargo/audit.toml lists the accepted advisories.
+  audit:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+      - uses: dtolnay/rust-toolchain@stable
+      - run: cargo install --locked cargo-audit
+      - name: Check every lock file against the RustSec database
+        run: git ls-files '*Cargo.lock' | xargs --max-args 1 cargo audit --file
+        shell: bash
+
   # Tests the latest stable Rust. macOS is not a tested platform yet, so a release does not wait for it.
   macos:
     if: github.ref_type != 'tag'
