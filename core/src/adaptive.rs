@@ -233,12 +233,18 @@ impl Raft {
     pub(crate) fn compare_disks(&mut self, from: Index) {
         let unsynced = &mut self.adaptive.unsynced;
         let first = unsynced.partition_point(|batch| batch.last <= from);
+        let mut earliest = Time::NEVER;
         let batches = unsynced.range_mut(first..);
         for batch in batches.take_while(|batch| batch.last <= self.commit_index) {
             let others_took = self.now.since(batch.appended_at);
             let limit = Span(others_took.0.saturating_mul(SLOW_DISK_RATIO));
             let outpaced_at = batch.appended_at + limit.max(self.config.timing.election_max);
             batch.resign_at = batch.resign_at.min(outpaced_at);
+            earliest = earliest.min(batch.resign_at);
+        }
+        // The oldest batch may have been committed late only because a voter was away.
+        if let Some(oldest) = unsynced.front_mut() {
+            oldest.resign_at = oldest.resign_at.min(earliest);
         }
     }
 

@@ -185,6 +185,18 @@ fn d8_hung_leader_disk_hands_over_to_slow_followers() {
     assert!(took >= Some(Span::millis(800)), "{took:?}");
 }
 
+#[test]
+fn hung_leader_disk_hands_over_once_a_returned_voter_is_fast() {
+    let mut disks = TimedDisks::new(led_by_s1(), [HUNG, FAST, HUNG]);
+    disks.cluster.propose(S1, Ticket(1), "x").unwrap();
+    disks.run_for(Span::millis(2_000));
+    disks.latency[2] = FAST;
+    disks.run_for(Span::millis(100));
+    disks.cluster.propose(S1, Ticket(2), "y").unwrap();
+    let took = disks.run_until(Span::millis(400), |cluster| cluster.leaders() == [S2]);
+    assert!(took.is_some());
+}
+
 /// S1 needs its own disk for a commit, so S2 and S3 cannot prove that they are faster.
 #[test]
 fn d8_hung_leader_that_reaches_a_bare_majority_is_replaced() {
