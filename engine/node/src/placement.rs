@@ -9,7 +9,9 @@
 //! destroys local replicas, `jobs` changes the range map, and `migration` coordinates key
 //! migrations. `steering` reconfigures ranges, and `leaving` drains a stopping node. `stalls` finds
 //! members that acknowledge nothing, and `replacements` those whose address has a new node.
+//! `ack_timer` finds preferred leaders that are too slow to elect.
 
+mod ack_timer;
 mod io;
 mod jobs;
 mod leaving;
@@ -26,6 +28,7 @@ pub(crate) use io::{JobId, MemberState, PlacementError, PlacementOutput, Task, T
 pub use io::{PlacementConfig, Timing};
 pub use replicas::ReplicaStep;
 
+use ack_timer::AckTimer;
 use jobs::{Job, JobKind};
 use leaving::Leaving;
 use raftwerk_core::Time;
@@ -71,6 +74,8 @@ pub(crate) struct Placement {
     next_transfer: Time,
     /// Since when each group has been led by a replica other than its preferred leader.
     misplaced_since: Vec<(GroupId, Time)>,
+    /// How quickly each range that this node leads replicates to its preferred leader.
+    ack_timers: BTreeMap<GroupId, AckTimer>,
     leaving: Option<Leaving>,
     next_round: Time,
     outputs: Vec<PlacementOutput>,

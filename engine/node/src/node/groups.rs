@@ -219,7 +219,10 @@ impl<C: Caller> Node<C> {
         };
         let generation = self.view().map.generation;
         match LeaderReport::of(group, generation, replica.raft(), replica.store()) {
-            Some(report) => self.on_leader_report(now, self.id, report),
+            Some(report) => {
+                self.placement.time_acks(now, group, replica.raft().view());
+                self.on_leader_report(now, self.id, report);
+            }
             None => self.placement.stop_reporting(group),
         }
     }

@@ -7,6 +7,7 @@ mod locks;
 mod migration;
 mod range_batch;
 mod rerouting;
+mod slow_disks;
 mod stalls;
 
 use super::*;
@@ -46,9 +47,14 @@ impl Host for TestHost {
 struct TestEnvironment {
     auth_epoch: u64,
     is_diverged: bool,
+    disconnected: Option<NodeId>,
 }
 
 impl Environment for TestEnvironment {
+    fn is_reachable(&self, node: NodeId) -> bool {
+        self.disconnected != Some(node)
+    }
+
     fn is_diverged(&self, _group: GroupId, _replica: ReplicaId) -> bool {
         self.is_diverged
     }
@@ -69,6 +75,13 @@ struct Cluster {
     starting: bool,
     /// When a lagging member without progress counts as stalled.
     stalled_after: Option<Span>,
+    has_adaptive_timeouts: bool,
+    /// The delay before leadership returns to a range's preferred replica.
+    return_after: Span,
+    /// The latency of each node's WAL writes.
+    fsync_latency: [Span; 3],
+    /// The WAL writes in progress, as (node index, group, write, start), oldest first.
+    writes: Vec<(usize, GroupId, raftwerk_core::WriteSeq, Time)>,
     /// This node sends and receives nothing.
     isolated_node: Option<usize>,
     /// The Raft messages of this group are lost.
@@ -121,6 +134,7 @@ impl Cluster {
                 dead_after: Span::millis(60_000),
                 retry: Span::millis(5_000),
                 stalled_after: cluster.stalled_after,
+                return_after: cluster.return_after,
                 ..Timing::default()
             };
             cluster.nodes.push(Node::new(options));
@@ -140,7 +154,8 @@ impl Cluster {
             starting: self.starting,
             ..crate::ReplicaOptions::server()
         };
-        let raft = Raft::boot(config, durable, self.now).unwrap();
+        let mut raft = Raft::boot(config, durable, self.now).unwrap();
+        raft.set_adaptive_timeouts(self.has_adaptive_timeouts);
         let mut replica = Replica::new(raft, Store::new(), options);
         if group == MAIN {
             replica.track_settings();
@@ -161,6 +176,11 @@ impl Cluster {
             self.step();
             condition(self)
         }));
+    }
+
+    fn run_for_millis(&mut self, millis: u64) {
+        let end = self.now + Span::millis(millis);
+        self.run_until(|cluster| cluster.now >= end);
     }
 
     /// Advances every node by one millisecond.
@@ -266,13 +286,11 @@ impl Cluster {
             node.input(now, group, ReplicaInput::Deadline);
         }
         node.step(now, group, ReplicaWork::Flush, &mut TestHost);
-        // The last WAL write, which is reported as durable once the outputs are drained.
-        let mut written = None;
         while let Some(output) = self.nodes[node_index].poll_replica(now, group, &mut TestHost) {
             let node = &mut self.nodes[node_index];
             match output {
                 ReplicaOutput::Raft(raftwerk_core::Output::Write(write)) => {
-                    written = Some(write.seq)
+                    self.writes.push((node_index, group, write.seq, now))
                 }
                 ReplicaOutput::Raft(raftwerk_core::Output::Send(message)) => {
                     self.messages.push((node_index, group, message))
@@ -300,7 +318,11 @@ impl Cluster {
                 _ => {}
             }
         }
-        if let Some(seq) = written {
+        let latency = self.fsync_latency[node_index];
+        let synced = self.writes.extract_if(.., |(node, of_group, _, start)| {
+            (*node, *of_group) == (node_index, group) && now.since(*start) >= latency
+        });
+        if let Some((_, _, seq, _)) = synced.last() {
             self.nodes[node_index].input(now, group, ReplicaInput::Persisted(seq));
         }
     }

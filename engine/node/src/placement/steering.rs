@@ -7,7 +7,7 @@ use raftwerk_core::Time;
 
 impl Placement {
     /// Collects the next step of each range that this node leads. Returning leadership to the
-    /// preferred replica is delayed by `return_after`.
+    /// preferred replica is delayed by `return_after`, and for as long as its election would be slow.
     pub(super) fn reconfigure_ranges(&mut self, now: Time) {
         if self.has_job(|kind| matches!(kind, JobKind::Reconfigure(..))) {
             return;
@@ -24,6 +24,10 @@ impl Placement {
             // `moving` is 0 if no replica of the range is being moved. The step then only returns
             // leadership to the preferred replica, which waits for `return_after`.
             if range.is_some_and(|range| range.moving == 0) {
+                let is_optional = !self.view.map.label(self.options.id).full;
+                if is_optional && self.is_return_slow(now, group) {
+                    continue;
+                }
                 let known = was_misplaced_since
                     .iter()
                     .find(|(other, _)| *other == group);

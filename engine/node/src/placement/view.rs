@@ -140,6 +140,7 @@ impl Placement {
     /// Stops resending a range's report, because the local replica no longer leads.
     pub fn stop_reporting(&mut self, group: GroupId) {
         group_entry(&mut self.last_reports, group).is_local = false;
+        self.ack_timers.remove(&group);
     }
 
     /// The reports of the ranges that this node leads.

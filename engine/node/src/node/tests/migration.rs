@@ -60,11 +60,6 @@ impl Cluster {
         [MAIN, GroupId(1)].map(|group| self.nodes[0][group].store().keys())
     }
 
-    fn run_for_millis(&mut self, millis: u64) {
-        let end = self.now + Span::millis(millis);
-        self.run_until(|cluster| cluster.now >= end);
-    }
-
     fn leader_of(&self, group: GroupId) -> Option<usize> {
         let role = |node_index: &usize| self.nodes[*node_index][group].raft().view().role();
         (0..3).find(|node_index| role(node_index) == raftwerk_core::trace::Role::Leader)
