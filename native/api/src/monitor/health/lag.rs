@@ -41,6 +41,34 @@ impl Targets {
         let [oldest, .., newest] = self.0;
         oldest == newest
     }
+
+    /// Adds a sample of a counter that should have reached `due`. Returns whether it is below that,
+    /// and has not risen for [`OVERDUE_SECONDS`].
+    fn sample_is_stuck(&mut self, reached: u64, due: u64) -> bool {
+        self.sample(reached) == reached && reached < due
+    }
+}
+
+/// How much of its log a leader expects each follower to have stored.
+#[derive(Default)]
+struct FollowerTargets {
+    due: Targets,
+    /// The commit index from [`OVERDUE_SECONDS`] ago, and from twice as long ago.
+    due_indexes: [u64; 2],
+    matched: BTreeMap<ReplicaId, Targets>,
+}
+
+impl FollowerTargets {
+    fn sample(&mut self, due_index: u64) {
+        self.due_indexes = [due_index, self.due.sample(due_index)];
+    }
+
+    /// An entry may wait for two fsyncs, so a follower that makes progress gets twice as long.
+    fn is_lagging(&mut self, follower: ReplicaId, match_index: u64) -> bool {
+        let [due, long_due] = self.due_indexes;
+        let matched = self.matched.entry(follower).or_default();
+        matched.sample_is_stuck(match_index, due) || match_index < long_due
+    }
 }
 
 /// The WAL writes that a replica must sync, and the commit index that it must apply.
@@ -49,6 +77,7 @@ struct ReplicaTargets {
     writes: Targets,
     synced: Targets,
     commit: Targets,
+    followers: FollowerTargets,
     /// The term at the previous sample, if the replica was the leader.
     led_term: Option<u64>,
 }
@@ -105,11 +134,11 @@ impl ReplicaTargets {
         // The last WAL write that was queued a few seconds ago. If it still waits, but earlier ones
         // were synced meanwhile, the disk is only slow.
         let due_write = self.writes.sample(progress.written());
-        let synced = progress.synced();
-        overdue.fsync |= self.synced.sample(synced) == synced && synced < due_write;
+        overdue.fsync |= self.synced.sample_is_stuck(progress.synced(), due_write);
         // The commit index from a few seconds ago. By now, this replica should have applied it, and
         // the followers should have stored it.
         let due_index = self.commit.sample(progress.commit());
+        self.followers.sample(due_index);
         if progress.applied() < due_index {
             overdue.unapplied_groups.push(name_of(group).to_string());
         }
@@ -117,6 +146,7 @@ impl ReplicaTargets {
         // The followers' progress is known only to a leader, and not yet to a newly elected one.
         let previous_led_term = std::mem::replace(&mut self.led_term, led_term);
         if led_term.is_none() || led_term != previous_led_term {
+            self.followers.matched.clear();
             return;
         }
         let cuts = peers.links.cuts();
@@ -128,7 +158,8 @@ impl ReplicaTargets {
             let host = peers.groups.node_of(group.number(), member.id);
             // A broken link is already a problem of its own. An injected cut leaves the connection open.
             let is_reachable = group.node.is_connected_to(host) && !cuts.contains(&host);
-            if member.is_voter && member.match_index < due_index && is_reachable {
+            let is_lagging = self.followers.is_lagging(member.id, member.match_index);
+            if member.is_voter && is_lagging && is_reachable {
                 let names = overdue.followers.entry(host).or_default();
                 names.push(name_of(group).to_string());
             }
@@ -177,5 +208,23 @@ mod tests {
         let mut targets = Targets::default();
         let due = [10, 20, 30, 40, 40, 40, 40].map(|target| targets.sample(target));
         assert_eq!(due, [0, 0, 0, 10, 20, 30, 40]);
+    }
+
+    /// The first second in which a follower is reported, while one entry is committed per second.
+    fn first_lag(match_index: impl Fn(u64) -> u64) -> Option<u64> {
+        let mut commit = Targets::default();
+        let mut followers = FollowerTargets::default();
+        (1..60).find(|second| {
+            followers.sample(commit.sample(*second));
+            followers.is_lagging(ReplicaId(2), match_index(*second))
+        })
+    }
+
+    #[test]
+    fn follower_lags_if_it_hangs_or_falls_behind_but_not_for_slow_fsyncs() {
+        let fsyncs_of_3_seconds = |second: u64| ((second - 1) / 3 * 3).saturating_sub(2);
+        assert_eq!(first_lag(fsyncs_of_3_seconds), None);
+        assert_eq!(first_lag(|second| second.min(10)), Some(14));
+        assert_eq!(first_lag(|second| second / 2), Some(13));
     }
 }
