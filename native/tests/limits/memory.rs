@@ -1,8 +1,7 @@
 //! A node stays within its memory limit and its response budgets.
 
 use crate::common::grpc::watch_key_request;
-use crate::common::wait_for;
-use crate::common::{Cluster, TIMEOUT};
+use crate::common::{Cluster, TIMEOUT, problem, wait_for};
 use crate::launcher::PROGRAM;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use raftwerk_net::limits::QUEUE_WAIT;
@@ -73,6 +72,36 @@ async fn a_paused_watcher_does_not_fill_a_small_node() {
     for _ in 0..400 {
         put_sized(&cluster, 1, "k", 300_000).await;
     }
+}
+
+/// The allocator may keep the freed events resident, so only the size of the data tells.
+#[tokio::test]
+async fn memory_alarm_clears_once_a_paused_watcher_is_gone() {
+    let cluster = with_ranges(&["--memory-bytes", "128MiB"], &[]).await;
+    let client = cluster.client(1);
+    let value = "v".repeat(200_000);
+    let mut count = 0;
+    let rejection = loop {
+        let response = client.put(&format!("/v1/kv/k{count}"), &value).await;
+        if response.status != 200 {
+            break response;
+        }
+        count += 1;
+    };
+    assert_eq!(problem(&rejection).kind, "no_space");
+    let mut unread = BufReader::new(client.tcp().await);
+    let request = b"GET /v1/watch?prefix=k&from=1 HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    unread.write_all(request).await.unwrap();
+    read_until(&mut unread, START_OF_VALUE).await;
+    // Afterward only the watcher holds the values.
+    let delete = r#"{"then":[{"do":"delete_prefix","prefix":"k"}]}"#;
+    assert_eq!(client.post("/v1/txn", delete).await.status, 200);
+    assert_eq!(client.post("/v1/compact", "").await.status, 200);
+    drop(unread);
+    wait_for("an accepted write", async || {
+        client.put("/v1/kv/k", &value).await.status == 200
+    })
+    .await;
 }
 
 /// Sends the request on 300 connections that have small receive buffers.

@@ -25,6 +25,8 @@ pub struct MemoryUsage {
     pub replicas: u64,
     /// Total size of their histories.
     pub history: u64,
+    /// Total size of the compacted events that they keep for watches that are behind.
+    pub watch_bytes: u64,
 }
 
 impl MemoryUsage {
@@ -38,6 +40,17 @@ impl MemoryUsage {
     fn share(self, total: u64, current: u64) -> u64 {
         let others = self.history.saturating_sub(current);
         total.saturating_sub(others).max(total / self.replicas)
+    }
+
+    /// The limit for a replica's watches that are behind. Few replicas have any, so each may use the
+    /// node's whole allowance until they exceed it together.
+    fn watch_limit(self) -> u64 {
+        let total = self.headroom / HEADROOM_PER_WATCH_BYTE;
+        if self.watch_bytes <= total {
+            total
+        } else {
+            total / self.replicas
+        }
     }
 
     /// A replica's share of the headroom for its log.
@@ -66,7 +79,7 @@ impl<C> Replica<C> {
             retention.spared_bytes = usage.share(retention.spared_bytes, history);
             retention
         });
-        self.watch_bytes = usage.headroom / HEADROOM_PER_WATCH_BYTE / usage.replicas;
+        self.watch_bytes = usage.watch_limit();
         let threshold = usage.snapshot_bytes(self.store.live_bytes() + history);
         let threshold = threshold.min(self.configured_snapshot_bytes);
         // A large store postpones its snapshots, but its whole log must fit in memory: a restart loads

@@ -70,10 +70,12 @@ async fn measure(main: &GroupHandle, usage_sender: watch::Sender<Option<MemoryUs
             headroom: u64::MAX,
             replicas: 1,
             history: main.local().inbox.progress().history_bytes(),
+            watch_bytes: main.local().inbox.progress().watch_bytes(),
         };
         for range in node.peers.groups.replicas() {
             data_bytes += held_by(range.inbox.progress());
             usage.history += range.inbox.progress().history_bytes();
+            usage.watch_bytes += range.inbox.progress().watch_bytes();
             usage.replicas += 1;
         }
         let (Some(limit), Some(gauge)) = (limit, &mut gauge) else {

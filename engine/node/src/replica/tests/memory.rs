@@ -76,6 +76,7 @@ fn snapshot_threshold_follows_memory_limit() {
             headroom,
             replicas: 2,
             history: 0,
+            watch_bytes: 0,
         };
         harness.replica.fit_memory(harness.now, usage);
         harness.sync();
@@ -154,6 +155,7 @@ fn large_store_evicts_a_short_log_when_memory_is_low() {
             headroom,
             replicas: 1,
             history: 0,
+            watch_bytes: 0,
         };
         harness.replica.fit_memory(harness.now, usage);
         harness.sync();
@@ -187,11 +189,27 @@ fn histories_share_half_the_headroom() {
         headroom: 200,
         replicas: 4,
         history: 110,
+        watch_bytes: 0,
     };
     assert_eq!(
         [110, 90, 20].map(|current| usage.history_limit(current)),
         [100, 80, 25]
     );
+}
+
+#[test]
+fn idle_replicas_do_not_reduce_the_allowance_of_a_paused_watch() {
+    let mut harness = Harness::with_lease();
+    for (watch_bytes, limit) in [(0, 1_000), (1_000, 1_000), (1_001, 10)] {
+        let usage = MemoryUsage {
+            headroom: 4_000,
+            replicas: 100,
+            history: 0,
+            watch_bytes,
+        };
+        harness.replica.fit_memory(harness.now, usage);
+        assert_eq!(harness.replica.watch_bytes, limit, "{usage:?}");
+    }
 }
 
 /// Each case has the node's free memory, its number of replicas with their total history, and whether
@@ -224,6 +242,7 @@ fn expired_history_stays_unless_the_node_needs_its_space() {
             headroom,
             replicas,
             history,
+            watch_bytes: 0,
         };
         harness.replica.fit_memory(harness.now, usage);
         harness.host.full = is_disk_full;
