@@ -5,10 +5,10 @@
 //! followed by a [`MARKER`] entry, which reaches every replica and survives restarts. Reports are
 //! stored unchanged, and redacted as they are sent.
 
-use raftwerk_core::{EntryBody, LogId, Raft};
+use raftwerk_core::{Entry, EntryBody, LogId, Raft};
 use raftwerk_kv::{Command, Request, Store};
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
-use raftwerk_wire::view::CommandView;
+use raftwerk_wire::view::{CommandView, EntryView};
 use std::borrow::Cow;
 
 /// Every release applies this command without effect, and automatic compaction never proposes it.
@@ -19,6 +19,9 @@ const MAX_MARKER_BYTES: usize = 24;
 
 /// What replaces a value.
 const HIDDEN: &str = "…";
+
+/// How the operations in a transaction's summary start, after the first.
+const OPERATIONS: [&str; 3] = [", put", ", delete", ", get"];
 
 /// Finds the markers in a replica's log, looking at each entry once.
 #[derive(Default)]
@@ -71,6 +74,18 @@ impl MarkerSearch {
     }
 }
 
+/// Prepares the view of `entry` for [`redact`], which has only its summary. If a key or value such as
+/// `x, get y` looks like the next operation, no-break spaces keep the summary from being split.
+pub fn disambiguate(view: &mut EntryView, entry: &Entry) {
+    if let EntryBody::Command(bytes) = &entry.body
+        && view.command.is_none()
+        && next_operation(view.text.as_bytes()).is_some()
+        && next_operation(bytes).is_some()
+    {
+        view.text = view.text.replace(", ", ",\u{a0}");
+    }
+}
+
 /// The report without the values that were written before the log index `marker`. Keys stay, and so
 /// do the values that a store has after it.
 #[must_use]
@@ -103,7 +118,10 @@ pub fn redact(report: &Report, marker: u64) -> Cow<'_, Report> {
                 .iter_mut()
                 .filter(|entry| entry.index < marker)
             {
-                entry.text = hide_value(&entry.text);
+                entry.text = match entry.command {
+                    Some(_) => hide_value(&entry.text),
+                    None => hide_each_value(&entry.text),
+                };
                 if let Some(CommandView::Write(label)) = &mut entry.command
                     && (!label.starts_with("del ") || !entry.text.starts_with("delete "))
                 {
@@ -140,12 +158,30 @@ pub fn redact_event(event: &mut SupervisorEvent, marker: u64) {
     }
 }
 
+/// The position of the first comma that starts one of the [`OPERATIONS`].
+fn next_operation(text: &[u8]) -> Option<usize> {
+    let starts_at = |at: usize, start: &str| text[at..].starts_with(start.as_bytes());
+    (0..text.len())
+        .find(|at| text[*at] == b',' && OPERATIONS.iter().any(|start| starts_at(*at, start)))
+}
+
+/// Hides the value of each operation in a summary that [`disambiguate`] has seen.
+fn hide_each_value(text: &str) -> String {
+    match next_operation(text.as_bytes()) {
+        Some(end) => format!(
+            "{},{}",
+            hide_value(&text[..end]),
+            hide_each_value(&text[end + 1..])
+        ),
+        None => hide_value(text),
+    }
+}
+
 fn is_conditional_delete(text: &str) -> bool {
     text.starts_with("delete ") && text.contains(" if =")
 }
 
-/// Hides everything from the first value on. That includes a transaction's later keys, because a
-/// value such as `x, get y` looks like the next operation in a summary.
+/// Hides everything from the first value on, including a transaction's later keys.
 fn hide_value(text: &str) -> String {
     if text.contains("put ") || is_conditional_delete(text) {
         hide_after_equals(text)
@@ -164,29 +200,23 @@ fn hide_after_equals(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_core::Entry;
     use raftwerk_kv::{Expect, Keys, Operation, Put, Transaction};
-    use raftwerk_wire::view::{EntryView, NodeView};
+    use raftwerk_wire::view::NodeView;
 
     #[test]
     fn keys_stay_and_earlier_values_do_not() {
         let secret = || b"s3=cr, get s3"[..].into();
         let key = || b"k"[..].into();
-        let put = |key: &[u8]| {
-            Operation::Put(Put {
-                key: key.into(),
-                value: Some(secret()),
-                lease: None,
+        let transaction = |value: &str| {
+            let put = |key| Operation::Put(Put::new(key, value));
+            let delete = Operation::Delete {
+                keys: Keys::One(key()),
                 previous: false,
+            };
+            Command::Transaction(Transaction {
+                success: vec![put("a"), delete, put("b")],
+                ..Transaction::default()
             })
-        };
-        let delete = Operation::Delete {
-            keys: Keys::One(key()),
-            previous: false,
-        };
-        let transaction = Transaction {
-            success: vec![delete, put(b"a"), put(b"b")],
-            ..Transaction::default()
         };
         let if_secret = |value| Command::CompareAndSet {
             key: key(),
@@ -199,14 +229,16 @@ mod tests {
             (Command::delete("a=b"), "delete a=b"),
             (if_secret(Some(secret())), "put k=…"),
             (if_secret(None), "delete k if =…"),
-            (Command::Transaction(transaction), "delete k, put a=…"),
+            (transaction("s3=cr, s3"), "put a=…, delete k, put b=…"),
+            (transaction("s3, put s3=s3"), "put a=…"),
+            (transaction("s3, delete s3"), "put a=…"),
         ] {
             let body = EntryBody::Command(Request::from(command).encode().into());
             let mut view = Box::<NodeView>::default();
-            view.log.entries.push(EntryView::from(&Entry {
-                id: LogId::new(1, 5),
-                body,
-            }));
+            let id = LogId::new(1, 5);
+            let entry = Entry { id, body };
+            view.log.entries.push(EntryView::from(&entry));
+            disambiguate(&mut view.log.entries[0], &entry);
             let report = Report {
                 node: 1,
                 boot: 1,

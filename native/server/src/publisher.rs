@@ -15,7 +15,7 @@ mod sampler;
 
 use crate::limits::OBSERVE_VIEW_INTERVAL;
 use raftwerk_channels::observe::Observer;
-use raftwerk_channels::redaction::MarkerSearch;
+use raftwerk_channels::redaction::{MarkerSearch, disambiguate};
 use raftwerk_core::trace::{Cause, Event};
 use raftwerk_core::{Body, Index, Message, Raft, Span, Time, WriteSeq};
 use raftwerk_kv::Store;
@@ -156,10 +156,13 @@ impl Publisher {
     /// The whole state of the node.
     #[must_use]
     pub fn view(&self, raft: &Raft, store: &Store, now: Time) -> NodeView {
-        NodeView {
-            exclusion: self.admission_error.clone(),
-            ..NodeView::of(raft, store, now.0, SHOWN_ENTRIES)
+        let mut view = NodeView::of(raft, store, now.0, SHOWN_ENTRIES);
+        view.exclusion.clone_from(&self.admission_error);
+        let entries = raft.view().tail(SHOWN_ENTRIES);
+        for (shown, entry) in view.log.entries.iter_mut().zip(&entries) {
+            disambiguate(shown, entry);
         }
+        view
     }
 
     /// Records why the node is not admitted to the cluster. `None` if it is.

@@ -5,6 +5,7 @@ use crate::common::wait_for;
 use raftwerk_core::trace::Kind;
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::ClusterRecording;
+use serde_json::json;
 use std::time::{Duration, Instant};
 
 /// Fetches the event history from a node, as `(age, report)` pairs with the oldest first.
@@ -177,6 +178,11 @@ async fn explicit_compaction_hides_earlier_values_from_observers() {
         own.iter().filter(has_value).count() > 1
     })
     .await;
+    for value in ["hunter2", "x, get hunter2", "current"] {
+        let put = |key| json!({ "do": "put", "key": key, "value": value });
+        let transaction = json!({ "then": [put("a"), put("b")] }).to_string();
+        assert_eq!(client.post("/v1/txn", &transaction).await.status, 200);
+    }
     assert_eq!(client.delete("/v1/kv/password").await.status, 200);
     assert_eq!(client.post("/v1/compact", "").await.status, 200);
     assert_eq!(client.put("/v1/kv/later", "visible").await.status, 200);
@@ -185,10 +191,11 @@ async fn explicit_compaction_hides_earlier_values_from_observers() {
     cluster.start(restarted);
     for node in 1..=3 {
         cluster
-            .wait_for_status(node, "applied", |status| status.revision == 4)
+            .wait_for_status(node, "applied", |status| status.revision == 7)
             .await;
         let shown = shown(&cluster, node).await;
         assert!(shown.contains("put password=…") && shown.contains("put later=visible"));
+        assert!(shown.contains("put a=…, put b=…"), "{shown}");
         assert!(!shown.contains("hunter2"), "{shown}");
     }
 }
