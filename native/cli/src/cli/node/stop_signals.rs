@@ -6,6 +6,7 @@
 
 #![allow(unsafe_code)]
 
+use crate::cli::inherited::is_ignored;
 use libc::c_int;
 use std::io;
 use std::mem::zeroed;
@@ -51,8 +52,17 @@ pub fn deliver() -> io::Result<()> {
     Ok(())
 }
 
+/// The program that a restart executes.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Program {
+    Same,
+    /// It may be a release up to 0.8.0, which never unblocks the signals. So they keep their default
+    /// action instead, which ends the process, until it has installed its handlers.
+    Replaced,
+}
+
 /// Replaces this process with `command`, or exits if it was told to stop. Returns only if it fails.
-pub fn exec_unless_stopped(mut command: Command) -> io::Error {
+pub fn exec_unless_stopped(mut command: Command, program: Program) -> io::Error {
     // The lock is held until the `exec`, so that a concurrent restart waits for the thread too.
     let mut slot = HANDLER_THREAD
         .lock()
@@ -65,10 +75,16 @@ pub fn exec_unless_stopped(mut command: Command) -> io::Error {
     // SAFETY: The closure makes only async-signal-safe calls. It runs after the command's earlier
     // closures, which may unblock the signals.
     unsafe {
-        command.pre_exec(|| {
+        command.pre_exec(move || {
             block();
             if RECEIVED.load(SeqCst) {
                 libc::_exit(0);
+            }
+            if program == Program::Replaced {
+                for signal in SIGNALS.into_iter().filter(|signal| !is_ignored(*signal)) {
+                    libc::signal(signal, libc::SIG_DFL);
+                }
+                change_mask(libc::SIG_UNBLOCK);
             }
             Ok(())
         });
