@@ -34,9 +34,6 @@ def guides(image: str) -> list[Guide]:
         before={
             "-v raftwerk:/data": "clean",
             "cd deploy/compose/secure": "raftwerk put city Basel; raftwerk status --check; clean",
-            "rw()": f"{has_city}; clean; unset RAFTWERK_USER; cd ../../..",
-            "rw backup": FIVE_VOTERS + f"""eventually 'rw range list --json | jq -e "{SPREAD}"'""",
-            "rw range recover": """eventually 'rw status | grep "range recover"'""",
         },
         skip={"kubectl": "needs Kubernetes", "docker build": "compiles the project"},
         replace={
@@ -44,8 +41,17 @@ def guides(image: str) -> list[Guide]:
             "raftwerk:/data raftwerk": f"{NAME}:/data {image}",
             "--interactive raftwerk": f"--interactive {image}",
             "raftwerk-secure_node": f"{NAME}_node",
-            "raftwerk_node": f"{NAME}_node",
         },
+        check=has_city,
+    )
+    sharding = Guide(
+        "docs/sharding/walkthroughs.md",
+        setup,
+        before={
+            "rw backup": FIVE_VOTERS + f"""eventually 'rw range list --json | jq -e "{SPREAD}"'""",
+            "rw range recover": """eventually 'rw status | grep "range recover"'""",
+        },
+        replace={"raftwerk_node": f"{NAME}_node"},
         check=FIVE_VOTERS + "test $(rw list | grep -c hello) = 4",
     )
     poll = Guide(
@@ -55,7 +61,7 @@ def guides(image: str) -> list[Guide]:
         before={"range split": "eventually 'raftwerk list --range polls-s --endpoint :7902'"},
         check="raftwerk list --range polls-e --endpoint :7902",
     )
-    return [containers, poll]
+    return [containers, sharding, poll]
 
 
 def main() -> None:

@@ -7,9 +7,12 @@ from script import ROOT, Guide, blocks
 # Pages that have shell blocks, but no entry in GUIDES.
 NOT_RUN_HERE = {
     "docs/operate/containers.md": "containers.py runs it",
+    "docs/sharding/walkthroughs.md": "containers.py runs it",
+    "docs/reference/containers.md": "needs Kubernetes",
+    "docs/reference/kubernetes-control-plane.md": "tests/conformance follows the same steps",
     "docs/use/poll.md": "containers.py runs it",
     "docs/use/programs.md": "tests/examples runs its programs",
-    "docs/operate/upgrade.md": "needs the containers of an earlier release",
+    "docs/reference/upgrade-from-older.md": "needs the containers of an earlier release",
     "docs/start/install.md": "compiles the project",
     "docs/learn/sharing.md": "compiles the project",
     "docs/learn/teaching.md": "compiles the project",
@@ -19,14 +22,49 @@ NOT_RUN_HERE = {
     "docs/internals/testing.md": "compiles the project",
 }
 
+
+def quietly(commands: str) -> str:
+    """Stands for a reader's pause inside a block whose output is compared."""
+    return f"{{ {commands} }} &>> waiting.log\n"
+
+
 HEALTHY = "eventually 'raftwerk status --check'\n"
+NODE_1_DOWN = "eventually 'raftwerk status | grep \"also from nodes 2 and 3\"'\n"
 THREE_VOTERS = "eventually '[ $(raftwerk member list | grep -c voter) = 3 ]'\n" + HEALTHY
-QUICK_START = Guide("docs/start/quickstart.md", check=THREE_VOTERS, prints=("Basel",))
+QUICK_START = Guide(
+    "docs/start/quickstart.md",
+    replace={
+        # Bash would report the killed job in the middle of the output.
+        "kill -9": "disown $NODE1; kill -9",
+        "done\nraftwerk status": f"done\n{quietly(HEALTHY)}raftwerk status",
+        "city\nraftwerk status": f"city\n{quietly(NODE_1_DOWN)}raftwerk status",
+    },
+    check=THREE_VOTERS,
+)
 CLUSTER = QUICK_START.script()
 SHARDED = CLUSTER + blocks("docs/sharding/setup.md")[0]
 # For nodes that each run in their own terminal.
 TERMINALS = {"--bootstrap": "--bootstrap &", "--join :7878": "--join :7878 &"}
-KUBEADM = "needs kubeadm's certificates; tests/conformance follows the same steps"
+TLS_NODE = """raftwerk node --data n1 --bootstrap --listen https://:7878 2> n1.log &
+    eventually 'cp n1/tls/ca.pem .'
+    eventually 'raftwerk list --endpoint https://:7878 --cacert ca.pem'
+"""
+# Five voters, so that a range can lose its quorum while `main` keeps its own.
+FIVE_NODES = """start() {
+      raftwerk node --id $1 --data n$1 --listen :700$1 --cluster 1 \\
+        --initial-cluster 1=:7001,2=:7002,3=:7003,4=:7004,5=:7005 2>> n$1.log &
+    }
+    for id in {1..5}; do start $id; done
+    export RAFTWERK_ENDPOINT=:7003
+    eventually 'raftwerk status --check'
+"""
+# The manual recovers the newest log. A stopping leader starts an election, so n3 is sure to be
+# ahead of n4 only if it has applied a write that followed the stop of n4.
+STOP_WITH_N3_AHEAD = """stop_node n4
+    eventually 'raftwerk put city Basel'
+    eventually 'raftwerk get city --read follower'
+    stop_nodes
+"""
 
 GUIDES = [
     Guide(
@@ -37,12 +75,22 @@ GUIDES = [
         prints=("city\nBasel",),
     ),
     QUICK_START,
-    Guide("docs/use/cli.md", CLUSTER, prints=("app/config", "deleted 1 key")),
-    Guide("docs/use/files.md", CLUSTER, prints=("+ db.prod", "created 1 key")),
+    Guide(
+        "docs/use/cli.md",
+        CLUSTER,
+        # The job is skipped while the lock is held, and cannot write without the lock.
+        check="""
+            raftwerk lock nightly -- sh -c 'raftwerk lock nightly --wait 0 -- true; test $? = 3'
+            raftwerk del report
+            if RAFTWERK_LOCK_KEY=nightly/1 RAFTWERK_LOCK_REVISION=2 sh report.sh; then false; fi
+            if raftwerk get report; then false; fi""",
+        prints=("app/config", "deleted 1 key"),
+    ),
+    Guide("docs/use/files.md", CLUSTER, check="raftwerk get config/app.yaml | grep workers"),
     # The reader may have followed the other tutorials first.
     Guide("docs/use/http.md", Guide("docs/use/cli.md", CLUSTER).script(), prints=("id: 5\n",)),
-    Guide("docs/use/etcd.md", CLUSTER, prints=("hello\nworld",)),
-    Guide("docs/use/dns.md", prints=(" 8080 ", " 5432 ", "10.0.0.6")),
+    Guide("docs/use/etcd.md", CLUSTER),
+    Guide("docs/use/dns.md", prints=(" 8080 ",)),
     Guide(
         "docs/sharding/applications.md",
         SHARDED,
@@ -52,13 +100,14 @@ GUIDES = [
     Guide(
         "docs/operate/backup.md",
         CLUSTER,
-        replace={
-            "raftwerk restore monday": "new_cluster; raftwerk restore monday",
-            "zcat": "new_cluster; zcat",
-        },
-        check="""
-            for port in 7878 7978; do test $(raftwerk get city --endpoint :$port) = Basel; done
-            raftwerk inspect --check rescue.backup""",
+        before={"raftwerk restore monday": "new_cluster"},
+        check="for port in 7878 7978; do test $(raftwerk get city --endpoint :$port) = Basel; done",
+    ),
+    Guide(
+        "docs/reference/restore.md",
+        CLUSTER,
+        replace={"zcat": "new_cluster; zcat"},
+        check="test $(raftwerk get city) = Basel; raftwerk inspect --check rescue.backup",
     ),
     Guide(
         "docs/operate/configuration.md",
@@ -88,9 +137,18 @@ GUIDES = [
         before={
             "--data n4": THREE_VOTERS,
             "member remove": "eventually 'raftwerk member list | grep learner'; stop_node n4",
+            "n3.old": "stop_node n3",
+            "raftwerk member list": """eventually 'raftwerk member list | grep ^3.learner'
+                eventually 'raftwerk status | grep "belongs to node 5"'""",
             ":7882": "stop_node n2",
         },
-        replace={"--keep-size": "--keep-size &"},
+        replace={
+            "--keep-size": "--keep-size 2>> nodes.log &",
+            # The reader starts the nodes in order, so n3 gets ID 3.
+            "raftwerk node --data n3": """eventually 'raftwerk member list | grep :7879'
+                raftwerk node --data n3""",
+            "raftwerk status --check": quietly(HEALTHY) + "raftwerk status --check",
+        },
         check="eventually 'raftwerk member list | grep :7882'\n" + THREE_VOTERS,
     ),
     Guide(
@@ -106,11 +164,8 @@ GUIDES = [
     ),
     Guide(
         "docs/operate/migrate-from-etcd.md",
-        """etcd 2> etcd.log & ETCD=$!
-        raftwerk node --data n1 --bootstrap 2> n1.log &
-        eventually 'etcdctl put city Basel'""",
+        TLS_NODE + "etcd 2> etcd.log & ETCD=$!; eventually 'etcdctl put city Basel'",
         before={"back.db": "kill $ETCD; wait $ETCD || true"},
-        skip={"pki/": KUBEADM, "$TLS": KUBEADM, "moved-back": KUBEADM},
         replace={"etcd --data-dir back.etcd": "etcd --data-dir back.etcd 2> etcd.log &"},
         check="eventually 'etcdctl get city'",
         prints=("city\nBasel",),
@@ -127,39 +182,38 @@ GUIDES = [
     ),
     Guide(
         "docs/operate/recovery.md",
-        # Five voters, so that a range can lose its quorum while `main` keeps its own.
-        """start() {
-          raftwerk node --id $1 --data n$1 --listen :700$1 --cluster 1 \\
-            --initial-cluster 1=:7001,2=:7002,3=:7003,4=:7004,5=:7005 2>> n$1.log &
-        }
-        for id in {1..5}; do start $id; done
-        export RAFTWERK_ENDPOINT=:7003
-        eventually 'raftwerk status --check'
-        raftwerk range add users u..v
+        # The page deletes its keys at revision 42.
+        FIVE_NODES
+        + """for _ in {2..41}; do raftwerk put app/mode on; done
+        raftwerk del app/ --prefix""",
+        before={"recover n3": "test $(raftwerk get app/mode) = on\n" + STOP_WITH_N3_AHEAD},
+        replace={
+            "recover n3": "recover n3 --yes",
+            # The page describes this step in prose.
+            "raftwerk backup rescue": """raftwerk node --data n3 --listen :7003 2>> n3.log &
+                raftwerk backup rescue""",
+        },
+        check="test $(raftwerk get app/mode) = on",
+    ),
+    Guide(
+        "docs/sharding/recovery.md",
+        FIVE_NODES
+        + """raftwerk range add users u..v
         raftwerk put user/1 Ada
-        raftwerk get user/1 --read follower""",
+        raftwerk get user/1 --read follower
+        """
+        + STOP_WITH_N3_AHEAD
+        + "mkdir original; cp -a n3 n4 original",
         # The procedures are alternatives, so each starts from the original data.
         before={
-            "--only delete": """revision=$(raftwerk put app/mode on | cut -d ' ' -f 2)
-                raftwerk del app/ --prefix""",
-            # The page recovers the newest log. A stopping leader starts an election, so n3 is sure
-            # to be ahead of n4 only if it has applied a write that followed the stop of n4.
-            "inspect n2": """stop_node n4
-                eventually 'raftwerk put city Basel'
-                eventually 'raftwerk get city --read follower'
-                stop_nodes; cp -a n3 original""",
-            "--ranges-from": "rm -r n3; cp -a original n3",
-            "range recover": """rm -r n3; cp -a original n3
-                for id in 3 4 5; do start $id; done
+            "range recover": """for id in 3 4 5; do start $id; done
                 eventually 'raftwerk status | grep "range recover users"'""",
+            "--ranges-from": """test $(raftwerk get user/1) = Ada
+                stop_nodes; rm -r n3 n4; mv original/* .""",
         },
-        replace={
-            "--from 1 ": "--from $revision ",
-            "--revision 41": "--revision $revision",
-            "recover n3": "recover n3 --yes",
-            "/var/backups/raftwerk": ". --yes",
-        },
-        check="test $(raftwerk get user/1) = Ada",
+        replace={"recover n3": "recover n3 --yes", "/var/backups/raftwerk": ". --yes"},
+        check="""raftwerk node --data n3 --listen :7003 2>> n3.log &
+            eventually 'test $(raftwerk get user/1) = Ada'""",
     ),
     Guide(
         "docs/operate/runbook.md",
@@ -168,13 +222,16 @@ GUIDES = [
     ),
     Guide(
         "docs/operate/security.md",
-        """raftwerk node --data n1 --bootstrap --listen https://:7878 2> n1.log &
-        eventually 'cp n1/tls/ca.pem .'
-        export RAFTWERK_ENDPOINT=https://127.0.0.1:7878 RAFTWERK_CACERT=ca.pem
-        eventually 'raftwerk list'""",
+        before={
+            "raftwerk member list": """export RAFTWERK_ENDPOINT=https://:7878
+                export RAFTWERK_CACERT=n1/tls/ca.pem
+                """
+            + THREE_VOTERS
+            + "unset RAFTWERK_ENDPOINT RAFTWERK_CACERT"
+        },
         check="raftwerk put shop/open yes --user ada --password-file ada.password",
-        prints=("Fingerprint=", "users are enabled"),
     ),
+    Guide("docs/reference/security.md", TLS_NODE, prints=("Fingerprint=",)),
     Guide(
         "docs/sharding/setup.md",
         CLUSTER,

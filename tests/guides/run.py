@@ -1,4 +1,4 @@
-"""Runs the shell blocks of each guide in order.
+"""Runs the shell blocks of each guide in order, and compares their output with the page.
 
     python3 tests/guides/run.py target/debug/raftwerk
     python3 tests/guides/run.py target/debug/raftwerk backup security
@@ -28,6 +28,8 @@ def check_coverage() -> None:
     for path in ROOT.glob("docs/**/*.md"):
         page = str(path.relative_to(ROOT))
         assert page in known or not blocks(page), f"add {page} to tests/guides/guides.py"
+        is_unchecked = page in NOT_RUN_HERE and blocks(page, "output")
+        assert not is_unchecked, f"{page} shows output, but does not run here"
 
 
 def passes(guide: Guide, binary: Path) -> bool:
@@ -46,11 +48,12 @@ def main() -> None:
     parser.add_argument("binary", type=Path)
     parser.add_argument("pages", nargs="*", help="file names without .md (default: all)")
     options = parser.parse_args()
-    guides = {Path(guide.page).stem: guide for guide in GUIDES}
-    if unknown := set(options.pages) - set(guides):
+    # A guide and its reference page can have the same name.
+    names = {Path(guide.page).stem for guide in GUIDES}
+    if unknown := set(options.pages) - names:
         parser.error(f"there is no guide {min(unknown)}")
     check_coverage()
-    selected = [guides[name] for name in options.pages or guides]
+    selected = [guide for guide in GUIDES if Path(guide.page).stem in (options.pages or names)]
     with ThreadPoolExecutor(PARALLEL_GUIDES) as pool:
         results = list(pool.map(lambda guide: passes(guide, options.binary), selected))
     sys.exit(0 if all(results) else 1)
