@@ -76,6 +76,8 @@ struct Cluster {
     /// When a lagging member without progress counts as stalled.
     stalled_after: Option<Span>,
     has_adaptive_timeouts: bool,
+    /// The interval between placement rounds, if it is not the default.
+    round: Option<Span>,
     /// The delay before leadership returns to a range's preferred replica.
     return_after: Span,
     /// The latency of each node's WAL writes.
@@ -129,7 +131,7 @@ impl Cluster {
             options.placement.id = NodeId(id);
             options.placement.migrates_new_ranges = true;
             options.placement.timing = Timing {
-                round: Span::millis(20),
+                round: cluster.round.unwrap_or(Span::millis(20)),
                 report_lifetime: Span::millis(200),
                 dead_after: Span::millis(60_000),
                 retry: Span::millis(5_000),

@@ -53,7 +53,9 @@ impl Placement {
         };
         let is_acked = preferred.matched.min(leader.commit()) >= index;
         let timing = leader.config().timing;
-        let latency = now.since(since).0;
+        // The acknowledgment may have arrived at any time since the previous round.
+        let unseen = u64::from(is_acked) * self.options.timing.round.0;
+        let latency = now.since(since).0.saturating_sub(unseen);
         if 2 * latency > timing.election_min.0 {
             timer.slow_until = now + Span(HOLD_FACTOR * latency.min(2 * timing.election_max.0));
         } else if is_acked {

@@ -10,6 +10,8 @@ impl Cluster {
     fn with_preferred_leader() -> (Cluster, usize) {
         let mut cluster = Cluster::with_nodes(Cluster {
             has_adaptive_timeouts: true,
+            // Over half of the election timeout, which must not count as latency.
+            round: Some(Span::millis(80)),
             return_after: Span::millis(500),
             ..Cluster::default()
         });
