@@ -6,7 +6,7 @@
 //! stored unchanged, and redacted as they are sent.
 
 use raftwerk_core::{Entry, EntryBody, LogId, Raft};
-use raftwerk_kv::{Command, Request, Store};
+use raftwerk_kv::{Command, Request, Store, Transaction};
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::view::{CommandView, EntryView};
 use std::borrow::Cow;
@@ -81,9 +81,25 @@ pub fn disambiguate(view: &mut EntryView, entry: &Entry) {
         && view.command.is_none()
         && next_operation(view.text.as_bytes()).is_some()
         && next_operation(bytes).is_some()
+        && Request::decode(bytes).is_ok_and(|request| is_ambiguous(request.command, &view.text))
     {
         view.text = view.text.replace(", ", ",\u{a0}");
     }
+}
+
+/// Whether the part of a key or value that `summary` shows looks like the next operation.
+fn is_ambiguous(command: Command, summary: &str) -> bool {
+    let Command::Transaction(transaction) = command else {
+        return true;
+    };
+    transaction.success.into_iter().any(|operation| {
+        let alone = Transaction {
+            success: vec![operation],
+            ..Transaction::default()
+        };
+        let text = Request::from(Command::Transaction(alone)).describe();
+        next_operation(text.as_bytes()).is_some() && summary.contains(&text)
+    })
 }
 
 /// The report without the values that were written before the log index `marker`. Keys stay, and so
@@ -158,6 +174,20 @@ pub fn redact_event(event: &mut SupervisorEvent, marker: u64) {
     }
 }
 
+/// Prepares an item of another node's recording for [`redact_event`]. Releases up to 0.8.0 do not
+/// [`disambiguate`], so a summary that still has a value is cut at the first one.
+pub fn cut_unredacted_summaries(event: &mut SupervisorEvent, marker: u64) {
+    if let SupervisorEvent::Node(report) | SupervisorEvent::Cached { report, .. } = event
+        && let ReportKind::View(view) = &mut report.kind
+    {
+        for entry in &mut view.log.entries {
+            if entry.index < marker && hide_each_value(&entry.text) != entry.text {
+                entry.text = hide_value(&entry.text);
+            }
+        }
+    }
+}
+
 /// The position of the first comma that starts one of the [`OPERATIONS`].
 fn next_operation(text: &[u8]) -> Option<usize> {
     let starts_at = |at: usize, start: &str| text[at..].starts_with(start.as_bytes());
@@ -200,7 +230,7 @@ fn hide_after_equals(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_kv::{Expect, Keys, Operation, Put, Transaction};
+    use raftwerk_kv::{Expect, Keys, Operation, Put};
     use raftwerk_wire::view::NodeView;
 
     #[test]
@@ -218,6 +248,7 @@ mod tests {
                 ..Transaction::default()
             })
         };
+        let long = format!("{}, get s3", "x".repeat(100));
         let if_secret = |value| Command::CompareAndSet {
             key: key(),
             expect: Expect::Value(secret()),
@@ -232,6 +263,7 @@ mod tests {
             (transaction("s3=cr, s3"), "put a=…, delete k, put b=…"),
             (transaction("s3, put s3=s3"), "put a=…"),
             (transaction("s3, delete s3"), "put a=…"),
+            (transaction(&long), "put a=…, delete k, put b=…"),
         ] {
             let body = EntryBody::Command(Request::from(command).encode().into());
             let mut view = Box::<NodeView>::default();
@@ -258,5 +290,33 @@ mod tests {
     #[test]
     fn marker_is_short() {
         assert!(Request::from(MARKER).encode().len() <= MAX_MARKER_BYTES);
+    }
+
+    #[test]
+    fn an_older_peers_summary_is_cut_at_its_first_value() {
+        for (received, expected) in [
+            ("put a=x, get s3, put b=y", "put a=…"),
+            ("put a=…, put b=…", "put a=…, put b=…"),
+        ] {
+            let mut view = Box::<NodeView>::default();
+            view.log.entries.push(EntryView {
+                index: 5,
+                term: 1,
+                kind: "command".into(),
+                text: received.into(),
+                command: None,
+            });
+            let mut event = SupervisorEvent::Node(Box::new(Report {
+                node: 1,
+                boot: 1,
+                number: 0,
+                clock: 0,
+                kind: ReportKind::View(view),
+            }));
+            cut_unredacted_summaries(&mut event, 6);
+            redact_event(&mut event, 6);
+            let shown = format!("{event:?}");
+            assert!(shown.contains(&format!("{expected:?}")), "{shown}");
+        }
     }
 }
