@@ -8,7 +8,7 @@ use hyper::http::{HeaderMap, Method, StatusCode};
 use raftwerk_disk::identity::RandomError;
 use raftwerk_net::client::connect::{ConnectError, addresses};
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
-use raftwerk_wire::client::Status;
+use raftwerk_wire::client::{Problem, Status};
 use raftwerk_wire::peer_url::PeerUrl;
 use srv::SrvName;
 use std::fmt;
@@ -53,6 +53,9 @@ pub enum SeedError {
     /// The response has an error status.
     #[error("it returned {0}")]
     Status(StatusCode),
+    /// A node has rejected the request, for example because its port requires TLS.
+    #[error("it returned {0}: {1}")]
+    Rejected(StatusCode, String),
     /// The response is not a node's status.
     #[error("the response is not from a Raftwerk node")]
     NotANode,
@@ -157,7 +160,10 @@ fn any_port(to: SocketAddr) -> SocketAddr {
 /// Parses the response to `GET /v1/cluster`.
 pub fn read_status(response: &Response) -> Result<Status, SeedError> {
     if !response.status.is_success() {
-        return Err(SeedError::Status(response.status));
+        return Err(match serde_json::from_slice::<Problem>(&response.body) {
+            Ok(problem) => SeedError::Rejected(response.status, problem.detail),
+            Err(_) => SeedError::Status(response.status),
+        });
     }
     serde_json::from_slice(&response.body).map_err(|_| SeedError::NotANode)
 }
@@ -222,5 +228,23 @@ impl Seed {
 impl fmt::Display for Seed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.direct_url().fmt(f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_wire::problem::ErrorKind;
+
+    #[test]
+    fn a_rejection_keeps_its_reason() {
+        let problem = Problem::new(ErrorKind::BadRequest, "this port requires TLS");
+        let response = Response {
+            status: StatusCode::BAD_REQUEST,
+            headers: HeaderMap::new(),
+            body: serde_json::to_vec(&problem).unwrap().into(),
+        };
+        let message = read_status(&response).unwrap_err().to_string();
+        assert!(message.contains("requires TLS"), "{message}");
     }
 }
