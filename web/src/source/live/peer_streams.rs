@@ -10,16 +10,20 @@ use super::{Inner, browser_now, endpoint};
 use crate::base::text::t;
 use gloo_timers::callback::Timeout;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 
 /// How often a node is tried while the relaying node has no connection to it (microseconds). After many
 /// failed WebSockets, Chromium delays new ones by seconds, which would slow down the next failover.
 const DISCONNECTED_RETRY_INTERVAL: u64 = 60_000_000;
 
-/// The relayed streams, by node ID.
 #[derive(Default)]
-pub struct PeerStreams(RefCell<BTreeMap<u64, PeerStream>>);
+pub struct PeerStreams {
+    /// The relayed streams, by node ID.
+    streams: RefCell<BTreeMap<u64, PeerStream>>,
+    /// The peers to which the relaying node last had no connection.
+    disconnected: RefCell<BTreeSet<u64>>,
+}
 
 struct PeerStream {
     /// Dropping these closes the socket and cancels the retry.
@@ -33,11 +37,24 @@ struct PeerStream {
 impl PeerStreams {
     /// Closes all streams, because the connection to the relaying node was lost.
     pub fn clear(&self) {
-        self.0.borrow_mut().clear();
+        self.streams.borrow_mut().clear();
+    }
+
+    /// Records whether the relaying node has a connection to `node`, and returns whether it needs a new stream.
+    ///
+    /// A packet filter stalls a stream without closing it. TCP's backoff would then keep it silent for up to
+    /// as long again as the fault lasted, so a stream is replaced once the connection is back.
+    fn needs_stream(&self, node: u64, is_connected: bool) -> bool {
+        let mut disconnected = self.disconnected.borrow_mut();
+        let has_reconnected = is_connected && disconnected.remove(&node);
+        if !is_connected {
+            disconnected.insert(node);
+        }
+        has_reconnected || !self.streams.borrow().contains_key(&node)
     }
 }
 
-/// Opens a stream for each known peer that has none.
+/// Opens a stream for each known peer that has no usable one.
 pub fn follow(inner: &Rc<Inner>) {
     let serving_node = match inner.serving_node.get() {
         Some(serving_node) if !inner.aggregator.borrow().has_supervisor() => serving_node,
@@ -48,8 +65,10 @@ pub fn follow(inner: &Rc<Inner>) {
     let mut peers = Vec::from_iter(members.into_iter().filter(|node| *node != serving_node));
     // Browsers open one WebSocket to a server at a time, so a frozen node would hold up the rest.
     peers.sort_by_key(|node| inner.abandoned_node.get() == Some(*node));
+    let disconnected = endpoint::disconnected();
     for node in peers {
-        if !inner.peers.0.borrow().contains_key(&node) {
+        let is_connected = !disconnected.contains(&inner.replicas.borrow().node(node));
+        if inner.peers.needs_stream(node, is_connected) {
             open(inner, node, MIN_RETRY_DELAY_MS);
         }
     }
@@ -70,7 +89,7 @@ fn open(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
         retry_delay_ms,
         attempted_at: browser_now(),
     };
-    inner.peers.0.borrow_mut().insert(node, stream);
+    inner.peers.streams.borrow_mut().insert(node, stream);
     if failed {
         schedule_retry(inner, node, retry_delay_ms);
     }
@@ -101,7 +120,7 @@ fn on_socket_event(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
                 .on_stream_closed(browser_now(), node);
             let retry_delay_ms = inner
                 .peers
-                .0
+                .streams
                 .borrow()
                 .get(&node)
                 .map(|stream| stream.retry_delay_ms);
@@ -112,7 +131,7 @@ fn on_socket_event(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
 }
 
 fn schedule_retry(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
-    let mut streams = inner.peers.0.borrow_mut();
+    let mut streams = inner.peers.streams.borrow_mut();
     let Some(stream) = streams.get_mut(&node) else {
         return;
     };
@@ -130,4 +149,24 @@ fn schedule_retry(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
             open(&inner, node, next_delay_ms);
         }
     }));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_is_replaced_once_when_its_connection_returns() {
+        let peers = PeerStreams::default();
+        assert!(peers.needs_stream(2, true));
+        let stream = PeerStream {
+            _socket: None,
+            _retry: None,
+            retry_delay_ms: 0,
+            attempted_at: 0,
+        };
+        peers.streams.borrow_mut().insert(2, stream);
+        let needs = [true, false, false, true, true].map(|is_up| peers.needs_stream(2, is_up));
+        assert_eq!(needs, [false, false, false, true, false]);
+    }
 }
