@@ -38,8 +38,8 @@ pub fn aligned_view(aggregator: &Aggregator, moment: u64, with_details: bool) ->
         return view;
     }
     for node in view.nodes.iter_mut().filter_map(|card| card.view.as_mut()) {
-        if let Some(leader) = leaders.iter().find(|leader| leader.term == node.term)
-            && node.role != Role::Leader
+        let followed = leaders.iter().filter(|leader| follows(node, leader));
+        if let Some(leader) = followed.max_by_key(|leader| leader.term)
             && is_skew(aggregator.history(), moment, node, leader)
         {
             align(node, leader);
@@ -98,6 +98,12 @@ fn match_index(leader: &NodeView, id: u64) -> u64 {
     peer.map_or(0, |peer| peer.matched)
 }
 
+/// A report can be older than the election. The node's acknowledgement then shows whom it follows.
+fn follows(node: &NodeView, leader: &NodeView) -> bool {
+    node.term == leader.term && node.role != Role::Leader
+        || node.term < leader.term && match_index(leader, node.id) > node.log.last
+}
+
 fn is_ahead(node: &NodeView, leader: &NodeView) -> bool {
     node.log.last_term == leader.term
         && (node.log.last > leader.log.last || node.commit > leader.commit)
@@ -139,6 +145,14 @@ fn is_skew(history: &LiveHistory, moment: u64, node: &NodeView, leader: &NodeVie
 }
 
 fn align(node: &mut NodeView, leader: &NodeView) {
+    if node.term < leader.term {
+        node.term = leader.term;
+        node.role = Role::Follower;
+        node.leader = Some(leader.id);
+        node.vote = None;
+        node.votes.clear();
+        node.peers.clear();
+    }
     let matched = match_index(leader, node.id);
     let last = node.log.last.max(matched).min(leader.log.last);
     let known = leader.log.entries.iter().chain(&node.log.entries);

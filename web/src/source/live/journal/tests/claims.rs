@@ -6,6 +6,7 @@ use crate::source::live::logs::{aligned_view, paced_view};
 use raftwerk_core::trace::Role;
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::metrics::{Outage, RangeMetrics};
+use raftwerk_wire::view::NodeView;
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -51,14 +52,15 @@ fn is_forbidden(view: &ClusterView) -> bool {
         .filter_map(|card| card.view.as_ref())
         .filter(|node| node.role == Role::Leader);
     leaders.any(|leader| {
-        // A report from before the node had an entry of this term says nothing about the term.
-        let current =
-            || nodes().filter(|node| (node.term, node.log.last_term) == (leader.term, leader.term));
-        let lacking = current()
-            .filter(|node| node.log.last < leader.commit)
-            .count();
-        current().any(|node| node.log.last > leader.log.last || node.commit > leader.commit)
-            || 2 * lacking > leader.voters.len()
+        let is_ahead = |node: &NodeView| {
+            node.term == leader.term && node.commit > leader.commit
+                || node.log.last_term == leader.term && node.log.last > leader.log.last
+        };
+        let lacking = nodes().filter(|node| node.log.last < leader.commit);
+        nodes()
+            .filter(|node| node.term <= leader.term)
+            .any(is_ahead)
+            || 2 * lacking.count() > leader.voters.len()
     })
 }
 
@@ -163,7 +165,8 @@ impl Page {
 #[test]
 fn a_partial_view_of_a_busy_cluster_makes_no_false_claim() {
     let mut skewed_ticks = 0;
-    for seed in 0..6 {
+    // In seeds 4, 9 and 13, a new leader's first commit is reported before its followers' new term.
+    for seed in 0..14 {
         println!("seed {seed}");
         let nodes = [3, 3, 5][seed as usize % 3];
         let mut page = Page::open(nodes, seed);
