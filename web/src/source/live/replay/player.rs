@@ -183,6 +183,11 @@ impl Cluster for Player {
     fn recent_faults(&self, limit: usize, _: &Replicas) -> Vec<TimelineMarker> {
         let mut marks = self.replay.timeline_markers();
         marks.retain(|mark| mark.position <= self.position);
+        // Explains why the title says "at least".
+        let start = marks.iter_mut().find(|mark| mark.time == 0);
+        if let Some(start) = start.filter(|_| self.replay.scope.is_lower_bound) {
+            start.text = t!("replay.since_detection", sign = start.text);
+        }
         marks.split_off(marks.len().saturating_sub(limit))
     }
 

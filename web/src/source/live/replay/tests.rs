@@ -204,6 +204,13 @@ fn detection_is_a_lower_bound_without_a_supervisor() {
             .text
             .contains("cannot reconnect")
     );
+    let explains_start = [replay, complete].map(|replay| {
+        let mut player = Player::new(Rc::new(replay), AtEnd::Pause, Vec::new());
+        player.navigate(&Action::End);
+        let faults = player.recent_faults(usize::MAX, &Default::default());
+        faults[0].text.contains("timed from this first sign")
+    });
+    assert_eq!(explains_start, [true, false]);
 }
 
 /// The sentences of the feed at the end of the recorded failover, oldest first.
