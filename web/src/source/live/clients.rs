@@ -97,9 +97,7 @@ impl ClientTable {
         }
         let (kind, mode) = match op {
             Op::Get { mode, .. } => ("Get", Some(mode.name().to_string())),
-            Op::Put { .. } => ("Put", None),
-            Op::Delete { .. } => ("Delete", None),
-            Op::CompareAndSet { .. } => ("CompareAndSet", None),
+            _ => ("Put", None),
         };
         let view = OperationView {
             text: op.to_string(),
@@ -208,14 +206,13 @@ impl Operation {
         match (view.outcome.as_deref(), &self.op) {
             (None, Op::Get { .. }) => t!("own.reading", key),
             (None, _) => t!("own.writing", key),
-            (Some("ok"), Op::Put { value, .. } | Op::CompareAndSet { value, .. }) => {
+            (Some("ok"), Op::Put { value, .. }) => {
                 let pair = format!("{key}={value}");
                 let fits = pair.chars().count() <= MAX_FEED_CHARS;
                 let write = if fits { pair } else { key };
                 t!("own.wrote", write)
             }
             (Some("ok"), Op::Get { .. }) => t!("own.read", key, result),
-            (Some("ok"), Op::Delete { .. }) => t!("own.deleted", key, result),
             (Some("unknown"), _) => t!("own.unknown", key),
             (_, Op::Get { .. }) if lacks_majority => t!("own.read_no_majority", key),
             (_, Op::Get { .. }) => t!("own.read_failed", key, reason),
@@ -316,7 +313,10 @@ mod tests {
     const NODE: u64 = 3;
 
     fn op() -> Op {
-        Op::Delete { key: "x".into() }
+        Op::Put {
+            key: "x".into(),
+            value: "1".into(),
+        }
     }
 
     #[test]

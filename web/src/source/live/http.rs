@@ -2,8 +2,8 @@
 
 use super::endpoint::{self, Target};
 use super::requests::{
-    Outcome, Reply, Request, check_expected_value, conditional_write, describe_problem,
-    first_request, no_response_outcome, parse_outcome, problem,
+    Outcome, Reply, Request, describe_problem, no_response_outcome, parse_outcome, problem,
+    read_request, request_for,
 };
 use crate::base::text::t;
 use crate::source::host::Host;
@@ -59,33 +59,18 @@ pub const RANGES: &str = "v1/ranges";
 
 /// Executes a client operation through `node` and returns its outcome.
 pub async fn execute(op: &Op, node: u64) -> Outcome {
-    let reply = match send(&first_request(op, node)).await {
-        Ok(reply) => reply,
-        Err(err) => return no_response_outcome(op, &err.to_string()),
+    let Some(request) = request_for(op, node) else {
+        return (t!("effect.playground_only").to_string(), "failed");
     };
-    // The HTTP API compares revisions, so comparing a value takes a read and then a conditional
-    // write.
-    let Op::CompareAndSet {
-        key,
-        expect: Some(expect),
-        value,
-    } = op
-    else {
-        return parse_outcome(op, &reply);
-    };
-    match check_expected_value(expect, &reply) {
-        Err(outcome) => outcome,
-        Ok(revision) => match send(&conditional_write(key, value, &revision, node)).await {
-            Ok(reply) => parse_outcome(op, &reply),
-            Err(err) => no_response_outcome(op, &err.to_string()),
-        },
+    match send(&request).await {
+        Ok(reply) => parse_outcome(op, &reply),
+        Err(err) => no_response_outcome(op, &err.to_string()),
     }
 }
 
 /// Reads a key's full value from `node` with a stale read. Returns an error message if that fails.
 pub async fn value(key: String, node: u64) -> String {
-    let mode = ReadMode::Stale;
-    match send(&first_request(&Op::Get { key, mode }, node)).await {
+    match send(&read_request(&key, ReadMode::Stale, node)).await {
         Ok(reply) if reply.status == 200 => reply.body,
         Ok(reply) => describe_problem(&reply),
         Err(err) => err.to_string(),

@@ -154,34 +154,27 @@ impl Request {
     }
 }
 
-/// An operation's first request. Only a compare-and-set with an expected value needs a second.
+/// The request for a write or a read. `None` for the other operations, which Data offers.
 #[must_use]
-pub fn first_request(op: &Op, node: u64) -> Request {
-    let path = |key: &str, query: &str| key_path(key, query, node);
+pub fn request_for(op: &Op, node: u64) -> Option<Request> {
     match op {
-        Op::Put { key, value } => put(path(key, ""), value),
-        Op::CompareAndSet {
-            key,
-            expect: None,
-            value,
-        } => put(path(key, "if_revision=0&"), value),
-        Op::CompareAndSet { key, .. } => get(path(key, "read=leader&")),
-        Op::Get { key, mode } => get(path(key, &format!("read={}&", mode.name()))),
-        Op::Delete { key } => Request {
-            method: "DELETE",
-            path: path(key, ""),
-            body: None,
-        },
+        Op::Put { key, value } => Some(Request {
+            method: "PUT",
+            path: key_path(key, "", node),
+            body: Some(value.clone()),
+        }),
+        Op::Get { key, mode } => Some(read_request(key, *mode, node)),
+        Op::CompareAndSet { .. } | Op::Delete { .. } => None,
     }
 }
 
-/// The write that follows a compare-and-set's read. The HTTP API compares revisions, not values.
 #[must_use]
-pub fn conditional_write(key: &str, value: &str, revision: &str, node: u64) -> Request {
-    put(
-        key_path(key, &format!("if_revision={}&", encode(revision)), node),
-        value,
-    )
+pub fn read_request(key: &str, mode: ReadMode, node: u64) -> Request {
+    Request {
+        method: "GET",
+        path: key_path(key, &format!("read={}&", mode.name()), node),
+        body: None,
+    }
 }
 
 /// Each parameter in `query` ends with `&`.
@@ -190,22 +183,6 @@ fn key_path(key: &str, query: &str, node: u64) -> String {
     match node {
         ANY_NODE => path.trim_end_matches(['?', '&']).to_string(),
         node => format!("{path}node={node}"),
-    }
-}
-
-fn put(path: String, value: &str) -> Request {
-    Request {
-        method: "PUT",
-        path,
-        body: Some(value.to_string()),
-    }
-}
-
-fn get(path: String) -> Request {
-    Request {
-        method: "GET",
-        path,
-        body: None,
     }
 }
 
@@ -254,16 +231,7 @@ pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
             )
         }
         (Op::Get { .. }, 404) => (t!("outcome.absent").to_string(), "ok"),
-        (Op::Delete { .. }, 404) => (t!("outcome.was_absent", from), "ok"),
         (_, 200..=299) => (t!("outcome.done", from, revision), "ok"),
-        // The condition of a compare-and-set failed.
-        (_, 412) => {
-            let text = match problem(reply).revision {
-                Some(revision) => t!("outcome.unexpected_revision", revision),
-                None => t!("outcome.unexpected").to_string(),
-            };
-            (text, "failed")
-        }
         // A write that timed out may still be applied, whereas a read has no effect.
         (Op::Get { .. }, _) => (describe_problem(reply), "failed"),
         _ if is_outcome_unknown(reply) => (describe_problem(reply), "unknown"),
@@ -276,24 +244,6 @@ pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
 #[must_use]
 pub fn is_outcome_unknown(reply: &Reply) -> bool {
     matches!(reply.status, 500 | 504) || reply.status == 502 && problem(reply).kind.is_empty()
-}
-
-/// Checks a compare-and-set's read against the expected value, and returns the revision to write
-/// at.
-///
-/// # Errors
-/// The operation's final outcome, if the value differs or could not be read.
-pub fn check_expected_value(expect: &str, reply: &Reply) -> Result<String, Outcome> {
-    match (reply.status, &reply.revision) {
-        (200, Some(revision)) if reply.body == expect => Ok(revision.clone()),
-        (200, Some(_)) => Err((
-            t!("outcome.unexpected_value", value = shorten(&reply.body)),
-            "failed",
-        )),
-        (200, None) => Err((t!("outcome.no_revision").to_string(), "failed")),
-        (404, _) => Err((t!("outcome.unexpected_absent").to_string(), "failed")),
-        _ => Err((describe_problem(reply), "failed")),
-    }
 }
 
 /// The outcome after a timeout or a broken connection. A write may still have been applied.
@@ -343,10 +293,6 @@ fn truncate_value(text: &str) -> String {
     }
 }
 
-fn shorten(text: &str) -> String {
-    raftwerk_wire::view::show_bytes(text.as_bytes())
-}
-
 /// Percent-encoding of everything but unreserved characters.
 #[must_use]
 pub fn encode(text: &str) -> String {
@@ -394,26 +340,18 @@ mod tests {
             mode: ReadMode::Stale,
         };
         assert_eq!(
-            first_request(&get, 3).path,
+            request_for(&get, 3).unwrap().path,
             "v1/kv/a%20b%2F%C3%BC?read=stale&node=3"
         );
-        let create = Op::CompareAndSet {
-            key: "x".into(),
-            expect: None,
-            value: "1".into(),
-        };
-        assert_eq!(
-            first_request(&create, 2).path,
-            "v1/kv/x?if_revision=0&node=2"
-        );
-        assert_eq!(first_request(&write(), ANY_NODE).path, "v1/kv/x");
-        assert_eq!(first_request(&write(), 2).body.as_deref(), Some("1"));
+        let put = request_for(&write(), ANY_NODE).unwrap();
+        assert_eq!(put.path, "v1/kv/x");
+        assert_eq!(put.body.as_deref(), Some("1"));
+        assert_eq!(request_for(&Op::Delete { key: "x".into() }, 2), None);
     }
 
     #[test]
     fn dot_segment_keys_are_not_sent() {
-        let rejection =
-            |key: &str| first_request(&Op::Delete { key: key.into() }, 1).local_rejection();
+        let rejection = |key: &str| read_request(key, ReadMode::Leader, 1).local_rejection();
         for key in [".", ".."] {
             let rejection = rejection(key).expect("the key is rejected");
             assert!(describe_problem(&rejection).contains("Nothing was done"));
@@ -458,23 +396,6 @@ mod tests {
         assert_eq!(parse_outcome(&write(), &reply(502, "")).1, "unknown");
         assert_eq!(parse_outcome(&write(), &reply(503, "")).1, "failed");
         assert_eq!(parse_outcome(&write(), &reply(200, "{}")).1, "ok");
-    }
-
-    #[test]
-    fn matching_value_yields_its_revision() {
-        assert_eq!(
-            check_expected_value("1", &reply(200, "1")),
-            // The `reply` helper sets this revision.
-            Ok("7".to_string())
-        );
-        assert_eq!(
-            check_expected_value("2", &reply(200, "1")).unwrap_err().1,
-            "failed"
-        );
-        assert_eq!(
-            check_expected_value("2", &reply(404, "")).unwrap_err().0,
-            "not as expected: absent"
-        );
     }
 
     #[test]
