@@ -191,9 +191,11 @@ impl NodeModel {
         // The vote count fits beside "candidate" in a full label. Elsewhere it would replace the
         // role, so only the dots inside the node show it, except in a lesson that hides terms.
         let fits_beside_role = size.is_wide() && self.role == Some(Role::Candidate);
+        // A candidate without even its own vote is waiting for its disk, which the note says.
+        let awaits_disk = matches!(self.votes, Some((0, _))) && self.note.is_some();
         let vote_count = self
             .vote_count()
-            .filter(|_| fits_beside_role || !self.shows_term);
+            .filter(|_| fits_beside_role && !awaits_disk || !self.shows_term);
         let detail = self.age.clone().or(vote_count).or(self.note.clone());
         let with_status = |text: &String| format!("{status}, {text}");
         let status_and_detail = detail.as_ref().map(with_status);
@@ -630,5 +632,26 @@ pub fn condition_attribute(condition: NodeCondition) -> &'static str {
         NodeCondition::Crashed => "crashed",
         NodeCondition::Frozen => "frozen",
         NodeCondition::Unknown => "unknown",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_candidate_says_why_it_has_no_vote_yet() {
+        let labels = [0, 1].map(|count| {
+            let candidate = NodeModel {
+                condition: NodeCondition::Up,
+                role: Some(Role::Candidate),
+                votes: Some((count, 2)),
+                note: Some("writing".to_string()),
+                shows_term: true,
+                ..NodeModel::default()
+            };
+            candidate.label(LabelSize::Full).text
+        });
+        assert_eq!(labels, ["candidate, writing", "candidate, 1 of 2 votes"]);
     }
 }
