@@ -256,6 +256,7 @@ impl Feed {
             hide_scripted_messages(shared, &mut timeline.marks);
             timeline.marks.sort_by_key(|mark| mark.position);
             let mut timeline = replicas.timeline(timeline);
+            narration::join_link_markers(&mut timeline.marks);
             if let Some(run) = driver.narration_source(false) {
                 narration::name_messages(&mut timeline.marks, &run.observations);
             }

@@ -21,6 +21,7 @@ mod sources;
 mod statements;
 mod summary;
 
+pub use actions::join_link_markers;
 pub use claim::{Claim, Entries, NamedEntry, client_name};
 pub use deviation::Deviation;
 pub use elections::text as failed_election_text;

@@ -1,6 +1,7 @@
 //! The claims for the user's actions: requests, faults and repairs.
 
 use super::{Claim, Narrator};
+use crate::base::text::t;
 use raftwerk_sim::{Action, TimelineMarker};
 
 /// The claim for two actions that together cut or restore one link.
@@ -16,6 +17,26 @@ pub(super) fn both_directions(first: &TimelineMarker, second: &TimelineMarker) -
         ends: (from.min(to), from.max(to)),
         is_cut,
     })
+}
+
+/// Joins the two markers of a link that is cut or restored in both directions.
+pub fn join_link_markers(markers: &mut Vec<TimelineMarker>) {
+    markers.dedup_by(|second, first| {
+        let Some(Claim::Link {
+            ends: (a, b),
+            is_cut,
+        }) = both_directions(first, second)
+        else {
+            return false;
+        };
+        first.position = second.position;
+        first.text = if is_cut {
+            t!("timeline.link_cut", a, b)
+        } else {
+            t!("timeline.link_restored", a, b)
+        };
+        true
+    });
 }
 
 impl Narrator<'_> {

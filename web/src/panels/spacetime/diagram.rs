@@ -11,7 +11,7 @@ use super::search::Search;
 use super::target::{HitTarget, highlight};
 use crate::base::browser::real_now;
 use crate::model::action::Selection;
-use crate::model::narration::{MAX_OBSERVATIONS, name_messages};
+use crate::model::narration::{MAX_OBSERVATIONS, join_link_markers, name_messages};
 use crate::model::replicas::Replicas;
 use crate::source::simulated::Driver;
 use crate::source::simulated::cluster::Playback;
@@ -369,6 +369,7 @@ impl DiagramState {
                 branch.timeline = history.timeline();
                 let observations = history.recent_observations(MAX_OBSERVATIONS);
                 name_messages(&mut branch.timeline.marks, &observations);
+                join_link_markers(&mut branch.timeline.marks);
                 branch.timeline_updated_at = real_now();
                 self.needs_redraw = true;
             }
