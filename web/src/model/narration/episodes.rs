@@ -22,6 +22,8 @@ pub(super) enum Topic {
     Futile,
     /// By the position of the request.
     Request(u64),
+    /// The further log entries of a repeated request, by its position.
+    Repeat(u64),
     /// By position.
     Fault(u64),
     /// By leader.
@@ -354,7 +356,13 @@ impl Grouping<'_> {
                         .unwrap_or(Topic::Election(*term))
                 }
             }
-            Claim::Appended { entry, .. } => self.owner(entry),
+            // The logs now show the write twice, which needs a row at this time.
+            Claim::Appended {
+                entry, is_repeated, ..
+            } => match self.owner(entry) {
+                Topic::Request(position) if *is_repeated => Topic::Repeat(position),
+                topic => topic,
+            },
             Claim::Accepted { nodes, entries, .. } => {
                 let topic = self.main_owner(&entries.named);
                 let is_current = self

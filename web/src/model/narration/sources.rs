@@ -59,6 +59,14 @@ impl Sources<'_> {
             .is_some_and(|run| run.setup.paper_log)
     }
 
+    /// Whether this is a simulation in which no rule is broken.
+    #[must_use]
+    pub fn keeps_rules(&self) -> bool {
+        self.simulation
+            .as_ref()
+            .is_some_and(|run| run.setup.mutant_name().is_none())
+    }
+
     /// Whether only the first client has been used.
     #[must_use]
     pub fn has_one_client(&self) -> bool {

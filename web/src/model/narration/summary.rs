@@ -5,7 +5,7 @@ use super::{Claim, Line, Sources, Statement, client_name, node_list};
 use crate::base::text::t;
 use crate::model::display::truncate;
 use raftwerk_core::trace::Kind;
-use raftwerk_sim::Obstacle;
+use raftwerk_sim::{Action, Obstacle};
 use raftwerk_wire::view::EventView;
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ impl Episode {
         if let Some((at, no_op)) = win.filter(|_| sources.simulation.is_some()) {
             steps.insert(at + 1, no_op);
         }
-        if matches!(self.topic, Topic::Fault(_))
+        if matches!(self.topic, Topic::Fault(_)) && !self.restarts_all_nodes()
             || steps.len() == 1 && !self.is_running
             || steps == [row.clone()]
         {
@@ -52,9 +52,14 @@ impl Episode {
     #[must_use]
     pub fn reported(&self) -> &[Statement] {
         match self.topic {
-            Topic::Fault(_) | Topic::Overwrite(_) => &self.steps,
+            Topic::Fault(_) | Topic::Overwrite(_) if !self.restarts_all_nodes() => &self.steps,
             _ => &self.steps[self.key_step..=self.key_step],
         }
+    }
+
+    /// What every node loses in such a restart is too much for one row.
+    fn restarts_all_nodes(&self) -> bool {
+        matches!(&self.steps[0].claim, Claim::Fault(marker) if marker.action == Some(Action::AdaptTimeouts))
     }
 
     /// The node that last redirected a request that has since succeeded.
@@ -98,6 +103,10 @@ impl Episode {
                 Vec::from_iter(sentences).join(" ")
             }
             (Topic::Request(_), claim) => self.request_outcome(claim, sources)?,
+            (Topic::Repeat(_), claim) if sources.keeps_rules() && !sources.is_sessionless() => {
+                let repeat = claim.text(sources.has_one_client());
+                format!("{repeat} {}", t!("episode.executed_once"))
+            }
             (Topic::Overwrite(deleted), Claim::Overwritten { leader, .. }) => {
                 let (nodes, count) = self.nodes(followers);
                 deleted.with_commit_status(t!(
@@ -127,10 +136,10 @@ impl Episode {
     }
 
     fn request_outcome(&self, claim: &Claim, sources: &Sources) -> Option<String> {
-        let (client, request) = self.request()?;
+        let (client, request) = self.request().filter(|_| sources.simulation.is_some())?;
         let client = client_name(client, sources.has_one_client());
         let entry = truncate(&request.label(), MAX_LABEL_CHARS);
-        let keeps_rules = sources.simulation.as_ref()?.setup.mutant_name().is_none();
+        let keeps_rules = sources.keeps_rules();
         match claim {
             Claim::Result { op, .. } if keeps_rules && is_success(claim) => {
                 let result = truncate(op.read.as_ref()?, MAX_LABEL_CHARS);

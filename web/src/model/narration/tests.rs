@@ -122,6 +122,13 @@ fn a_retry_is_explained() {
     run.play_until("appends x=2");
     run.act(SimAction::Crash(run.leader()));
     run.play_until("appends x=2 again");
+    run.play_until("x=2 is written");
+    let rows = run.rows();
+    let mut top = rows[..3].iter().map(|row| &row.text);
+    assert!(
+        top.any(|text| text.contains("appends x=2 again") && text.contains("only once")),
+        "{rows:#?}"
+    );
 }
 
 #[test]
@@ -460,6 +467,10 @@ fn a_cut_link_is_one_row_and_cuts_no_node_off() {
     }
     let rows = run.rows();
     assert!(rows[0].text == "The link between S1 and S5 is cut." && !rows[1].is_fault);
+    let mut markers = run.0.recent_faults(2);
+    join_link_markers(&mut markers);
+    let labels = Vec::from_iter(markers.iter().map(|marker| &marker.text));
+    assert_eq!(labels, ["link S1–S5 cut"]);
     assert_eq!(
         Headline::of_run(&run.0).detail(),
         "The link from S5 to S1 is cut."
@@ -519,6 +530,27 @@ fn a_step_that_repeats_its_row_is_marked() {
     let repeats = Vec::from_iter(repeats.map(|step| &step.text));
     assert!(
         matches!(repeats[..], [text] if text.starts_with("S5 wins term 1 with")),
+        "{row:#?}"
+    );
+}
+
+#[test]
+fn a_restart_of_all_nodes_lists_their_losses_as_steps() {
+    let mut setup = default_setup();
+    setup.atomic_steps = false;
+    setup.disk.sync_min = 400_000;
+    setup.disk.sync_max = 400_000;
+    let mut run = Run(History::new(setup));
+    run.wait(1_000);
+    run.act(SimAction::AdaptTimeouts);
+    let rows = run.rows();
+    let row = rows
+        .iter()
+        .find(|row| row.text.contains("back-off"))
+        .unwrap();
+    assert!(!row.text.contains("forgets"), "{row:#?}");
+    assert!(
+        row.steps.iter().any(|step| step.text.contains("forgets")),
         "{row:#?}"
     );
 }
