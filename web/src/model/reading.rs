@@ -107,8 +107,10 @@ impl Screen {
                 .map(|row| Sentence::new(row.kind, Some(row.position), &row.text)),
         );
         let newest = newest_step(rows);
-        let visible =
-            newest.filter(|(row, step)| rows[*row].is_running && !rows[*row].is_repeated_by(step));
+        // A run opens at the end of its first election, and nobody has asked about those steps.
+        let visible = newest.filter(|(row, step)| {
+            rows.len() > 1 && rows[*row].is_running && !rows[*row].is_repeated_by(step)
+        });
         sentences.extend(visible.map(|(_, step)| Sentence {
             kind: step.kind.with("step").surprising_if(false),
             position: Some(step.position),

@@ -92,10 +92,9 @@ impl Visitor {
 async fn playground(viewport: Viewport) -> Result<()> {
     let server = FileServer::start(&dist())?;
     let mut visitor = Visitor::arrive(&server.url(), viewport, "Playground").await?;
-    // Continue appears only while playback waits, which it may be doing for the first election.
     let layout = "const area = css => (e => e.offsetWidth * e.offsetHeight)(document.querySelector(css)); \
         const controls = [...document.querySelectorAll('a, button, input, select, summary, [tabindex]')] \
-            .filter(one => one.checkVisibility() && !one.matches('.node, .log-name, .feed *, .edge *, .tools *, #continue')); \
+            .filter(one => one.checkVisibility() && !one.matches('.node, .log-name, .feed *, .edge *, .tools *')); \
         return [controls.length, (area('.stage-card') + area('.logs-card')) / area('body')]";
     let (controls, share): (u32, f64) =
         serde_json::from_value(visitor.browser.script(layout).await?)?;

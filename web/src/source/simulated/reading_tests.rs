@@ -172,11 +172,14 @@ fn hints_lead_to_a_commit_a_failover_and_a_lost_write_at_reading_speed() {
         let mut visit = Visit::new(seed);
         visit.follow_hints(delay);
         println!("seed {seed}, {delay} ms per hint: {} ms", visit.now);
+        // The last text stays until the next action.
+        visit.news.push((visit.now, String::new()));
         let mut news = visit.news.iter().zip(&visit.news[1..]);
         for part in [
             "because a majority stored it",
             "wins term",
             "will be overwritten",
+            "deletes x=2",
         ] {
             let found = news.find(|((_, text), _)| text.contains(part));
             let is_readable = found.is_some_and(|((shown, _), (replaced, next))| {
@@ -188,15 +191,18 @@ fn hints_lead_to_a_commit_a_failover_and_a_lost_write_at_reading_speed() {
                 visit.news
             );
         }
-        assert!(
-            visit
-                .news
-                .iter()
-                .any(|(_, text)| text.contains("deletes x=2"))
-        );
-        if (seed, delay) == (default_setup().seed, 3_000) {
+        if delay <= 3_000 {
             assert!(visit.now < 100_000, "{:#?}", visit.news);
         }
+    }
+}
+
+#[test]
+fn the_first_screen_does_not_wait() {
+    for seed in [default_setup().seed, 0, 1, 2] {
+        let mut visit = Visit::new(seed);
+        visit.play_for(15_000);
+        assert_eq!(visit.waited, 0, "seed {seed}: {:#?}", visit.news);
     }
 }
 
