@@ -18,7 +18,7 @@ use crate::model::entry::{self, CommittedLog};
 use crate::model::narration::node_list;
 use crate::model::nodes::leaders;
 use crate::panels::panel::PanelProps;
-use crate::widgets::size::use_size;
+use crate::widgets::size::{SizeWatch, use_size};
 use ghosts::Ghosts;
 use grid::Grid;
 use raftwerk_wire::view::{ClusterView, EventView, LostEntry, SHOWN_KEYS};
@@ -53,17 +53,36 @@ pub fn Logs(props: &PanelProps) -> Html {
     let tolerance = grid.pitch / 2.0;
     // A wider panel or a shorter log can bring the end into view without any scroll event.
     let follows = user_offset.is_none_or(|offset| end - offset <= tolerance);
-    use_effect_with((end, size, follows), {
+    let target_offset = use_mut_ref(|| None);
+    *target_offset.borrow_mut() = follows.then_some(end.round() as i32);
+    let follow = {
         let scroller = scroller.clone();
-        let user_offset = user_offset.clone();
         let auto_scroll_offset = auto_scroll_offset.clone();
-        move |(end, _, follows)| {
-            if let Some(element) = scroller.cast::<Element>().filter(|_| *follows) {
-                element.set_scroll_left(end.round() as i32);
+        move || {
+            if let Some((element, left)) = scroller.cast::<Element>().zip(*target_offset.borrow()) {
+                element.set_scroll_left(left);
                 *auto_scroll_offset.borrow_mut() = element.scroll_left();
+            }
+        }
+    };
+    use_effect_with((end, size, follows), {
+        let follow = follow.clone();
+        let user_offset = user_offset.clone();
+        move |(_, _, follows)| {
+            if *follows {
+                follow();
                 user_offset.set(None);
             }
         }
+    });
+    // After a slow render, Yew lets the browser paint before it runs effects. That frame would show
+    // the old scroll offset, where no columns are rendered any more.
+    use_effect_with(scroller.clone(), move |scroller| {
+        let columns = scroller
+            .cast::<Element>()
+            .and_then(|element| element.first_element_child());
+        let watch = columns.and_then(|columns| SizeWatch::before_paint(&columns, follow));
+        move || drop(watch)
     });
     let onscroll = {
         let user_offset = user_offset.clone();

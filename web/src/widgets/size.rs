@@ -31,10 +31,16 @@ impl SizeWatch {
         // client buttons grow with the node diagram and take space from it. The browser raises an
         // error if that happens inside the observer's callback, so report the size from a timer.
         let pending = Cell::new(None);
-        let report = Closure::<dyn FnMut()>::new(move || {
+        SizeWatch::before_paint(element, move || {
             let measure = measure.clone();
             pending.set(Some(Timeout::new(0, move || measure())));
-        });
+        })
+    }
+
+    /// Reports every change before the browser paints it. `changed` must not resize anything.
+    #[must_use]
+    pub fn before_paint(element: &Element, changed: impl Fn() + 'static) -> Option<SizeWatch> {
+        let report = Closure::<dyn FnMut()>::new(changed);
         let observer = ResizeObserver::new(report.as_ref().unchecked_ref()).ok()?;
         observer.observe(element);
         Some(SizeWatch {

@@ -318,3 +318,24 @@ async fn lesson_layout_logs_no_error() -> Result<()> {
     }
     Ok(())
 }
+
+/// Under load, the browser may paint new columns before Yew's effects have scrolled to them.
+#[tokio::test]
+async fn logs_follow_their_columns_without_a_render() -> Result<()> {
+    let (browser, _server) = open_stage(Viewport::PHONE, "?mode=playground").await?;
+    speed_up(&browser).await?;
+    let scroller = "document.querySelector('.log-scroll')";
+    let write = "document.querySelector('[data-action=write]').click()";
+    browser
+        .wait_for(&format!("{write}; return {scroller}.scrollLeft > 100"))
+        .await?;
+    browser.click("#play").await?;
+    for (width, condition) in [("1px", "=== 0"), ("", "> 100")] {
+        let script = format!(
+            "Object.assign({scroller}.firstChild.style, {{maxWidth: '{width}', overflow: 'hidden'}}); \
+             return {scroller}.scrollLeft {condition}"
+        );
+        browser.wait_for(&script).await?;
+    }
+    Ok(())
+}
