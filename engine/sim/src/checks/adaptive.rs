@@ -89,13 +89,19 @@ impl Checks {
             });
         }
         unsynced.retain(|append| append.last > view.durable());
-        for append in unsynced {
+        let mut earliest = Time::NEVER;
+        for append in unsynced.iter_mut() {
             if append.last <= view.commit() && !append.is_committed {
                 append.is_committed = true;
                 let limit = Span(SLOW_DISK_RATIO * now.since(append.at).0);
                 let outpaced_at = append.at + limit.max(timing.election_max);
                 append.deadline = append.deadline.min(outpaced_at);
+                earliest = earliest.min(append.deadline);
             }
+        }
+        // A quick commit of a later append also counts against the oldest one.
+        if let Some(oldest) = unsynced.front_mut() {
+            oldest.deadline = oldest.deadline.min(earliest);
         }
     }
 
