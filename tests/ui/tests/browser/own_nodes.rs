@@ -58,6 +58,10 @@ async fn replay_cell(browser: &Browser, text: &str) -> Result<()> {
 
 async fn expect_replay(browser: &Browser, title: &str) -> Result<()> {
     browser.wait_for_text("#replay-title", title).await?;
+    // The note about the buttons is not squeezed into a column between them.
+    browser
+        .wait_for("return !(document.getElementById('acts-on-present')?.offsetHeight > 44)")
+        .await?;
     browser.click("#replay-close").await
 }
 
