@@ -1,6 +1,6 @@
 //! The cluster's health in one word, from its state and the problems that the server reports.
 
-use super::health_log::{NODE_UNREACHABLE, sentence};
+use super::health_log::{CLUSTER_NOT_FOUND, NODE_UNREACHABLE, sentence};
 use super::requests::without_markup;
 use super::stats::{Access, CachedStats};
 use crate::base::text::t;
@@ -10,7 +10,8 @@ use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
 use raftwerk_wire::ranges::MAIN;
 
 /// The problems that a [`State`] describes too.
-const AVAILABILITY: [&str; 5] = [
+const AVAILABILITY: [&str; 6] = [
+    CLUSTER_NOT_FOUND,
     NODE_UNREACHABLE,
     PEER_UNREACHABLE,
     "no_leader",

@@ -10,10 +10,13 @@ use raftwerk_wire::metrics::{ClusterMetrics, MAX_LISTED, Outage};
 
 /// The kind of health problem that a server reports for a member that does not respond.
 pub const NODE_UNREACHABLE: &str = "node_unreachable";
+/// The kind that a node reports after a long isolation, and until its next check.
+pub const CLUSTER_NOT_FOUND: &str = "cluster_not_found";
 /// For this long after an outage, a lagging follower is part of the recovery.
 const CATCH_UP_MS: u64 = 5_000;
 /// The problems that outages, elections, restarts and membership changes already describe.
-const COVERED: [&str; 5] = [
+const COVERED: [&str; 6] = [
+    CLUSTER_NOT_FOUND,
     NODE_UNREACHABLE,
     PEER_UNREACHABLE,
     "no_leader",
@@ -227,6 +230,16 @@ mod tests {
                 .problems
                 .is_empty()
         );
+    }
+
+    #[test]
+    fn the_end_of_a_long_isolation_is_no_new_fault() {
+        let metrics = ClusterMetrics {
+            problems: vec![Severity::Degraded.problem(CLUSTER_NOT_FOUND, "", "")],
+            ..ClusterMetrics::default()
+        };
+        let log = HealthLog::default().with_response(&metrics, 0);
+        assert!(log.problems.is_empty());
     }
 
     #[test]
