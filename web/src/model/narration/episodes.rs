@@ -11,7 +11,7 @@
 use super::{Claim, Entries, NamedEntry, Removed, Sources, Statement, statements};
 use crate::model::entry::{is_write, label};
 use raftwerk_core::trace::{Event, Kind, Role};
-use raftwerk_sim::{Action, Op};
+use raftwerk_sim::{Action, Defeat, Op};
 use raftwerk_wire::view::{CommandView, NodeCondition, NodeView};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -135,6 +135,11 @@ impl Episode {
         }
     }
 
+    fn ends_in_crash(&self) -> bool {
+        matches!(&self.steps[self.key_step].claim,
+            Claim::FailedElection { election, .. } if election.reason == Defeat::Crashed)
+    }
+
     fn continues(&self, sources: &Sources) -> bool {
         match (&self.topic, self.request()) {
             (Topic::Election(term), _) => running_nodes(sources).any(|node| match node.role {
@@ -254,6 +259,9 @@ impl Grouping<'_> {
                 && topic != Topic::None
                 && (starts_no_episode || self.is_open(episode))
         });
+        // A crash can lose an unsynced term, so that the term gets a second election.
+        let found = found
+            .filter(|index| campaign(claim).is_none() || !self.episodes[*index].ends_in_crash());
         let index = found.unwrap_or_else(|| {
             if let Topic::Fault(position) = topic {
                 self.faults += 1;

@@ -554,3 +554,25 @@ fn a_restart_of_all_nodes_lists_their_losses_as_steps() {
         "{row:#?}"
     );
 }
+
+#[test]
+fn a_term_that_a_crash_has_lost_gets_a_new_row() {
+    let mut setup = default_setup();
+    setup.atomic_steps = false;
+    setup.disk.sync_min = 400_000;
+    setup.disk.sync_max = 400_000;
+    let mut run = Run(History::new(setup));
+    run.play_until("for term 1");
+    run.act(SimAction::AdaptTimeouts);
+    let restart = run.0.position();
+    run.wait(350);
+    let rows = run.rows();
+    let has_row = |is_later: bool| {
+        let mut of_term = rows.iter().filter(|row| row.text.contains("erm 1"));
+        of_term.any(|row| {
+            let mut steps = row.steps.iter();
+            steps.all(|step| (step.position > restart) == is_later)
+        })
+    };
+    assert!(has_row(false) && has_row(true), "{rows:#?}");
+}
