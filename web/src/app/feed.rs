@@ -86,6 +86,8 @@ pub struct Feed {
     /// That position, if a simulation is paused there.
     pub paused_at: Option<u64>,
     pub announcer: Announcer,
+    /// The title and the hint of a simulated Ranges view.
+    ranges_headline: (String, String),
     /// Whether this is a presentation or an embed, which shows no hints and never waits for a reader.
     pub is_figure: bool,
     /// When each part was last updated, in milliseconds since page load.
@@ -162,7 +164,11 @@ impl Feed {
         let advice = headline.and_then(|headline| headline.advice.as_ref());
         let line = narration::current_line(&self.lines, self.paused_at);
         let sentence = line.map(|line| line.text.as_str());
-        let news = News::new(sentence, headline, advice.filter(|_| !self.is_figure));
+        let news = if shared.shows_ranges && shared.live.is_none() {
+            News::of_text(sentence, self.ranges_headline.clone())
+        } else {
+            News::new(sentence, headline, advice.filter(|_| !self.is_figure))
+        };
         self.announcer.update(news, now)
     }
 
@@ -186,10 +192,8 @@ impl Feed {
                 .unwrap_or_default(),
         );
         let screen = if shared.shows_ranges {
-            Screen::of_text(
-                ranges::situation(&shared.sharded().scene(), true).into(),
-                &self.lines,
-            )
+            self.ranges_headline = ranges::situation(&shared.sharded().scene(), true);
+            Screen::of_text(self.ranges_headline.clone().into(), &self.lines)
         } else {
             Screen::of(self.headline.as_deref(), &self.lines)
         };

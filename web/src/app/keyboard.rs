@@ -126,10 +126,7 @@ impl App {
             // W and R press the stage's buttons. The request form hides the feed, so they open it only
             // where the stage has none.
             KeyCommand::FocusRequestForm(_) if self.stage.partition_side.is_some() => {}
-            KeyCommand::FocusRequestForm(op)
-                if (self.current_view() == View::Presentation || !self.router.shows_ranges)
-                    && let Some(button) = request_button(op) =>
-            {
+            KeyCommand::FocusRequestForm(op) if let Some(button) = request_button(op) => {
                 // The click updates the stage, which Yew defers until this update has ended.
                 button.click();
             }
@@ -138,8 +135,8 @@ impl App {
             {
                 self.show_toast(ctx, t!("app.requests-elsewhere").to_string(), None);
             }
-            // The Ranges view has its own key field.
-            KeyCommand::FocusRequestForm(_) if self.router.shows_ranges => self.focus_range_key(),
+            // The Ranges view has no request form.
+            KeyCommand::FocusRequestForm(_) if self.router.shows_ranges => {}
             KeyCommand::FocusRequestForm(_) | KeyCommand::FocusReadMode
                 if self.shows_recording() =>
             {

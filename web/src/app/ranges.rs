@@ -3,7 +3,6 @@
 use super::{App, Msg};
 use crate::app::files::OpenedFile;
 use crate::app::frame_loop::Shared;
-use crate::base::browser;
 use crate::base::text::t;
 use crate::model::action::{Action, LessonCommand, Mode, Selection};
 use crate::model::narration::Line;
@@ -192,11 +191,6 @@ impl App {
         };
         self.show_outcome(ctx, outcome);
         true
-    }
-
-    /// Focuses the key field in the action bar.
-    pub(super) fn focus_range_key(&self) {
-        browser::focus(".action-bar [name=key]");
     }
 
     /// Shows one range's Raft group in the node diagram. A simulated range opens in the playground

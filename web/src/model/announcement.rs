@@ -32,6 +32,13 @@ impl News {
             .map(Option::unwrap_or_default),
         )
     }
+
+    /// The news of a view whose headline is plain text.
+    #[must_use]
+    pub fn of_text(sentence: Option<&str>, (title, detail): (String, String)) -> News {
+        let sentence = sentence.unwrap_or_default().to_string();
+        News([sentence, format!("{title}."), detail])
+    }
 }
 
 /// The text of the live region.

@@ -53,7 +53,7 @@ async fn write(browser: &Browser, key: &str) -> Result<()> {
          field.dispatchEvent(new Event('input', {{bubbles: true}}))"
     );
     browser.script(&fill).await?;
-    browser.click("[data-action=write]").await?;
+    browser.press("w").await?;
     let is_written =
         format!("document.querySelector('.requester')?.textContent.includes('wrote {key}')");
     press_until(browser, ".", &is_written).await
@@ -251,6 +251,9 @@ async fn faults_appear_in_the_picture_the_headline_and_the_feed() -> Result<()> 
     browser.find("[data-group=orders].stuck").await?;
     browser
         .wait_for_text(".situation h2", "no majority")
+        .await?;
+    browser
+        .wait_for("return /no majority/.test(document.querySelector('p[aria-live]').textContent)")
         .await?;
     for node in [2, 3] {
         browser.click(&format!("[data-restart='{node}']")).await?;
