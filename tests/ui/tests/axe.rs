@@ -24,7 +24,7 @@ const STATES: [(&str, &str); 18] = [
         "knobs",
         "key('Escape'); document.querySelectorAll('[id^=knobs-] > summary').forEach(one => one.click())",
     ),
-    ("clients", "key('w'); document.activeElement.blur()"),
+    ("clients", "click('#tab-more')"),
     ("events", "click('#tab-events')"),
     ("checks", "click('#tab-checks')"),
     ("space-time", "key('s')"),

@@ -138,7 +138,10 @@ async fn range_can_be_added_inspected_and_drained() -> Result<()> {
     // Draining moves a node's replicas elsewhere. With only three nodes, that happens only if the
     // node is down.
     nodes.kill(3);
-    browser.wait_for_text("#ranges", "down").await?;
+    browser
+        .wait_for_text(".situation h2", "S3 is unreachable")
+        .await?;
+    browser.wait_for_text(".manage", "unreachable").await?;
     browser
         .wait_for("return document.querySelectorAll('#ranges .is-leader').length >= 2")
         .await?;

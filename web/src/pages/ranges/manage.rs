@@ -125,7 +125,10 @@ impl RangesProps {
             (!placement.zone.is_empty(), &zone),
             (condition == NodeCondition::Crashed, t!("node.crashed")),
             (condition == NodeCondition::Frozen, t!("node.frozen")),
-            (health == Some(Health::Silent), t!("console.down")),
+            (
+                health == Some(Health::Silent),
+                t!("state.label_unreachable"),
+            ),
             (health == Some(Health::Dead), t!("ranges.dead")),
             (placement.full, t!("ranges.disk-full")),
             (placement.draining, self.drain_status(node)),
