@@ -73,7 +73,11 @@ impl Stage {
                 .count()
                 .clamp(1, max_width);
             let onkeydown = link.batch_callback(move |event: KeyboardEvent| {
-                (event.key() == "Enter").then(|| enter(writer))
+                (event.key() == "Enter").then(|| {
+                    // A confirmation may open and focus Cancel, which the same key press would select.
+                    event.prevent_default();
+                    enter(writer)
+                })
             });
             let oninput = link.callback(move |event: InputEvent| {
                 edit(event.target_unchecked_into::<HtmlInputElement>().value())
