@@ -78,11 +78,12 @@ GUIDES = [
     Guide(
         "docs/use/cli.md",
         CLUSTER,
-        # The job is skipped while the lock is held, and cannot write without the lock.
+        # The job is skipped while the lock is held, and fails without the lock or the CLI.
         check="""
             raftwerk lock nightly -- sh -c 'raftwerk lock nightly --wait 0 -- true; test $? = 3'
             raftwerk del report
             if RAFTWERK_LOCK_KEY=nightly/1 RAFTWERK_LOCK_REVISION=2 sh report.sh; then false; fi
+            if PATH=/usr/bin:/bin sh report.sh; then false; fi
             if raftwerk get report; then false; fi""",
         prints=("app/config", "deleted 1 key"),
     ),
