@@ -176,6 +176,7 @@ GUIDES = [
         CLUSTER,
         check="test -s incident.json",
     ),
+    Guide("docs/operate/upgrade.md", CLUSTER),
     Guide(
         "docs/reference/health.md",
         CLUSTER.replace("raftwerk node", "raftwerk node --enable-chaos"),
