@@ -10,6 +10,10 @@ use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
 
+/// A script that returns once the browser has painted a frame.
+const NEXT_PAINT: &str =
+    "return new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))";
+
 /// Laptops, projectors, a portrait tablet and a phone. 720x450 is a laptop at 200% zoom.
 const WINDOWS: [(u32, u32); 7] = [
     (1440, 900),
@@ -311,9 +315,7 @@ async fn lesson_layout_logs_no_error() -> Result<()> {
     for query in ["?lesson=leader-crash", "?lesson=one-write"] {
         let (mut browser, _server) = open_stage(wide, query).await?;
         browser.find(".node .crown").await?;
-        let frames =
-            "return new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))";
-        browser.script(frames).await?;
+        browser.script(NEXT_PAINT).await?;
         browser.ensure_no_console_errors().await?;
     }
     Ok(())
@@ -336,6 +338,8 @@ async fn logs_follow_their_columns_without_a_render() -> Result<()> {
              return {scroller}.scrollLeft {condition}"
         );
         browser.wait_for(&script).await?;
+        // A ResizeObserver misses a change that is undone within one frame.
+        browser.script(NEXT_PAINT).await?;
     }
     Ok(())
 }
