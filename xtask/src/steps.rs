@@ -319,7 +319,7 @@ pub const STEPS: &[Step] = &[
     step(
         "core-semver",
         When::All,
-        "the core's public API is compatible with version 0.8.0",
+        "the core's public API is compatible with version 0.9.0",
         core_crate::semver,
     )
     .needing(&[&[setup::GIT]]),

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// Version 0.8.0.
-const BASELINE: &str = "91614b911d89d639b9b6fdbf4d689255d3a4d856";
+/// Version 0.9.0.
+const BASELINE: &str = "1be5bb2cd8fab1cc3fc25c175fb2b601265e5ba8";
 
 /// Checks that the package has no mutation testing machinery, can be published, and has clean rustdoc.
 pub fn package(workspace: &Workspace) -> Result<Outcome> {

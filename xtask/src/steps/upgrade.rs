@@ -11,7 +11,16 @@ use std::process::Stdio;
 const INTERMEDIATE: &str = "d4c2f89dd7bca64c62f29473169902489c6e8aa5";
 
 /// The released commits, newest first, and the tests for each.
-const RELEASED: [(&str, &[&str]); 8] = [
+const RELEASED: [(&str, &[&str]); 9] = [
+    // Version 0.9.0.
+    (
+        "1be5bb2cd8fab1cc3fc25c175fb2b601265e5ba8",
+        &[
+            "upgrade::with_",
+            "upgrade::bootstrapped_",
+            "ranges::released::",
+        ],
+    ),
     // Version 0.8.0.
     (
         "91614b911d89d639b9b6fdbf4d689255d3a4d856",
