@@ -12,7 +12,7 @@ fn only_copies_on_voters_count() {
         term: 1,
         kind: "command".to_string(),
         text: "x=1".to_string(),
-        command: None,
+        ..EntryView::default()
     };
     // The write is on the leader S1, the learner S4 and the non-member S5.
     let card = |id: u64| {
