@@ -149,8 +149,9 @@ async fn accept(peers: &Arc<Peers>, headers: &HeaderMap, socket: &mut WebSocket)
         .contacts
         .mark_alive(&peer_hello, registration.connection_number);
     if let Some(theirs) = &theirs {
+        let needed = peers.needed_nodes();
         peers.update_locations(|locations| {
-            locations.on_accepted(theirs, introduction::unix_seconds())
+            locations.on_accepted(theirs, introduction::unix_seconds(), needed)
         });
     }
     if let Some(link) = peers.links.find(node) {

@@ -106,13 +106,11 @@ pub async fn validate_sender(
 /// returns.
 async fn record_disk_id(peers: Arc<Peers>, peer_hello: PeerHello) -> Result<(), HandshakeError> {
     let _guard = peers.records.admission_lock.lock().await;
-    // The table of disk IDs is bounded. If it is full, a non-member is evicted.
-    let is_member = |id| peers.contacts.counts_as_member(id);
-    let updated_table =
-        peers
-            .records
-            .admission()
-            .check_peer(&peers.hello, &peer_hello, is_member)?;
+    let needed = peers.needed_nodes();
+    let updated_table = peers
+        .records
+        .admission()
+        .check_peer(&peers.hello, &peer_hello, needed)?;
     let Some(disk_ids) = updated_table else {
         // The peer's disk ID is already recorded.
         return Ok(());

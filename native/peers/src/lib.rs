@@ -261,6 +261,16 @@ impl Peers {
         known.all(&self.hello.url)
     }
 
+    /// The nodes that no bounded table may evict: see [`Admission::check_peer`]. Until the members
+    /// are known, the links stand for them, because those come from the stored addresses.
+    ///
+    /// [`Admission::check_peer`]: raftwerk_node::admission::Admission::check_peer
+    fn needed_nodes(&self) -> impl Fn(NodeId) -> bool + use<> {
+        let mut nodes = self.roster.members().unwrap_or_default();
+        nodes.extend(self.links.ids().chain([self.hello.node]));
+        move |id| nodes.contains(&id)
+    }
+
     /// Changes the known locations, and persists them in the background.
     fn update_locations(&self, change: impl FnOnce(&mut Locations)) {
         if self.records.update_locations(change) {
@@ -368,8 +378,10 @@ impl Peers {
             debug!(parent: &self.span, "forgetting node {}, which is not a member", link.id);
             let url = link.published_url().to_string();
             let admission = self.records.admission().clone();
+            let needed = self.needed_nodes();
             self.update_locations(|locations| {
-                locations.on_peer_dropped(&admission, link.id, url, introduction::unix_seconds());
+                let now = introduction::unix_seconds();
+                locations.on_peer_dropped(&admission, link.id, url, now, needed);
             });
         }
         if have_members_changed {
@@ -445,6 +457,23 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// If every node counted as needed after a start, a full table would reject each new peer,
+    /// including the leader from which this node has to learn the members.
+    #[tokio::test]
+    async fn links_stand_for_members_until_those_are_known() {
+        let peers = &crate::snapshot_transfer::tests::harness().peers;
+        let needed = || Vec::from_iter((1..=5).filter(|id| peers.needed_nodes()(NodeId(*id))));
+        assert_eq!(needed(), [1, 2]);
+        // Member 3 has no known address, and node 4 is joining.
+        peers.roster.set_membership(raftwerk_core::Membership {
+            id: raftwerk_core::LogId::new(1, 1),
+            members: Members::of_voters([1, 2, 3].map(|id| NodeId(id).main_replica())),
+        });
+        let url = PeerUrl::parse("http://127.0.0.1:1").unwrap();
+        peers.add_peer(NodeId(4), &url).unwrap();
+        assert_eq!(needed(), [1, 2, 3, 4]);
+    }
 
     /// Nodes 1 (this node) and 2 are the members. The removed node 4 reconnects, and gets a link
     /// for its responses. Its address must not be among those that are written to disk.

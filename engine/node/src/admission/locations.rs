@@ -32,10 +32,10 @@ pub const PROBE_INTERVAL: Span = Span::millis(250);
 /// How long a former member's address is remembered: seven days.
 const FORMER_MEMBER_SECONDS: u64 = 7 * 24 * 3_600;
 
-/// The limit on former members. The earliest removal is forgotten first.
+/// The limit on former members. See [`Locations::evict_former`].
 const MAX_FORMER_MEMBERS: usize = 16;
 
-/// The limit on peers' locations. The lowest ID is forgotten first.
+/// The limit on peers' locations. The lowest ID that is no longer needed is forgotten first.
 const MAX_LOCATIONS: usize = 64;
 
 /// Where a data directory runs.
@@ -230,6 +230,8 @@ impl Locations {
             }
         }
         self.remember_move(ours.node, previous.clone(), &ours.url, unix_seconds);
+        // The members are not known yet.
+        self.evict_former(|_| true);
         let start = previous
             .as_ref()
             .map_or(1, |own| own.start.saturating_add(1));
@@ -263,8 +265,15 @@ impl Locations {
         }
     }
 
-    /// Records the introduction of a peer whose connection was accepted.
-    pub fn on_accepted(&mut self, theirs: &Introduction, unix_seconds: u64) {
+    /// Records the introduction of a peer whose connection was accepted. `needed` is as for
+    /// [`Admission::check_peer`]: without a member's location, this node would accept an outdated
+    /// copy of that member's directory as a voter.
+    pub fn on_accepted(
+        &mut self,
+        theirs: &Introduction,
+        unix_seconds: u64,
+        needed: impl Fn(NodeId) -> bool,
+    ) {
         self.unconfirmed_move_from = None;
         self.unseen_since_move.remove(&theirs.node);
         if let Some(location) = &theirs.location
@@ -272,13 +281,17 @@ impl Locations {
         {
             let previous = self.peers.insert(theirs.node, location.clone());
             self.remember_move(theirs.node, previous, &location.url, unix_seconds);
+            self.evict_former(&needed);
         }
-        if self.peers.len() > MAX_LOCATIONS {
-            self.peers.pop_first();
+        while self.peers.len() > MAX_LOCATIONS
+            && let Some(evicted) = self.peers.keys().copied().find(|id| !needed(*id))
+        {
+            self.peers.remove(&evicted);
         }
         // Members pass these on, because all that saw a removal may be replaced in turn.
         for member in &theirs.former {
             self.remember(member.clone());
+            self.evict_former(&needed);
         }
         if self.predecessor.is_none() {
             let offered = theirs.predecessor.clone();
@@ -299,6 +312,7 @@ impl Locations {
         node: NodeId,
         url: String,
         unix_seconds: u64,
+        needed: impl Fn(NodeId) -> bool,
     ) {
         if let Some(disk) = admission.disk_of(node)
             && self.may_claim(node, &url)
@@ -311,6 +325,7 @@ impl Locations {
                 has_moved: false,
                 removed_at: unix_seconds,
             });
+            self.evict_former(needed);
         }
     }
 
@@ -382,7 +397,28 @@ impl Locations {
         if PeerUrl::parse(&member.url).is_ok() && !self.former.iter().any(has_address) {
             self.former.push(member);
             self.former.sort_by_key(|member| Reverse(recency(member)));
-            self.former.truncate(MAX_FORMER_MEMBERS);
+        }
+    }
+
+    /// Forgets the earliest departures beyond the limit. A `needed` member's latest move stays for
+    /// its seven days, because a peer that has missed it would go on claiming the old address. Such
+    /// moves get at most half of the table, so that new removals are always probed.
+    fn evict_former(&mut self, needed: impl Fn(NodeId) -> bool) {
+        while self.former.len() > MAX_FORMER_MEMBERS {
+            let former = &self.former;
+            let must_stay = |index: usize| {
+                let member = &former[index];
+                member.has_moved
+                    && needed(member.node)
+                    && former[0].removed_at.abs_diff(member.removed_at) < FORMER_MEMBER_SECONDS
+                    && former[..index]
+                        .iter()
+                        .all(|later| later.node != member.node)
+            };
+            let mut older_half = MAX_FORMER_MEMBERS / 2..former.len();
+            let evicted = older_half.rfind(|index| !must_stay(*index));
+            let evicted = evicted.unwrap_or(former.len() - 1);
+            self.former.remove(evicted);
         }
     }
 

@@ -130,7 +130,9 @@ impl Admission {
     ///
     /// If the peer's disk ID is not recorded yet, returns the updated table of disk IDs. Persist
     /// the table and pass it to [`Self::set_known_peers`] before accepting messages. A full table
-    /// evicts the lowest node ID that is not `needed`, since IDs grow and are never reused.
+    /// evicts the lowest node ID that is not `needed`, since IDs grow and are never reused. The
+    /// members are needed, and so is every peer that the driver dials: it may be joining, or this
+    /// node may not have learned the members yet.
     ///
     /// # Errors
     ///

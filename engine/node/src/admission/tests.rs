@@ -1,6 +1,7 @@
 //! Operator mistakes that involve several of the rules.
 
 mod meetings;
+mod turnover;
 
 use super::joining::{Discovery, DiscoveryRound, JoinDecision, JoinState};
 use super::*;
@@ -178,10 +179,10 @@ fn former_members_are_passed_on_and_probed_within_bounds() {
     };
     let mut witness = Locations::default();
     for id in 1..=20 {
-        witness.on_peer_dropped(&admission, NodeId(id), url(id), id);
+        witness.on_peer_dropped(&admission, NodeId(id), url(id), id, |_| false);
     }
     let mut later_member = Locations::default();
-    later_member.on_accepted(&probes(&witness, 20)[0].1, 20);
+    later_member.on_accepted(&probes(&witness, 20)[0].1, 20, |_| false);
     let (urls, introductions): (Vec<_>, Vec<_>) = probes(&later_member, 20).into_iter().unzip();
     let probe = &introductions[0];
     assert_eq!(
@@ -214,7 +215,7 @@ fn dial(node: u64, from: &Locations, to: &mut Locations) -> Result<(), Rejection
         ..Introduction::default()
     };
     check_process(NodeId(node), Some(&introduction), to, None).map_err(|err| err.rejection())?;
-    to.on_accepted(&introduction, 0);
+    to.on_accepted(&introduction, 0, |_| true);
     Ok(())
 }
 
@@ -233,7 +234,7 @@ fn moved_node_claims_only_the_addresses_of_peers_that_it_has_met_since() {
             has_seen_leader: true,
         };
         let mut after_removal = locations.clone();
-        after_removal.on_peer_dropped(&admission, NodeId(1), url(1), 0);
+        after_removal.on_peer_dropped(&admission, NodeId(1), url(1), 0, |_| false);
         (
             dialer.introduce(NodeId(1), &url(1)).knew_member,
             after_removal.former_at(&url(1)).is_some(),

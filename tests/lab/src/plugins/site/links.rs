@@ -87,6 +87,7 @@ impl Server {
     /// Carries out `Output::Peers`.
     pub fn serve_only(&mut self, site: &Site, peers: BTreeSet<NodeId>) {
         let links = &mut self.links;
+        let needed = |id| peers.contains(&id);
         links.incoming.retain(|peer, _| peers.contains(peer));
         for (peer, link) in links
             .outgoing
@@ -101,6 +102,7 @@ impl Server {
                     peer,
                     url,
                     unix_seconds(site.now),
+                    needed,
                 );
             }
         }
@@ -111,6 +113,13 @@ impl Server {
                 .collect();
         }
         links.kept = Some(peers);
+    }
+
+    /// The nodes that no bounded table may evict.
+    fn needed_nodes(&self) -> impl Fn(NodeId) -> bool + use<> {
+        let mut nodes = self.members.clone().unwrap_or_default();
+        nodes.extend(self.links.ids().chain([self.hello.node]));
+        move |id| nodes.contains(&id)
     }
 
     pub fn dialer(&self) -> Dialer<'_> {
@@ -234,10 +243,11 @@ impl Server {
                     self.must_restart = true;
                 }
             })?;
+        let needed = acceptor.needed_nodes();
         acceptor
             .dir
             .locations
-            .on_accepted(introduction, unix_seconds(now));
+            .on_accepted(introduction, unix_seconds(now), needed);
         let incoming = Incoming {
             process: self.id,
             disk: self.hello.disk,
@@ -279,11 +289,11 @@ impl Server {
                 }
             });
         check_process(theirs.node, introduction, &self.dir.locations, other)?;
-        let is_needed = |peer| self.links.keeps(peer);
+        let needed = self.needed_nodes();
         if let Some(disks) = self
             .node
             .admission()
-            .check_peer(&self.hello, theirs, is_needed)?
+            .check_peer(&self.hello, theirs, needed)?
         {
             self.dir.peer_disks.clone_from(&disks);
             self.node
