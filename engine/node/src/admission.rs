@@ -123,7 +123,9 @@ pub use handshake::{
 };
 pub use introduction::{Dialer, Introduction};
 pub use levels::{FIRST_LEVEL, Levels, MIN_PEER_LEVEL, level_of};
-pub use locations::{FormerMember, Location, Locations, PROBE_INTERVAL, Predecessor};
+pub use locations::{
+    FormerMember, Location, Locations, MAX_LOCATIONS, PROBE_INTERVAL, Predecessor,
+};
 pub use monitor::{CLUSTER_NOT_FOUND, JOIN_OTHER_CLUSTER, Monitor};
 pub use participation::{Admission, MAX_KNOWN_PEERS, PeerDiskIds};
 pub(crate) use peer_set::PeerSet;

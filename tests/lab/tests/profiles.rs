@@ -217,6 +217,13 @@ fn nodes_bootstrap_join_leave_and_lose_disks() {
     assert_counters_reach("joining", AtLeast(2), rare);
 }
 
+#[test]
+fn old_clusters_overflow_their_tables() {
+    let names = "site.locations_evicted site.former_members_evicted site.disk_ids_evicted
+        site.old_hosts_revived";
+    assert_counters_reach("joining", AtLeast(5), names);
+}
+
 /// `liveness.majority_only` is 1 for a run whose writes succeeded while only a majority of the nodes
 /// could take part. At least half of the runs must get that far.
 #[test]

@@ -36,7 +36,7 @@ const FORMER_MEMBER_SECONDS: u64 = 7 * 24 * 3_600;
 const MAX_FORMER_MEMBERS: usize = 16;
 
 /// The limit on peers' locations. The lowest ID that is no longer needed is forgotten first.
-const MAX_LOCATIONS: usize = 64;
+pub const MAX_LOCATIONS: usize = 64;
 
 /// Where a data directory runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,6 +13,7 @@
 //! | `polling`    | requests to join, and to find members or learn of removal |
 //! | `operations` | what the operator does                                    |
 //! | `neighbors`  | legitimate second clusters, restores and recoveries       |
+//! | `turnover`   | enough members come and go to fill the nodes' tables      |
 //! | `modes`      | `--expect`, `--initial-cluster` and mixed versions        |
 //! | `properties` | what must hold meanwhile                                  |
 
@@ -24,11 +25,12 @@ mod operations;
 mod polling;
 mod properties;
 mod server;
+mod turnover;
 
 use crate::runner::{CheckError, Context, Counters, Plugin, Source, Streams};
 use host::Host;
 use modes::Mode;
-use raftwerk_core::{ClusterId, Span, Time};
+use raftwerk_core::{ClusterId, Span, Term, Time};
 use raftwerk_sim::Stream;
 use raftwerk_wire::ids::NodeId;
 use server::Server;
@@ -86,6 +88,8 @@ struct Site {
     undetectable_at: Time,
     /// The key of each acknowledged write, by revision.
     writes: BTreeMap<u64, u64>,
+    /// The highest term that has acknowledged a write, or whose leader was checked for the writes.
+    checked_term: Term,
     /// The addresses that a member has moved away from, until a quorum has seen another there.
     released: BTreeSet<String>,
     /// The other clusters that were created at such an address, or have moved. They may serve.
@@ -134,6 +138,7 @@ impl Site {
             cluster: None,
             undetectable_at: Time(0),
             writes: BTreeMap::new(),
+            checked_term: Term(0),
             released: BTreeSet::new(),
             deliberate: BTreeSet::new(),
             has_superseded: false,

@@ -146,8 +146,7 @@ impl Site {
     }
 
     /// Goes straight to the leader's replica, whose checks are the last before the log.
-    fn change_members(&mut self, change: MemberChange) -> Result<(), CheckError> {
-        self.log(&format!("{change:?}"));
+    pub(super) fn request_change(&mut self, change: MemberChange) {
         let now = self.now;
         if let Some(leader) = self
             .leader()
@@ -157,6 +156,11 @@ impl Site {
             let call = Call::direct(MAIN, ReplicaRequest::Admin(AdminRequest::Change(change)));
             leader.node.handle(now, Input::Call(call, Caller::Nobody));
         }
+    }
+
+    fn change_members(&mut self, change: MemberChange) -> Result<(), CheckError> {
+        self.log(&format!("{change:?}"));
+        self.request_change(change);
         self.run_for(Span::millis(1_500))
     }
 

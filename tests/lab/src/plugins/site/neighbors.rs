@@ -67,7 +67,7 @@ impl Site {
     }
 
     /// Waits until the running hosts are members, and each knows where the others are.
-    fn wait_until_steady(&mut self) -> Result<(), CheckError> {
+    pub(super) fn wait_until_steady(&mut self) -> Result<(), CheckError> {
         self.settle()?;
         let is_steady = |site: &Site| {
             let servers = || (0..site.size).filter_map(|host| site.server(host));
@@ -83,7 +83,7 @@ impl Site {
         self.require("GetsBackIn: the members do not connect", is_steady)
     }
 
-    fn require(
+    pub(super) fn require(
         &mut self,
         failure: &str,
         condition: impl Fn(&Site) -> bool,

@@ -14,6 +14,9 @@ const OPERATIONS: u64 = 12;
 pub const ONLY_OUTAGES: u64 = !0b01;
 pub const ONLY_OUTAGES_AND_DISKS: u64 = !0b11;
 
+/// A cluster first gets old if `omitted` has none of these bits: in one of eight seeds.
+const OLD_CLUSTER: u64 = 0b111 << 8;
+
 /// The longest waits after an operation, in milliseconds. Only the last lets a removal finish.
 const WAITS: [u64; 4] = [300, 1_500, 4_000, 8_000];
 
@@ -32,6 +35,8 @@ enum Operation {
     RotateAddresses,
     /// Waits until the node is back in, because nobody guards an address that it has never seen.
     MoveToNewAddress(usize),
+    /// Moves a node. After a power cut, its old host comes up too, with the outdated directory.
+    MoveAndReviveOldHost(usize),
     MoveAllHosts,
     /// Copies the members' directories to new hosts.
     CopyDirectories,
@@ -61,6 +66,9 @@ impl Site {
         self.run_for(Span::millis(2_000))?;
         // Each seed omits some kinds of operations, and so explores the others more deeply.
         let omitted = self.rng.bits();
+        if omitted & OLD_CLUSTER == 0 {
+            self.turn_over_members()?;
+        }
         // A neighbor meets either a new cluster, or one with a history of addresses.
         let is_neighbor_first = self.rng.below(4) == 0;
         if is_neighbor_first {
@@ -161,6 +169,10 @@ impl Site {
                 (optional(5, 3), Operation::CopyDirectories),
                 (optional(5, 1), Operation::CopyStoppedCluster),
                 (optional(6, 1), Operation::TrialCluster { stray_port }),
+                (
+                    optional(8, 4) * optional(9, 1),
+                    Operation::MoveAndReviveOldHost(host),
+                ),
             ];
             let index = self.rng.weighted(&choices.map(|(weight, _)| weight));
             let (_, operation) = choices[index.expect("some weights are positive")];
@@ -179,6 +191,9 @@ impl Site {
             Operation::ExchangeAddresses(first, second) => first != second,
             Operation::MoveToNewAddress(host) => {
                 self.hosts[host].cluster == self.cluster && self.has_quorum(|_| true)
+            }
+            Operation::MoveAndReviveOldHost(_) => {
+                self.extras().is_empty() && (0..self.size).all(|host| self.is_member(host))
             }
             Operation::MoveAllHosts => {
                 self.next_port == FIRST_SPARE_PORT
@@ -223,6 +238,7 @@ impl Site {
                 self.move_host(host);
                 self.settle()?;
             }
+            Operation::MoveAndReviveOldHost(host) => self.move_and_revive_old_host(host)?,
             Operation::MoveAllHosts => {
                 (0..self.size).for_each(|host| self.move_host(host));
                 self.has_moved = true;
@@ -305,6 +321,41 @@ impl Site {
             self.note_address(*host);
         }
         hosts.iter().for_each(|host| self.start(*host));
+    }
+
+    fn move_and_revive_old_host(&mut self, host: usize) -> Result<(), CheckError> {
+        self.hosts[host].stop();
+        let old_host = Host {
+            stored: self.hosts[host].stored.clone(),
+            is_copy: true,
+            ..Host::new(self.hosts[host].url.clone(), Command::Restart)
+        };
+        self.move_host(host);
+        // Only a node that has seen the move can tell the two directories apart.
+        self.wait_until_steady()?;
+        let mut absent = Vec::new();
+        for other in (0..self.size).filter(|other| *other != host) {
+            if self.has_quorum(|kept| kept != other && !absent.contains(&kept)) {
+                absent.push(other);
+            }
+        }
+        if absent.is_empty() {
+            return Ok(());
+        }
+        self.log(&format!("hosts {absent:?} stop, and then the power fails"));
+        absent.iter().for_each(|other| self.hosts[*other].stop());
+        let delay = self.rng.between(50, 2_500);
+        self.run_for(Span::millis(delay))?;
+        self.hosts.iter_mut().for_each(Host::stop);
+        self.log("only those hosts and the old one start");
+        self.counters.add("site.old_hosts_revived", 1);
+        self.hosts[self.size] = old_host;
+        self.start(self.size);
+        absent.iter().for_each(|other| self.start(*other));
+        self.run_for(Span::millis(3_000))?;
+        self.hosts[self.size] = Host::default();
+        self.start_all();
+        self.settle()
     }
 
     fn copy_directories(&mut self) {

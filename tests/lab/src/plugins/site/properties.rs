@@ -3,6 +3,7 @@
 //! | check             | requirement                                                                  |
 //! |-------------------|------------------------------------------------------------------------------|
 //! | `OneStore`        | No accidental second store serves, and a directory never changes clusters.   |
+//! | `NoLostWrite`     | Each new leader has the acknowledged writes in its log.                      |
 //! | `GetsBackIn`      | Each running host becomes a member, or says what to do. No original yields.  |
 //! | `LeftAlone`       | A legitimate second cluster is neither stopped, joined nor changed.          |
 //! | `Reported`        | Both sides of a doubtful meeting report it.                                  |
@@ -15,7 +16,7 @@ use super::Site;
 use super::modes::Mode;
 use super::server::Caller;
 use crate::runner::CheckError;
-use raftwerk_core::Span;
+use raftwerk_core::{Entry, EntryBody, Span};
 use raftwerk_kv::Command;
 use raftwerk_node::node::MAIN;
 
@@ -47,6 +48,7 @@ impl Site {
         if is_first_cluster {
             self.check_id(index)?;
             self.check_levels(index)?;
+            self.check_new_leader(index)?;
         } else if self.mode == Mode::Expect {
             return Err(format!("OneCluster: host {index} belongs to a second cluster").into());
         }
@@ -61,6 +63,9 @@ impl Site {
         let Some(server) = host.server_mut() else {
             return Ok(());
         };
+        if is_first_cluster && !server.acknowledged.is_empty() {
+            self.checked_term = self.checked_term.max(server.view().term());
+        }
         let is_deliberate = self.deliberate.contains(&cluster);
         for (revision, key) in server.acknowledged.drain(..) {
             self.counters.add("site.writes", 1);
@@ -81,6 +86,29 @@ impl Site {
             );
         }
         Ok(())
+    }
+
+    /// A log that has the latest acknowledged write also has the earlier ones.
+    fn check_new_leader(&mut self, index: usize) -> Result<(), CheckError> {
+        let leader = self.hosts[index].server().filter(|server| server.leads());
+        let Some((leader, (revision, key))) = leader.zip(self.writes.last_key_value()) else {
+            return Ok(());
+        };
+        if self.has_superseded || leader.view().term() <= self.checked_term {
+            return Ok(());
+        }
+        self.checked_term = leader.view().term();
+        let key = key.to_be_bytes();
+        let has_key = |entry: &Entry| match &entry.body {
+            EntryBody::Command(command) => command.windows(key.len()).any(|bytes| bytes == key),
+            _ => false,
+        };
+        match leader.dir.log.entries.iter().rev().any(has_key) {
+            true => Ok(()),
+            false => {
+                Err(format!("NoLostWrite: host {index} leads without revision {revision}").into())
+            }
+        }
     }
 
     fn check_id(&mut self, index: usize) -> Result<(), CheckError> {
@@ -132,7 +160,7 @@ impl Site {
         let own = self.hosts[self.size].cluster;
         let host = &self.hosts[index];
         if host.is_copy {
-            return Ok(());
+            return self.check_new_leader(index);
         }
         if host.cluster != own
             || self.hosts[..self.size]
