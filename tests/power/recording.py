@@ -75,10 +75,10 @@ class Recording:
     def state_after(self, cut: Cut, ignored_kind: str | None = None) -> State:
         file_system = FileSystem(self.initial_files, ignored_kind)
         promises = b"{}"
-        for method, path, arguments, _ in self.events[: cut.position]:
+        for method, path, arguments, *_ in self.events[: cut.position]:
             if method == "mark":
                 (promises,) = arguments
-            else:
+            elif method != "outside":
                 getattr(file_system, method)(path, *arguments)
         return State(file_system.after_cut(cut.survivors, cut.seed), json.loads(promises))
 

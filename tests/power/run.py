@@ -7,6 +7,7 @@
 Each scenario runs once under strace. Replaying a prefix of its calls on a model of the file system
 gives the disks of all hosts after a cut, on which `restart.py` starts the nodes. The test then
 checks itself: it ignores the fsyncs of each kind of file in turn, and requires a restart to fail.
+`renames.py` also checks every recording for a rename that lacks its directory's fsync.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from typing import Callable
 
 from filesystem import Survivors
 from recording import Cut, Recording, ScenarioFailed, State, record, run
+from renames import unsynced_renames
 from scenarios import REGRESSIONS, SCENARIOS, initial_files
 
 # Restarts spend much of their time waiting for an election.
@@ -69,7 +71,22 @@ class Suite:
         except ScenarioFailed as failure:
             # There was no cut, so there is no crash state.
             failure.state = None
-            self.report(name, failure)
+            return self.report(name, failure)
+        self.check_renames(name, self.recordings[name])
+
+    def check_renames(self, name: str, recording: Recording) -> None:
+        for kind in sorted(unsynced_renames(recording.events)):
+            self.fail(f"{name}: the rename to {kind} is not followed by an fsync of its directory")
+
+    def check_rename_is_noticed(self) -> None:
+        """Requires `check_renames` to fail if the fsync after a JSON file's rename is removed."""
+        events = list(self.recordings["bootstrap"].events)
+        renames = (at for at, event in enumerate(events) if event.method == "rename")
+        start = next(at for at in renames if events[at].path.endswith("identity.json.new"))
+        thread = events[start].thread
+        del events[next(at for at in range(start + 1, len(events)) if events[at].thread == thread)]
+        if not unsynced_renames(events):
+            self.fail("a rename without an fsync of its directory is not noticed")
 
     def checks(self, name: str, count: int) -> list[Callable[[], None]]:
         """The restarts of one scenario."""
@@ -92,6 +109,7 @@ class Suite:
             restart = record(self.binary, "restart", recording.state_after(cut))
         except ScenarioFailed as failure:
             return self.report(name, failure)
+        self.check_renames(name, restart)
         for second_cut in restart.sample(SECOND_CUTS, Random(cut.seed)):
             self.check(name, restart, second_cut)
 
@@ -166,6 +184,7 @@ def main() -> None:
     in_parallel(partial(suite.record_scenario, name) for name in names)
     in_parallel(interleaved(suite.checks(name, options.cuts) for name in suite.recordings))
     if not options.scenarios and not suite.failures:
+        suite.check_rename_is_noticed()
         by_scenario = []
         seen = set(UNNOTICED_KINDS)
         for name in SCENARIOS:

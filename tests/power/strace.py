@@ -30,13 +30,17 @@ RESULT = re.compile(r"\) += (-?\d+)")
 
 
 class Event(NamedTuple):
-    """A call to a method of `FileSystem`, or a `mark` with the bytes written to the marks file."""
+    """A call to a method of `FileSystem`, or a `mark` with the bytes written to the marks file.
+
+    Any other call is `outside`, and shows only that its thread was still running.
+    """
 
     method: str
     path: str
     arguments: tuple = ()
     # False if the thread died during the call, as when a removed node restarts itself with `exec`.
     is_certain: bool = True
+    thread: str = ""
 
 
 def command(output: Path) -> list[str]:
@@ -50,13 +54,15 @@ def command(output: Path) -> list[str]:
 
 
 def read_events(trace: Path, root: Path, marks: Path) -> list[Event]:
-    """The events below `root`, which must be the working directory of every process."""
+    """Paths are relative to `root`, which must be the working directory of every process."""
     events = []
     for event in Parser(str(root)).parse(trace):
         if event.method == "write" and event.path == str(marks):
             events.append(Event("mark", "", event.arguments[1:]))
         elif f"{event.path}/".startswith(f"{root}/"):
             events.append(event._replace(path=event.path[len(f"{root}/") :]))
+        else:
+            events.append(Event("outside", "", thread=event.thread))
     return events
 
 
@@ -86,7 +92,7 @@ class Parser:
             start, call = running.pop(thread, (0, ""))
             if call and not call.startswith(SYNCS):
                 for event in self.effects(thread, call, result=None):
-                    events.append((start, event._replace(is_certain=False)))
+                    events.append((start, event._replace(is_certain=False, thread=thread)))
 
         for number, line in enumerate(trace.read_text().splitlines()):
             thread, text = line.split(maxsplit=1)
@@ -94,15 +100,13 @@ class Parser:
                 abandon(thread)
                 running[thread] = (number, ENDING.split(text)[0])
                 if match[1] in SYNCS:
-                    events.append(
-                        (number, Event("start_sync", descriptors_in(text)[0][1], (thread,)))
-                    )
+                    path = descriptors_in(text)[0][1]
+                    events.append((number, Event("start_sync", path, (thread,), thread=thread)))
             if thread in running and (result := RESULT.search(text)):
                 _, call = running.pop(thread)
                 if int(result[1]) >= 0:
-                    events += [
-                        (number, event) for event in self.effects(thread, call, int(result[1]))
-                    ]
+                    for event in self.effects(thread, call, int(result[1])):
+                        events.append((number, event._replace(thread=thread)))
         for thread in list(running):
             abandon(thread)
         return [event for _, event in sorted(events, key=lambda pair: pair[0])]
