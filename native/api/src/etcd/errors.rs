@@ -16,6 +16,8 @@ use raftwerk_wire::access::AccessError;
 
 pub const COMPACTED: Status =
     OutOfRange.with_static("etcdserver: mvcc: required revision has been compacted");
+pub const FUTURE: Status =
+    OutOfRange.with_static("etcdserver: mvcc: required revision is a future revision");
 pub const NO_LEADER: Status = Unavailable.with_static("etcdserver: no leader");
 pub const UNEXPECTED_RESULT: Status = Internal.with_static(
     "internal error: the response does not match the \
@@ -87,9 +89,7 @@ pub fn invalid(error: CommandError) -> Status {
 pub fn rejected(error: StoreError) -> Status {
     match error {
         StoreError::Compacted { .. } => COMPACTED,
-        StoreError::Future { .. } => {
-            OutOfRange.with_static("etcdserver: mvcc: required revision is a future revision")
-        }
+        StoreError::Future { .. } => FUTURE,
         StoreError::NoSuchKey => InvalidArgument.with_static("etcdserver: key not found"),
         StoreError::NoSuchLease => NotFound.with_static("etcdserver: requested lease not found"),
         StoreError::LeaseExists => {

@@ -1,16 +1,14 @@
 //! etcd's `KV` service. `Range` is in `list`.
 
 use super::encode::Shared;
-use super::errors::{COMPACTED, EtcdError, UNEXPECTED_RESULT, rejected};
+use super::errors::{COMPACTED, EtcdError, FUTURE, UNEXPECTED_RESULT, rejected};
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{EtcdCall, lease, requests, responses};
-use crate::service::compaction::steps_before;
-use raftwerk_channels::redaction::MARKER;
+use crate::service::compaction::Compact;
 use raftwerk_kv::{Command, CommandResult, Operation, Put, StoreError, Transaction};
 use raftwerk_net::background;
 use raftwerk_net::grpc::Status;
-use raftwerk_node::node::MAIN;
-use raftwerk_node::settings::Settings;
+use raftwerk_wire::problem::ErrorKind;
 
 pub async fn put(
     call: EtcdCall,
@@ -83,55 +81,20 @@ pub async fn compact(
     request: pb::CompactionRequest,
 ) -> Result<pb::CompactionResponse, Status> {
     let revision = request.revision.try_into().or(Err(COMPACTED))?;
-    let store = call.linearizable_store().await?;
-    // Compact a large history in steps, so that no single log entry takes long to apply.
-    for step in background::run(move || steps_before(&store, revision)).await? {
-        match call.write(Command::Compact { revision: step }).await {
-            // Automatic compaction or another client may already have compacted this far.
-            Ok(_) | Err(EtcdError::Rejected(StoreError::Compacted { .. })) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    let current = match call.write(Command::Compact { revision }).await {
-        Ok(CommandResult::Compacted { revision: current }) => {
-            // Report success even if recording the request fails, because the compaction is done.
-            let _ = record_compaction(&call, revision).await;
-            current
-        }
-        Ok(_) => return Err(UNEXPECTED_RESULT),
-        // The revision is already compacted. As in etcd, that is an error if a client requested it
-        // before. If automatic compaction was merely faster, the request succeeds.
-        Err(EtcdError::Rejected(StoreError::Compacted { .. })) => {
-            if !record_compaction(&call, revision).await? {
-                return Err(COMPACTED);
-            }
-            call.revision()
-        }
-        Err(error) => return Err(error.into()),
+    let compact = Compact {
+        revision: Some(revision),
+        rejects_repeats: true,
+        allows_divergence: true,
+        ..Compact::default()
     };
-    // Hide earlier values from the console. An error would be wrong here too.
-    let _ = call.write(MARKER).await;
-    let header = call.header(current);
+    let reply = call.submit(&compact).await.map_err(|error| match error {
+        EtcdError::Node(error) if error.kind() == ErrorKind::FutureRevision => FUTURE,
+        error => error.into(),
+    })?;
+    // Values that the console still shows are no error, because a client's retry would be rejected.
+    let store_revision = reply.ok_or(COMPACTED)?.store_revision;
+    let header = call.header(store_revision.unwrap_or_else(|| call.revision()));
     Ok(pb::CompactionResponse { header })
-}
-
-/// Records in the settings that a client requested a compaction at `revision`. Returns false if a
-/// client has already requested this compaction or a later one.
-async fn record_compaction(call: &EtcdCall, revision: u64) -> Result<bool, Status> {
-    let group = call.group.number();
-    let record = |settings: &mut Settings| {
-        let Settings {
-            compacted, ranges, ..
-        } = settings;
-        let is_new = compacted.get(&group).is_none_or(|last| *last < revision);
-        if is_new {
-            // Also drop the entries of ranges that no longer exist.
-            compacted.retain(|group, _| *group == MAIN || ranges.group(*group).is_some());
-            compacted.insert(group, revision);
-        }
-        Ok(is_new)
-    };
-    call.change_settings(record).await
 }
 
 /// Wraps one operation in a transaction.

@@ -15,12 +15,32 @@ use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::client::health::{ActiveAlarm, AlarmList, Compaction};
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// `POST /v1/compact?revision=`.
 pub async fn compact(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
-    let requested = call.parameters()?.number("revision")?;
-    let (group, compacted) = groups.request(&call, &Compact(requested)).await?;
+    let compact = Compact {
+        revision: call.parameters()?.number("revision")?,
+        ..Compact::default()
+    };
+    let result = groups.request(&call, &compact).await;
+    let (group, reply) = result.map_err(|error| match compact.progress.load(Relaxed) {
+        // No step has succeeded, so this error describes the whole request.
+        0 => error,
+        revision => {
+            let message =
+                format!("the compaction was interrupted after revision {revision}; run it again");
+            ApiError::new(ErrorKind::OutcomeUnknown, message)
+        }
+    })?;
+    let reply = reply.ok_or_else(ApiError::unexpected_result)?;
+    if !reply.hides_values {
+        let message =
+            "the history was compacted, but the console may still show its values; run it again";
+        return Err(ApiError::new(ErrorKind::OutcomeUnknown, message));
+    }
+    let compacted = reply.revision;
     with_range_header(&group, Ok(json(StatusCode::OK, &Compaction { compacted })))
 }
 

@@ -8,57 +8,101 @@ use raftwerk_channels::call::TrafficClass;
 use raftwerk_channels::redaction::MARKER;
 use raftwerk_kv::{COMPACTION_STEP, Command, CommandResult as Stored, Store, StoreError};
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::problem::ErrorKind;
+use raftwerk_node::node::MAIN;
+use raftwerk_node::settings::Settings;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Compacts up to this revision, or the current one.
-pub struct Compact(pub Option<u64>);
+/// Compacts the history, and then hides the earlier values from the console.
+#[derive(Default)]
+pub struct Compact {
+    /// The oldest revision to keep, or `None` for the current one.
+    pub revision: Option<u64>,
+    /// Whether to reject a revision at or below one that was requested with this option before.
+    /// Without it, or if automatic compaction was merely faster, a compacted revision is no error.
+    pub rejects_repeats: bool,
+    /// Whether a diverged replica may choose the steps.
+    pub allows_divergence: bool,
+    /// The revision of the last completed step, which stays compacted if a later one fails.
+    pub progress: AtomicU64,
+}
+
+/// A completed compaction.
+pub struct Compacted {
+    /// The oldest revision that was to be kept.
+    pub revision: u64,
+    /// The store's revision, unless the history had already been compacted this far.
+    pub store_revision: Option<u64>,
+    /// False if the console may still show earlier values.
+    pub hides_values: bool,
+}
 
 impl Operation for Compact {
-    type Reply = u64;
+    /// `None` for a rejected repeat.
+    type Reply = Option<Compacted>;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let steps = compaction_steps(cx.group, cx.origin, self.0).await?;
+        let origin = RequestContext {
+            returns_no_data: self.allows_divergence,
+            ..cx.origin
+        };
+        let steps = compaction_steps(cx.group, origin, self.revision).await?;
         cx.group
             .node
             .authorize(cx.origin.caller, |permissions| permissions.root())?;
-        let mut compacted = 0;
+        let mut store_revision = None;
         for revision in steps.result {
-            match propose(cx.group, cx.origin, Command::Compact { revision }).await {
-                Ok(()) => compacted = revision,
-                // No earlier step has succeeded, so this error describes the whole request.
-                Err(error) if compacted == 0 => return Err(error),
-                Err(_) => {
-                    let message = format!(
-                        "the compaction was interrupted after revision {compacted}; run it again"
-                    );
-                    return Err(ApiError::new(ErrorKind::OutcomeUnknown, message));
-                }
+            store_revision = propose(cx, Command::Compact { revision }).await?;
+            self.progress.store(revision, Relaxed);
+        }
+        let revision = self.progress.load(Relaxed);
+        if self.rejects_repeats {
+            let is_new = record_request(cx, revision).await;
+            // If this request did compact, it has succeeded even if it could not be recorded.
+            if store_revision.is_none() && !is_new? {
+                return Ok(None);
             }
         }
-        if propose(cx.group, cx.origin, MARKER).await.is_err() {
-            let message = "the history was compacted, but the console may still show its values; run it again";
-            return Err(ApiError::new(ErrorKind::OutcomeUnknown, message));
-        }
-        Ok(compacted)
+        let hides_values = propose(cx, MARKER).await.is_ok();
+        Ok(Some(Compacted {
+            revision,
+            store_revision,
+            hides_values,
+        }))
     }
 }
 
-async fn propose(
-    group: &GroupHandle,
-    origin: RequestContext<'_>,
-    command: Command,
-) -> Result<(), ApiError> {
-    let command = raftwerk_kv::Request::from(command).encode();
-    match group
-        .write(origin, command.into(), TrafficClass::Small)
-        .await?
-        .result
-    {
-        // Automatic compaction may have got there first.
-        Stored::Compacted { .. } | Stored::Rejected(StoreError::Compacted { .. }) => Ok(()),
+/// Returns the store's revision, or `None` if the history was already compacted this far.
+async fn propose(cx: &Context<'_>, command: Command) -> Result<Option<u64>, ApiError> {
+    let entry = raftwerk_kv::Request::from(command).encode().into();
+    let applied = cx
+        .group
+        .write(cx.origin, entry, TrafficClass::Small)
+        .await?;
+    match applied.result {
+        Stored::Compacted { revision } => Ok(Some(revision)),
+        Stored::Rejected(StoreError::Compacted { .. }) => Ok(None),
         Stored::Rejected(error) => Err(rejected(error)),
         _ => Err(ApiError::unexpected_result()),
     }
+}
+
+/// Records in the settings that a client requested a compaction at `revision`. Returns false if a
+/// client has already requested this compaction or a later one.
+async fn record_request(cx: &Context<'_>, revision: u64) -> Result<bool, ApiError> {
+    let group = cx.group.number();
+    let record = |settings: &mut Settings| {
+        let Settings {
+            compacted, ranges, ..
+        } = settings;
+        let is_new = compacted.get(&group).is_none_or(|last| *last < revision);
+        if is_new {
+            // Also drop the entries of ranges that no longer exist.
+            compacted.retain(|group, _| *group == MAIN || ranges.group(*group).is_some());
+            compacted.insert(group, revision);
+        }
+        Ok(is_new)
+    };
+    cx.groups.main.change_settings(record).await
 }
 
 /// All revisions at which to compact, ending with the requested or the current one.
@@ -81,7 +125,7 @@ pub async fn compaction_steps(
 }
 
 /// Intermediate revisions at which to compact, so that no single entry blocks the nodes for long.
-pub fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
+fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
     // No steps are needed if the store limits its own history, which is then short. A future
     // revision gets none either: that compaction will be rejected, so it must not change anything.
     if store.compacts_itself() || revision > store.revision() {
