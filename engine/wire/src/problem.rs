@@ -144,7 +144,7 @@ kinds! {
     PreconditionFailed = 412 "precondition_failed":
         "The condition was not met. The `revision` field has the key's current revision.",
     TooLarge = 413 "too_large":
-        "The value or transaction exceeds its size limit, or another body exceeds 64 KiB.",
+        "The value or transaction exceeds its size limit, another body exceeds 64 KiB, or the users and roles would exceed 1.5 MiB.",
     UriTooLong = 414 "uri_too_long":
         "The URL exceeds 64 KiB. Two 16 KiB keys can reach this once percent-encoded.",
     NotLeader = 421 "not_leader":

@@ -5,6 +5,7 @@ mod lagging;
 mod rotation;
 mod routes;
 mod shared_leases;
+mod size_limit;
 
 use crate::common::grpc::{pb, response};
 use crate::common::{Cluster, TIMEOUT, problem, wait_for};
