@@ -1,7 +1,7 @@
 //! Builds a [`MessageView`]: an outline that is enough to draw a message, and its field list.
 
 use crate::text::t;
-use crate::view::{AppendRejection, EntryView, MessageView, NodeField};
+use crate::view::{AppendRejection, EntryView, MessageView, NodeField, RedactedSummary};
 use raftwerk_core::{AppendResult, Body, Entry, EntryBody, Members, Message};
 
 /// The number of an append's entries that are listed individually.
@@ -56,6 +56,16 @@ impl MessageView {
             self.last_entry = entries
                 .last()
                 .map(|entry| Box::new(EntryView::abbreviated(entry)));
+        }
+        self
+    }
+
+    /// Adds [`MessageView::redacted_fields`].
+    #[must_use]
+    pub fn with_redacted_fields(mut self, message: &Message) -> MessageView {
+        if let Body::Append { entries, .. } = &message.body {
+            let field = |entry| (entry_field_name(entry), RedactedSummary::from(entry).text);
+            self.redacted_fields = entries.iter().take(MAX_LISTED_ENTRIES).map(field).collect();
         }
         self
     }

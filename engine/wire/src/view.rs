@@ -8,6 +8,7 @@ mod client;
 mod cluster;
 mod message;
 mod node;
+mod redaction;
 mod settings;
 mod state;
 
@@ -23,6 +24,7 @@ pub use node::{
     AutopilotView, ChangeView, DiskView, NodeView, PeerView, ReadView, SnapshotView, TimerView,
     TransferView, VoteView, describe_held,
 };
+pub use redaction::{HIDDEN, RedactedSummary};
 pub use settings::{LinkQuality, RunSettings, Timeouts, ms};
 pub use state::{
     CommandView, EntryView, ItemView, LogView, SHOWN_CHARS, SHOWN_ENTRIES, SHOWN_KEYS, StoreView,

@@ -15,17 +15,17 @@ use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::{
     EventPriority, MAX_STATE_INTERVAL, RecordingItem, Window, is_election, priority,
 };
-use raftwerk_wire::view::{EventView, NodeView};
+use raftwerk_wire::view::{EntryView, EventView, NodeView, RedactedSummary};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 use trace::Trace;
 
 // The byte limit of each ring of an `EventHistory`.
-const MILESTONE_BYTES: usize = EVENT_HISTORY_BYTES / 2;
+const MILESTONE_BYTES: usize = EVENT_HISTORY_BYTES / 8 * 3;
 const DETAIL_BYTES: usize = EVENT_HISTORY_BYTES / 8;
 const RECENT_STATE_BYTES: usize = EVENT_HISTORY_BYTES / 8;
-const OLDER_STATE_BYTES: usize = EVENT_HISTORY_BYTES / 4;
+const OLDER_STATE_BYTES: usize = EVENT_HISTORY_BYTES / 8 * 3;
 const FAULT_STATE_BYTES: usize = EVENT_HISTORY_BYTES / 8;
 
 /// The interval between recorded node states, in microseconds.
@@ -144,14 +144,12 @@ impl EventHistory {
         }
     }
 
-    /// Moves expired recent states to the older ring, keeping one per [`MAX_STATE_INTERVAL`].
+    /// Moves the recent states that have expired or no longer fit to the older ring, keeping one per
+    /// [`MAX_STATE_INTERVAL`].
     fn thin_out_states(&mut self, now: u64) {
         let recent_since = now.saturating_sub(RECENT_STATE_AGE);
-        while self
-            .recent_states
-            .items
-            .front()
-            .is_some_and(|record| record.at < recent_since)
+        while let Some(oldest) = self.recent_states.items.front()
+            && (oldest.at < recent_since || self.recent_states.bytes > RECENT_STATE_BYTES)
             && let Some(record) = self.recent_states.pop()
         {
             let last = self.older_states.items.back().map(|last| last.at);
@@ -159,7 +157,6 @@ impl EventHistory {
                 self.older_states.push(record.at, record.bytes, record.item);
             }
         }
-        self.recent_states.evict(now, RECENT_STATE_BYTES);
         self.older_states.evict(now, OLDER_STATE_BYTES);
     }
 
@@ -265,8 +262,7 @@ const EVENT_BYTES: usize = size_of::<Record>() + size_of::<Report>() + size_of::
 
 /// The approximate size of a node state. The constant allows for its other heap data.
 fn state_bytes(view: &NodeView) -> usize {
-    let entries = view.log.entries.iter();
-    let entries = entries.map(|entry| size_of_val(entry) + entry.kind.len() + entry.text.len());
+    let entries = view.log.entries.iter().map(entry_bytes);
     let keys = view.store.items.iter();
     let keys = keys.map(|item| size_of_val(item) + item.key.len() + item.value.len());
     size_of::<NodeView>()
@@ -274,6 +270,14 @@ fn state_bytes(view: &NodeView) -> usize {
         + entries.sum::<usize>()
         + keys.sum::<usize>()
         + 1_024
+}
+
+fn entry_bytes(entry: &EntryView) -> usize {
+    let redacted = entry.redacted.as_ref();
+    let redacted = redacted.map_or(0, |summary| {
+        size_of::<RedactedSummary>() + summary.text.len()
+    });
+    size_of_val(entry) + entry.kind.len() + entry.text.len() + redacted
 }
 
 #[cfg(test)]

@@ -15,14 +15,14 @@ mod sampler;
 
 use crate::limits::OBSERVE_VIEW_INTERVAL;
 use raftwerk_channels::observe::Observer;
-use raftwerk_channels::redaction::{MarkerSearch, disambiguate};
+use raftwerk_channels::redaction::MarkerSearch;
 use raftwerk_core::trace::{Cause, Event};
 use raftwerk_core::{Body, Index, Message, Raft, Span, Time, WriteSeq};
 use raftwerk_kv::Store;
 use raftwerk_wire::frame::Frame;
 use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::recording::{EventPriority, is_election, priority};
-use raftwerk_wire::view::{EventView, MessageView, NodeView, SHOWN_ENTRIES};
+use raftwerk_wire::view::{EventView, MessageView, NodeView, RedactedSummary, SHOWN_ENTRIES};
 use sampler::Sampler;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -160,7 +160,7 @@ impl Publisher {
         view.exclusion.clone_from(&self.admission_error);
         let entries = raft.view().tail(SHOWN_ENTRIES);
         for (shown, entry) in view.log.entries.iter_mut().zip(&entries) {
-            disambiguate(shown, entry);
+            shown.redacted = Some(Box::new(RedactedSummary::from(entry)));
         }
         view
     }
@@ -275,7 +275,7 @@ impl Publisher {
         if is_recorded {
             // Only subscribers get the message's field list. A later replay needs just an outline.
             let content = if self.has_subscribers {
-                MessageView::from(message)
+                MessageView::from(message).with_redacted_fields(message)
             } else {
                 MessageView::outline(message)
             };

@@ -1,7 +1,7 @@
 //! Event history: each node keeps its own, and the queried node collects all of them.
 
-use crate::common::Cluster;
-use crate::common::wait_for;
+use crate::common::{Cluster, TIMEOUT, wait_for};
+use futures_util::StreamExt;
 use raftwerk_core::trace::Kind;
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::ClusterRecording;
@@ -198,4 +198,72 @@ async fn explicit_compaction_hides_earlier_values_from_observers() {
         assert!(shown.contains("put a=…, put b=…"), "{shown}");
         assert!(!shown.contains("hunter2"), "{shown}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_etcd_rejects_a_repeated_compaction_and_then_hides_nothing() {
+    let cluster = Cluster::started(1).await;
+    let node = cluster.leader().await;
+    let client = cluster.client(node);
+    let etcd = async |revision: u64| {
+        let request = json!({ "revision": revision }).to_string();
+        let response = client.post("/v3/kv/compaction", &request).await;
+        String::from_utf8_lossy(&response.body).into_owned()
+    };
+    let log = async || format!("{:?}", cluster.view(node).await.log);
+    for value in ["first", "second"] {
+        assert_eq!(client.put("/v1/kv/k", value).await.status, 200);
+    }
+    assert!(
+        etcd(9)
+            .await
+            .contains("mvcc: required revision is a future revision")
+    );
+    assert_eq!(client.post("/v1/compact?revision=9", "").await.status, 400);
+    assert!(log().await.contains("put k=second"));
+    assert!(etcd(2).await.contains(r#""revision":"3""#));
+    assert!(!log().await.contains("put k=second"));
+
+    assert_eq!(client.put("/v1/kv/k", "third").await.status, 200);
+    assert!(
+        etcd(2)
+            .await
+            .contains("mvcc: required revision has been compacted")
+    );
+    assert!(log().await.contains("put k=third"));
+    for _ in 0..2 {
+        assert_eq!(client.post("/v1/compact", "").await.status, 200);
+    }
+    assert!(!log().await.contains("put k=third"));
+    // The history is already compacted, but no etcd client has requested that.
+    assert!(etcd(4).await.contains(r#""revision":"4""#));
+    assert!(etcd(4).await.contains("has been compacted"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn resumed_stream_hides_the_values_in_earlier_messages() {
+    let cluster = Cluster::started(3).await;
+    let client = cluster.client(cluster.leader().await);
+    // Only an observed node lists the entries of its messages.
+    let mut observer = client.websocket("/v1/observe").await;
+    let hello = observer.next().await.unwrap().unwrap();
+    let boot = serde_json::from_slice::<Report>(&hello.into_data())
+        .unwrap()
+        .boot;
+    assert_eq!(client.put("/v1/kv/password", "hunter2").await.status, 200);
+    assert_eq!(client.delete("/v1/kv/password").await.status, 200);
+    assert_eq!(client.post("/v1/compact", "").await.status, 200);
+
+    let path = format!("/v1/observe?boot={boot}&after=0");
+    let mut resumed = client.websocket(&path).await;
+    let find_message = async {
+        loop {
+            let text = resumed.next().await.unwrap().unwrap().to_string();
+            assert!(!text.contains("hunter2"), "{text}");
+            if text.contains(r#""sent""#) && text.contains("put password=…") {
+                return;
+            }
+        }
+    };
+    tokio::time::timeout(TIMEOUT, find_message).await.unwrap();
 }

@@ -323,6 +323,7 @@ pub mod tests {
             kind: "command".to_string(),
             text: "put x=1".to_string(),
             command,
+            redacted: None,
         };
         let mut upgraded = NodeView::default();
         let write = CommandView::Write("x=1".to_string());

@@ -89,6 +89,9 @@ pub struct MessageView {
     /// not report them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub node_fields: Vec<(String, NodeField)>,
+    /// The `fields` that show log entries, by field name and without values. Not serialized.
+    #[serde(skip)]
+    pub redacted_fields: Vec<(String, String)>,
     /// The last entry that it carries. Only the simulator reports this.
     #[serde(skip)]
     pub last_entry: Option<Box<EntryView>>,

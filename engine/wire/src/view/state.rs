@@ -1,5 +1,6 @@
 //! Views of a node's log and store.
 
+use super::RedactedSummary;
 use crate::text::t;
 use raftwerk_core::{Entry, EntryBody, Members, NodeId};
 use raftwerk_kv::{Command, KeyValue, Operation, Request};
@@ -17,7 +18,7 @@ const LABEL_CHARS: usize = 24;
 /// long keys usually share a prefix.
 const LABEL_KEY_BYTES: usize = 12;
 /// Larger commands are not decoded for a node's view.
-const MAX_DECODED_BYTES: usize = 32 << 10;
+pub(super) const MAX_DECODED_BYTES: usize = 32 << 10;
 
 /// The log, or a window of its end.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -46,6 +47,10 @@ pub struct EntryView {
     /// The short form of a simple command. Releases up to 0.4.0 do not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<CommandView>,
+    /// What replaces `text` and `command` after an explicit compaction. Only servers report it, and
+    /// releases up to 0.9.0 do not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redacted: Option<Box<RedactedSummary>>,
 }
 
 /// A command that is simple enough to fit in a log cell.
@@ -191,6 +196,7 @@ impl EntryView {
                 kind: "command".to_string(),
                 text: t!("view.large_command", size = bytes.len() / 1024),
                 command: None,
+                redacted: None,
             },
             _ => EntryView::from(entry),
         }
@@ -225,6 +231,7 @@ impl From<&Entry> for EntryView {
             kind: kind.to_string(),
             text,
             command,
+            redacted: None,
         }
     }
 }

@@ -16,7 +16,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Request, StatusCode};
 use futures_util::future::join;
 use raftwerk_channels::history::{Timestamp, sort_by_time};
-use raftwerk_channels::redaction::{cut_unredacted_summaries, redact_event};
+use raftwerk_channels::redaction::redact_event;
 use raftwerk_net::background;
 use raftwerk_net::budget::{Reservation, response};
 use raftwerk_net::problem::ApiError;
@@ -60,9 +60,6 @@ pub(crate) async fn history_handler(
     let cluster = main.node.cluster.clone();
     let marker = main.local().observer.marker();
     let text = background::run(move || {
-        for item in &mut items {
-            cut_unredacted_summaries(&mut item.item, marker);
-        }
         items.extend(sort_by_time(local_items));
         encode(cluster, end, window, marker, items)
     });

@@ -4,7 +4,7 @@ use super::*;
 use raftwerk_core::trace::{Cause, Event, Kind};
 use raftwerk_core::{Span, Term, Time};
 use raftwerk_wire::ids::ReplicaId;
-use raftwerk_wire::view::EntryView;
+use raftwerk_wire::view::{ItemView, SHOWN_CHARS, SHOWN_KEYS};
 
 const SECOND: u64 = 1_000_000;
 
@@ -34,7 +34,7 @@ fn event(term: u64, kind: Kind) -> Report {
     })))
 }
 
-/// A report of a node state with 64 log entries.
+/// A report of a node state with 64 log entries, and as many long keys as a view shows.
 fn state(now: u64) -> Report {
     let mut view = NodeView::default();
     let entry = |index| EntryView {
@@ -43,7 +43,17 @@ fn state(now: u64) -> Report {
         kind: "command".into(),
         text: format!("put key-{index}=a value of some length"),
         command: None,
+        redacted: Some(Box::new(RedactedSummary {
+            text: format!("put key-{index}=…"),
+            command: None,
+        })),
     };
+    let item = ItemView {
+        key: "k".repeat(SHOWN_CHARS),
+        value: "v".repeat(SHOWN_CHARS),
+        ..ItemView::default()
+    };
+    view.store.items = vec![item; SHOWN_KEYS];
     view.log.entries = (now..now + 64).map(entry).collect();
     report(ReportKind::View(Box::new(view)))
 }

@@ -61,6 +61,7 @@ impl Trace {
         if let ReportKind::Sent { content, .. } = &mut report.kind {
             content.fields = Vec::new();
             content.node_fields = Vec::new();
+            content.redacted_fields = Vec::new();
         }
         if matches!(&report.kind, ReportKind::Event(view) if is_write_step(&view.event.kind)) {
             // The previous item is the arrival of the message that caused this step, if one did.

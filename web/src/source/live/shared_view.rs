@@ -1,7 +1,7 @@
 //! Compact storage for the views that a node reports. The log and the keys rarely change, so each view
 //! shares them with the previous one when they are equal.
 
-use raftwerk_wire::view::{EntryView, ItemView, NodeView};
+use raftwerk_wire::view::{EntryView, ItemView, NodeView, RedactedSummary};
 use std::rc::Rc;
 
 /// A [`NodeView`] with a shared log and key list. Compared by identity.
@@ -133,7 +133,11 @@ fn heap_size(view: &NodeView) -> usize {
 }
 
 fn entry_size(entry: &EntryView) -> usize {
-    size_of::<EntryView>() + entry.kind.len() + entry.text.len()
+    let redacted = entry.redacted.as_ref();
+    let redacted = redacted.map_or(0, |summary| {
+        size_of::<RedactedSummary>() + summary.text.len()
+    });
+    size_of::<EntryView>() + entry.kind.len() + entry.text.len() + redacted
 }
 
 fn item_size(item: &ItemView) -> usize {
@@ -155,7 +159,7 @@ mod tests {
             term: 1,
             kind: "command".into(),
             text: "put x=1".into(),
-            command: None,
+            ..EntryView::default()
         };
         view.log.entries = (1..=count).map(entry).collect();
         view

@@ -41,7 +41,7 @@ fn state_report(term: u64, role: Role, first_index: u64) -> ReportKind {
         term,
         kind: "command".into(),
         text: format!("put key-{index}={term}"),
-        command: None,
+        ..EntryView::default()
     };
     view.log.entries = (first_index..first_index + 64).map(entry).collect();
     ReportKind::View(Box::new(view))

@@ -72,6 +72,7 @@ fn redact(view: &mut NodeView) {
     for entry in entries.filter(|entry| !["noop", "members"].contains(&entry.kind.as_str())) {
         let is_write = matches!(entry.command, Some(CommandView::Write(_)));
         entry.text = if is_write { "write" } else { "command" }.to_string();
+        entry.redacted = None;
         // Of the commands' short forms, only a write's contains a key or a value.
         if is_write {
             entry.command = None;

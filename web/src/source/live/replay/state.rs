@@ -50,7 +50,7 @@ impl RecordedData {
                 term: id.term.0,
                 kind: kind.to_string(),
                 text: "\u{2026}".to_string(),
-                command: None,
+                ..EntryView::default()
             };
             recorded_data.add(event.node.0, placeholder);
         }
