@@ -79,6 +79,7 @@ impl Replicas {
                 // Replace the log with a tombstone.
                 let destroyed = true;
                 self.set_replica(group, Replica { id, destroyed }, Vec::new())?;
+                self.writers.applied.forget(group);
                 let name = names.remove(&group).unwrap_or_else(|| range.name.clone());
                 info!("removed the local replica of range {name}");
                 remove_snapshots(data, group)

@@ -149,6 +149,12 @@ impl RunningNode {
         let metrics = Arc::clone(&state.metrics);
         let activity = Arc::clone(&state.activity);
         let writers = Writers::start(&options, disk.wal, metrics, activity);
+        for (group, _) in stored_replicas
+            .iter()
+            .filter(|(_, replica)| replica.destroyed)
+        {
+            writers.applied.forget(*group);
+        }
         let main = disk
             .main
             .boot(config, &writers, &state.inbox, &peers, &state.settings)?;

@@ -7,12 +7,14 @@
 //! The file may be missing, and is written lazily by its own thread. It lags by milliseconds after
 //! SIGKILL, and by up to half a minute after a power failure. Applied entries stay committed, so an
 //! old record is still correct. It also reveals a WAL that has lost its end (see `evidence`).
+//!
+//! Every write replaces the whole file, so a destroyed replica's records are removed from it.
 
 use crate::Progress;
 use crate::wal::{Files, LogFile, MAIN, is_same_file, open_or_create};
 use raftwerk_core::{Index, LogId};
 use raftwerk_wire::ids::{GroupId, ReplicaId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -155,6 +157,8 @@ struct Task {
     /// Records to write.
     applied: Applied,
     progress: BTreeMap<GroupId, ReplicaProgress>,
+    /// The groups whose earlier records to remove.
+    destroyed: BTreeSet<GroupId>,
     /// Whether to exit after writing them.
     is_closed: bool,
 }
@@ -177,12 +181,15 @@ impl Mailbox {
 
     /// Waits until there is something to do.
     fn take(&self) -> Task {
-        let idle = |task: &mut Task| task.applied.is_empty() && !task.is_closed;
+        let idle = |task: &mut Task| {
+            task.applied.is_empty() && task.destroyed.is_empty() && !task.is_closed
+        };
         let task = self.changed.wait_while(self.lock(), idle);
         let mut task = task.unwrap_or_else(PoisonError::into_inner);
         Task {
             applied: std::mem::take(&mut task.applied),
             progress: std::mem::take(&mut task.progress),
+            destroyed: std::mem::take(&mut task.destroyed),
             is_closed: task.is_closed,
         }
     }
@@ -229,6 +236,17 @@ impl AppliedRecorder {
             found,
             thread: Some(thread.expect("cannot start the applied index thread")),
         })
+    }
+
+    /// Removes a group's records, once the WAL has its replica's tombstone. This is not durable, so
+    /// startup repeats it.
+    pub fn forget(&self, group: GroupId) {
+        let mut task = self.mailbox.lock();
+        task.applied.remove(&group);
+        task.progress.remove(&group);
+        task.destroyed.insert(group);
+        drop(task);
+        self.mailbox.changed.notify_one();
     }
 
     /// Creates a group's tracker. `can_reach` receives the last entry that the group had applied
@@ -314,17 +332,19 @@ impl AppliedTracker {
     }
 }
 
+/// Overwrites the file. It is truncated only when it is opened, so close it if the text shrinks.
 fn write(file: &mut Option<File>, path: &Path, text: &str) -> io::Result<()> {
-    if file.is_none() {
-        let mut options = OpenOptions::new();
-        options.create(true).truncate(false).write(true);
-        let opened = options.open(path)?;
-        // Truncating once is enough, because the content never shrinks during a run.
-        opened.set_len(text.len() as u64)?;
-        *file = Some(opened);
+    if let Some(file) = file {
+        return file.write_all_at(text.as_bytes(), 0);
     }
-    let file = file.as_ref();
-    file.map_or(Ok(()), |file| file.write_all_at(text.as_bytes(), 0))
+    let mut options = OpenOptions::new();
+    options.create(true).truncate(false).write(true);
+    let opened = options.open(path)?;
+    // Truncate last: a crash then leaves surplus records instead of cutting off live ones.
+    opened.write_all_at(text.as_bytes(), 0)?;
+    opened.set_len(text.len() as u64)?;
+    *file = Some(opened);
+    Ok(())
 }
 
 /// The writer thread. A failed write is not retried, because the next one replaces it and the WAL
@@ -340,12 +360,18 @@ fn run_writer(path: &Path, mailbox: &Mailbox, initial: &Applied) {
         let Task {
             applied,
             progress,
+            destroyed,
             is_closed,
         } = mailbox.take();
         let is_sync_due = last_sync.elapsed() >= SYNC_INTERVAL;
         // Writes to a deleted file still succeed, so check that the file still has its name.
         let deleted = file.take_if(|file| (is_sync_due || is_closed) && !is_same_file(file, path));
-        if !applied.is_empty() || deleted.is_some() {
+        let mut has_shrunk = false;
+        for group in &destroyed {
+            has_shrunk |= records.lines.remove(group).is_some() | ranges.remove(group).is_some();
+        }
+        file.take_if(|_| has_shrunk);
+        if !applied.is_empty() || deleted.is_some() || has_shrunk {
             ranges.extend(progress.into_iter().map(encoded));
             let mut text = records.update(&applied);
             text.extend(ranges.values().map(String::as_str));
@@ -367,6 +393,33 @@ fn run_writer(path: &Path, mailbox: &Mailbox, initial: &Applied) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn destroyed_replicas_leave_nothing_behind() {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join(APPLIED);
+        let apply = |recorder: &Arc<AppliedRecorder>, group, index| {
+            let mut tracker = recorder.tracker(GroupId(group), |_| false);
+            tracker.set_applied(LogId::new(1, index));
+        };
+        let recorder = AppliedRecorder::start(&path);
+        for group in [MAIN.0, 1, 200] {
+            apply(&recorder, group, 5);
+        }
+        drop(recorder);
+        let young = std::fs::read(&path).unwrap();
+
+        let recorder = AppliedRecorder::start(&path);
+        (2..=200).for_each(|group| apply(&recorder, group, 9));
+        drop(recorder);
+        let recorder = AppliedRecorder::start(&path);
+        // Group 2 has a pending record, and group 200 gets a new replica.
+        apply(&recorder, 2, 10);
+        (2..=200).for_each(|group| recorder.forget(GroupId(group)));
+        apply(&recorder, 200, 5);
+        drop(recorder);
+        assert_eq!(std::fs::read(&path).unwrap(), young);
+    }
 
     /// Each run reads what the previous one wrote. A flipped bit or a truncation loses a record,
     /// but never yields a wrong one.

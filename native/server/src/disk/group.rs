@@ -35,7 +35,7 @@ pub struct Writers {
     /// The WAL writer.
     pub log: Flusher<DirFiles>,
     /// Saves each group's applied index, so that a restart can replay the log up to it.
-    applied: Arc<AppliedRecorder>,
+    pub applied: Arc<AppliedRecorder>,
 }
 
 impl Writers {
