@@ -68,6 +68,9 @@ pub(crate) struct Placement {
     last_reports: Vec<ReportState>,
     /// The latest local replica of each range, group 1 first.
     local_replicas: Vec<ReplicaSlot>,
+    /// The earliest campaign among them. Every write asks for the deadline, and must not scan the
+    /// slots of all ranges that ever existed.
+    next_campaign: Option<Time>,
     jobs: Vec<Job>,
     last_job: u64,
     /// The earliest time at which a full disk may cause another leadership transfer of `main`.
@@ -101,12 +104,9 @@ impl Placement {
     /// When to call [`advance`](Self::advance) next. A cluster without ranges needs no timer.
     #[must_use]
     pub fn deadline(&self) -> Time {
-        let campaigns = self
-            .local_replicas
-            .iter()
-            .filter_map(ReplicaSlot::campaign_due);
         if self.is_active() {
-            campaigns.fold(self.next_round, Time::min)
+            self.next_round
+                .min(self.next_campaign.unwrap_or(Time::NEVER))
         } else {
             Time::NEVER
         }

@@ -52,7 +52,7 @@ impl ReplicaSlot {
         ReplicaStep::Destroy(id)
     }
 
-    pub fn campaign_due(&self) -> Option<Time> {
+    fn campaign_due(&self) -> Option<Time> {
         match self.campaign {
             Campaign::At(due) => Some(due),
             _ => None,
@@ -69,14 +69,21 @@ impl Placement {
                 local.campaign = Campaign::At(now + self.options.timing.round);
             }
         }
-        let (range, step) = self.destroy_removed_range().or_else(|| {
+        let next = self.destroy_removed_range().or_else(|| {
             self.view.map.groups().find_map(|range| {
                 let local = group_entry(&mut self.local_replicas, range.group);
                 reconcile(range, local, &self.options).map(|step| (range.clone(), step))
             })
-        })?;
+        });
+        self.find_next_campaign();
+        let (range, step) = next?;
         self.stop_reporting(range.group);
         Some((range, step))
+    }
+
+    fn find_next_campaign(&mut self) {
+        let slots = self.local_replicas.iter();
+        self.next_campaign = slots.filter_map(ReplicaSlot::campaign_due).min();
     }
 
     /// Finds a local replica of a range that was removed, and returns the step that destroys it.
@@ -96,12 +103,16 @@ impl Placement {
     }
 
     pub(super) fn campaign(&mut self, now: Time) {
+        if self.next_campaign.is_none_or(|due| now < due) {
+            return;
+        }
         for (group, local) in (1..).zip(&mut self.local_replicas) {
             if local.campaign_due().is_some_and(|due| due <= now) {
                 local.campaign = Campaign::None;
                 self.outputs.push(PlacementOutput::Campaign(GroupId(group)));
             }
         }
+        self.find_next_campaign();
     }
 }
 
