@@ -84,6 +84,8 @@ pub struct NodeInfo {
     pub id: NodeId,
     /// The id of its cluster.
     pub cluster: ClusterId,
+    /// The IDs that its data directory had in that cluster, before it was removed and rejoined.
+    pub earlier_ids: Vec<NodeId>,
     /// The server's version, with its build metadata.
     pub version: &'static str,
     /// The URL at which peers reach this node.

@@ -95,12 +95,9 @@ impl LocalNode {
             id: info.id,
             cluster: info.cluster.to_string(),
             backups: BackupSchedule::of(options).map(|schedule| {
-                Arc::new(Backups::new(
-                    schedule,
-                    &info.cluster.to_string(),
-                    info.id,
-                    &info.data,
-                ))
+                let backups =
+                    Backups::new(schedule, &info.cluster.to_string(), info.id, &info.data);
+                Arc::new(backups.with_earlier_ids(&info.earlier_ids))
             }),
             pins: Arc::new(Pins::new(&shared.node)),
             permits: NodePermits::default(),

@@ -9,6 +9,7 @@ use raftwerk_disk::identity::{
     DataDir, Identity, LOCATIONS_FILE, check_layout, generate_id, read_json,
 };
 use raftwerk_disk::volume::move_entry;
+use raftwerk_node::admission::joining::JoinState;
 use raftwerk_node::admission::{FormerMember, Locations};
 use std::fs::{self, File};
 use std::io;
@@ -73,6 +74,7 @@ pub fn archive_if_removed(
     let peers = super::address::stored_urls(&staged);
     let mut state = archived.after_removal(generate_id()?, cluster_in(&staged), peers);
     state.own_addresses = own_addresses_in(&staged).unwrap_or_default();
+    remember_id_in(&staged, &mut state);
     record::write(&state, data)?;
     let finished =
         fs::rename(data.join(STAGING_DIR), data.join(ARCHIVE_DIR)).and_then(|()| sync(data));
@@ -84,6 +86,19 @@ pub fn archive_if_removed(
 pub(super) fn cluster_in(dir: &Path) -> Option<String> {
     let identity: Identity = read_json(&dir.join("identity.json")).ok()??;
     Some(identity.cluster)
+}
+
+/// Adds the ID of the archived node in `dir` to the earlier IDs, unless it shared that ID with a
+/// copy, whose backups have the same names.
+pub(super) fn remember_id_in(dir: &Path, state: &mut JoinState) {
+    let identity = read_json::<Identity>(&dir.join("identity.json"));
+    let locations = read_json::<Locations>(&dir.join(LOCATIONS_FILE));
+    if let (Ok(Some(identity)), Ok(locations)) = (identity, locations)
+        && state.cluster == Some(identity.cluster)
+        && !locations.is_some_and(|locations| locations.is_copy)
+    {
+        state.remember_id(identity.node);
+    }
 }
 
 fn own_addresses_in(dir: &Path) -> Option<Vec<FormerMember>> {
@@ -144,6 +159,46 @@ mod tests {
         assert!(!must_finish_archive(data));
         move_entry(&locations, &data.join(STAGING_DIR).join(LOCATIONS_FILE)).unwrap();
         assert!(must_finish_archive(data));
+    }
+
+    #[test]
+    fn directory_remembers_only_its_own_ids_in_its_cluster() {
+        use raftwerk_core::ClusterId;
+        let temp_dir = tempfile::tempdir().unwrap();
+        let data = temp_dir.path();
+        let earlier_ids = |cluster| {
+            let state = record::read(data).unwrap().unwrap();
+            let ids = state.earlier_ids_in(ClusterId(cluster));
+            Vec::from_iter(ids.into_iter().map(|id| id.0))
+        };
+        let remove = |cluster, node: u64| {
+            let identity = serde_json::json!({
+                "format": 1,
+                "cluster": ClusterId(cluster).to_string(),
+                "node": node,
+                "disk": "1",
+                "founders": [1],
+            });
+            fs::write(data.join("identity.json"), identity.to_string()).unwrap();
+            schedule(data).unwrap();
+            archive_if_removed(data, &[]).unwrap().unwrap();
+        };
+        remove(0xa, 4);
+        // Releases up to 0.9.0 recorded no IDs, but their archive has the latest.
+        let mut state = record::read(data).unwrap().unwrap();
+        state.earlier_ids.clear();
+        record::write(&state, data).unwrap();
+        assert_eq!(earlier_ids(0xa), [4]);
+        record::write(&record::read(data).unwrap().unwrap(), data).unwrap();
+        remove(0xa, 7);
+        // A copy has run as node 9.
+        fs::write(data.join(LOCATIONS_FILE), r#"{"is_copy":true}"#).unwrap();
+        remove(0xa, 9);
+        assert_eq!(earlier_ids(0xa), [7, 4]);
+        // `raftwerk recover` has created cluster B from this directory.
+        assert!(earlier_ids(0xb).is_empty());
+        remove(0xb, 10);
+        assert_eq!(earlier_ids(0xb), [10]);
     }
 
     #[test]

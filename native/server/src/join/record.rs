@@ -50,6 +50,10 @@ pub fn read(data: &Path) -> Result<Option<JoinState>, NodeError> {
     {
         state.cluster = super::archive::cluster_in(&data.join(super::archive::ARCHIVE_DIR));
     }
+    // Releases up to 0.9.0 kept a removed node's ID only in the archive.
+    if let Some(state) = state.as_mut().filter(|state| state.was_member) {
+        super::archive::remember_id_in(&data.join(super::archive::ARCHIVE_DIR), state);
+    }
     Ok(state)
 }
 

@@ -9,7 +9,9 @@ impl NodeOptions {
     /// Describes this node to the API. The listeners must already be bound.
     pub(crate) fn node_info(&self, checked: &ValidOptions) -> NodeInfo {
         let own_url = checked.urls[&self.id].clone();
+        let join_state = crate::join::record::read(&self.data).ok().flatten();
         NodeInfo {
+            earlier_ids: join_state.unwrap_or_default().earlier_ids_in(self.cluster),
             id: self.id,
             cluster: self.cluster,
             version: self.version,

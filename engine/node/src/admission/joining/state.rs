@@ -8,6 +8,9 @@ use raftwerk_wire::ids::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
+/// The limit on a node's earlier IDs. The oldest is forgotten first.
+const MAX_EARLIER_IDS: usize = 1_024;
+
 /// The persistent join state of a node without `--id`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct JoinState {
@@ -31,6 +34,9 @@ pub struct JoinState {
     /// Where the node ran before its removal.
     #[serde(default)]
     pub own_addresses: Vec<FormerMember>,
+    /// The IDs that this directory had in `cluster`, newest first. It rotates their backups.
+    #[serde(default)]
+    pub earlier_ids: Vec<NodeId>,
 }
 
 impl JoinState {
@@ -65,6 +71,23 @@ impl JoinState {
         self.former_peers = urls;
     }
 
+    /// Adds the ID that the node had until its latest removal.
+    pub fn remember_id(&mut self, id: NodeId) {
+        if !self.earlier_ids.contains(&id) {
+            self.earlier_ids.insert(0, id);
+            self.earlier_ids.truncate(MAX_EARLIER_IDS);
+        }
+    }
+
+    /// The IDs that this directory had in `cluster`.
+    #[must_use]
+    pub fn earlier_ids_in(self, cluster: ClusterId) -> Vec<NodeId> {
+        match self.cluster == Some(cluster.to_string()) {
+            true => self.earlier_ids,
+            false => Vec::new(),
+        }
+    }
+
     /// The state with which a node starts over after `cluster` has removed it. `peers` are its
     /// stored addresses, and `token` is random.
     #[must_use]
@@ -75,7 +98,12 @@ impl JoinState {
         peers: Vec<String>,
     ) -> JoinState {
         self.remember(peers);
+        // After `raftwerk recover`, the same IDs name other nodes.
+        if cluster.is_some() && cluster != self.cluster {
+            self.earlier_ids.clear();
+        }
         JoinState {
+            earlier_ids: self.earlier_ids,
             token,
             was_member: true,
             former_peers: self.former_peers,

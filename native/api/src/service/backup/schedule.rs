@@ -66,6 +66,7 @@ pub struct Backups {
     schedule: BackupSchedule,
     cluster: String,
     node: NodeId,
+    earlier_ids: Vec<NodeId>,
     /// Whether the last backup went to the subdirectory [`Backups::dir_until_restore`].
     pub uses_dir_until_restore: AtomicBool,
     /// A backup from before this time came from an earlier data directory. It may be the only copy
@@ -106,9 +107,20 @@ impl Backups {
             // File names contain the hexadecimal cluster ID without its zero padding.
             cluster: cluster.trim_start_matches('0').to_string(),
             node,
+            earlier_ids: Vec::new(),
             uses_dir_until_restore: AtomicBool::new(false),
             newest_backup_time: AtomicU64::new(now()),
             failure: watch::Sender::default(),
+        }
+    }
+
+    /// Also rotates the backups that this node wrote before it rejoined under a new ID. A rejoin
+    /// keeps the lock file, so those are not older than the data directory.
+    #[must_use]
+    pub fn with_earlier_ids(self, ids: &[NodeId]) -> Backups {
+        Backups {
+            earlier_ids: ids.to_vec(),
+            ..self
         }
     }
 
@@ -242,7 +254,8 @@ impl Backups {
     }
 
     fn is_own(&self, file: &BackupFile) -> bool {
-        file.cluster == self.cluster && file.node == self.node
+        file.cluster == self.cluster
+            && (file.node == self.node || self.earlier_ids.contains(&file.node))
     }
 
     /// Whether a file is older than the data directory.
@@ -432,6 +445,41 @@ mod tests {
         // r2 exceeds `keep`, and r4 is an abandoned partial file. r3 is the newest backup. r99
         // stays because it is ahead of the store, and so may be needed for a restore.
         assert_eq!(files.map(|file| file.exists()), [false, true, false, true]);
+    }
+
+    #[test]
+    fn rejoined_node_rotates_only_its_own_earlier_backups() {
+        let dir = tempfile::tempdir().unwrap();
+        let later = now() + 1_000;
+        // This is node 9 of cluster `c`, at revision 8. It was node 4, and then node 6.
+        let files = [
+            ("c-node4", later, 2),
+            ("c-node6", later, 3),
+            // The newest two.
+            ("c-node6", later, 4),
+            ("c-node9", later, 8),
+            // Another node's, another cluster's, one ahead of the store, and one that predates the
+            // data directory.
+            ("c-node5", later, 2),
+            ("d-node4", later, 2),
+            ("c-node4", later, 99),
+            ("c-node4", 7, 2),
+        ]
+        .map(|(owner, time, revision)| {
+            let path = dir
+                .path()
+                .join(format!("{owner}-{time}-r{revision}.backup"));
+            std::fs::write(&path, "").unwrap();
+            path
+        });
+        let schedule = BackupSchedule {
+            dir: dir.path().into(),
+            interval: 1,
+            keep: 2,
+        };
+        let backups = Backups::new(schedule, "c", NodeId(9), dir.path())
+            .with_earlier_ids(&[NodeId(6), NodeId(4)]);
+        assert_eq!(backups.expired_files(8), files[..2]);
     }
 
     /// A new node of `cluster`, whose backup directory holds revision 5 of the lost cluster `c`.
